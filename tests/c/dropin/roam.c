@@ -95,7 +95,9 @@ static void reading(void) {
     await(1);
     until(ZOO_READONLY_STATE);
     say("at %d", place());
-    say("get: %d \"%.*s\"", zoo_get(zh, "/seen", 0, buffer, &length, &stat), length, buffer);
+    /* C evaluates arguments in any order, so the call that sets the length stands alone. */
+    int code = zoo_get(zh, "/seen", 0, buffer, &length, &stat);
+    say("get: %d \"%.*s\"", code, code == ZOK ? length : 0, buffer);
     say("set: %d", zoo_set(zh, "/seen", "x", 1, -1));
     say("create: %d", zoo_create(zh, "/more", "", 0, &ZOO_OPEN_ACL_UNSAFE, 0, NULL, 0));
     say("delete: %d", zoo_delete(zh, "/seen", -1));

@@ -176,7 +176,8 @@ static void reads(void) {
     say_strings("strings", &strings);
     deallocate_String_vector(&strings);
     strings.count = 7;
-    say("children of none: %d count %d", zoo_get_children(zh, "/none", 0, &strings), strings.count);
+    say("children of none: %d", zoo_get_children(zh, "/none", 0, &strings));
+    say("count %d", strings.count);
     say("acl: %d", zoo_get_acl(zh, "/t/s-0000000000", &acl, &stat));
     say("count %d", acl.count);
     deallocate_ACL_vector(&acl);
