@@ -306,6 +306,8 @@ impl SessionTable {
                     session.queued_ms = session.deadline_ms;
                     self.buckets.entry(session.queued_ms).or_default().push((slot, id));
                 } else if !session.closing {
+                    // A deadline that moved away and back has left a second entry in this bucket.
+                    session.queued_ms = i64::MAX;
                     expired.push(id);
                 }
             }
@@ -352,6 +354,16 @@ mod tests {
         assert!(table.expired().is_empty());
         table.remove(7);
         assert!(!table.touch(slot, 7, 250));
+    }
+
+    #[test]
+    fn a_session_whose_timeout_changed_expires_once() {
+        let mut table = SessionTable::new(100, 1, at(0));
+        for timeout_ms in [450, 150, 450] {
+            table.add(7, timeout_ms);
+        }
+        (0..=500).step_by(10).for_each(|ms| table.advance(at(ms)));
+        assert_eq!(table.expired(), [7]);
     }
 
     #[test]
