@@ -44,7 +44,8 @@ impl Replica {
     pub(super) fn look_at_counter(&mut self, now: Now, effects: &mut Effects) -> bool {
         let soft = self.config.epoch_txns_max;
         let counter = self.logged.counter();
-        if counter <= soft || self.turns() {
+        // Until a new leader serves, the counter is that of the epoch before.
+        if counter <= soft || self.turns() || !self.decides() {
             return false;
         }
         let next = self.leading().map_or(0, |leader| leader.epoch + 1);

@@ -167,3 +167,24 @@ fn a_voter_that_has_promised_more_disturbs_nobody() {
     let xid = room.create(1, "/after");
     assert_eq!(room.answer(1, xid), Some(Code::OK));
 }
+
+/// Goal: a new leader does not step down for the counter of the epoch before, however long its followers take.
+#[test]
+fn a_leader_is_elected_after_a_spent_counter() {
+    let mut room = Room::of(&[1, 2, 3]);
+    room.create(3, "/a");
+    (1..=3).for_each(|sid| room.crash(sid));
+    for (zxid, txn) in room.nodes.values_mut().flat_map(|node| &mut node.log) {
+        zxid.0 += 0xff90_0000;
+        // In the header the zxid follows the session and the cxid.
+        txn[12..20].copy_from_slice(&zxid.0.to_be_bytes());
+    }
+    (1..=3).for_each(|sid| room.start(sid));
+    room.pass(10);
+    room.held.extend([1, 2]);
+    room.pass(300);
+    (1..=2).for_each(|sid| room.release(sid));
+    room.pass(1_000);
+    assert_eq!(lines(&room, "nearly spent"), 0, "{}", room.story());
+    assert_eq!(room.leader(), Some(3), "{}", room.story());
+}
