@@ -155,7 +155,7 @@ pub struct Election {
     settle_at_ms: Option<i64>,
     settle_ms: i64,
     heard_since: bool,
-    /// This election was settled by votes, its own among them.
+    /// This server has voted for the leader of this election, or could have.
     trusted: bool,
 }
 
@@ -485,15 +485,22 @@ impl Election {
             if Election::follows(&self.received, &cast, electorate)
                 && self.leads(&self.received, &vote)
             {
-                return self.settle(vote, out);
+                return self.join(vote, out);
             }
         }
         let cast = Cast { state, vote, version };
         self.outside.insert(from, cast);
         if Election::follows(&self.outside, &cast, electorate) && self.leads(&self.outside, &vote) {
             self.round = vote.round;
-            self.settle(vote, out);
+            self.join(vote, out);
         }
+    }
+
+    /// Settles on the leader that others have settled on. If this server could have voted for it, its promise
+    /// counts as if it had: the leader may need that promise for its quorum.
+    fn join(&mut self, vote: Vote, out: &mut Vec<Say>) {
+        self.trusted = !self.abstains() && vote.rank() >= self.own.rank();
+        self.settle(vote, out);
     }
 }
 

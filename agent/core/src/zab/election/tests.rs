@@ -223,3 +223,25 @@ fn nobody_votes_for_itself_with_what_it_lost() {
     }
     assert!(!says.contains(&Say::Settled(1)), "{says:?}");
 }
+
+/// Goal: the promise of an empty server counts when the leader that it voted for settles first. It does not count
+/// when the server has not heard every voter, or has heard of a longer history than the leader's.
+#[test]
+fn an_empty_server_counts_when_its_leader_settles_first() {
+    let members = members(3, 0);
+    let electorate = members.electorate();
+    let vote = Vote { leader: 3, zxid: Zxid::ZERO, round: 1, epoch: 0 };
+    let longer = Vote { leader: 2, zxid: Zxid(9), ..vote };
+    for (of_second, counts) in [(Some(vote), true), (None, false), (Some(longer), false)] {
+        let (mut election, mut says) = (Election::new(1, SETTLE_MS), Vec::new());
+        election.start(0, blank(), &electorate, &mut says);
+        let first = of_second.map(|vote| (2, State::Looking, vote));
+        let then =
+            [(3, State::Looking, vote), (3, State::Leading, vote), (2, State::Following, vote)];
+        for (from, state, vote) in first.into_iter().chain(then) {
+            election.on_heard(1, Heard { from, state, vote, version: 2 }, &electorate, &mut says);
+        }
+        assert!(says.contains(&Say::Settled(3)), "{says:?}");
+        assert_eq!(election.is_trusted(), counts, "{of_second:?}");
+    }
+}
