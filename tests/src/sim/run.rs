@@ -8,8 +8,9 @@ use super::invariants::{Held, broken};
 use super::net::{End, Packet};
 use crate::history::Summary;
 
-/// How long a healthy ensemble may take to come together, in ms.
-const RECOVERY_MS: i64 = 60_000;
+/// How long a healthy ensemble may take to come together, in ms. A learner that had no room for the database
+/// pauses for up to a minute of that.
+const RECOVERY_MS: i64 = 90_000;
 /// How long a request may wait for its answer in an ensemble that is whole, in ms.
 const ANSWER_MS: i64 = 5_000;
 /// Requests that each client must get answered in that time.
@@ -48,14 +49,7 @@ impl World {
         let together = self.i27_everything_comes_together();
         self.hold(together);
         self.quiesce();
-        let waits = self.monitor.i24_nothing_waits(|end| {
-            let up = |end: &End| {
-                let server = &self.servers[end.server];
-                server.replica.is_some() && server.boots == end.boot
-            };
-            let other = self.net.links.get(end);
-            up(end) && other.is_some_and(|other| up(other) && self.net.links.contains_key(other))
-        });
+        let waits = self.i24_nothing_waits();
         self.hold(waits);
         let equal = self.compare();
         self.hold(equal);
@@ -63,6 +57,18 @@ impl World {
         self.hold(gone);
         let told = self.i26_client_promises();
         self.hold(told)
+    }
+
+    /// 24: no request of a learner that is still connected waits for its leader.
+    fn i24_nothing_waits(&self) -> Held {
+        self.monitor.i24_nothing_waits(|end| {
+            let up = |end: &End| {
+                let server = &self.servers[end.server];
+                server.replica.is_some() && server.boots == end.boot
+            };
+            let other = self.net.links.get(end);
+            up(end) && other.is_some_and(|other| up(other) && self.net.links.contains_key(other))
+        })
     }
 
     /// Ends every fault.
@@ -148,7 +154,7 @@ impl World {
         }
         let rests = |world: &World| {
             let waits = world.clients.iter().any(|client| client.waits() > 0);
-            !waits && world.ends_are_equal()
+            !waits && world.ends_are_equal() && world.i24_nothing_waits().is_ok()
         };
         self.pass_until(10_000, rests);
         // What is on its way arrives, and a session that ends meanwhile ends everywhere.
