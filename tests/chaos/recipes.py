@@ -296,9 +296,13 @@ class Mirror(Workload):
     def prepare(self):
         make(self.all, self.client, self.PATH, b"")
         self.viewer = self.all.client()
+        self.all.insist("mirror", self.start_cache)
+        self.number = 0
+
+    def start_cache(self):
+        """A cache whose start met a fault cannot be started again."""
         self.cache = TreeCache(self.viewer, self.PATH)
         self.cache.start()
-        self.number = 0
 
     def turn(self):
         self.number += 1

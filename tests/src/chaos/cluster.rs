@@ -12,8 +12,9 @@ use crate::words;
 /// How long servers may take to serve once nothing is wrong any more.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// How often logs are looked at.
-const LOOK: Duration = Duration::from_millis(200);
+/// The pause between two readings of the logs. It grows with them, so that the servers keep most of the processors.
+const LOOK_MIN: Duration = Duration::from_millis(200);
+const LOOK_MAX: Duration = Duration::from_secs(1);
 
 /// How a process ends whose disk failed.
 const EXIT_DISK: i32 = 74;
@@ -25,7 +26,7 @@ pub struct Cluster {
     pub net: Net,
     nodes: Vec<Node>,
     witness: Witness,
-    looked: Instant,
+    next_look: Instant,
     binary: PathBuf,
 }
 
@@ -34,8 +35,8 @@ impl Cluster {
     pub fn start(home: &Path, count: usize, seed: u64, binary: PathBuf) -> Cluster {
         let net = Net::new(count, seed);
         let nodes = (1..=count).map(|number| Node::new(home, number, count)).collect();
-        let (witness, looked) = (Witness::default(), Instant::now());
-        let mut cluster = Cluster { net, nodes, witness, looked, binary };
+        let (witness, next_look) = (Witness::default(), Instant::now());
+        let mut cluster = Cluster { net, nodes, witness, next_look, binary };
         cluster.numbers().for_each(|number| cluster.revive(number));
         cluster
     }
@@ -76,15 +77,16 @@ impl Cluster {
     /// called all the time: a server that is sent the database drops its log, and when this befalls
     /// one after the other, nobody has what was written before.
     pub fn watch(&mut self) {
-        if self.looked.elapsed() < LOOK {
+        let begun = Instant::now();
+        if begun < self.next_look {
             return;
         }
-        self.looked = Instant::now();
         for node in &self.nodes {
             if let Some(left) = Left::of_running(&node.data_dir()) {
                 self.witness.take(&left);
             }
         }
+        self.next_look = Instant::now() + (begun.elapsed() * 2).clamp(LOOK_MIN, LOOK_MAX);
     }
 
     /// Starts a server again, on what its disk holds.
