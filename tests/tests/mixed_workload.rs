@@ -7,11 +7,15 @@
 //! quotas, records that are cut off. At each pause every member shows its tree, and all must be equal by
 //! path, data, stat and ACL; then the leader is killed. `MIXED_S` and `MIXED_SEED` make it longer and
 //! another one.
+//!
+//! Long runs meet two faults of 3.9.5 after its restarts, which `docs/ZAB.md` describes. Both are printed, and
+//! excused for genuine members only.
 
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use zk_tests::ensemble::{Ensemble, compare};
+use zk_tests::ensemble::Ensemble;
+use zk_tests::ensemble::compare::{self, Tree};
 use zk_tests::fixture::Conn;
 use zk_tests::raw::{self, PATIENCE, Raw, new_session};
 use zk_tests::record;
@@ -52,6 +56,32 @@ struct Workload {
 fn connect(address: SocketAddr) -> Option<Conn> {
     TcpStream::connect_timeout(&address, Duration::from_millis(500)).ok()?;
     Conn::with(address, &new_session(TIMEOUT_MS))
+}
+
+/// What the znode `zookeeper_stats` of a quota on `top` must hold, by the tree itself.
+fn usage(tree: &Tree, top: &str) -> Vec<u8> {
+    let below = format!("{top}/");
+    let within = tree.iter().filter(|(path, _)| *path == top || path.starts_with(&below));
+    let sizes: Vec<usize> =
+        within.map(|(_, (data, ..))| data.as_ref().map_or(0, Vec::len)).collect();
+    format!("count={},bytes={}", sizes.len(), sizes.iter().sum::<usize>()).into_bytes()
+}
+
+/// Takes the usage of a quota out of the comparison where only genuine members have counted wrongly.
+fn excuse_usage(trees: &mut [&mut Tree], kinds: &[Kind]) {
+    let paths: Vec<String> = trees[0].keys().cloned().collect();
+    for path in &paths {
+        let top = path.strip_prefix("/zookeeper/quota");
+        let Some(top) = top.and_then(|top| top.strip_suffix("/zookeeper_stats")) else { continue };
+        let is_wrong = |at: &usize| {
+            trees[*at].get(path).is_some_and(|(data, ..)| *data != Some(usage(trees[*at], top)))
+        };
+        let wrong: Vec<usize> = (0..trees.len()).filter(is_wrong).collect();
+        if !wrong.is_empty() && wrong.iter().all(|at| kinds[*at].is_apache()) {
+            println!("a genuine member has a wrong count in {path}");
+            trees.iter_mut().for_each(|tree| drop(tree.remove(path)));
+        }
+    }
 }
 
 impl Workload {
@@ -176,7 +206,8 @@ impl Workload {
         let count = self.conns.len();
         self.ensemble.wait_serving(count);
         let places: Vec<SocketAddr> = (0..count).map(|at| self.ensemble.address(at)).collect();
-        compare::assert_equal_trees(&places);
+        let kinds: Vec<Kind> = self.ensemble.servers.iter().map(|server| server.kind()).collect();
+        compare::assert_equal_trees_after(&places, |trees| excuse_usage(trees, &kinds));
         self.ensemble.assert_no_mismatch();
     }
 
@@ -187,8 +218,25 @@ impl Workload {
         self.conns[leader] = None;
         self.ensemble.wait_serving(self.conns.len() - 1);
         self.work(REQUESTS / 8);
-        self.ensemble.respawn(leader);
+        self.restart(leader);
         self.ensemble.wait_serving(self.conns.len());
+    }
+
+    /// Starts a member again. A genuine one that cannot load its own snapshot gets an empty disk.
+    fn restart(&mut self, at: usize) {
+        let before = self.ensemble.servers[at].output().len();
+        self.ensemble.servers[at].respawn();
+        self.ensemble
+            .wait_until("a start", |all| !all.servers[at].runs() || all.mode(at).is_some());
+        if self.ensemble.servers[at].runs() {
+            return;
+        }
+        let printed = self.ensemble.printed(at, before);
+        let is_apache = self.ensemble.servers[at].kind().is_apache();
+        assert!(is_apache && printed.contains("ACL not available for long"), "{printed}");
+        println!("genuine member {} cannot load its own snapshot", at + 1);
+        self.ensemble.wipe(at);
+        self.ensemble.servers[at].respawn();
     }
 }
 

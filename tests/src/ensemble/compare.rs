@@ -76,9 +76,17 @@ fn zxid(address: SocketAddr) -> Option<String> {
 /// # Panics
 /// When they do not come together in time.
 pub fn assert_equal_trees(places: &[SocketAddr]) {
+    assert_equal_trees_after(places, |_| {});
+}
+
+/// As [`assert_equal_trees`], after `excuse` has taken known differences out of the trees.
+pub fn assert_equal_trees_after(places: &[SocketAddr], mut excuse: impl FnMut(&mut [&mut Tree])) {
     let deadline = Instant::now() + LIMIT;
     loop {
-        let trees: Vec<Option<Tree>> = places.iter().map(|place| tree(*place)).collect();
+        let mut trees: Vec<Option<Tree>> = places.iter().map(|place| tree(*place)).collect();
+        if let Some(mut all) = trees.iter_mut().map(Option::as_mut).collect::<Option<Vec<_>>>() {
+            excuse(&mut all);
+        }
         let zxids: Vec<Option<String>> = places.iter().map(|place| zxid(*place)).collect();
         let same_tree = trees.iter().all(|tree| tree.is_some() && *tree == trees[0]);
         if same_tree && zxids.iter().all(|zxid| zxid.is_some() && *zxid == zxids[0]) {
