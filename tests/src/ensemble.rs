@@ -201,13 +201,15 @@ impl Ensemble {
 
     /// Waits until so many servers serve, one of them as leader; says which one.
     pub fn wait_serving(&mut self, count: usize) -> usize {
+        let mut leader = None;
         let serving = |ensemble: &mut Ensemble| {
             let all = 0..ensemble.servers.len();
             let serving = all.filter(|at| ensemble.mode(*at).is_some()).count();
-            serving >= count && ensemble.leader().is_some()
+            leader = if serving >= count { ensemble.leader() } else { None };
+            leader.is_some()
         };
         self.wait_until(&format!("serving by {count}"), serving);
-        self.leader().expect("it led a moment ago")
+        leader.expect("it was waited for")
     }
 }
 

@@ -14,6 +14,9 @@ use crate::tools;
 /// How long something may take that a server must do. The machine may be busy.
 const LIMIT: Duration = Duration::from_secs(60);
 
+/// Elections that are held until the wanted server leads.
+const ELECTIONS_MAX: usize = 5;
+
 /// A learner is touched when the leader pings, every half of a tick; two ticks for a busy machine.
 const PROMISES: Promises = Promises { linearizable_sync: false, expiry_slack_ms: Some(4_000) };
 
@@ -111,8 +114,12 @@ impl Rolling {
         let last = self.kinds.len() - 1;
         for wanted in [true, false] {
             load.pause();
-            let leader = self.wait_serving();
-            if (leader == last) != wanted {
+            // On a busy machine a vote may come late, or a member may lack the last txn.
+            for _ in 0..ELECTIONS_MAX {
+                let leader = self.wait_serving();
+                if (leader == last) == wanted {
+                    break;
+                }
                 self.ensemble.servers[leader].kill();
                 self.ensemble.wait_serving(self.kinds.len() - 1);
                 self.ensemble.respawn(leader);
