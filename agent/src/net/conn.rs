@@ -193,7 +193,7 @@ impl Conn {
         debug_assert!(self.queue.is_empty());
         let mut start = 0;
         while start < bytes.len() {
-            match self.stream.write(&bytes[start..]) {
+            match self.stream.write_frames(&bytes[start..]) {
                 Ok(count) => start += count,
                 Err(e) if e.kind() == ErrorKind::WouldBlock => {
                     self.blocked = true;
@@ -209,7 +209,7 @@ impl Conn {
     /// Sends what is queued.
     pub fn flush(&mut self) -> Sent {
         while !self.queue.is_empty() {
-            match self.stream.write(&self.queue.bytes[self.queue.start..]) {
+            match self.stream.write_frames(&self.queue.bytes[self.queue.start..]) {
                 Ok(count) => self.queue.start += count,
                 Err(e) if e.kind() == ErrorKind::WouldBlock => {
                     self.blocked = true;

@@ -95,6 +95,15 @@ impl Stream {
         }
     }
 
+    /// As [`Stream::write`], for the frames of a client: with TLS each one ends its record.
+    #[inline]
+    pub fn write_frames(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match &mut self.sealed {
+            None => self.write(bytes),
+            Some(sealed) => sealed.write_frames(&mut self.socket, bytes),
+        }
+    }
+
     /// Writes what TLS still has to send: encrypted bytes that the socket did not take, and its own messages.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use rustls::pki_types::ServerName;
 use rustls::server::{ServerConnectionData, UnbufferedServerConnection};
 use rustls::unbuffered::{
     ConnectionState, EncodeError, EncodeTlsData, EncryptError, UnbufferedConnectionCommon,
-    UnbufferedStatus,
+    UnbufferedStatus, WriteTraffic,
 };
 use rustls::{ClientConfig, CommonState, Error as Cause, ServerConfig};
 
@@ -56,7 +56,15 @@ pub(super) enum Halt {
 /// What is to be encrypted.
 pub(super) enum Outgoing<'a> {
     Data(&'a [u8]),
+    /// Whole frames, of which no two share a record.
+    Frames(&'a [u8]),
     CloseNotify,
+}
+
+/// The size of the frame at the front, with the four bytes of its length; all bytes if they hold no whole frame.
+pub(super) fn frame_bytes(bytes: &[u8]) -> usize {
+    let length = bytes.first_chunk().map_or(0, |length| u32::from_be_bytes(*length));
+    (length as usize).saturating_add(4).min(bytes.len())
 }
 
 impl Engine {
@@ -202,23 +210,42 @@ fn seal<C: Connection>(
     loop {
         match connection.step(settled).state? {
             ConnectionState::WriteTraffic(mut traffic) => {
-                let sealed = match outgoing {
-                    Outgoing::Data(bytes) => traffic.encrypt(bytes, to),
-                    Outgoing::CloseNotify => traffic.queue_close_notify(to),
-                };
-                match sealed {
-                    Ok(length) => return Ok(length),
-                    Err(EncryptError::InsufficientSize(size)) => to.resize(size.required_size, 0),
-                    Err(EncryptError::EncryptExhausted) => {
-                        take_alerts(connection, out);
-                        return Err(Cause::EncryptError);
-                    }
-                }
+                return encrypt(&mut traffic, outgoing, to).ok_or_else(|| {
+                    take_alerts(connection, out);
+                    Cause::EncryptError
+                });
             }
             ConnectionState::EncodeTlsData(data) => encode(data, out),
             ConnectionState::TransmitTlsData(sent) => sent.done(),
             ConnectionState::PeerClosed => {}
             _ => return Err(Cause::HandshakeNotComplete),
+        }
+    }
+}
+
+/// Returns the length of the records in `to`; none when the keys are used up.
+fn encrypt<Data>(
+    traffic: &mut WriteTraffic<'_, Data>,
+    outgoing: &Outgoing<'_>,
+    to: &mut Vec<u8>,
+) -> Option<usize> {
+    let mut rest = match outgoing {
+        Outgoing::Data(bytes) | Outgoing::Frames(bytes) => *bytes,
+        Outgoing::CloseNotify => &[],
+    };
+    let mut length = 0;
+    loop {
+        let count =
+            if matches!(outgoing, Outgoing::Frames(_)) { frame_bytes(rest) } else { rest.len() };
+        let sealed = match outgoing {
+            Outgoing::CloseNotify => traffic.queue_close_notify(to),
+            _ => traffic.encrypt(&rest[..count], &mut to[length..]),
+        };
+        match sealed {
+            Ok(more) if count == rest.len() => return Some(length + more),
+            Ok(more) => (length, rest) = (length + more, &rest[count..]),
+            Err(EncryptError::InsufficientSize(size)) => to.resize(length + size.required_size, 0),
+            Err(EncryptError::EncryptExhausted) => return None,
         }
     }
 }

@@ -17,9 +17,11 @@ mod verify;
 mod ends;
 mod engine;
 mod sealed;
+mod trial;
 
 pub use ends::{Client, Refusal, Server};
 pub use error::Error;
 pub use sealed::Sealed;
 pub use settings::{Ciphers, ClientCertificates, Names, Protocols, Settings};
 pub use tally::Tally;
+pub use trial::trial;

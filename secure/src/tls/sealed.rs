@@ -13,7 +13,7 @@ use std::{fmt, mem};
 use rustls::pki_types::CertificateDer;
 use rustls::{HandshakeKind, ProtocolVersion};
 
-use super::engine::{Engine, Halt, Outgoing, Plain};
+use super::engine::{Engine, Halt, Outgoing, Plain, frame_bytes};
 use super::error::Error;
 use super::queue::Queue;
 use super::settings::suite_name;
@@ -73,6 +73,8 @@ pub struct Sealed {
     is_settled: bool,
     plain: Queue,
     out: Queue,
+    /// Bytes that are still to be written of a frame which is too long for one call.
+    frame_rest: usize,
     handshake: Handshake,
     course: Course,
     /// No call has returned yet how the connection ended.
@@ -89,6 +91,7 @@ impl Sealed {
             is_settled: true,
             plain: Queue::default(),
             out: Queue::default(),
+            frame_rest: 0,
             handshake,
             course: Course::Open,
             has_news: false,
@@ -150,6 +153,30 @@ impl Sealed {
     /// Errors: `WouldBlock` while earlier ciphertext waits, and before the handshake is over;
     /// `BrokenPipe` after [`Sealed::end`]; the socket's own.
     pub fn write(&mut self, socket: &mut impl Write, from: &[u8]) -> io::Result<usize> {
+        let from = &from[..from.len().min(WRITE_BYTES_MAX)];
+        self.send(socket, &Outgoing::Data(from)).map(|()| from.len())
+    }
+
+    /// As [`Sealed::write`], for frames that begin with four bytes of length: each frame ends its record. `from` goes
+    /// on where the last call stopped, and ends with a frame.
+    ///
+    /// kazoo and Apache's C client read one frame and then wait for the socket. They would not see a second frame
+    /// that their TLS library has decrypted already.
+    pub fn write_frames(&mut self, socket: &mut impl Write, from: &[u8]) -> io::Result<usize> {
+        let first = if self.frame_rest > 0 { self.frame_rest } else { frame_bytes(from) };
+        if self.frame_rest > 0 || first > WRITE_BYTES_MAX || first == from.len() {
+            let taken = self.write(socket, &from[..first.min(from.len())])?;
+            self.frame_rest = first - taken;
+            return Ok(taken);
+        }
+        let mut end = first;
+        while end < from.len() && end + frame_bytes(&from[end..]) <= WRITE_BYTES_MAX {
+            end += frame_bytes(&from[end..]);
+        }
+        self.send(socket, &Outgoing::Frames(&from[..end])).map(|()| end)
+    }
+
+    fn send(&mut self, socket: &mut impl Write, outgoing: &Outgoing<'_>) -> io::Result<()> {
         if self.has_closed {
             return Err(ErrorKind::BrokenPipe.into());
         }
@@ -160,12 +187,11 @@ impl Sealed {
         if !self.is_open() {
             return Err(ErrorKind::WouldBlock.into());
         }
-        let from = &from[..from.len().min(WRITE_BYTES_MAX)];
-        if from.is_empty() {
-            return Ok(0);
+        if matches!(outgoing, Outgoing::Data([])) {
+            return Ok(());
         }
         let mut shared = borrow_shared(SHARED_BYTES);
-        let result = self.seal(&Outgoing::Data(from), &mut shared).and_then(|length| {
+        let result = self.seal(outgoing, &mut shared).and_then(|length| {
             if !self.out.is_empty() {
                 // A record of TLS's own came up; it stands before the data.
                 self.out.push(&shared[..length]);
@@ -176,7 +202,7 @@ impl Sealed {
             Ok(())
         });
         SHARED.set(shared);
-        result.map(|()| from.len())
+        result
     }
 
     /// Hands kept ciphertext to the socket. `WouldBlock` while some is left.
