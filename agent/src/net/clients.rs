@@ -502,7 +502,7 @@ impl Clients {
             return;
         }
         conn.closing = true;
-        if conn.queue.is_empty() {
+        if conn.queue.is_empty() && !conn.stream.owes() {
             return self.drop_now(slot);
         }
         let generation = conn.generation;

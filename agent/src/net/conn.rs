@@ -164,7 +164,7 @@ impl Conn {
     /// Whether there may be requests to look at.
     #[inline]
     pub fn has_work(&self) -> bool {
-        self.is_served() && (self.readable || self.backlog)
+        self.is_served() && self.entry == Entry::Done && (self.readable || self.backlog)
     }
 
     /// Reads once. `Ok(0)` is the end of the stream; `WouldBlock` is no error and gives `None`.
