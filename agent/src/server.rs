@@ -276,6 +276,7 @@ impl<C: Core, D: Disk> Server<C, D> {
         let parts = &self.parts;
         let busy = (parts.clients.ready_count() > 0 && self.may_serve())
             || parts.clients.has_gone()
+            || parts.clients.has_handshakes()
             || parts.sasl.has_judged()
             || self.peers_have_work()
             || parts.ports.have_work(self.now.mono_ms)

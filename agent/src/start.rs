@@ -197,6 +197,7 @@ fn assemble<C: Core, D: Disk>(
     let started = clock::now();
     let systemd = Systemd::from_environment();
     let descriptors = limits::raise_open_files().saturating_sub(DESCRIPTORS_RESERVED).max(1);
+    limits::grow_descriptor_table(std::io::stderr());
     let poll = Poll::new().map_err(system("poll"))?;
     let waker = Arc::new(Waker::new(poll.registry(), DISK).map_err(system("make a waker"))?);
     let mut passed = Passed::take().map_err(Failure::Sockets)?;

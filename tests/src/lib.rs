@@ -19,6 +19,7 @@ pub mod secured;
 pub mod program;
 pub mod stranger;
 pub mod fixture;
+pub mod storm;
 pub mod diff;
 pub mod drive;
 pub mod history;

@@ -63,8 +63,6 @@ pub struct Clients {
     input_bytes: usize,
     output_bytes: usize,
     large_bytes: usize,
-    /// Clients that may go on with their handshake of TLS.
-    knocking: Vec<u32>,
     /// How clients with TLS come in; `None` where no port takes them.
     entrance: Option<Box<Entrance>>,
     /// What has happened.
@@ -96,7 +94,6 @@ impl Clients {
             input_bytes: 0,
             output_bytes: 0,
             large_bytes: 0,
-            knocking: Vec::new(),
             entrance: None,
             counters: Counters::default(),
             drop_probability: 0.0,
@@ -193,7 +190,7 @@ impl Clients {
             conn.readable = true;
             conn.hung_up |= event.is_read_closed() || event.is_error();
             if conn.entry != Entry::Done {
-                return self.knocking.push(slot);
+                return self.knock(slot);
             }
             self.make_ready(slot);
         }
@@ -208,7 +205,7 @@ impl Clients {
             conn.blocked = false;
             match conn.entry {
                 Entry::Done => self.make_dirty(slot),
-                _ => self.knocking.push(slot),
+                _ => self.knock(slot),
             }
         }
     }

@@ -112,6 +112,8 @@ pub struct Conn {
     pub closing: bool,
     /// `partial` may hold whole frames.
     pub backlog: bool,
+    /// Stands in the list of handshakes that can go on.
+    pub in_knocking: bool,
     /// Stands in the list of connections to be served.
     pub in_ready: bool,
     /// Stands in the list of connections to be flushed.
@@ -150,6 +152,7 @@ impl Conn {
             choked: false,
             closing: false,
             backlog: false,
+            in_knocking: false,
             in_ready: false,
             in_dirty: false,
         }

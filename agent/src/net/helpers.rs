@@ -71,6 +71,11 @@ impl<T: Send + 'static> Helpers<T> {
         Ok(asks)
     }
 
+    /// Pieces of work whose result has not been taken.
+    pub fn under_way(&self) -> usize {
+        self.under_way
+    }
+
     /// The next result, if there is one.
     #[inline]
     pub fn next_result(&mut self) -> Option<T> {

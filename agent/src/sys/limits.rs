@@ -1,6 +1,12 @@
 //! How many files this process may have open, and how many it has.
 
+use std::os::fd::AsFd;
+
+use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+
+/// Descriptors for which the kernel's table is made at the start, at 8 bytes each.
+const TABLE_MAX: u64 = 32_768;
 
 /// Raises the soft limit of open files to the hard one and returns what holds then.
 ///
@@ -14,6 +20,15 @@ pub fn raise_open_files() -> u64 {
         },
         Ok((soft, _)) => soft,
         Err(_) => 1024,
+    }
+}
+
+/// Has the kernel grow its table of descriptors now, by a copy of `open` with a high number. In a process with threads
+/// each doubling of the table stops `accept`, and so all clients, for 10 to 20 ms. A failure costs only that.
+pub fn grow_descriptor_table(open: impl AsFd) {
+    let highest = open_files_max().min(TABLE_MAX).saturating_sub(1);
+    if let Ok(copy) = fcntl(open, FcntlArg::F_DUPFD_CLOEXEC(highest as i32)) {
+        let _ = nix::unistd::close(copy);
     }
 }
 

@@ -4,3 +4,4 @@
 mod advisories;
 mod expiry;
 mod secrets;
+mod storm;

@@ -2,7 +2,11 @@
 //!
 //! The loop reads and writes; what costs time, the cryptography, is done by helper threads. A client that is
 //! refused is named in the log with the reason, each address once a minute.
+//!
+//! When thousands connect at once, their first bytes stay in the kernel until a helper is free, and handshakes that
+//! have begun go first. So few are half done at a time, and the loop does little for them in each turn.
 
+use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,8 +21,10 @@ use crate::net::conn::{Conn, Entry, reset_on_close};
 use crate::net::helpers::Helpers;
 use crate::settings::{PortKind, SecureSettings};
 
-/// Helper threads for handshakes, at most; fewer where there are fewer processors.
+/// Helper threads for handshakes, at most. One processor is left to the loop.
 const THREADS_MAX: usize = 4;
+/// Steps of handshakes that the helpers have at a time, and that the loop begins in a turn. Other clients wait.
+const STEPS_MAX: usize = 32;
 /// The first byte of a connection with TLS. A frame begins with 0 to 3, a four-letter word with a letter.
 const HANDSHAKE: u8 = 0x16;
 
@@ -55,6 +61,8 @@ pub struct Entrance {
     drops_early: bool,
     /// Whether that is so now.
     shut: bool,
+    /// Slots of the clients whose handshake can go on.
+    knocking: VecDeque<u32>,
     helpers: Helpers<Shaken>,
     opened: Vec<Opened>,
     complaints: Complaints,
@@ -77,10 +85,16 @@ impl Entrance {
             shaking: 0,
             drops_early: secure.drops_early,
             shut: false,
-            helpers: Helpers::new("handshakes", processors.min(THREADS_MAX), waker),
+            knocking: VecDeque::new(),
+            helpers: Helpers::new("handshakes", (processors - 1).clamp(1, THREADS_MAX), waker),
             opened: Vec::new(),
             complaints: Complaints::default(),
         }
+    }
+
+    /// Whether a client waits and a helper has room for it.
+    fn has_work(&self) -> bool {
+        !self.knocking.is_empty() && self.helpers.under_way() < STEPS_MAX
     }
 
     /// The id of a client whose handshake is over.
@@ -144,13 +158,22 @@ impl Clients {
         }
     }
 
-    /// Goes on with the handshakes of all clients that have sent something, or for which a helper is done.
+    /// Whether [`Clients::shake_hands`] has work that no event will announce.
+    pub fn has_handshakes(&self) -> bool {
+        self.entrance.as_deref().is_some_and(Entrance::has_work)
+    }
+
+    /// Goes on with the handshakes for which a helper is done, and with some whose clients have sent something.
     pub fn shake_hands(&mut self, now_ms: i64) {
-        while let Some(slot) = self.knocking.pop() {
-            self.hear(slot, now_ms);
-        }
         while let Some(shaken) = self.next_shaken() {
             self.take_back(shaken, now_ms);
+        }
+        for _ in 0..STEPS_MAX {
+            let entrance = self.entrance.as_mut().filter(|entrance| entrance.has_work());
+            let Some(slot) = entrance.and_then(|entrance| entrance.knocking.pop_front()) else {
+                break;
+            };
+            self.hear(slot, now_ms);
         }
     }
 
@@ -164,7 +187,7 @@ impl Clients {
     }
 
     /// A client that is at its handshake has sent something, or can take more.
-    fn hear(&mut self, slot: u32, now_ms: i64) {
+    pub(super) fn knock(&mut self, slot: u32) {
         let Some(entrance) = &mut self.entrance else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         if conn.entry == Entry::Undecided {
@@ -178,7 +201,20 @@ impl Clients {
                 _ => return self.drop_now(slot),
             }
         }
-        if conn.entry != Entry::Shaking {
+        if conn.entry == Entry::Shaking && !std::mem::replace(&mut conn.in_knocking, true) {
+            match conn.stream.sealed() {
+                Some(_) => entrance.knocking.push_front(slot),
+                None => entrance.knocking.push_back(slot),
+            }
+        }
+    }
+
+    /// Reads what a client has sent for its handshake.
+    fn hear(&mut self, slot: u32, now_ms: i64) {
+        let Some(entrance) = &mut self.entrance else { return };
+        let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
+        // The slot may be another client's by now.
+        if !std::mem::take(&mut conn.in_knocking) {
             return;
         }
         if conn.stream.sealed().is_none() {
@@ -224,7 +260,7 @@ impl Clients {
         // What the socket does not take now waits for its event.
         conn.blocked = conn.stream.flush().is_err();
         let id = match result {
-            Ok(false) => return self.hear(slot, now_ms),
+            Ok(false) => return self.knock(slot),
             Ok(true) => entrance.id_of(conn, now_ms),
             Err(error) => Err(error.to_string()),
         };

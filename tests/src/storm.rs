@@ -1,0 +1,180 @@
+//! Many clients with certificates that lose their connections and come back at once, while another client reads.
+//!
+//! All of them run in one thread, and each makes a full handshake.
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+use mio::net::TcpStream;
+use mio::{Events, Interest, Poll, Token};
+use zk_secure::tls::{Client, Names, Sealed, Settings};
+use zk_wire::Reader;
+use zk_wire::connect::{ConnectRequest, ConnectResponse};
+
+use crate::fixture::Conn;
+use crate::raw::{framed, new_session};
+use crate::secured::Files;
+use crate::server::{Kind, Options, Server};
+use crate::tunnel::settings;
+
+/// Clients that open their first connection at a time.
+const CALM: usize = 32;
+/// How long clients may take to be connected.
+const LIMIT: Duration = Duration::from_secs(180);
+
+/// What a storm has cost.
+#[derive(Debug)]
+pub struct Report {
+    /// Resident memory of the server before the clients came, in bytes.
+    pub empty_bytes: usize,
+    /// The same with all of them connected and idle.
+    pub idle_bytes: usize,
+    /// The same after they came back.
+    pub after_bytes: usize,
+    /// Until the last one was back.
+    pub took: Duration,
+    /// Sessions that the server did not give back.
+    pub expired: usize,
+    /// Connections that ended before their session was there, and were made again.
+    pub retries: usize,
+    /// How long each read of the other client took meanwhile, ascending.
+    pub reads: Vec<Duration>,
+}
+
+/// One client's connection.
+struct Link {
+    socket: TcpStream,
+    sealed: Sealed,
+    /// The connect request, until it is sent.
+    request: Vec<u8>,
+    session: Option<ConnectResponse>,
+}
+
+impl Link {
+    fn go_on(&mut self) -> io::Result<()> {
+        if !self.sealed.shake_hands(&mut self.socket)? {
+            return Ok(());
+        }
+        self.sealed.write(&mut self.socket, &self.request)?;
+        self.request.clear();
+        // The answer is one small record.
+        let mut frame = [0; 64];
+        let length = self.sealed.read(&mut self.socket, &mut frame)?;
+        let body = frame.get(4..length).ok_or(ErrorKind::UnexpectedEof)?;
+        self.session = Some(ConnectResponse::decode(&mut Reader::new(body)).expect("an answer"));
+        Ok(())
+    }
+}
+
+/// Makes connections.
+struct Crowd {
+    address: SocketAddr,
+    tls: Client,
+    dialled: usize,
+}
+
+impl Crowd {
+    fn dial(&mut self, request: &ConnectRequest<'_>, poll: &Poll, at: usize) -> Link {
+        // No TLS session is resumed under a name that is new.
+        self.dialled += 1;
+        let mut sealed = self.tls.open(&format!("name{}", self.dialled)).expect("a name");
+        let mut socket =
+            TcpStream::connect(self.address).expect("a descriptor for each client; see ulimit -Hn");
+        socket.set_nodelay(true).expect("a socket has options");
+        let both = Interest::READABLE | Interest::WRITABLE;
+        poll.registry().register(&mut socket, Token(at), both).expect("a new socket");
+        // What the socket does not take yet goes with its first event.
+        let _ = sealed.flush(&mut socket);
+        let mut body = Vec::new();
+        request.encode(&mut body);
+        Link { socket, sealed, request: framed(&body), session: None }
+    }
+
+    /// Connects a client for each request, all at once, and waits for their answers.
+    fn connect(&mut self, requests: &[ConnectRequest<'_>]) -> Vec<Link> {
+        let (mut poll, mut events) = (Poll::new().expect("a poll"), Events::with_capacity(256));
+        let dial = |(at, request)| self.dial(request, &poll, at);
+        let mut links: Vec<Link> = requests.iter().enumerate().map(dial).collect();
+        let (begun, mut missing) = (Instant::now(), links.len());
+        while missing > 0 {
+            assert!(begun.elapsed() < LIMIT, "{missing} clients have no answer");
+            poll.poll(&mut events, Some(Duration::from_secs(1))).expect("a poll");
+            for Token(at) in events.iter().map(mio::event::Event::token) {
+                if links[at].session.is_some() {
+                    continue;
+                }
+                if links[at].go_on().is_err_and(|error| error.kind() != ErrorKind::WouldBlock) {
+                    links[at] = self.dial(&requests[at], &poll, at);
+                }
+                missing -= usize::from(links[at].session.is_some());
+            }
+        }
+        links
+    }
+}
+
+/// Starts a server and runs a storm of so many clients, whose sessions have this timeout.
+///
+/// # Errors
+/// When the server's program is missing.
+pub fn run(clients: usize, timeout_ms: i32) -> Result<Report, String> {
+    zk_agent::sys::limits::raise_open_files();
+    let files = Files::new();
+    let (options, address) = files.secure(Options::new(Kind::Ours));
+    let server = Server::start(options.line(&format!("maxSessionTimeout={timeout_ms}")))?;
+    let tls = Settings { names: Names::Unchecked, ..settings(&files.ca, Some(&files.client)) };
+    let mut crowd = Crowd { address, tls: Client::new(&tls).expect("good files"), dialled: 0 };
+    // The first handshakes bring the server's code and threads into memory.
+    let requests: Vec<_> = (0..clients).map(|_| new_session(timeout_ms)).collect();
+    crowd.connect(&requests[..clients.min(CALM)]);
+    let empty_bytes = resident_bytes(&server);
+    let links: Vec<Link> = requests.chunks(CALM).flat_map(|some| crowd.connect(some)).collect();
+    let idle_bytes = resident_bytes(&server);
+
+    let (reader, (stop, stopped)) = (Conn::open(server.address()), mpsc::channel());
+    let reading = std::thread::spawn(move || read_until(reader, &stopped));
+    let (begun, dialled) = (Instant::now(), crowd.dialled);
+    let sessions: Vec<ConnectResponse> =
+        links.into_iter().filter_map(|link| link.session).collect();
+    let requests = sessions.iter().map(|old| ConnectRequest {
+        session_id: old.session_id,
+        password: Some(&old.password),
+        ..new_session(timeout_ms)
+    });
+    let links = crowd.connect(&requests.collect::<Vec<_>>());
+    let took = begun.elapsed();
+    drop(stop);
+    let back = links.iter().flat_map(|link| &link.session).zip(&sessions);
+    Ok(Report {
+        empty_bytes,
+        idle_bytes,
+        after_bytes: resident_bytes(&server),
+        took,
+        expired: back.filter(|(new, old)| new.session_id != old.session_id).count(),
+        retries: crowd.dialled - dialled - clients,
+        reads: reading.join().expect("the other client is served all the time"),
+    })
+}
+
+/// Reads once a millisecond.
+fn read_until(mut conn: Conn, stopped: &Receiver<()>) -> Vec<Duration> {
+    let mut reads = Vec::new();
+    loop {
+        let begun = Instant::now();
+        conn.stat("/");
+        reads.push(begun.elapsed());
+        if stopped.recv_timeout(Duration::from_millis(1)) != Err(RecvTimeoutError::Timeout) {
+            reads.sort();
+            return reads;
+        }
+    }
+}
+
+fn resident_bytes(server: &Server) -> usize {
+    let status =
+        std::fs::read_to_string(format!("/proc/{}/status", server.pid())).expect("it runs");
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("Linux has it");
+    line.trim_end_matches("kB").trim().parse::<usize>().expect("a number") * 1024
+}
