@@ -334,8 +334,8 @@ impl<C: Core, D: Disk> Server<C, D> {
     /// Tells the core of clients whose handshake of TLS is over.
     fn open_clients(&mut self) {
         let Parts { certificates, clients, .. } = &mut self.parts;
-        if let Some(server) = certificates.as_mut().and_then(|c| c.look(self.now.mono_ms)) {
-            clients.show_certificates(server);
+        if let Some(new) = certificates.as_mut().and_then(|c| c.look(self.now.mono_ms)) {
+            clients.show_certificates(new);
         }
         clients.shake_hands(self.now.mono_ms);
         while let Some(opened) = self.parts.clients.next_opened() {

@@ -2,7 +2,6 @@
 //! lost write. Each server has an address of its own on loopback.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use crate::certificates::{Authority, Wish};
 use crate::ensemble::Ensemble;
@@ -10,9 +9,6 @@ use crate::ensemble::load::{Load, Plan, Use};
 use crate::history::Promises;
 use crate::server::{Kind, Options, Server, free_addresses};
 use crate::tools;
-
-/// How long something may take that a server must do. The machine may be busy.
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// Elections that are held until the wanted server leads.
 const ELECTIONS_MAX: usize = 5;
@@ -145,10 +141,6 @@ impl Rolling {
     /// # Panics
     /// When it does not come.
     pub fn wait_line(&self, at: usize, text: &str) {
-        let deadline = Instant::now() + LIMIT;
-        while !self.ensemble.servers[at].output().contains(text) {
-            assert!(Instant::now() < deadline, "no line {text:?}:\n{}", self.ensemble.output());
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        self.ensemble.servers[at].wait_line(text);
     }
 }

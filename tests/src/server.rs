@@ -227,6 +227,15 @@ impl Server {
         std::fs::read_to_string(self.home().join("output")).unwrap_or_default()
     }
 
+    /// Waits until it has printed this text; a panic when it does not.
+    pub fn wait_line(&self, text: &str) {
+        let deadline = Instant::now() + START_LIMIT;
+        while !self.output().contains(text) {
+            assert!(Instant::now() < deadline, "no line {text:?}:\n{}", self.output());
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+
     /// Ends it at once, by SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {

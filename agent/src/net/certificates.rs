@@ -137,7 +137,7 @@ impl Certificates {
     }
 
     /// Looks at the files when that is due. Returns new certificates that are to be shown from now on.
-    pub fn look(&mut self, now_ms: i64) -> Option<Server> {
+    pub fn look(&mut self, now_ms: i64) -> Option<&InUse> {
         if now_ms >= self.due_ms {
             self.due_ms = now_ms + LOOK_EVERY_MS;
             self.tell_expiry();
@@ -151,7 +151,7 @@ impl Certificates {
             Look::New(stamps, in_use) => {
                 self.replace(*in_use);
                 self.stamps = stamps;
-                Some(self.in_use.server.clone())
+                Some(&self.in_use)
             }
             Look::Refused(stamps, reason) => {
                 self.stamps = stamps;

@@ -4,6 +4,7 @@
 //! [`Clients::release`], so that the core never confuses two clients.
 
 mod counters;
+mod origin;
 mod entry;
 
 use std::collections::{HashMap, VecDeque};

@@ -69,7 +69,7 @@ pub enum Entry {
     Undecided,
     /// The handshake of TLS waits for the client.
     Shaking,
-    /// A helper thread computes for the handshake.
+    /// A helper thread computes for the handshake, or looks up the names in the certificate.
     Computing,
     /// The core knows the client.
     Done,

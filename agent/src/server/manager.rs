@@ -146,7 +146,7 @@ impl<C: Core, D: Disk> Server<C, D> {
                 let known = self.parts.certificates.as_mut();
                 if let Some((known, new)) = known.zip(reloaded.certificates) {
                     known.replace(new);
-                    self.parts.clients.show_certificates(known.in_use().server.clone());
+                    self.parts.clients.show_certificates(known.in_use());
                 }
                 if let Some((peers, new)) = peers.zip(reloaded.peer_certificates) {
                     peers.show_certificates(new);

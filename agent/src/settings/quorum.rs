@@ -9,7 +9,7 @@ use zk_secure::tls::{Client, ClientCertificates, Server};
 
 use crate::settings::given::{Refusal, Values};
 use crate::settings::secure;
-use crate::settings::stores::{Fault, Opened, Stores};
+use crate::settings::stores::{Fault, Opened, Stores, is_off};
 use crate::settings::{EnsembleSettings, PortKind, ensemble};
 
 /// What the names of the keys begin with.
@@ -133,18 +133,15 @@ pub fn hosts_named(own: &Facts) -> Vec<String> {
 fn members(values: &Values) -> Result<PeerNames, Refusal> {
     const NAMES: &str = "ssl.quorum.hostnameVerification";
     const ALL: &str = "every certificate of a trusted issuer makes a member, those of clients too";
-    let is_off = |key: &str| {
-        values.of_family(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("false"))
-    };
     let given = values.text(MEMBERS).map(|text| text.trim().to_ascii_lowercase());
     match given.as_deref() {
-        None | Some("") if is_off(NAMES) => {
+        None | Some("") if is_off(values, NAMES) => {
             values.warn(NAMES, format!("{ALL}; remove it, or set ssl.quorum.members=true"));
             Ok(PeerNames::Ignored)
         }
         None | Some("" | "true") => {
             let names = "ssl.quorum.clientHostnameVerification";
-            if is_off(names) {
+            if is_off(values, names) {
                 let text = "has no effect: certificates are compared with the server list; set \
                             ssl.quorum.members=warn if they don't name the hosts there";
                 values.warn(names, text);

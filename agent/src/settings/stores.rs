@@ -56,6 +56,8 @@ pub struct Stores {
     pub ciphers: Ciphers,
     /// Whether the other side has to show a certificate when it connects.
     pub clients: ClientCertificates,
+    /// Whether the certificate of a client has to name the host that it connects from.
+    pub checks_hosts: bool,
 }
 
 /// Why stores cannot be used.
@@ -135,6 +137,9 @@ impl Stores {
             protocols,
             ciphers,
             clients,
+            // As in Apache's server, the general switch turns this one off too.
+            checks_hosts: is_on(values, &key("clientHostnameVerification"))
+                && !is_off(values, &key("hostnameVerification")),
         })
     }
 
@@ -282,6 +287,11 @@ fn is_on(values: &Values, key: &str) -> bool {
     values.of_family(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
 }
 
+/// Whether a key of a family is set to `false`.
+pub(super) fn is_off(values: &Values, key: &str) -> bool {
+    values.of_family(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("false"))
+}
+
 /// What decides who is let in, and is not honoured here, must not be passed over.
 fn refuse_what_is_missing(values: &Values, family: &str) -> Result<(), Refusal> {
     let key = |name: &str| format!("{family}{name}");
@@ -294,12 +304,6 @@ fn refuse_what_is_missing(values: &Values, family: &str) -> Result<(), Refusal> 
     if values.of_family(&supplier).is_some_and(|text| !text.is_empty()) {
         let remedy = format!("name the stores by {family}keyStore.location and so on");
         return Err(values.refuse(&supplier, "a Java class cannot be used here", remedy));
-    }
-    let names = key("clientHostnameVerification");
-    if family == "ssl." && is_on(values, &names) {
-        let reason = "the names in clients' certificates are not compared with their addresses";
-        let remedy = "leave it out, and let ACLs of the scheme x509 decide".to_owned();
-        return Err(values.refuse(&names, reason, remedy));
     }
     if is_on(values, &key("allowReverseDnsLookup")) {
         values.warn(

@@ -227,7 +227,7 @@ fn the_two_ports_are_not_confused() {
     let tunnel = Tunnel::new(secured.address, &settings);
     assert_eq!(words::ask(tunnel.address(), "ruok"), "imok");
     if !server.kind().is_apache() {
-        assert!(server.output().contains("sends plain text"), "{}", server.output());
+        server.wait_line("sends plain text");
         let conf = words::ask(tunnel.address(), "conf");
         let port = secured.address.port().to_string();
         assert_eq!(words::field(&conf, "secureClientPort"), Some(port.as_str()));
@@ -278,15 +278,8 @@ fn new_certificates_are_taken_while_it_runs() {
     }
     let ann = secured.ca.client("ann");
     let mut before = secured.connects(&secured.settings(Some(&ann))).unwrap();
-    let wait = |line: &str| {
-        let deadline = Instant::now() + PATIENCE;
-        while !server.output().contains(line) {
-            assert!(Instant::now() < deadline, "no line {line:?}:\n{}", server.output());
-            std::thread::sleep(Duration::from_millis(20));
-        }
-    };
     std::fs::write(secured.folder.path().join("zk1.pem"), "nothing").unwrap();
-    wait("certificates: refused");
+    server.wait_line("certificates: refused");
     assert!(secured.connects(&secured.settings(Some(&ann))).is_ok(), "the old one is in use");
     // Another CA for everything: the old clients are strangers from now on.
     let folder = Scratch::new("tls-reload-new");
@@ -298,9 +291,26 @@ fn new_certificates_are_taken_while_it_runs() {
         std::fs::rename(beside, secured.folder.path().join(name)).unwrap();
     }
     server.signal("HUP");
-    wait("certificates: renewed");
+    server.wait_line("certificates: renewed");
     let new = settings(&other.path(), Some(&other.client("new")));
     assert!(secured.connects(&new).is_ok());
     assert!(secured.connects(&settings(&other.path(), Some(&ann))).is_err());
     before.ok(Op::EXISTS, &record::path_watch("/", false));
+}
+
+/// A certificate has to name the host of its client where the settings ask for that. A genuine server refuses every client
+/// then, unless `fips-mode` is off.
+#[test]
+fn a_client_connects_from_the_host_of_its_certificate() {
+    let secured = Secured::new("tls-origin");
+    let server = server!(|o| secured.options(o).line("ssl.clientHostnameVerification=true"));
+    if server.kind().is_apache() {
+        return;
+    }
+    for (host, admitted) in [("127.0.0.1", true), ("localhost", true), ("127.0.0.9", false)] {
+        let wish = Wish { name: "ann".to_owned(), hosts: vec![host.to_owned()], ..Wish::default() };
+        let connected = secured.connects(&secured.settings(Some(&secured.ca.issue(wish))));
+        assert_eq!(connected.is_ok(), admitted, "{host}: {}", server.output());
+    }
+    server.wait_line("names [127.0.0.9], and none of these has the address 127.0.0.1");
 }

@@ -16,6 +16,8 @@ use zk_secure::identity::ClientId;
 use zk_secure::tls::{Error, Sealed, Server};
 
 use super::Clients;
+use super::origin::{Origins, Verdict};
+use crate::net::certificates::InUse;
 use crate::net::complaints::Complaints;
 use crate::net::conn::{Conn, Entry, reset_on_close};
 use crate::net::helpers::Helpers;
@@ -64,6 +66,7 @@ pub struct Entrance {
     /// Slots of the clients whose handshake can go on.
     knocking: VecDeque<u32>,
     helpers: Helpers<Shaken>,
+    origins: Origins,
     opened: Vec<Opened>,
     complaints: Complaints,
 }
@@ -86,6 +89,7 @@ impl Entrance {
             drops_early: secure.drops_early,
             shut: false,
             knocking: VecDeque::new(),
+            origins: Origins::new(secure.stores.checks_hosts, Arc::clone(&waker)),
             helpers: Helpers::new("handshakes", (processors - 1).clamp(1, THREADS_MAX), waker),
             opened: Vec::new(),
             complaints: Complaints::default(),
@@ -122,9 +126,10 @@ impl Clients {
     }
 
     /// Shows new certificates, to clients that come from now on.
-    pub fn show_certificates(&mut self, tls: Server) {
+    pub fn show_certificates(&mut self, new: &InUse) {
         if let Some(entrance) = &mut self.entrance {
-            entrance.tls = tls;
+            entrance.tls = new.server.clone();
+            entrance.origins.is_on = new.stores.checks_hosts;
         }
     }
 
@@ -167,6 +172,9 @@ impl Clients {
     pub fn shake_hands(&mut self, now_ms: i64) {
         while let Some(shaken) = self.next_shaken() {
             self.take_back(shaken, now_ms);
+        }
+        while let Some(verdict) = self.entrance.as_mut().and_then(|e| e.origins.next_verdict()) {
+            self.decide(verdict, now_ms);
         }
         for _ in 0..STEPS_MAX {
             let entrance = self.entrance.as_mut().filter(|entrance| entrance.has_work());
@@ -259,12 +267,23 @@ impl Clients {
         conn.entry = Entry::Shaking;
         // What the socket does not take now waits for its event.
         conn.blocked = conn.stream.flush().is_err();
-        let id = match result {
+        let checked = match result {
             Ok(false) => return self.knock(slot),
-            Ok(true) => entrance.id_of(conn, now_ms),
+            Ok(true) => entrance.origins.check(slot, conn),
             Err(error) => Err(error.to_string()),
         };
-        match id {
+        match checked {
+            Ok(false) => conn.entry = Entry::Computing,
+            checked => self.decide(Verdict { slot, generation, result: checked.map(drop) }, now_ms),
+        }
+    }
+
+    /// Lets a client in whose handshake is over, or refuses it.
+    fn decide(&mut self, Verdict { slot, generation, result }: Verdict, now_ms: i64) {
+        let Some(entrance) = &mut self.entrance else { return };
+        let conn = self.slots.get(slot as usize).and_then(Option::as_ref);
+        let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
+        match result.and_then(|()| entrance.id_of(conn, now_ms)) {
             Ok(id) => self.open(slot, id),
             Err(reason) => {
                 entrance.complaints.tell("net", conn.peer, reason, now_ms);

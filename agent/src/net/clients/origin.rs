@@ -1,0 +1,82 @@
+//! `ssl.clientHostnameVerification`: whether a client connects from a host that its certificate names.
+//!
+//! An address in the certificate decides at once. Names are looked up forward, on threads of their own, so that a slow
+//! name server delays no other handshake. No name is looked up by address: the owner of the address chooses that answer.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use mio::Waker;
+use zk_secure::certificate::{self, printable};
+use zk_secure::tls::Sealed;
+
+use crate::net::conn::Conn;
+use crate::net::helpers::Helpers;
+use crate::settings::{hosts, quorum};
+
+const THREADS: usize = 4;
+/// Names of one certificate that are looked up. Further ones do not count.
+const NAMES_MAX: usize = 8;
+/// Clients that wait for the name server. Further ones are refused.
+const WAITING_MAX: usize = 1024;
+
+/// The result of a look-up for the client of a slot.
+#[derive(Debug)]
+pub(super) struct Verdict {
+    pub slot: u32,
+    pub generation: u32,
+    pub result: Result<(), String>,
+}
+
+/// The check, and its threads.
+#[derive(Debug)]
+pub(super) struct Origins {
+    pub is_on: bool,
+    helpers: Helpers<Verdict>,
+}
+
+impl Origins {
+    pub fn new(is_on: bool, waker: Arc<Waker>) -> Origins {
+        Origins { is_on, helpers: Helpers::new("client-names", THREADS, waker) }
+    }
+
+    /// True when the client may come in now; false when [`Origins::next_verdict`] will decide.
+    ///
+    /// # Errors
+    /// Why it is refused.
+    pub fn check(&mut self, slot: u32, conn: &Conn) -> Result<bool, String> {
+        let chain = conn.stream.sealed().and_then(Sealed::certificates).filter(|_| self.is_on);
+        let Some(leaf) = chain.and_then(|chain| chain.first()) else { return Ok(true) };
+        let facts = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
+        let (from, generation) = (conn.peer.ip(), conn.generation);
+        if facts.addresses.iter().any(|address| address.to_canonical() == from) {
+            return Ok(true);
+        }
+        if self.helpers.under_way() >= WAITING_MAX {
+            return Err(format!(
+                "{WAITING_MAX} clients wait for the name server; put addresses into their certificates"
+            ));
+        }
+        let work = move || Verdict { slot, generation, result: look_up(&facts, from) };
+        let asked = self.helpers.ask(work);
+        asked.map(|()| false).map_err(|error| format!("no thread can look up its names: {error}"))
+    }
+
+    pub fn next_verdict(&mut self) -> Option<Verdict> {
+        self.helpers.next_result()
+    }
+}
+
+fn look_up(facts: &certificate::Facts, from: IpAddr) -> Result<(), String> {
+    let names = quorum::hosts_named(facts);
+    let usable = names.iter().filter(|name| hosts::odd_character(name).is_none());
+    if usable.take(NAMES_MAX).any(|name| hosts::addresses(name).contains(&from)) {
+        return Ok(());
+    }
+    Err(format!(
+        "the certificate of {} names [{}], and none of these has the address {from}; issue one with that \
+         address, or remove ssl.clientHostnameVerification",
+        printable(&facts.subject),
+        printable(&names.join(", "))
+    ))
+}
