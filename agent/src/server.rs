@@ -400,7 +400,7 @@ impl<C: Core, D: Disk> Server<C, D> {
                 Item::Refused(why) => {
                     log::debug!("net: refused conn={slot} reason=\"{why}\"");
                     if first && why.is_tls() {
-                        self.parts.clients.send_now(slot, &client_port::NO_TLS);
+                        self.parts.clients.refuse_tls(slot, why, self.now.mono_ms);
                     }
                     batch.ended = true;
                     break;

@@ -138,9 +138,9 @@ pub struct Connection {
 pub fn connections(text: &str) -> Vec<Connection> {
     text.lines()
         .filter_map(|line| {
-            let (client, rest) = line.trim().strip_prefix('/')?.rsplit_once('(')?;
+            let (client, rest) = line.trim().strip_prefix('/')?.split_once('(')?;
             let client = client.rsplit_once('[').map_or(client, |(address, _)| address);
-            let fields = rest.trim_end_matches(')').split(',');
+            let fields = rest.split_once(')')?.0.split(',');
             let fields = fields.filter_map(|field| field.split_once('='));
             let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned()));
             Some(Connection { client: client.to_owned(), fields: fields.collect() })

@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
 
 use zk_core::{ConnId, Now};
+use zk_secure::certificate;
 
 use crate::admin::view::{ClientStatus, Latency, View};
 use crate::net::Clients;
@@ -75,7 +76,16 @@ fn connection(out: &mut String, conn: &Conn, status: &ClientStatus, full: bool) 
             latency.max_ms
         );
     }
-    out.push_str(")\n");
+    out.push(')');
+    // After the bracket, where patterns for Apache's lines have ended.
+    if let Some(sealed) = conn.stream.sealed().filter(|sealed| full && sealed.is_open()) {
+        let _ = write!(out, " tls={}", sealed.protocol());
+        let leaf = sealed.certificates().and_then(|chain| chain.first());
+        if let Some(Ok(subject)) = leaf.map(|leaf| certificate::subject(leaf)) {
+            let _ = write!(out, " subject={}", certificate::printable(&subject));
+        }
+    }
+    out.push('\n');
 }
 
 /// `n expire at DATE:` for each bucket, with one indented line per member. `sets` holds times of

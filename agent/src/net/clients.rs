@@ -14,6 +14,7 @@ use mio::event::Event;
 use mio::{Interest, Registry, Token};
 
 use crate::net::batch::Batch;
+use crate::net::complaints::Complaints;
 use crate::net::conn::{
     Conn, Entry, OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, READ_DIRECT_BYTES, Sent, reset_on_close,
 };
@@ -66,6 +67,8 @@ pub struct Clients {
     large_bytes: usize,
     /// How clients with TLS come in; `None` where no port takes them.
     entrance: Option<Box<Entrance>>,
+    /// Clients that were refused for TLS on a port without it.
+    misdirected: Complaints,
     /// What has happened.
     pub counters: Counters,
     /// Probability with which the throttle drops handshakes, from 0 to 1, for operators.
@@ -96,6 +99,7 @@ impl Clients {
             output_bytes: 0,
             large_bytes: 0,
             entrance: None,
+            misdirected: Complaints::default(),
             counters: Counters::default(),
             drop_probability: 0.0,
         }

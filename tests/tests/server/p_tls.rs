@@ -228,6 +228,9 @@ fn the_two_ports_are_not_confused() {
     assert_eq!(words::ask(tunnel.address(), "ruok"), "imok");
     if !server.kind().is_apache() {
         server.wait_line("sends plain text");
+        server.wait_line("speaks TLS to a port without it");
+        let cons = words::ask(tunnel.address(), "cons");
+        assert!(cons.contains(") tls=TLSv1.3 subject=CN=ann,O=Example\n"), "{cons}");
         let conf = words::ask(tunnel.address(), "conf");
         let port = secured.address.port().to_string();
         assert_eq!(words::field(&conf, "secureClientPort"), Some(port.as_str()));

@@ -18,6 +18,7 @@ use zk_secure::tls::{Error, Sealed, Server};
 use super::Clients;
 use super::origin::{Origins, Verdict};
 use crate::net::certificates::InUse;
+use crate::net::client_port::{BadLength, NO_TLS};
 use crate::net::complaints::Complaints;
 use crate::net::conn::{Conn, Entry, reset_on_close};
 use crate::net::helpers::Helpers;
@@ -152,6 +153,13 @@ impl Clients {
         entrance.shaking += usize::from(admitted);
         self.counters.handshakes_exceeded += u64::from(!admitted);
         admitted
+    }
+
+    /// Answers a client that speaks TLS to a port without it, and logs that.
+    pub fn refuse_tls(&mut self, slot: u32, why: BadLength, now_ms: i64) {
+        let Some(peer) = self.get(slot).map(|conn| conn.peer) else { return };
+        self.misdirected.tell("net", peer, why, now_ms);
+        self.send_now(slot, &NO_TLS);
     }
 
     /// A connection is gone; it may have been at its handshake.
