@@ -59,6 +59,16 @@ impl Secured {
         if self.clients.is_some() {
             out.push(("tls_handshake_exceeded", exceeded as i64));
         }
+        for (tally, refused, list) in [
+            (&self.clients, "tls_files_refused", "tls_crl_days"),
+            (&self.servers, "quorum_tls_files_refused", "quorum_tls_crl_days"),
+        ] {
+            let Some(tally) = tally else { continue };
+            out.push((refused, i64::from(tally.files_refused())));
+            out.extend(
+                tally.revoked_until_s().map(|at_s| (list, days_left(at_s, now.wall_ms / 1000))),
+            );
+        }
         out
     }
 
@@ -74,14 +84,18 @@ impl Secured {
         }
     }
 
-    /// The certificate that ends first, if that is soon or has been: a few words for the service manager.
+    /// The certificate that ends first, if that is soon or has been, or else files that were refused: a few
+    /// words for the service manager.
     pub fn warning(&self, now: Now) -> Option<String> {
         let (whom, expires_s) = self.certificates().min_by_key(|(_, expires_s)| *expires_s)?;
         let day = certificate::day(expires_s);
         match days_left(expires_s, now.wall_ms / 1000) {
             ..0 => Some(format!("CERTIFICATE for {whom} expired on {day}")),
             0..=DAYS_TOLD => Some(format!("CERTIFICATE for {whom} expires on {day}")),
-            _ => None,
+            _ => {
+                let refused = self.clients.iter().chain(&self.servers).any(|t| t.files_refused());
+                refused.then(|| "CERTIFICATE files refused, see the log".to_owned())
+            }
         }
     }
 
@@ -128,6 +142,6 @@ mod tests {
         let secured = Secured { clients: end(DAY_S), servers: None };
         let figures = secured.figures(3, at_day(0));
         assert_eq!(figures[0], ("tls_certificate_days", 1));
-        assert_eq!(figures[3..], [("tls_handshake_exceeded", 3)]);
+        assert_eq!(figures[3..], [("tls_handshake_exceeded", 3), ("tls_files_refused", 0)]);
     }
 }

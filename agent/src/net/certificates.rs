@@ -1,12 +1,14 @@
 //! Takes new certificates into use while the server runs.
 //!
 //! The files are looked at every ten seconds, on a helper thread. Files that cannot be used change nothing: the
-//! certificate in use stays, and the log names the reason. The log warns some days before it expires.
+//! certificate in use stays, and the log names the reason. The log warns some days before it expires, and so for
+//! the certificates of other servers.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mio::Waker;
-use zk_secure::certificate;
+use zk_secure::certificate::{self, Facts, printable};
 use zk_secure::tls::{Client, Server, Tally};
 
 use crate::net::helpers::Helpers;
@@ -19,6 +21,30 @@ const LOOK_EVERY_MS: i64 = 10_000;
 const DAY_S: i64 = 86_400;
 /// Days before a certificate expires on which the log has a line about it.
 const DAYS_TOLD: [i64; 5] = [1, 3, 7, 14, 30];
+/// Certificates of other servers whose end is watched. Further ones are not.
+const OTHERS_MAX: usize = 256;
+
+/// The end of something, and what the log has about it.
+#[derive(Debug)]
+struct Expiry {
+    at_s: i64,
+    /// The smallest of [`DAYS_TOLD`] that has its line; -1 after the end.
+    told_days: i64,
+}
+
+impl Expiry {
+    fn new(at_s: i64) -> Expiry {
+        Expiry { at_s, told_days: i64::MAX }
+    }
+
+    /// The last day and the days that are left, when another line is due.
+    fn take_due(&mut self) -> Option<(String, i64)> {
+        let left = days_left(self.at_s, now_s());
+        let step = [-1].into_iter().chain(DAYS_TOLD).find(|days| left <= *days);
+        self.told_days = step.filter(|step| *step < self.told_days)?;
+        Some((certificate::day(self.at_s), left))
+    }
+}
 
 /// Certificates as they are in use.
 #[derive(Clone, Debug)]
@@ -48,15 +74,18 @@ pub struct Certificates {
     stamps: Vec<Stamp>,
     helper: Helpers<Look>,
     due_ms: i64,
-    /// The smallest of [`DAYS_TOLD`] that the log has a line about.
-    told_days: i64,
+    own: Option<Expiry>,
+    /// Of the lists of revoked certificates.
+    revoked: Option<Expiry>,
+    /// Of other servers' certificates, by subject and hosts.
+    others: BTreeMap<String, Expiry>,
 }
 
 impl InUse {
     /// Opens the files of these settings.
     ///
     /// # Errors
-    /// When they cannot be used; a certificate that has expired is of no use either.
+    /// When they cannot be used.
     pub fn open(stores: &Stores) -> Result<InUse, String> {
         let (server, client, opened) = if stores.family == quorum::FAMILY {
             let (ends, opened) = quorum::open(stores).map_err(|fault| fault.text)?;
@@ -66,12 +95,6 @@ impl InUse {
             (server, None, opened)
         };
         let expires_s = opened.own.map(|own| own.not_after);
-        if let Some(expires_s) = expires_s.filter(|expires_s| *expires_s < now_s()) {
-            return Err(format!(
-                "the certificate expired on {}; issue a new one",
-                certificate::day(expires_s)
-            ));
-        }
         for text in opened.warnings {
             log::warn!("certificates: {text}");
         }
@@ -88,6 +111,8 @@ impl InUse {
     /// Counts handshakes there, and notes there when the certificate ends.
     fn count_by(&mut self, tally: &Arc<Tally>) {
         tally.set_expires_s(self.expires_s);
+        tally.set_revoked_until_s(self.server.tally().revoked_until_s());
+        tally.set_files_refused(false);
         self.server.count_by(tally);
         if let Some(client) = &mut self.client {
             client.count_by(tally);
@@ -108,8 +133,16 @@ impl Certificates {
         in_use.count_by(&tally);
         let stamps = in_use.stores.stamps();
         let helper = Helpers::new("certificates", 1, waker);
-        let mut new = Certificates { in_use, stamps, helper, due_ms: 0, told_days: i64::MAX };
-        new.tell_expiry();
+        let mut new = Certificates {
+            in_use,
+            stamps,
+            helper,
+            due_ms: 0,
+            own: None,
+            revoked: None,
+            others: BTreeMap::new(),
+        };
+        new.watch_own();
         new
     }
 
@@ -123,8 +156,18 @@ impl Certificates {
         self.due_ms
     }
 
-    /// Other ones are in use, because the settings were read again.
-    pub fn replace(&mut self, mut in_use: InUse) {
+    /// Takes what the files hold now.
+    ///
+    /// # Errors
+    /// When that is another certificate which has expired: the old ones stay in use.
+    pub fn replace(&mut self, mut in_use: InUse) -> Result<(), String> {
+        let is_other = in_use.expires_s != self.in_use.expires_s;
+        if let Some(at_s) = in_use.expires_s.filter(|at_s| is_other && *at_s < now_s()) {
+            let (file, day) = (in_use.stores.shown(), certificate::day(at_s));
+            let reason = format!("{file} is not taken: it expired on {day}; issue a new one");
+            self.refuse(&reason);
+            return Err(reason);
+        }
         in_use.count_by(self.in_use.server.tally());
         let stamps = in_use.stores.stamps();
         if stamps != self.stamps {
@@ -132,8 +175,33 @@ impl Certificates {
         }
         self.stamps = stamps;
         self.in_use = in_use;
-        self.told_days = i64::MAX;
+        self.watch_own();
+        Ok(())
+    }
+
+    fn refuse(&self, reason: &str) {
+        self.in_use.server.tally().set_files_refused(true);
+        log::error!("certificates: refused reason=\"{reason}\" (the old ones stay in use)");
+    }
+
+    fn watch_own(&mut self) {
+        self.own = self.in_use.expires_s.map(Expiry::new);
+        self.revoked = self.in_use.server.tally().revoked_until_s().map(Expiry::new);
         self.tell_expiry();
+    }
+
+    /// Another server has shown this certificate.
+    pub fn watch_other(&mut self, facts: &Facts) {
+        let name =
+            printable(&format!("{} for {}", facts.subject, quorum::hosts_named(facts).join(", ")));
+        let is_new = match self.others.get(&name) {
+            Some(known) => known.at_s != facts.not_after,
+            None => self.others.len() < OTHERS_MAX,
+        };
+        if is_new {
+            self.others.insert(name, Expiry::new(facts.not_after));
+            self.tell_expiry();
+        }
     }
 
     /// Looks at the files when that is due. Returns new certificates that are to be shown from now on.
@@ -149,32 +217,41 @@ impl Certificates {
         match self.helper.next_result()? {
             Look::Same => None,
             Look::New(stamps, in_use) => {
-                self.replace(*in_use);
+                let is_taken = self.replace(*in_use).is_ok();
                 self.stamps = stamps;
-                Some(&self.in_use)
+                is_taken.then_some(&self.in_use)
             }
             Look::Refused(stamps, reason) => {
                 self.stamps = stamps;
-                log::error!("certificates: refused reason=\"{reason}\" (the old ones stay in use)");
+                self.refuse(&reason);
                 None
             }
         }
     }
 
-    /// A line for the operator some days before our certificate ends, and when it has ended.
+    /// Logs what ends in some days, or has ended.
     fn tell_expiry(&mut self) {
-        let Some(expires_s) = self.in_use.expires_s else { return };
-        let left = days_left(expires_s, now_s());
-        let step =
-            if left < 0 { Some(-1) } else { DAYS_TOLD.into_iter().find(|days| left <= *days) };
-        let Some(step) = step.filter(|step| *step < self.told_days) else { return };
-        self.told_days = step;
-        let (file, day) = (self.in_use.stores.shown(), certificate::day(expires_s));
-        match left {
-            ..0 => log::error!(
-                "certificates: expired on={day} file={file} (the other side refuses it)"
-            ),
-            _ => log::warn!("certificates: expires on={day} days={left} file={file}"),
+        if let Some((day, left)) = self.own.as_mut().and_then(Expiry::take_due) {
+            let file = self.in_use.stores.shown();
+            match left {
+                ..0 => log::error!(
+                    "certificates: expired on={day} file={file} (the other side refuses it)"
+                ),
+                _ => log::warn!("certificates: expires on={day} days={left} file={file}"),
+            }
+        }
+        if let Some((day, ..0)) = self.revoked.as_mut().and_then(Expiry::take_due) {
+            let family = self.in_use.stores.family;
+            log::warn!(
+                "certificates: crl_expired on={day} key={family}crlFile (it is still used; get a new list from the CA)"
+            );
+        }
+        for (name, expiry) in &mut self.others {
+            if let Some((day, left)) = expiry.take_due() {
+                log::warn!(
+                    "certificates: peer_expires on={day} days={left} certificate={name:?} (as shown when it last connected)"
+                );
+            }
         }
     }
 }

@@ -145,11 +145,11 @@ impl<C: Core, D: Disk> Server<C, D> {
                 reloaded.told.extend(logins);
                 let known = self.parts.certificates.as_mut();
                 if let Some((known, new)) = known.zip(reloaded.certificates) {
-                    known.replace(new);
+                    reloaded.told.extend(known.replace(new).err());
                     self.parts.clients.show_certificates(known.in_use());
                 }
                 if let Some((peers, new)) = peers.zip(reloaded.peer_certificates) {
-                    peers.show_certificates(new);
+                    reloaded.told.extend(peers.show_certificates(new).err());
                 }
                 Ok(reloaded.told)
             }

@@ -101,6 +101,18 @@ pub fn read(der: &[u8]) -> Result<Facts, Malformed> {
     Ok(facts)
 }
 
+/// When a list of revoked certificates is out of date, in seconds since 1970.
+pub fn next_update(list: &[u8]) -> Result<i64, Malformed> {
+    const FIELD: &str = "list of revoked certificates";
+    let mut reader =
+        Reader::new(list).inside(der::SEQUENCE, FIELD)?.inside(der::SEQUENCE, FIELD)?;
+    reader.optional(der::INTEGER, "version")?;
+    for field in ["signature algorithm", "issuer", "date thisUpdate"] {
+        reader.any(field)?;
+    }
+    date(reader.any("date nextUpdate")?, "date nextUpdate")
+}
+
 /// The parts of a certificate, in their order.
 struct Fields<'a> {
     version: u8,

@@ -122,7 +122,10 @@ impl Server {
         config.session_storage = Arc::new(NoServerSessionStorage {});
         // Each costs the server an encryption and 1 KB on the wire, and clients use one.
         config.send_tls13_tickets = 1;
-        Ok(Server { config: Arc::new(config), tally: Arc::default() })
+        let tally = Tally::default();
+        let dates = settings.revoked.iter().filter_map(|list| certificate::next_update(list).ok());
+        tally.set_revoked_until_s(dates.min());
+        Ok(Server { config: Arc::new(config), tally: Arc::new(tally) })
     }
 
     /// A connection that a client has opened.

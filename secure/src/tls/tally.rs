@@ -1,7 +1,7 @@
 //! What operators want to know of an end of TLS: what became of its handshakes, and when its certificate ends.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
 
 /// No date is known.
 const NEVER: i64 = i64::MAX;
@@ -12,12 +12,15 @@ pub struct Tally {
     done: AtomicU64,
     failed: AtomicU64,
     expires_s: AtomicI64,
+    revoked_until_s: AtomicI64,
+    files_refused: AtomicBool,
 }
 
 impl Default for Tally {
     fn default() -> Tally {
-        let (done, failed) = Default::default();
-        Tally { done, failed, expires_s: AtomicI64::new(NEVER) }
+        let (done, failed, files_refused) = Default::default();
+        let [expires_s, revoked_until_s] = [NEVER; 2].map(AtomicI64::new);
+        Tally { done, failed, expires_s, revoked_until_s, files_refused }
     }
 }
 
@@ -35,6 +38,26 @@ impl Tally {
     /// When the certificate ends that is shown now, in seconds since 1970, if that is known.
     pub fn expires_s(&self) -> Option<i64> {
         Some(self.expires_s.load(Relaxed)).filter(|expires_s| *expires_s != NEVER)
+    }
+
+    /// When the first list of revoked certificates is out of date, in seconds since 1970, if one names a time.
+    pub fn revoked_until_s(&self) -> Option<i64> {
+        Some(self.revoked_until_s.load(Relaxed)).filter(|until_s| *until_s != NEVER)
+    }
+
+    /// Other lists are in use.
+    pub fn set_revoked_until_s(&self, until_s: Option<i64>) {
+        self.revoked_until_s.store(until_s.unwrap_or(NEVER), Relaxed);
+    }
+
+    /// Whether the files were refused when they last changed, so that older certificates are in use.
+    pub fn files_refused(&self) -> bool {
+        self.files_refused.load(Relaxed)
+    }
+
+    /// The files were read again.
+    pub fn set_files_refused(&self, refused: bool) {
+        self.files_refused.store(refused, Relaxed);
     }
 
     /// Another certificate is shown.

@@ -120,7 +120,7 @@ fn an_expired_certificate_does_not_change_readiness() {
 /// rows for theirs.
 #[test]
 fn the_certificate_between_servers_is_shown() {
-    let files = files(Some(40));
+    let files = files(Some(20));
     let lines = [
         "sslQuorum=true".to_owned(),
         format!("ssl.quorum.keyStore.location={}", files.server.display()),
@@ -131,11 +131,38 @@ fn the_certificate_between_servers_is_shown() {
     let Some(mut ensemble) = tools::need(started) else { return };
     let leader = ensemble.wait_serving(3);
     let text = ask(ensemble.address(leader), "mntr");
-    assert_eq!(figure(&text, "zk_quorum_tls_certificate_days"), 40, "{text}");
+    assert_eq!(figure(&text, "zk_quorum_tls_certificate_days"), 20, "{text}");
     // Each of the others has a connection for proposals.
     assert!(figure(&text, "zk_quorum_tls_handshakes") >= 2, "{text}");
     assert!(field(&text, "zk_quorum_unsuccessful_handshake").is_some(), "{text}");
     assert!(!text.contains("zk_tls_"), "clients have no TLS: {text}");
     let text = ask(ensemble.address(leader), "srvr");
-    assert!(text.ends_with("\nCertificate days left: servers 40\n"), "{text}");
+    assert!(text.ends_with("\nCertificate days left: servers 20\n"), "{text}");
+    ensemble.servers[leader].wait_line("days=20 certificate=\"CN=server,O=Example for localhost");
+}
+
+/// Goal: a reload does not put an expired certificate in the place of a good one, and monitoring sees that. A list of
+/// revoked certificates keeps its clients out, and its date is shown.
+#[test]
+fn refused_files_and_revoked_certificates_are_shown() {
+    let files = files(Some(50));
+    let eve = files.authority.client("eve");
+    let list = format!("ssl.crlFile={}", files.authority.revoke(&eve).display());
+    let (options, secure) = files.secure(Options::new(Kind::Ours).line(&list));
+    let Some(server) = tools::need(Server::start(options)) else { return };
+    let connects = |own| {
+        let tunnel = Tunnel::new(secure, &settings(&files.ca, Some(own)));
+        Conn::with(tunnel.address(), &new_session(30_000)).is_some()
+    };
+    let row = |name| figure(&ask(server.address(), "mntr"), name);
+    assert!((0..=1).contains(&row("zk_tls_crl_days")), "the list is good for a day");
+    for (days, line, rows) in
+        [(None, "is not taken: it expired", [50, 1]), (Some(60), "certificates: renewed", [60, 0])]
+    {
+        renew(&files, days);
+        server.signal("HUP");
+        server.wait_line(line);
+        assert_eq!(["zk_tls_certificate_days", "zk_tls_files_refused"].map(row), rows);
+        assert!(connects(&files.client) && !connects(&eve));
+    }
 }

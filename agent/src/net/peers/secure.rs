@@ -104,10 +104,11 @@ pub(super) fn why_no_tls(stream: &Option<Stream>, first: &[u8]) -> Option<&'stat
 
 impl Peers {
     /// Shows new certificates, on connections that begin from now on.
-    pub fn show_certificates(&mut self, new: InUse) {
-        if let Some(secure) = &mut self.secure {
-            secure.certificates.replace(new);
-        }
+    ///
+    /// # Errors
+    /// Why the old ones stay in use.
+    pub fn show_certificates(&mut self, new: InUse) -> Result<(), String> {
+        self.secure.as_mut().map_or(Ok(()), |secure| secure.certificates.replace(new))
     }
 
     /// Goes on with the handshakes for which a helper is done, and looks for new certificates.
@@ -200,12 +201,12 @@ impl Peers {
         let Shaken { peer, sealed, result } = shaken;
         // It may have taken too long, or the core may not want it any more.
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let Some(stream) = &mut link.stream else { return };
+        let (Some(stream), Some(secure)) = (&mut link.stream, &mut self.secure) else { return };
         stream.seal(sealed);
         link.phase = Phase::Shaking;
         let shown = match result {
             Ok(false) => return self.go_on(peer),
-            Ok(true) => shown(stream.sealed(), link.address),
+            Ok(true) => shown(stream.sealed(), link.address, &mut secure.certificates),
             Err(error) => {
                 // An alert may wait, which is the other side's only hint.
                 let _ = stream.flush();
@@ -302,10 +303,15 @@ impl Peers {
 
 /// What the certificate of the other side names. None without one, which the settings allow only where
 /// certificates do not decide about members.
-fn shown(sealed: Option<&Sealed>, from: Option<SocketAddr>) -> Result<Option<Shown>, String> {
+fn shown(
+    sealed: Option<&Sealed>,
+    from: Option<SocketAddr>,
+    watched: &mut Certificates,
+) -> Result<Option<Shown>, String> {
     let leaf = sealed.and_then(Sealed::certificates).and_then(|chain| chain.first());
     let Some(leaf) = leaf else { return Ok(None) };
     let facts = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
+    watched.watch_other(&facts);
     let names = quorum::hosts_named(&facts);
     let subject = match from {
         Some(address) => format!("{} from {}", facts.subject, address.ip().to_canonical()),
