@@ -32,7 +32,8 @@ impl fmt::Display for BadEscape {
 /// Whether the value of a key is a secret: no program of ours prints it.
 pub fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    key.contains("password") || key.contains("superdigest")
+    // A key that is misspelt is named in a warning, and its value is a secret all the same.
+    ["passw", "pasw", "passphrase", "superdigest"].iter().any(|part| key.contains(part))
 }
 
 /// Reads a whole text.

@@ -83,7 +83,7 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
     let (data_dir, log_dir) = directories(values, source)?;
     let place = Place { file: source.file.as_deref(), data_dir: &data_dir };
     let mut ensemble = ensemble(values, place, &mut list, source.own_addresses)?;
-    let tls = quorum::read(values, ensemble.as_ref(), source.elsewhere)?;
+    let tls = quorum::read(values, ensemble.as_ref())?;
     let logins = quorum_sasl::read(values, source, ensemble.as_ref())?;
     if let Some(ensemble) = &mut ensemble {
         (ensemble.peers.tls, ensemble.peers.sasl) = (tls, logins);

@@ -5,7 +5,7 @@
 
 use zk_core::{PeerNames, is_named};
 use zk_secure::certificate::{Facts, printable};
-use zk_secure::tls::{Client, ClientCertificates, Server};
+use zk_secure::tls::{Client, ClientCertificates, Server, trial};
 
 use crate::settings::given::{Refusal, Values};
 use crate::settings::secure;
@@ -42,15 +42,13 @@ pub struct Ends {
     pub client: Client,
 }
 
-/// Reads the settings; `None` where there is no TLS between servers. `elsewhere`: the files are those of
-/// another host.
+/// Reads the settings; `None` where there is no TLS between servers.
 ///
 /// # Errors
 /// When something is not understood, or what protects the ensemble cannot be honoured.
 pub fn read(
     values: &Values,
     ensemble: Option<&EnsembleSettings>,
-    elsewhere: bool,
 ) -> Result<Option<QuorumTls>, Refusal> {
     let (dials, takes_both) = (values.flag(DIALS, false), values.flag(TAKES_BOTH, false));
     let members = members(values)?;
@@ -77,15 +75,18 @@ pub fn read(
     check_stores(values, &stores, members)?;
     let accepts = if takes_both { PortKind::Either } else { PortKind::Secure };
     let mut tls = QuorumTls { dials, accepts, stores, opened: None, members };
-    if elsewhere {
-        // The file may be that of another host; if it is here, it is looked at.
-        if let Ok(opened) = tls.stores.open() {
-            check_own(values, &opened, members, ensemble);
+    let (ends, opened) = match open(&tls.stores) {
+        Ok(opened) => opened,
+        // The files are those of another host, perhaps.
+        Err(fault) => {
+            values.put_off(secure::refusal(values, fault));
+            return Ok(Some(tls));
         }
-        return Ok(Some(tls));
+    };
+    if let Err(reason) = trial(&opened.tls) {
+        let text = format!("a server with the same trust store refuses this certificate: {reason}");
+        values.warn("ssl.quorum.keyStore.location", text);
     }
-    let opened = open(&tls.stores).map_err(|fault| secure::refusal(values, fault))?;
-    let (ends, opened) = opened;
     check_own(values, &opened, members, ensemble);
     for text in opened.warnings {
         values.warn("ssl.quorum.keyStore.location", text);

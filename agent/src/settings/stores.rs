@@ -213,6 +213,12 @@ impl Stores {
             Password::Text(text) => text.clone(),
             Password::File(path) => {
                 let bytes = read(path, PASSWORD_BYTES_MAX).map_err(|error| unread(path, error))?;
+                if std::fs::metadata(path).is_ok_and(|meta| meta.mode() & 0o004 != 0) {
+                    warnings.push(format!(
+                        "{}: every user can read this password; run chmod o-r on it",
+                        path.display()
+                    ));
+                }
                 let text = String::from_utf8_lossy(&bytes).into_owned();
                 let text = text.trim_start_matches('\u{feff}');
                 text.strip_suffix('\n').unwrap_or(text).trim_end_matches('\r').to_owned()

@@ -5,3 +5,4 @@ mod advisories;
 mod expiry;
 mod secrets;
 mod storm;
+mod stores;

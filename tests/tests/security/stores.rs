@@ -1,0 +1,41 @@
+//! What `check-config` finds in stores before a server depends on them.
+
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+use zk_tests::certificates::Wish;
+use zk_tests::secured::Files;
+use zk_tests::server::our_binary;
+use zk_tests::tools;
+
+#[test]
+fn stores_between_servers_are_tried() {
+    let Some(agent) = tools::need(our_binary()) else { return };
+    let files = Files::new();
+    let check = |line: &str| {
+        let (home, own, ca) = (files.home().display(), files.server.display(), files.ca.display());
+        let text = format!(
+            "dataDir={home}\nclientPort=2181\ninitLimit=5\nsyncLimit=2\nsslQuorum=true\n\
+             server.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4\nserver.3=127.0.0.1:5:6\n\
+             ssl.quorum.keyStore.location={own}\nssl.quorum.trustStore.location={ca}\n{line}\n"
+        );
+        let mut command = Command::new(&agent);
+        let ran = command.arg("check-config").arg(files.write("zoo.cfg", &text)).output().unwrap();
+        String::from_utf8([ran.stdout, ran.stderr].concat()).unwrap()
+    };
+    assert!(!check("").contains("this certificate"), "{}", check(""));
+    assert!(!check("ssl.quorum.keyStore.pasword=hidden").contains("hidden"));
+
+    let password = files.write("password", "");
+    for (mode, warns) in [(0o644, true), (0o640, false)] {
+        std::fs::set_permissions(&password, PermissionsExt::from_mode(mode)).unwrap();
+        let printed = check(&format!("ssl.quorum.keyStore.passwordPath={}", password.display()));
+        assert_eq!(printed.contains("every user can read"), warns, "{printed}");
+    }
+
+    let (name, hosts) = ("server".to_owned(), vec!["127.0.0.1".to_owned()]);
+    files.authority.issue(Wish { name, hosts, usage: (true, false), ..Wish::default() });
+    assert!(check("").contains("refuses this certificate"), "{}", check(""));
+    std::fs::remove_file(&files.server).unwrap();
+    assert!(check("").contains("server.pem: No such file"), "{}", check(""));
+}
