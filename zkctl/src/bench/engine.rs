@@ -13,7 +13,7 @@ use hdrhistogram::Histogram;
 use mio::{Events, Interest, Poll, Token};
 use zk_wire::Code;
 
-use crate::bench::link::{Done, Link};
+use crate::bench::link::{CHUNK, Done, Link};
 
 /// Largest latency that is told apart, in ns: an hour.
 const LATENCY_NS_MAX: u64 = 3_600_000_000_000;
@@ -105,6 +105,8 @@ struct Run<'a> {
     sent: u64,
     /// The load has no more.
     spent: bool,
+    /// What all links read into.
+    shared: Vec<u8>,
 }
 
 /// Drives links with a load until its end, or until `stop`.
@@ -125,7 +127,8 @@ pub fn run(
     }
     let start = Instant::now();
     let outcome = Outcome::new(classes);
-    let mut run = Run { links, load, pace, start, outcome, sent: 0, spent: false };
+    let mut run =
+        Run { links, load, pace, start, outcome, sent: 0, spent: false, shared: vec![0; CHUNK] };
     let end = pace.measured.map(|measured| pace.warmup + measured);
     let mut done: Vec<Done> = Vec::new();
     (0..run.links.len()).for_each(|at| run.refill(at));
@@ -239,7 +242,7 @@ impl Run<'_> {
     fn receive(&mut self, at: usize, done: &mut Vec<Done>) {
         done.clear();
         let alive = self.links[at].fault.is_none();
-        self.links[at].receive(done);
+        self.links[at].receive(&mut self.shared, done);
         let now_ns = self.now_ns();
         let from_ns = self.pace.warmup.as_nanos() as u64;
         let to_ns = self.pace.measured.map_or(u64::MAX, |m| from_ns + m.as_nanos() as u64);

@@ -24,7 +24,7 @@ use crate::secure;
 const REPLY_BYTES_MAX: usize = 16 << 20;
 
 /// Bytes that one read takes.
-const CHUNK: usize = 64 << 10;
+pub const CHUNK: usize = 64 << 10;
 
 /// What was sent and has no answer yet.
 #[derive(Clone, Copy, Debug)]
@@ -201,11 +201,10 @@ impl Link {
         }
     }
 
-    /// Reads behind what is there already; true with it when more may be there.
-    fn read(&mut self, have: usize) -> io::Result<(usize, bool)> {
-        let to = &mut self.input[have..];
+    /// Reads once; true with it when more may be there.
+    fn read(&mut self, to: &mut [u8]) -> io::Result<(usize, bool)> {
         let Some(sealed) = &mut self.sealed else {
-            return self.stream.read(to).map(|count| (count, count == CHUNK));
+            return self.stream.read(to).map(|count| (count, count == to.len()));
         };
         let count = sealed.read(&mut self.stream, to)?;
         Ok((count, sealed.has_more() || !sealed.is_drained()))
@@ -230,19 +229,16 @@ impl Link {
         }
     }
 
-    /// Takes what has arrived.
-    pub fn receive(&mut self, done: &mut Vec<Done>) {
+    /// Takes what has arrived, through a buffer that all links of a thread share.
+    pub fn receive(&mut self, shared: &mut [u8], done: &mut Vec<Done>) {
         loop {
-            let have = self.input.len();
-            self.input.resize(have + CHUNK, 0);
-            let read = self.read(have);
-            self.input.truncate(have + read.as_ref().map_or(0, |(count, _)| *count));
-            match read {
+            match self.read(shared) {
                 Ok((0, _)) => {
                     self.fault = Some("the server closed the connection".to_owned());
                     break;
                 }
-                Ok((_, may_have_more)) => {
+                Ok((count, may_have_more)) => {
+                    self.input.extend_from_slice(&shared[..count]);
                     self.cut(done);
                     if !may_have_more {
                         return;
