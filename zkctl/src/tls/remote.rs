@@ -13,6 +13,8 @@ use crate::host;
 const ANSWER_BYTES_MAX: u64 = 4 << 20;
 /// What is kept of its errors, in bytes.
 const ERROR_BYTES_MAX: u64 = 4 << 10;
+/// The line that each script prints first. What stands before it is from the login shell, such as a greeting.
+const BEGIN: &str = "zkctl-script-begins";
 
 /// A host.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +64,7 @@ impl Remote {
     /// Runs a script to its end; what it has printed.
     pub fn run(&self, script: &str, input: &[u8]) -> Result<String> {
         let failed = |why: &str| Failure::new(exit::FAILED, format!("{}: {why}", self.name));
-        let mut command = self.command(script);
+        let mut command = self.command(&format!("echo {BEGIN}; {script}"));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| failed(&error.to_string()))?;
         let mut stdin = child.stdin.take().expect("it is piped");
@@ -77,7 +79,9 @@ impl Remote {
         });
         let status = child.wait().map_err(|error| failed(&error.to_string()))?;
         if status.success() {
-            return Ok(out);
+            let answer = out.split_once(&format!("{BEGIN}\n")).map(|(_, answer)| answer.to_owned());
+            return answer
+                .ok_or_else(|| failed("the login there runs no commands; use one with a shell"));
         }
         let why = error.trim().trim_end_matches('.');
         Err(failed(&if why.is_empty() { status.to_string() } else { why.replace('\n', "; ") }))
@@ -109,7 +113,13 @@ mod tests {
     #[test]
     fn a_transport_gets_host_and_command() {
         let there = Remote::new("zk1", Some("printf '%s|' -p 7"), true).unwrap();
-        assert_eq!(there.run("true", b"").unwrap(), "-p|7|zk1|sudo -n sh -c 'true'|");
+        assert_eq!(
+            there.command("true").output().unwrap().stdout,
+            b"-p|7|zk1|sudo -n sh -c 'true'|"
+        );
+        assert!(there.run("true", b"").unwrap_err().what.contains("runs no commands"));
+        let greeting = Remote::new("zk1", Some("echo Welcome; shift; sh -c"), false).unwrap();
+        assert_eq!(greeting.run("echo answer", b"").unwrap(), "answer\n");
         for name in ["-oProxyCommand=x", "", "a b", "a;b"] {
             assert!(Remote::new(name, None, false).is_err(), "{name:?}");
         }
