@@ -496,7 +496,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "enable" -d 'Switch TLS on in an ensemble that runs, for clients and between its servers'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "client" -d 'Issue a certificate for another client'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "renew" -d 'Issue the certificates of a folder anew, with the same names'
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "check" -d 'Look at certificates: of a file, or of a server as host:port'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "check" -d 'Look at certificates: of a file, of a zoo.cfg, or of a server as host:port'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l dir -d 'Where the files go' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l days -d 'Days for which certificates are valid; the CA is for ten years' -r
@@ -545,7 +545,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "enable" -d 'Switch TLS on in an ensemble that runs, for clients and between its servers'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "client" -d 'Issue a certificate for another client'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "renew" -d 'Issue the certificates of a folder anew, with the same names'
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "check" -d 'Look at certificates: of a file, or of a server as host:port'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "check" -d 'Look at certificates: of a file, of a zoo.cfg, or of a server as host:port'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
 complete -c zkctl -n "__fish_zkctl_using_subcommand members" -s o -l output -d 'How answers look; a table on a terminal, else plain' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'One JSON value; one a line for what goes on'
@@ -835,4 +835,4 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcom
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from tls" -f -a "enable" -d 'Switch TLS on in an ensemble that runs, for clients and between its servers'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from tls" -f -a "client" -d 'Issue a certificate for another client'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from tls" -f -a "renew" -d 'Issue the certificates of a folder anew, with the same names'
-complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from tls" -f -a "check" -d 'Look at certificates: of a file, or of a server as host:port'
+complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from tls" -f -a "check" -d 'Look at certificates: of a file, of a zoo.cfg, or of a server as host:port'

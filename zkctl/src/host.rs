@@ -35,6 +35,17 @@ pub fn read(path: &Path) -> Result<String> {
     std::fs::read_to_string(path).map_err(|error| of_file(path, &error))
 }
 
+/// Reads a file of settings as servers do: in ISO-8859-1, after a byte order mark.
+pub fn read_settings(path: &Path) -> Result<String> {
+    let bytes = std::fs::read(path).map_err(|error| of_file(path, &error))?;
+    if bytes.contains(&0) {
+        let what = format!("{}: it is UTF-16 or no text; save it as UTF-8", path.display());
+        return Err(Failure::new(exit::FAILED, what));
+    }
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    Ok(bytes.iter().copied().map(char::from).collect())
+}
+
 /// Writes a text whole: under another name first.
 pub fn write(path: &Path, text: &str) -> Result<()> {
     let mut name = path.as_os_str().to_owned();

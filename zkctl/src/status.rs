@@ -71,17 +71,21 @@ fn same(one: &str, other: &str) -> bool {
     one.1 == other.1 && (one.0 == other.0 || here(one.0) && here(other.0))
 }
 
+/// The members that a `zoo.cfg` or its dynamic file names.
+pub fn in_file(conf: &Path) -> Result<Option<Ensemble>> {
+    let folder = conf.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
+    in_settings(&host::read_settings(conf)?, |path| {
+        let found = host::dynamic_file(Path::new(path), folder)?;
+        host::read_settings(&found.unwrap_or_else(|| PathBuf::from(path)))
+    })
+}
+
 /// The ensemble of the settings, if the servers of the call belong to it.
 fn of_file(conf: &Path, named: &[String]) -> Result<Option<Ensemble>> {
     if !conf.exists() {
         return Ok(None);
     }
-    let folder = conf.parent().unwrap_or(Path::new("."));
-    let ensemble = in_settings(&host::read(conf)?, |path| {
-        let found = host::dynamic_file(Path::new(path), folder)?;
-        host::read(&found.unwrap_or_else(|| PathBuf::from(path)))
-    })?;
-    Ok(ensemble.filter(|ensemble| {
+    Ok(in_file(conf)?.filter(|ensemble| {
         let members = members(ensemble, named);
         members.iter().any(|(_, address)| named.iter().any(|named| same(named, address)))
     }))

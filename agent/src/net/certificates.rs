@@ -192,8 +192,11 @@ impl Certificates {
 
     /// Another server has shown this certificate.
     pub fn watch_other(&mut self, facts: &Facts) {
-        let name =
-            printable(&format!("{} for {}", facts.subject, quorum::hosts_named(facts).join(", ")));
+        let name = printable(&format!(
+            "{} for {}",
+            facts.subject,
+            certificate::hosts_named(facts).join(", ")
+        ));
         let is_new = match self.others.get(&name) {
             Some(known) => known.at_s != facts.not_after,
             None => self.others.len() < OTHERS_MAX,

@@ -4,7 +4,7 @@
 //! ensemble gets TLS without a stop, and off in the reverse order.
 
 use zk_core::{PeerNames, is_named};
-use zk_secure::certificate::{Facts, printable};
+use zk_secure::certificate::{hosts_named, printable};
 use zk_secure::tls::{Client, ClientCertificates, Server, trial};
 
 use crate::settings::given::{Refusal, Values};
@@ -118,19 +118,6 @@ pub fn word(members: PeerNames) -> &'static str {
     }
 }
 
-/// The hosts that a certificate names, as text. Without alternative names the common name counts: many
-/// stores for Java are made like that.
-pub fn hosts_named(own: &Facts) -> Vec<String> {
-    let addresses = own.addresses.iter().map(ToString::to_string);
-    let names: Vec<String> = own.dns_names.iter().cloned().chain(addresses).collect();
-    if !names.is_empty() {
-        return names;
-    }
-    // A separator or `=` within a value stands behind a backslash, so no value can look like a part.
-    let mut parts = own.subject.split([',', '+']);
-    parts.find_map(|part| part.strip_prefix("CN=")).map(str::to_owned).into_iter().collect()
-}
-
 fn members(values: &Values) -> Result<PeerNames, Refusal> {
     const NAMES: &str = "ssl.quorum.hostnameVerification";
     const ALL: &str = "every certificate of a trusted issuer makes a member, those of clients too";
@@ -208,40 +195,5 @@ fn check_own(values: &Values, opened: &Opened, members: PeerNames, ensemble: &En
              one with alternative names, which Apache's servers may ask for"
         );
         values.warn(KEY, text);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_common_name_counts_alone_and_cannot_be_made_up_in_another_part() {
-        let made = |subject: &str, dns_names: &[&str]| Facts {
-            subject: subject.to_owned(),
-            issuer: String::new(),
-            serial: String::new(),
-            not_before: 0,
-            not_after: 0,
-            dns_names: dns_names.iter().map(|name| (*name).to_owned()).collect(),
-            addresses: Vec::new(),
-            emails: Vec::new(),
-            uris: Vec::new(),
-            version: 3,
-            key: Vec::new(),
-            is_authority: false,
-            subject_der: Vec::new(),
-            issuer_der: Vec::new(),
-            problem: None,
-        };
-        for (subject, dns_names, named) in [
-            ("CN=zk1,O=Example", &["zk2"][..], &["zk2"][..]),
-            ("CN=zk1,O=Example", &[], &["zk1"]),
-            ("OU=a+CN=zk1,CN=old", &[], &["zk1"]),
-            (r"O=a\,CN\=zk1", &[], &[]),
-            ("O=Example", &[], &[]),
-        ] {
-            assert_eq!(hosts_named(&made(subject, dns_names)), named, "{subject}");
-        }
     }
 }

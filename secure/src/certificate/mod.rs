@@ -274,6 +274,19 @@ pub fn named(facts: &Facts, host: &str) -> bool {
     })
 }
 
+/// The hosts that a certificate names, as text. Without alternative names the common name counts: many
+/// stores for Java are made like that.
+pub fn hosts_named(own: &Facts) -> Vec<String> {
+    let addresses = own.addresses.iter().map(ToString::to_string);
+    let names: Vec<String> = own.dns_names.iter().cloned().chain(addresses).collect();
+    if !names.is_empty() {
+        return names;
+    }
+    // A separator or `=` within a value stands behind a backslash, so no value can look like a part.
+    let mut parts = own.subject.split([',', '+']);
+    parts.find_map(|part| part.strip_prefix("CN=")).map(str::to_owned).into_iter().collect()
+}
+
 /// Text of a certificate for a log line: control characters are escaped, and long text is cut.
 pub fn printable(text: &str) -> String {
     let mut out = String::new();

@@ -135,3 +135,33 @@ fn damaged_certificates_are_errors() {
         }
     }
 }
+
+#[test]
+fn a_common_name_counts_alone_and_cannot_be_made_up_in_another_part() {
+    let made = |subject: &str, dns_names: &[&str]| Facts {
+        subject: subject.to_owned(),
+        issuer: String::new(),
+        serial: String::new(),
+        not_before: 0,
+        not_after: 0,
+        dns_names: dns_names.iter().map(|name| (*name).to_owned()).collect(),
+        addresses: Vec::new(),
+        emails: Vec::new(),
+        uris: Vec::new(),
+        version: 3,
+        key: Vec::new(),
+        is_authority: false,
+        subject_der: Vec::new(),
+        issuer_der: Vec::new(),
+        problem: None,
+    };
+    for (subject, dns_names, named) in [
+        ("CN=zk1,O=Example", &["zk2"][..], &["zk2"][..]),
+        ("CN=zk1,O=Example", &[], &["zk1"]),
+        ("OU=a+CN=zk1,CN=old", &[], &["zk1"]),
+        (r"O=a\,CN\=zk1", &[], &[]),
+        ("O=Example", &[], &[]),
+    ] {
+        assert_eq!(hosts_named(&made(subject, dns_names)), named, "{subject}");
+    }
+}

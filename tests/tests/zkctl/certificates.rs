@@ -3,6 +3,8 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use zk_tests::certificates::{Authority, Wish};
+use zk_tests::rolling::{Rolling, certified};
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options, Server, free_address};
 use zk_tests::tunnel::{Tunnel, settings};
@@ -96,4 +98,35 @@ fn faults_of_files_are_found() {
     assert!(without_key.exit == 10 && without_key.out.contains("key"), "{without_key:?}");
     let nothing = check(&ours.join("none.pem"));
     assert!(nothing.exit == 10 && nothing.out.contains("no such file"), "{nothing:?}");
+}
+
+/// Goal: the check of a `zoo.cfg` reaches each other member, and names what they would refuse.
+#[test]
+fn settings_are_checked_up_to_the_other_members() {
+    let scratch = Scratch::new("tls-check-settings");
+    let ca = Authority::new(scratch.path(), "ca");
+    let with = |at, options: Options| certified(&ca, at, options.line("sslQuorum=true"));
+    let Some(mut servers) = Rolling::start(&[Kind::Ours; 3], with) else { return };
+    servers.wait_serving();
+    let text = std::fs::read_to_string(servers.ensemble.servers[0].home().join("zoo.cfg")).unwrap();
+    let check = |own: &str| {
+        // As an editor of Windows saves it.
+        let text = format!("\u{feff}{}", text.replace("zk1.pem", own).replace('\n', "\r\n"));
+        let path = scratch.path().join("zoo.cfg");
+        std::fs::write(&path, text).unwrap();
+        alone(&["tls", "check", &path.display().to_string()])
+    };
+    let well = check("zk1.pem");
+    assert_eq!((well.exit, well.out.matches("\twell").count()), (0, 3), "{well:?}");
+    assert!(well.out.contains("server.3=127.0.0.3:") && well.out.contains("CN=zk3"), "{well:?}");
+    let (name, hosts) = ("web".to_owned(), vec!["127.0.0.1".to_owned()]);
+    ca.issue(Wish { name, hosts, usage: (true, false), ..Wish::default() });
+    for (own, cause) in [
+        ("zk2.pem", "it names 127.0.0.2, and the server list has 127.0.0.1"),
+        ("web.pem", "usage"),
+        ("none.pem", "No such file"),
+    ] {
+        let ran = check(own);
+        assert!(ran.exit == 10 && ran.out.contains(cause), "{ran:?}");
+    }
 }

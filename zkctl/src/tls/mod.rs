@@ -5,8 +5,10 @@
 //! servers: it copies the files, and switches TLS on.
 
 mod authority;
-mod check;
 mod rows;
+mod probe;
+mod configured;
+mod check;
 mod remote;
 mod files;
 mod place;
@@ -33,7 +35,7 @@ pub enum TlsCommand {
     Client(Client),
     /// Issue the certificates of a folder anew, with the same names
     Renew(Renew),
-    /// Look at certificates: of a file, or of a server as host:port
+    /// Look at certificates: of a file, of a zoo.cfg, or of a server as host:port
     Check(check::Check),
 }
 

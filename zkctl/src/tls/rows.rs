@@ -64,12 +64,13 @@ pub struct State {
     pub data: Option<String>,
 }
 
-fn entries(text: &str) -> Result<Vec<Entry>> {
+/// The lines of settings in a text.
+pub fn entries(text: &str) -> Result<Vec<Entry>> {
     properties::parse(text).map_err(|error| Failure::new(exit::FAILED, error.to_string()))
 }
 
 /// The value of a key; the last one counts.
-fn value<'a>(entries: &'a [Entry], key: &str) -> Option<&'a str> {
+pub fn value<'a>(entries: &'a [Entry], key: &str) -> Option<&'a str> {
     let value = entries.iter().rfind(|entry| entry.key == key)?.value.trim();
     Some(value).filter(|value| !value.is_empty())
 }

@@ -12,7 +12,7 @@ use zk_secure::tls::Sealed;
 
 use crate::net::conn::Conn;
 use crate::net::helpers::Helpers;
-use crate::settings::{hosts, quorum};
+use crate::settings::hosts;
 
 const THREADS: usize = 4;
 /// Names of one certificate that are looked up. Further ones do not count.
@@ -68,7 +68,7 @@ impl Origins {
 }
 
 fn look_up(facts: &certificate::Facts, from: IpAddr) -> Result<(), String> {
-    let names = quorum::hosts_named(facts);
+    let names = certificate::hosts_named(facts);
     let usable = names.iter().filter(|name| hosts::odd_character(name).is_none());
     if usable.take(NAMES_MAX).any(|name| hosts::addresses(name).contains(&from)) {
         return Ok(());

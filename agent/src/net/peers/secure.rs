@@ -22,7 +22,7 @@ use crate::net::certificates::{Certificates, InUse};
 use crate::net::helpers::Helpers;
 use crate::net::passed;
 use crate::net::stream::Stream;
-use crate::settings::{PortKind, QuorumTls, quorum};
+use crate::settings::{PortKind, QuorumTls};
 use crate::sys::clock;
 
 /// Helper threads for handshakes. An ensemble has few connections.
@@ -312,7 +312,7 @@ fn shown(
     let Some(leaf) = leaf else { return Ok(None) };
     let facts = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
     watched.watch_other(&facts);
-    let names = quorum::hosts_named(&facts);
+    let names = certificate::hosts_named(&facts);
     let subject = match from {
         Some(address) => format!("{} from {}", facts.subject, address.ip().to_canonical()),
         None => facts.subject,

@@ -1,0 +1,132 @@
+//! `tls check zoo.cfg`: the stores that a server's settings name, and the way from its host to each other member.
+
+use std::path::Path;
+
+use zk_secure::certificate::{self, Facts, printable};
+use zk_secure::store;
+use zk_secure::tls::{ClientCertificates, Names, Server, Settings, trial};
+use zk_wire::properties::Entry;
+
+use super::probe::{self, Found, Store, judged};
+use super::rows::{self, Row, State};
+use crate::failure::{Failure, Result, exit};
+use crate::{host, status};
+
+const CLIENTS: &str = "ssl.";
+const SERVERS: &str = "ssl.quorum.";
+
+/// The lines of a `zoo.cfg`.
+struct Configured(Vec<Entry>);
+
+/// Checks all that the file names. Each result has the key that it is about.
+pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
+    let text = host::read_settings(path)?;
+    let (file, state) = (Configured(rows::entries(&text)?), State::of(&text)?);
+    let mut found = Vec::new();
+    if state.clients || state.shown.is_some() {
+        found.push((format!("{CLIENTS}keyStore"), file.check_for_clients()));
+    }
+    if state.row != Row::Plain || state.own.is_some() {
+        match file.open(SERVERS) {
+            Ok(settings) => found.extend(file.check_members(path, &settings, &state)?),
+            Err(failure) => found.push((format!("{SERVERS}keyStore"), Err(failure))),
+        }
+    }
+    match found.is_empty() {
+        true => {
+            Err(Failure::new(exit::NO, "it has no settings for TLS; see zkctl tls init".to_owned()))
+        }
+        false => Ok(found),
+    }
+}
+
+impl Configured {
+    fn value(&self, family: &str, key: &str) -> Option<&str> {
+        rows::value(&self.0, &format!("{family}{key}"))
+    }
+
+    fn is(&self, family: &str, key: &str, wanted: &str) -> bool {
+        self.value(family, key).is_some_and(|value| value.eq_ignore_ascii_case(wanted))
+    }
+
+    fn store(&self, family: &str, name: &str) -> Result<Option<Store<'_>>> {
+        let value = |suffix| self.value(family, &format!("{name}.{suffix}"));
+        let password = match value("passwordPath") {
+            Some(path) => probe::password(Path::new(path))?,
+            None => value("password").unwrap_or_default().to_owned(),
+        };
+        Ok(value("location").map(|path| (Path::new(path), password)))
+    }
+
+    fn open(&self, family: &str) -> Result<Settings> {
+        let key = self.store(family, "keyStore")?.ok_or_else(|| {
+            let what = format!("{family}keyStore.location is not in this file; add it, or check the store by its path");
+            Failure::new(exit::NO, what)
+        })?;
+        let mut settings = probe::open(self.store(family, "trustStore")?, Some(key))?;
+        if let Some(path) = self.value(family, "crlFile") {
+            settings.revoked = probe::read(Path::new(path), store::revoked)?;
+        }
+        if self.is(family, "clientAuth", "none") {
+            settings.clients = ClientCertificates::None;
+        }
+        Ok(Settings { names: Names::Unchecked, ..settings })
+    }
+
+    /// The trust store is not asked about this certificate: clients have their own.
+    fn check_for_clients(&self) -> Found {
+        let settings = self.open(CLIENTS)?;
+        let fault = Server::new(&settings).err().map(|refusal| refusal.to_string());
+        judged(probe::leaf(&settings.chain)?, fault)
+    }
+
+    /// The own certificate; and once this server takes TLS, those at the other members' ports for votes.
+    fn check_members(
+        &self,
+        path: &Path,
+        settings: &Settings,
+        state: &State,
+    ) -> Result<Vec<(String, Found)>> {
+        let servers = status::in_file(path)?.unwrap_or_default().servers;
+        // Without an id, as on another host, the certificate may be that of any member.
+        let id = state
+            .data
+            .as_ref()
+            .and_then(|data| host::read_settings(&Path::new(data).join("myid")).ok());
+        let me = id.and_then(|text| text.trim().parse::<i64>().ok());
+        let own = servers.iter().filter(|(id, _)| me.is_none_or(|me| me == **id));
+        let hosts: Vec<&str> =
+            own.flat_map(|(_, server)| &server.addresses).map(|a| a.host.as_str()).collect();
+        let facts = probe::leaf(&settings.chain)?;
+        let fault = trial(settings).err().or_else(|| self.unnamed(&facts, &hosts));
+        let mut found = vec![(format!("{SERVERS}keyStore"), judged(facts, fault))];
+        for (id, server) in
+            servers.iter().filter(|(id, _)| state.row != Row::Plain && me != Some(**id))
+        {
+            let hosts: Vec<&str> = server.addresses.iter().map(|a| a.host.as_str()).collect();
+            for address in &server.addresses {
+                let (host, port) = (&address.host, address.election_port);
+                let shown = probe::dial(settings, host, port, b"").and_then(|facts| {
+                    let fault = self.unnamed(&facts, &hosts);
+                    judged(facts, fault)
+                });
+                found.push((format!("server.{id}={host}:{port}"), shown));
+            }
+        }
+        Ok(found)
+    }
+
+    /// The fault of a certificate that names none of these hosts, unless the settings ignore names.
+    fn unnamed(&self, facts: &Facts, hosts: &[&str]) -> Option<String> {
+        let switch = self.value(SERVERS, "members").map_or("hostnameVerification", |_| "members");
+        // The common name stands in for alternative names, as between servers.
+        let names = certificate::hosts_named(facts);
+        let facts = Facts { dns_names: names.clone(), ..facts.clone() };
+        let fits =
+            |host: &&str| certificate::named(&facts, host) || names.iter().any(|name| name == host);
+        (!self.is(SERVERS, switch, "false") && !hosts.iter().any(fits)).then(|| {
+            let (names, hosts) = (printable(&names.join(", ")), hosts.join(", "));
+            format!("it names {names}, and the server list has {hosts}; issue one with that name")
+        })
+    }
+}

@@ -1,0 +1,113 @@
+//! Gets hold of a certificate, in a store or at a port, for `tls check`.
+
+use std::fmt::Display;
+use std::io::{self, ErrorKind};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use zk_secure::certificate::{self, Facts};
+use zk_secure::store;
+use zk_secure::tls::{Client, Settings};
+
+use crate::failure::{Failure, Result, exit};
+
+/// Time for a server to answer.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Time for a server that was asked nothing to refuse our certificate.
+const REFUSAL: Duration = Duration::from_secs(1);
+/// Days before its end from which a certificate counts as ending.
+const SOON_DAYS: i64 = 14;
+const DAY_S: i64 = 86_400;
+
+/// A certificate and what is wrong with it.
+pub type Found = Result<(Facts, Option<String>)>;
+
+/// A file with its password.
+pub type Store<'a> = (&'a Path, String);
+
+fn failed(path: &Path, error: impl Display) -> Failure {
+    Failure::new(exit::FAILED, format!("{}: {error}", path.display()))
+}
+
+/// What `parse` makes of a file.
+pub fn read<T, E: Display>(
+    path: &Path,
+    parse: impl FnOnce(&[u8]) -> std::result::Result<T, E>,
+) -> Result<T> {
+    let bytes = std::fs::read(path).map_err(|error| failed(path, error))?;
+    parse(&bytes).map_err(|error| failed(path, error))
+}
+
+/// The password in a file.
+pub fn password(path: &Path) -> Result<String> {
+    let text = read(path, |bytes| String::from_utf8(bytes.to_vec()))?;
+    Ok(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
+}
+
+/// Opens a trust store and a key store, of any format.
+pub fn open(trust: Option<Store<'_>>, key: Option<Store<'_>>) -> Result<Settings> {
+    let mut settings = Settings::default();
+    if let Some((path, password)) = trust {
+        settings.trusted = read(path, |bytes| store::trusted(bytes, &password))?.value;
+    }
+    if let Some((path, password)) = key {
+        let identity = read(path, |bytes| store::identity(bytes, &password))?.value;
+        (settings.chain, settings.key) = (identity.chain, Some(identity.key));
+    }
+    Ok(settings)
+}
+
+/// The first certificate of a chain.
+pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<Facts> {
+    let first = chain
+        .first()
+        .ok_or_else(|| Failure::new(exit::FAILED, "there is no certificate".to_owned()))?;
+    certificate::read(first.as_ref()).map_err(|error| Failure::new(exit::FAILED, error.to_string()))
+}
+
+/// A certificate with this fault, or else with what its dates mean today.
+pub fn judged(facts: Facts, fault: Option<String>) -> Found {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let ending = match (facts.not_after - now.as_secs() as i64).div_euclid(DAY_S) {
+        ..0 => Some("it has expired".to_owned()),
+        left @ 0..=SOON_DAYS => Some(format!("it ends in {left} days")),
+        _ => None,
+    };
+    Ok((facts, fault.or(ending.map(|text| text + "; issue a new one by zkctl tls renew"))))
+}
+
+/// Connects, sends `word`, and returns the certificate of the server.
+pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<Facts> {
+    let shaken = || {
+        let sealed = Client::new(settings).and_then(|client| client.open(host));
+        let mut sealed = sealed.map_err(io::Error::other)?;
+        let mut stream = connect(host, port)?;
+        stream.set_read_timeout(Some(PATIENCE))?;
+        if !sealed.shake_hands(&mut stream)? {
+            return Err(ErrorKind::TimedOut.into());
+        }
+        // With TLS 1.3 a server refuses our certificate only now. Its alert can be read even if the write fails.
+        let _ = sealed.write(&mut stream, word);
+        stream.set_read_timeout(Some(if word.is_empty() { REFUSAL } else { PATIENCE }))?;
+        match sealed.read(&mut stream, &mut [0; 16]) {
+            Err(error) if error.kind() == ErrorKind::InvalidData => Err(error),
+            _ => Ok(sealed),
+        }
+    };
+    let sealed = shaken().map_err(|error| {
+        let ended = [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&error.kind());
+        let hint = if ended { "; this port may take no TLS yet" } else { "" };
+        Failure::new(exit::NOT_REACHED, format!("{error}{hint}"))
+    })?;
+    leaf(sealed.certificates().unwrap_or_default())
+}
+
+/// The first address of a host that answers.
+fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    let mut found = Err(io::Error::other("the name has no address"));
+    for address in (host, port).to_socket_addrs()? {
+        found = found.or_else(|_| TcpStream::connect_timeout(&address, PATIENCE));
+    }
+    found
+}
