@@ -95,6 +95,14 @@ fn with_a_realm() {
     assert!(refused(server.open().step(b"")).contains("no ticket"));
     let reason = refused(server.open().step(b"garbage"));
     assert!(reason.starts_with("the client's ticket: "), "{reason}");
+    // Tickets need a realm, so they are damaged here and not in a fuzz target.
+    for at in 0..ticket.len() {
+        let mut damaged = ticket.clone();
+        damaged[at] ^= 1 << (at % 8);
+        for token in [&damaged[..], &ticket[..at]] {
+            assert!(!matches!(server.open().step(token), Step::Done { .. }), "at byte {at}");
+        }
+    }
 }
 
 #[test]
