@@ -157,6 +157,11 @@ fn certificates(said: &BTreeMap<String, String>) -> Vec<(&str, i64)> {
     parts.filter_map(|(whom, days)| Some((whom, days.parse().ok()?))).collect()
 }
 
+/// The remark on a server's certificates, by the fields of its `srvr`; none while they last.
+pub fn certificate_remark(said: &BTreeMap<String, String>) -> Option<String> {
+    Some(remark_on(&certificates(said))).filter(|remark| !remark.is_empty())
+}
+
 /// What is remarked of a server that is well: the certificate that ends first, if that is soon.
 fn remark_on(certificates: &[(&str, i64)]) -> String {
     match certificates.iter().min_by_key(|(_, days)| *days) {

@@ -74,7 +74,7 @@ impl Verdict {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Said {
     /// It has a vote in a quorum that is there, and this is its newest zxid.
-    Serves { mode: String, zxid: i64 },
+    Serves { mode: String, zxid: i64, remark: Option<String> },
     /// It has none, or cannot be asked: why.
     Not(String),
 }
@@ -90,9 +90,11 @@ fn said(answer: Answer) -> Said {
     let zxid = fields.get("Zxid").and_then(|text| text.strip_prefix("0x"));
     let zxid = zxid.and_then(|text| u64::from_str_radix(text, 16).ok());
     match (fields.get("Mode"), zxid) {
-        (Some(mode), Some(zxid)) if mode != "read-only" => {
-            Said::Serves { mode: mode.clone(), zxid: zxid as i64 }
-        }
+        (Some(mode), Some(zxid)) if mode != "read-only" => Said::Serves {
+            mode: mode.clone(),
+            zxid: zxid as i64,
+            remark: crate::health::certificate_remark(&fields),
+        },
         (Some(mode), _) => Said::Not(format!("is {mode}")),
         (None, _) => Said::Not("does not say its mode".to_owned()),
     }
@@ -189,7 +191,7 @@ fn judge(ctx: &Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<Ver
         }
         Answer::Forbidden => (None, 0),
         answer => match said(answer) {
-            Said::Serves { mode, zxid } => (Some(mode), zxid),
+            Said::Serves { mode, zxid, .. } => (Some(mode), zxid),
             // It holds up nobody; but whether the others can do without it only they can say.
             Said::Not(why) if args.id.is_none() || servers.len() == 1 => {
                 let why = format!(
@@ -348,7 +350,8 @@ mod tests {
     #[test]
     fn what_servers_say() {
         let text = "Zookeeper version: 3.9\nZxid: 0x200000007\nMode: follower\n";
-        let serves = Said::Serves { mode: "follower".to_owned(), zxid: 0x2_0000_0007 };
+        let serves =
+            Said::Serves { mode: "follower".to_owned(), zxid: 0x2_0000_0007, remark: None };
         assert_eq!(said(Answer::Text(text.to_owned())), serves);
         let apart = "Zxid: 0x2\nMode: read-only\n".to_owned();
         assert_eq!(said(Answer::Text(apart)), Said::Not("is read-only".to_owned()));

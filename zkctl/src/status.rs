@@ -121,8 +121,8 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
             None => (Value::Null, Value::Null, false),
         };
         let (mode, zxid, remark) = match said {
-            Said::Serves { mode, zxid } => {
-                (json!(mode), json!(crate::output::hex(*zxid)), Value::Null)
+            Said::Serves { mode, zxid, remark } => {
+                (json!(mode), json!(crate::output::hex(*zxid)), json!(remark))
             }
             Said::Not(why) => (Value::Null, Value::Null, json!(why)),
         };

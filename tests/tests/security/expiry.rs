@@ -138,6 +138,10 @@ fn the_certificate_between_servers_is_shown() {
     assert!(!text.contains("zk_tls_"), "clients have no TLS: {text}");
     let text = ask(ensemble.address(leader), "srvr");
     assert!(text.ends_with("\nCertificate days left: servers 20\n"), "{text}");
+    let mut zkctl = Command::new(built("zkctl").expect("zkctl is part of the workspace"));
+    zkctl.args(["-s", &ensemble.address(leader).to_string(), "cluster", "status"]);
+    let text = String::from_utf8(zkctl.output().expect("zkctl runs").stdout).expect("text");
+    assert!(text.contains("its certificate for servers expires in 20 days"), "{text}");
     ensemble.servers[leader].wait_line("days=20 certificate=\"CN=server,O=Example for localhost");
 }
 
