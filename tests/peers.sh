@@ -15,7 +15,8 @@ pyspark=${PYSPARK:-4.3.0}
 missing=()
 for package in zookeeper libzookeeper-java zookeeper-bin libzookeeper-mt-dev libzookeeper-st2 gcc e2fsprogs btrfs-progs util-linux \
     mount nftables iproute2 python3 python3-dev python3-venv python3-pip golang-go golang-github-samuel-go-zookeeper-dev make g++ \
-    binutils cmake pkg-config valgrind abigail-tools zsh fish openssl krb5-kdc krb5-admin-server krb5-user; do
+    binutils cmake pkg-config valgrind abigail-tools zsh fish openssl krb5-kdc krb5-admin-server krb5-user \
+    libkrb5-dev libssl-dev libsasl2-dev libsasl2-modules; do
     dpkg -s "$package" > /dev/null 2>&1 || missing+=("$package")
 done
 command -v javac > /dev/null || missing+=(openjdk-17-jdk-headless)
@@ -73,7 +74,8 @@ fi
 if ! cmp -s "$here/clients/node/package.json" "$root/node/package.json"; then
     work=$(mktemp -d)
     cp "$here/clients/node/package.json" "$work"
-    (cd "$work" && npm install --no-audit --no-fund --no-package-lock --loglevel=error)
+    # Its configure would find the headers of SASL, and its binding is not linked with that library.
+    (cd "$work" && with_sasl=no npm install --no-audit --no-fund --no-package-lock --loglevel=error)
     (cd "$work" && node -e 'require("zookeeper"), require("node-zookeeper-client")')
     rm -rf "$root/node"
     mv "$work" "$root/node"

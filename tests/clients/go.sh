@@ -12,3 +12,5 @@ mkdir -p "$out"
 (cd "$here/go" && GO111MODULE=off GOPATH=/usr/share/gocode GOFLAGS='' GOCACHE="$out/go-cache" go build -o "$out/go-client" .)
 export SERVER_LINES=$'tickTime=500\nminSessionTimeout=1000'
 timeout 120 "$here/with-server.sh" "$target" "$out/go-client"
+echo "go.sh: over TLS"
+timeout 120 "$here/with-tls.sh" "$target" "$out/go-client"

@@ -4,13 +4,13 @@
 #   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zk39/ (apache), /opt/zkpeer
 #   KAZOO_VENV    where the suite is or gets installed
 #   KAZOO_SERVERS 1 (default) or 3: the ensemble that the suite is written for
-# Tests that are left out stand in kazoo-left-out.txt (kazoo-left-out-3.txt), each with its reason.
+# Tests that need an ensemble stand in kazoo-left-out.txt; with three servers none is left out.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 target=${1:?ours or apache}
 shift
 venv=$(realpath -m "${KAZOO_VENV:-$here/../../target/kazoo-venv}")
-if ! "$venv/bin/python" -c 'import kazoo, pytest_rerunfailures' 2> /dev/null; then
+if ! "$venv/bin/python" -c 'import kazoo, kerberos, puresasl, pytest_rerunfailures' 2> /dev/null; then
     python3 -m venv "$venv"
     "$venv/bin/pip" install --quiet -r "$here/kazoo-requirements.txt"
 fi
@@ -26,7 +26,7 @@ servers=${KAZOO_SERVERS:-1}
 list=$here/kazoo-left-out.txt
 more=()
 if [ "$servers" != 1 ]; then
-    list=$here/kazoo-left-out-$servers.txt
+    list=/dev/null
     # Some tests write at one server and read at another at once, which may not have it yet.
     more=(--reruns 2)
 fi
@@ -58,5 +58,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 site=$("$venv/bin/python" -c 'import kazoo, os; print(os.path.dirname(os.path.dirname(kazoo.__file__)))')
-TMPDIR=$work "$venv/bin/pytest" --rootdir "$site" "$site/kazoo/tests" -p no:cacheprovider \
+timeout 120 "$here/with-tls.sh" "$target" "$venv/bin/python" "$here/kazoo_secure.py"
+cp "$here/kazoo_setup.py" .
+TMPDIR=$work "$venv/bin/python" -m pytest -p kazoo_setup --rootdir "$site" "$site/kazoo/tests" -p no:cacheprovider \
     --timeout 120 -q -ra "${more[@]}" "${left_out[@]}" "$@"

@@ -12,3 +12,5 @@ for program in pure native; do
     echo "node.sh: $program"
     timeout 120 "$here/with-server.sh" "$target" node "$here/node/$program.js"
 done
+echo "node.sh: pure over TLS"
+timeout 120 "$here/with-tls.sh" "$target" node "$here/node/secure.js"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # with-server.sh ours|apache COMMAND.. - starts an empty server on loopback, runs the command with
-# its address in ZK_ADDRESS and its file of settings in ZK_CONFIG, and stops the server. The exit code
-# is that of the command.
+# its address in ZK_ADDRESS, its process in ZK_PID and its file of settings in ZK_CONFIG, and stops the
+# server. The exit code is that of the command.
 #   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zk39/ (apache), /opt/zkpeer
 #   SERVER_LINES  more lines of settings    SERVER_FLAGS  JVM properties, as -Dname=value
 set -euo pipefail
@@ -51,4 +51,4 @@ for _ in $(seq 300); do
     fi
     sleep 0.1
 done
-ZK_ADDRESS=127.0.0.1:$port ZK_CONFIG=$work/zoo.cfg "$@"
+ZK_ADDRESS=127.0.0.1:$port ZK_PID=$server ZK_CONFIG=$work/zoo.cfg "$@"

@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -46,6 +47,9 @@ func (l *line) dial(network, server string, timeout time.Duration) (net.Conn, er
 	made, err := net.DialTimeout(network, server, timeout)
 	if err == nil {
 		l.conns = append(l.conns, made)
+		if secure != nil {
+			made = tls.Client(made, secure)
+		}
 	}
 	return made, err
 }
@@ -137,7 +141,7 @@ func reads() {
 	equal(false, there)
 	_, err = conn.Sync("/go")
 	must(err)
-	large := bytes.Repeat([]byte{7}, 900_000)
+	large := bytes.Repeat([]byte{7}, 1_000_000)
 	_, err = conn.Set("/go", large, -1)
 	must(err)
 	data, _, err = conn.Get("/go")
@@ -329,7 +333,11 @@ func expires() {
 
 // words leaves out srvr and cons, of which this client reads only what servers before 3.5 print.
 func words() {
-	equal([]bool{true}, zk.FLWRuok([]string{address}, patience))
+	plain := address
+	if secure != nil {
+		plain = os.Getenv("ZK_PLAIN")
+	}
+	equal([]bool{true}, zk.FLWRuok([]string{plain}, patience))
 }
 
 func main() {

@@ -1,0 +1,67 @@
+"""A plugin of pytest with what kazoo's tests of TLS and SASL need: certificates of version 3, and a KDC."""
+import os
+import socket
+import subprocess
+import time
+
+import pytest
+from OpenSSL import crypto
+
+KDC_START_S = 20
+REALM = """
+[libdefaults]
+ default_realm = KAZOOTEST.ORG
+ dns_lookup_kdc = false
+ dns_canonicalize_hostname = false
+ rdns = false
+ udp_preference_limit = 1
+[kdcdefaults]
+ kdc_listen = 127.0.0.1:{port}
+ kdc_tcp_listen = 127.0.0.1:{port}
+[realms]
+ KAZOOTEST.ORG = {{
+  kdc = 127.0.0.1:{port}
+  database_name = {folder}/principal
+  key_stash_file = {folder}/stash
+ }}
+[logging]
+ kdc = FILE:{folder}/kdc.log
+"""
+
+
+def pytest_configure():
+    """The harness issues certificates of X.509 version 1, which our server refuses (docs/SECURITY.md)."""
+    sign = crypto.X509.sign
+
+    def sign_as_version_3(certificate, key, digest):
+        if certificate.get_version() == 0:
+            certificate.set_version(2)
+            certificate.add_extensions([crypto.X509Extension(b"basicConstraints", False, b"CA:FALSE")])
+        sign(certificate, key, digest)
+
+    crypto.X509.sign = sign_as_version_3
+
+
+@pytest.fixture(scope="session", autouse=True)
+def realm(tmp_path_factory):
+    """The realm and the keytabs that the harness expects, on loopback."""
+    folder = tmp_path_factory.mktemp("realm")
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    conf = folder / "krb5.conf"
+    conf.write_text(REALM.format(port=port, folder=folder))
+    os.environ.update(
+        KRB5_TEST_ENV=str(folder), KRB5_CONFIG=str(conf), KRB5_KDC_PROFILE=str(conf), KRB5RCACHEDIR=str(folder),
+        KRB5CCNAME=f"{folder}/tickets", PATH=os.environ["PATH"] + ":/usr/sbin")
+    subprocess.run(["kdb5_util", "create", "-s", "-P", "master"], check=True)
+    for name, principal in [("server", "zookeeper/127.0.0.1"), ("client", "client")]:
+        subprocess.run(["kadmin.local", "addprinc", "-randkey", principal], check=True)
+        subprocess.run(["kadmin.local", "ktadd", "-k", folder / f"{name}.keytab", principal], check=True)
+    kdc = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "krb5kdc", "-n"])
+    end = time.monotonic() + KDC_START_S
+    while subprocess.run(["kinit", "-kt", folder / "client.keytab", "client"]).returncode != 0:
+        assert time.monotonic() < end, "the KDC does not answer"
+        time.sleep(0.1)
+    yield
+    kdc.kill()
+    kdc.wait()
