@@ -6,6 +6,7 @@
 mod counters;
 mod origin;
 mod entry;
+mod exit;
 
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
@@ -28,8 +29,6 @@ pub use entry::{Entrance, Opened};
 pub const OUTPUT_TOTAL_BYTES: usize = 1 << 30;
 /// Bytes of unfinished frames of all clients; the one that needs more is closed.
 pub const INPUT_TOTAL_BYTES: usize = 256 << 20;
-/// Reads of a closing connection, of [`SHARED_BYTES`] each, for its last reply to arrive.
-const LAST_READS_MAX: usize = 16;
 /// Requests of one client that are looked at in one turn.
 pub const REQUESTS_PER_TURN_MAX: usize = 1024;
 /// Clients that are heard before the first of them is served.
@@ -494,89 +493,6 @@ impl Clients {
     #[inline]
     pub fn is_served(&self, slot: u32) -> bool {
         self.get(slot).is_some_and(Conn::is_served)
-    }
-
-    /// Closes a client when everything queued has been sent, or after a while if it doesn't read.
-    pub fn close(&mut self, slot: u32, now_ms: i64) {
-        let deadline = now_ms + self.limits.handshake_ms;
-        let Some(conn) = self.get_mut(slot) else { return };
-        if conn.closing {
-            return;
-        }
-        conn.closing = true;
-        if conn.queue.is_empty() && !conn.stream.owes() {
-            return self.drop_now(slot);
-        }
-        let generation = conn.generation;
-        self.deadlines.push_back((deadline, slot, generation));
-    }
-
-    /// Ends a connection at once; what was queued for it is lost.
-    pub fn drop_now(&mut self, slot: u32) {
-        let Some(mut conn) = self.slots.get_mut(slot as usize).and_then(Option::take) else {
-            return;
-        };
-        // Unread input would turn the close into a reset, which takes our last reply with it.
-        for _ in 0..LAST_READS_MAX {
-            let Some(shared) = self.shared.last_mut().filter(|_| conn.closing && conn.readable)
-            else {
-                break;
-            };
-            if !matches!(conn.read(shared), Ok(Some(1..))) {
-                break;
-            }
-        }
-        conn.stream.end();
-        self.forget_handshake(&conn);
-        self.input_bytes -= conn.partial.len();
-        self.output_bytes -= conn.queue.len();
-        self.large_bytes -= conn.large_bytes;
-        self.live -= 1;
-        let ip = conn.peer.ip();
-        if let Some(count) = self.per_ip.get_mut(&ip) {
-            *count -= 1;
-            if *count == 0 {
-                self.per_ip.remove(&ip);
-            }
-        }
-        self.gone.push(slot);
-    }
-
-    /// A client that is gone and that the core hasn't heard of.
-    pub fn pop_gone(&mut self) -> Option<u32> {
-        self.gone.pop()
-    }
-
-    /// Whether the core hasn't heard of everybody who is gone.
-    pub fn has_gone(&self) -> bool {
-        !self.gone.is_empty()
-    }
-
-    /// The core knows that the client of this slot is gone; the slot may be used again.
-    pub fn release(&mut self, slot: u32) {
-        debug_assert!(self.get(slot).is_none());
-        self.free.push(slot);
-    }
-
-    /// Closes whoever hasn't greeted, or hasn't read its last reply, in time.
-    pub fn expire(&mut self, now_ms: i64) {
-        while let Some(&(deadline, slot, generation)) = self.deadlines.front() {
-            if deadline > now_ms {
-                break;
-            }
-            self.deadlines.pop_front();
-            let Some(conn) = self.get(slot) else { continue };
-            let late = conn.closing || !conn.framing.is_greeted();
-            if conn.generation == generation && late {
-                self.counters.handshake_late += u64::from(!conn.closing);
-                self.drop_now(slot);
-            }
-        }
-    }
-
-    /// When [`Clients::expire`] has something to do, `Now::mono_ms`.
-    pub fn deadline_ms(&self) -> Option<i64> {
-        self.deadlines.front().map(|&(deadline, ..)| deadline)
     }
 
     /// Whether something is still to be sent.
