@@ -328,6 +328,7 @@ impl<C: Core, D: Disk> Server<C, D> {
             }
         }
         self.open_clients();
+        self.parts.clients.ready_parting(count);
         self.parts.clients.expire(now.mono_ms);
     }
 

@@ -53,6 +53,8 @@ pub struct Clients {
     generation: u32,
     per_ip: HashMap<IpAddr, u32>,
     ready: VecDeque<u32>,
+    /// Clients that have hung up, and wait for their place in `ready`.
+    parting: VecDeque<u32>,
     dirty: Vec<u32>,
     gone: Vec<u32>,
     /// When a connection has to have greeted or to be flushed: time, slot, generation. In order,
@@ -88,6 +90,7 @@ impl Clients {
             generation: 0,
             per_ip: HashMap::new(),
             ready: VecDeque::new(),
+            parting: VecDeque::new(),
             dirty: Vec::new(),
             gone: Vec::new(),
             deadlines: VecDeque::new(),
@@ -196,6 +199,9 @@ impl Clients {
             if conn.entry != Entry::Done {
                 return self.knock(slot);
             }
+            if conn.hung_up && !std::mem::replace(&mut conn.in_ready, true) {
+                self.parting.push_back(slot);
+            }
             self.make_ready(slot);
         }
         if event.is_writable() {
@@ -230,9 +236,9 @@ impl Clients {
         }
     }
 
-    /// How many clients wait to be served.
+    /// How many clients wait to be served. Those that have hung up count as one.
     pub fn ready_count(&self) -> usize {
-        self.ready.len()
+        self.ready.len() + usize::from(!self.parting.is_empty())
     }
 
     /// The client whose turn it is.

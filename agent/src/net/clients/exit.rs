@@ -4,8 +4,17 @@ use super::Clients;
 
 /// Reads of a closing connection, of 64 KiB each, for its last reply to arrive.
 const LAST_READS_MAX: usize = 16;
+/// Clients that have hung up and are closed in one turn. Thousands at once would keep the others waiting.
+const PARTING_PER_TURN: usize = 64;
 
 impl Clients {
+    /// Makes some of the clients ready that have hung up. One more for each that was `accepted` in this turn, so that
+    /// connections end as fast as they come.
+    pub fn ready_parting(&mut self, accepted: usize) {
+        let count = self.parting.len().min(PARTING_PER_TURN + accepted);
+        self.ready.extend(self.parting.drain(..count));
+    }
+
     /// Closes a client when everything queued has been sent, or after a while if it doesn't read.
     pub fn close(&mut self, slot: u32, now_ms: i64) {
         let deadline = now_ms + self.limits.handshake_ms;
@@ -36,7 +45,9 @@ impl Clients {
                 break;
             }
         }
-        conn.stream.end();
+        if conn.closing || !conn.hung_up {
+            conn.stream.end();
+        }
         self.forget_handshake(&conn);
         self.input_bytes -= conn.partial.len();
         self.output_bytes -= conn.queue.len();
