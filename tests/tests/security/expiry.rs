@@ -170,3 +170,18 @@ fn refused_files_and_revoked_certificates_are_shown() {
         assert!(connects(&files.client) && !connects(&eve));
     }
 }
+
+/// Goal: a new certificate is taken without a signal when a link on the way to it changes, as in Kubernetes.
+#[test]
+fn a_link_that_changes_brings_a_new_certificate() {
+    let (old, new) = (files(Some(50)), files(Some(60)));
+    let (link, next) = (old.home().join("current"), old.home().join("next"));
+    std::os::unix::fs::symlink(old.home(), &link).unwrap();
+    std::os::unix::fs::symlink(new.home(), &next).unwrap();
+    let store = format!("ssl.keyStore.location={}/server.pem", link.display());
+    let options = old.secure(Options::new(Kind::Ours)).0.line(&store);
+    let Some(server) = tools::need(Server::start(options)) else { return };
+    std::fs::rename(next, link).unwrap();
+    server.wait_line("certificates: renewed");
+    assert_eq!(figure(&ask(server.address(), "mntr"), "zk_tls_certificate_days"), 60);
+}

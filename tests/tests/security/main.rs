@@ -3,6 +3,7 @@
 
 mod advisories;
 mod expiry;
+mod foreign;
 mod secrets;
 mod storm;
 mod stores;

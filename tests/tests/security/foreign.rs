@@ -1,0 +1,90 @@
+//! Our TLS beside that of others: the JDK's text for a subject, and openssl's handshake.
+
+use std::process::{Command, Stdio};
+
+use zk_secure::certificate::{self, der};
+use zk_tests::rng::Rng;
+use zk_tests::secured::Files;
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::tools::{need, tool};
+
+/// Prints each name of a file as Apache's server makes an id of it. Both ways a line is in hex.
+const NAMES_JAVA: &str = r#"class Names {
+    public static void main(String[] args) throws Exception {
+        var hex = java.util.HexFormat.of();
+        for (String line : java.nio.file.Files.readAllLines(java.nio.file.Path.of(args[0]))) {
+            String id = new javax.security.auth.x500.X500Principal(hex.parseHex(line)).getName();
+            System.out.println(hex.formatHex(id.getBytes("UTF-8")));
+        }
+    }
+}"#;
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// An element of DER with a body below 128 bytes.
+fn element(tag: u8, body: &[u8]) -> Vec<u8> {
+    [&[tag, i8::try_from(body.len()).unwrap() as u8], body].concat()
+}
+
+/// One attribute of a name, with a keyword or without, whose value needs escapes or is no UTF-8.
+fn attribute(rng: &mut Rng) -> Vec<u8> {
+    const BYTES: &[u8] = b"ab  ,+<>#;\"\\=\r\n\0\xc3\xbc\xed\xa0\x80\xff";
+    let value: Vec<u8> = (0..rng.below(8)).map(|_| *rng.pick(BYTES)).collect();
+    let kind = element(der::OID, &[85, 4, 3 + rng.below(10) as u8]);
+    let value = element(*rng.pick(&[0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e, 0x12]), &value);
+    element(der::SEQUENCE, &[kind, value].concat())
+}
+
+fn name(rng: &mut Rng) -> Vec<u8> {
+    let parts = (0..rng.below(4)).flat_map(|_| {
+        let attributes: Vec<u8> = (0..=rng.below(2)).flat_map(|_| attribute(rng)).collect();
+        element(der::SET, &attributes)
+    });
+    element(der::SEQUENCE, &parts.collect::<Vec<u8>>())
+}
+
+/// Goal: an ACL that Apache's server has stored matches the same certificates here, whatever their subject.
+#[test]
+fn random_subjects_are_printed_as_by_the_jdk() {
+    let Some(java) = need(tool("javac").and_then(|_| tool("java"))) else { return };
+    let (files, mut rng) = (Files::new(), Rng::new(1));
+    let names: Vec<Vec<u8>> = (0..5_000).map(|_| name(&mut rng)).collect();
+    let lines: String = names.iter().map(|name| hex(name) + "\n").collect();
+    let arguments = [files.write("Names.java", NAMES_JAVA), files.write("names", &lines)];
+    let ran = Command::new(java).args(arguments).output().unwrap();
+    let printed = String::from_utf8(ran.stdout).unwrap();
+    assert_eq!(printed.lines().count(), names.len(), "{}", String::from_utf8_lossy(&ran.stderr));
+    for (name, theirs) in names.iter().zip(printed.lines()) {
+        let ours = certificate::name(name).unwrap();
+        assert_eq!(hex(ours.as_bytes()), theirs, "{ours:?} of {}", hex(name));
+    }
+}
+
+/// Goal: a usual client is not asked for a second greeting, which would cost each handshake a round trip.
+#[test]
+fn openssl_needs_one_greeting() {
+    let Some(openssl) = need(tool("openssl")) else { return };
+    let files = Files::new();
+    let (options, address) = files.secure(Options::new(Kind::Ours));
+    let Some(_server) = need(Server::start(options)) else { return };
+    for version in ["-tls1_3", "-tls1_2"] {
+        let mut client = Command::new(&openssl);
+        client.args([
+            "s_client",
+            "-msg",
+            "-verify_return_error",
+            version,
+            "-connect",
+            &address.to_string(),
+        ]);
+        // openssl's own order; the system's settings may have another one.
+        client.args(["-groups", "X25519:P-256:X448:P-521:P-384"]);
+        client.arg("-CAfile").arg(&files.ca).arg("-cert").arg(&files.client);
+        let ran = client.stdin(Stdio::null()).output().unwrap();
+        let printed = String::from_utf8_lossy(&ran.stdout);
+        assert!(ran.status.success(), "{version}: {ran:?}");
+        assert_eq!(printed.matches("ClientHello").count(), 1, "{printed}");
+    }
+}
