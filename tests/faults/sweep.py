@@ -7,8 +7,8 @@ fail: once, or from there on. It is alone (alone.py), or one of the three member
 reason in its log, or goes on; the other members go on; the next start without failures serves, and has
 every acknowledged write and configuration.
 
-With --all every n is tried until no call is left that could fail. Without it so many seconds are spent
-on points that the seed chooses. --point tries one that was printed. Needs gcc.
+With --all n grows until no call is left that could fail: by one up to 16, then by an eighth. Without it so
+many seconds are spent on points that the seed chooses. --point tries one that was printed. Needs gcc.
 """
 import argparse
 import errno
