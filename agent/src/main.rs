@@ -45,7 +45,7 @@ fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
 }
 
 fn run_contained() -> ExitCode {
-    // A variable that is no text is none of ours.
+    // Variables that are not UTF-8 are ignored.
     let text = |(name, value): (OsString, OsString)| {
         Some((name.into_string().ok()?, value.into_string().ok()?))
     };

@@ -218,8 +218,8 @@ impl<C: Core, D: Disk> Server<C, D> {
         self.authenticate_clients();
         self.parts.disk.submit();
         self.appended = false;
-        // For a few replies somebody waits more than the others do for a COMMIT; many would keep
-        // proposals back.
+        // A few replies go before the packets for other servers, which saves latency. Many would
+        // delay proposals.
         if self.parts.clients.dirty_count() <= REPLIES_FIRST_MAX {
             self.parts.clients.flush_dirty();
         }

@@ -1,9 +1,9 @@
 //! The locks of this library: the standard library's.
 //!
 //! ThreadSanitizer sees only what was compiled with it, and the standard library's locks were not:
-//! each lock that is fought over would be told as a race. So a build with `--cfg tsan` (the stage
-//! `races` of `.ci/run`) takes parking_lot's, compiled with the rest. What is the same under both is
-//! all that the library may use. Nothing here knows what a lock is for.
+//! every contended lock would be reported as a data race. So a build with `--cfg tsan` (the test
+//! `races`) takes parking_lot's, compiled with the rest. The library may use only what both have in
+//! common.
 
 #[cfg(all(not(tsan), feature = "capi"))]
 pub use std::sync::RwLock;

@@ -1,4 +1,4 @@
-//! The log as the loop writes it: batches in, one sync each, a word when it is done.
+//! The log writer: one sync for each batch, and a report when the batch is durable.
 //!
 //! The loop drafts records into a buffer and hands it over once a turn; the thread takes all
 //! buffers that have come in while it was writing, and writes them as one piece that is durable

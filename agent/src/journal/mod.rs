@@ -87,7 +87,7 @@ pub fn entry(record: &Record<'_>, line: &str, priority: u8) -> Vec<u8> {
     field("PRIORITY", &priority.to_string());
     field("SYSLOG_IDENTIFIER", "zk-agent");
     let from_core = record.target() == "core";
-    // What the core says passes through one line of the shell, which says nothing.
+    // All messages of the core are logged from one source line, so its place is of no use.
     if let (false, Some(file), Some(at)) = (from_core, record.file(), record.line()) {
         field("CODE_FILE", file);
         field("CODE_LINE", &at.to_string());

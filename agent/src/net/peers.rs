@@ -276,7 +276,7 @@ impl Peers {
                     !has_tls || self.lines.is_due(address.ip(), "closing", now_ms)
                 };
                 if let Some(address) = link.address.filter(|_| link.accepted).filter(told) {
-                    // Why is the core's word; it knows the connection by its number alone.
+                    // The core logs the reason; only this layer knows the address.
                     log::info!("peers: closing peer={peer} address={address}");
                 }
                 link.phase = Phase::Closing;

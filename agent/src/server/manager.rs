@@ -156,7 +156,7 @@ impl<C: Core, D: Disk> Server<C, D> {
             Err(why) => Err(why),
         };
         self.reload_runs = false;
-        // Who asked for it once more is told of that one.
+        // A second reload was requested meanwhile: only its result is reported.
         if std::mem::take(&mut self.reload_again) {
             self.parts.systemd.ready();
             return self.reload();

@@ -206,7 +206,7 @@ impl Membership {
         let Some((wanted, _)) = self.client.filter(|(_, due_ms)| *due_ms <= now_ms) else {
             return false;
         };
-        // Everywhere is the same place in both families.
+        // 0.0.0.0 and [::] count as the same address.
         let wanted = match wanted.ip().is_unspecified() {
             true => SocketAddr::new(std::net::Ipv6Addr::UNSPECIFIED.into(), wanted.port()),
             false => wanted,

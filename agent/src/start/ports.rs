@@ -44,7 +44,8 @@ pub(super) fn in_use(secure: &SecureSettings) -> Option<InUse> {
     Some(InUse { stores: secure.stores.clone(), server, client: None, expires_s })
 }
 
-/// What was kept and is not used is closed for good; what was passed for nothing is told.
+/// Closes stored sockets that are no longer needed, and warns of a unit's sockets that nothing
+/// uses.
 pub(super) fn give_back(passed: &Passed, systemd: &Systemd) {
     for (name, address) in passed.unused() {
         let address = address.map_or(String::new(), |address| address.to_string());

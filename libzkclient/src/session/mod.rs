@@ -124,7 +124,7 @@ pub enum Ask {
     Token(Option<Vec<u8>>),
 }
 
-/// What has come of something.
+/// A result or event for the owner of the session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome<T, W> {
     /// The server has answered.

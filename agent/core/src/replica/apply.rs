@@ -168,9 +168,9 @@ impl Replica {
         }
     }
 
-    /// A txn does not fit the tree. One of our own always does; what a leader has made may not, when
-    /// its tree and ours are not the same. Then it does what it does at a start and to Apache's
-    /// learners, so that whoever reads the log comes to the same tree, and an operator is told.
+    /// A txn does not fit the tree. For our own txn that is a bug. For a leader's it means that the
+    /// trees differ: it is skipped as in a replay and by Apache's learners, so that every reader of
+    /// the log gets the same tree, and the mismatch is logged.
     #[cold]
     fn unfit(&mut self, zxid: Zxid, code: Code, effects: &mut Effects) -> Code {
         let learns = self.ensemble.is_some() && self.learner().is_some();

@@ -94,7 +94,8 @@ impl Replica {
             return self.revalidate(id, session_id, timeout_ms, effects);
         }
         if genuine && !alive && self.sessions.find(session_id).is_some() {
-            // Its end is not committed, and may never be: whether it has expired is told then.
+            // The session's close may never commit. The client learns the outcome when it
+            // reconnects.
             return self.close(id, effects);
         }
         // A new session's answer is counted with its txn, this one here.

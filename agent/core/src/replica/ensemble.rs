@@ -28,7 +28,7 @@ const WAITING_PEERS_MAX: usize = 64;
 /// What one of them may send meanwhile, in bytes.
 const WAITING_BYTES_MAX: usize = 64 << 10;
 
-/// What became of a packet: why its connection has to be closed.
+/// The result of a peer's packet; `Err` is the reason for closing its connection.
 pub(super) type Taken = Result<(), String>;
 
 /// What this server is to the others.

@@ -217,7 +217,8 @@ impl Replica {
                 self.promise(have.current, effects);
             }
         } else {
-            // It was promised before, perhaps to another: bring me up, and do not count me.
+            // Promised before, perhaps to another leader: with -1 it is synchronised but not
+            // counted.
             self.promise(-1, effects);
         }
         Ok(())

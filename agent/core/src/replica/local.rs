@@ -156,9 +156,9 @@ impl Replica {
         (wanted || !self.forwards()).then_some(code)
     }
 
-    /// The write that was just handed to the leader: the error that it is answered with, if with any,
-    /// as the leader cannot tell a local session from one that has ended; and what the audit log of
-    /// this server will say of it, as with Apache's servers: its client is here.
+    /// Adds two things to the write that was just forwarded: the error to return for a local
+    /// session, which the leader takes for one that has ended; and the audit record, which the
+    /// client's own server writes, as in Apache's.
     pub(super) fn keep_forwarded(&mut self, refused: Option<Code>, asked: Option<Box<Asked>>) {
         if (refused.is_some() || asked.is_some())
             && let Some(learner) = self.learner()

@@ -19,8 +19,8 @@ pub(super) struct ReadOnly {
     pub on: bool,
     /// When that begins, on the monotonic clock, unless a leader is found before.
     pub due_ms: Option<i64>,
-    /// What is applied is a state that there was. The database of an Apache leader is not before
-    /// everything that came behind it is applied, too.
+    /// The tree is consistent. After a fuzzy snapshot from an Apache leader it is not, until the
+    /// txns that were sent after the snapshot are applied.
     pub whole: bool,
 }
 

@@ -1,8 +1,8 @@
 //! The request throttle: while as many txns are under way as the setting allows, requests of open
 //! sessions wait here, in the order in which they came.
 //!
-//! Off by default, and then nobody comes here. What waits counts towards the bounds of its
-//! connection, and goes on as soon as there is room.
+//! Off by default. A waiting request counts towards the bounds of its connection, and goes on as
+//! soon as there is room.
 
 use zk_wire::header::RequestHeader;
 use zk_wire::{Code, Op, Reader};

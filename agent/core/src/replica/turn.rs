@@ -1,14 +1,15 @@
 //! From one epoch to the next without an election, before the counter of zxids is spent.
 //!
-//! Once an epoch has many txns, and all its learners are ours and up to date, a serving leader does
-//! with them what a new leader does, over the connections that there are: it promises the next epoch
-//! on disk, has a quorum promise it (LEADERINFO, ACKEPOCH), enters it, and has a quorum enter it
-//! (NEWLEADER, ACK). Before it asks, everything of the old epoch is committed and acknowledged, so
-//! the histories are equal. What is written meanwhile gets its zxids in the next epoch, and is logged
-//! and proposed once that stands: clients wait for that, and nobody else sees anything. When it comes
-//! to nothing the leader steps down, as one does whose quorum is gone; what waited was never logged.
+//! When an epoch has many txns, and all learners are ours and up to date, the leader repeats the
+//! steps of a new leader on the open connections: it promises the next epoch on disk, has a quorum
+//! promise it (LEADERINFO, ACKEPOCH), enters it, and has a quorum enter it (NEWLEADER, ACK). Before
+//! that, all txns of the old epoch are committed and acknowledged, so the histories are equal.
+//! Writes meanwhile get zxids of the next epoch, and are logged and proposed once it is
+//! established; their clients wait. If a step fails the leader steps down, and those writes were
+//! never logged.
 //!
-//! Learners of Apache do not know of it. With one of them the leader steps down at last.
+//! Apache's learners cannot do this. With one of them the leader steps down before the counter
+//! ends.
 
 use std::collections::BTreeSet;
 

@@ -1,10 +1,9 @@
-//! Two processes with one server id: the one that is heard stays, the other is told.
+//! Two processes with one server id: the leader keeps the active one and refuses the other.
 //!
-//! Each of them would promise and acknowledge in the name of both, and a quorum would be counted that
-//! is none. A leader takes a server's new connection for its old one's successor unless the old one
-//! was heard just now. A server whose process ended has closed its connection by then; one that lost
-//! its power has been silent for long enough by the time it is back. What may go wrong costs a fair
-//! server one more attempt.
+//! Both would promise and acknowledge under the same id, and the leader would count a false quorum.
+//! A new connection replaces the old one unless that one was active just now. A process that ended
+//! has closed its connection, and a host that lost power has been silent for long enough when it is
+//! back. At worst a legitimate server is refused once.
 
 use super::Replica;
 use super::ensemble::{Role, Taken};
@@ -16,14 +15,14 @@ use crate::zab::kin;
 use crate::zab::packet::{PROTOCOL, kind};
 use zk_wire::Zxid;
 
-/// Who was heard so lately is there, in ms; ours answer a ping every [`kin::PING_MS`].
+/// A learner that sent something this recently is active, in ms; see [`kin::PING_MS`].
 const HEARD_MS: i64 = 1_000;
-/// Who was refused tries again after this, in ms, and after twice as long each further time.
+/// A refused learner tries again after this, in ms, and after twice as long each further time.
 const PAUSE_MS: i64 = 250;
 /// The longest of these pauses, in ms.
 const PAUSE_MS_MAX: i64 = 10_000;
 
-/// What both sides say.
+/// The remedy that both sides log.
 fn remedy(sid: Sid) -> String {
     format!(
         "two servers have the id {sid}: give the newcomer its own number in the file myid, and a line \
@@ -32,8 +31,8 @@ fn remedy(sid: Sid) -> String {
 }
 
 impl Replica {
-    /// A learner says its id. Its older connections end, unless one of them was heard just now, and
-    /// then it is refused, and told why.
+    /// A learner has sent its id. Closes its older connections; if one of them is active, refuses
+    /// the learner instead and sends it the reason.
     ///
     /// # Errors
     /// When it is refused.

@@ -135,7 +135,7 @@ impl Replica {
         let undecodable = asked.clone();
         let no_ephemerals = kept_out;
         let asker = Asker { client, session, xid: header.xid, ids: &ids, no_ephemerals, asked };
-        // Who ends a session need not have it.
+        // closeSession is accepted also from a connection that no longer owns the session.
         let ends = header.op == Op::CLOSE_SESSION;
         let refused = if ends { None } else { self.session_error(session, None) };
         let refused = refused.or_else(|| self.too_large(now, reader.rest().len(), effects));

@@ -32,8 +32,8 @@ pub struct Session {
     pub learner: Option<PeerId>,
     /// A closeSession is under way.
     pub closing: bool,
-    /// Learners that asked whether it is alive while it was closing. It is told when that is
-    /// committed: a leader that was deposed commits nothing.
+    /// Learners whose REVALIDATE came while the session was closing. They are answered when the
+    /// close commits, which a deposed leader cannot achieve.
     pub asked: Vec<PeerId>,
     /// Its createSession is under way and not applied here: it may come to nothing.
     early: bool,

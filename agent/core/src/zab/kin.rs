@@ -25,7 +25,7 @@ pub const TWIN: u32 = 16;
 pub const PING_MS: i64 = 200;
 /// A leader of ours that is silent for so long hangs, in ms.
 pub const HUNG_MS: i64 = 1_500;
-/// Who comes so late to find that nothing was heard was away itself, and looks once more, in ms.
+/// A learner whose check for silence runs this late was stalled itself, and waits once more, in ms.
 pub const LATE_MS: i64 = 300;
 
 const MAGIC: &[u8; 4] = b"zkag";

@@ -1,7 +1,7 @@
 //! The connections of the election port: who dials, which of two is kept, what is sent when it is up.
 //!
 //! Pure: bytes and connections come in, bytes and wishes go out. Of two servers the one with the
-//! larger id dials; who has the smaller one knocks, so that it is dialed.
+//! larger id dials. The other one connects only to announce itself, and is then dialed back.
 
 use std::collections::BTreeMap;
 
