@@ -23,14 +23,22 @@ const CONFIG: &str = "/zookeeper/config";
 /// Everything that a server shows after a sync: data, stat, ACL; `None` when it doesn't serve, or when a
 /// znode went meanwhile, as ephemerals and containers do.
 pub fn tree(address: SocketAddr) -> Option<Tree> {
-    let stream = TcpStream::connect_timeout(&address, Duration::from_secs(1)).ok()?;
+    read_tree(address).ok()
+}
+
+/// As [`tree`], with the reason why there is none.
+fn read_tree(address: SocketAddr) -> Result<Tree, String> {
+    let stream = TcpStream::connect_timeout(&address, Duration::from_secs(1));
+    let stream = stream.map_err(|error| error.to_string())?;
     let mut raw = Raw::over(stream);
-    let session = raw.handshake(&new_session(10_000))?;
+    let session = raw.handshake(&new_session(10_000)).ok_or("no session")?;
     let mut conn = Conn::over(raw, session);
     // A member that loses its leader closes its clients' connections.
     let mut ask = |op, record: &[u8]| {
         conn.send(op, record);
-        conn.receive_or_end().filter(|answer| answer.header.code != Code::CONNECTION_LOSS)
+        let answer =
+            conn.receive_or_end().filter(|answer| answer.header.code != Code::CONNECTION_LOSS);
+        answer.ok_or_else(|| format!("closed at {op:?} {}", record.escape_ascii()))
     };
     ask(Op::SYNC, &record::path("/"))?;
     let (mut tree, mut open) = (Tree::new(), vec!["/".to_owned()]);
@@ -44,7 +52,7 @@ pub fn tree(address: SocketAddr) -> Option<Tree> {
         let answers = [data?, acl?, children?];
         let [data, acl, children] = &answers;
         if answers.iter().any(|answer| answer.header.code == Code::NO_NODE) {
-            return None;
+            return Err(format!("{path} is listed by its parent and missing"));
         }
         for name in sorted_strings(&children.record) {
             open.push(if path == "/" { format!("/{name}") } else { format!("{path}/{name}") });
@@ -56,7 +64,7 @@ pub fn tree(address: SocketAddr) -> Option<Tree> {
     }
     ask(Op::CLOSE_SESSION, &[])?;
     tree.remove(CONFIG);
-    Some(tree)
+    Ok(tree)
 }
 
 /// Digests of the tree by zxid, as the word `hash` tells them.
@@ -83,12 +91,12 @@ pub fn assert_equal_trees(places: &[SocketAddr]) {
 pub fn assert_equal_trees_after(places: &[SocketAddr], mut excuse: impl FnMut(&mut [&mut Tree])) {
     let deadline = Instant::now() + LIMIT;
     loop {
-        let mut trees: Vec<Option<Tree>> = places.iter().map(|place| tree(*place)).collect();
-        if let Some(mut all) = trees.iter_mut().map(Option::as_mut).collect::<Option<Vec<_>>>() {
+        let mut trees: Vec<_> = places.iter().map(|place| read_tree(*place)).collect();
+        if let Ok(mut all) = trees.iter_mut().map(Result::as_mut).collect::<Result<Vec<_>, _>>() {
             excuse(&mut all);
         }
         let zxids: Vec<Option<String>> = places.iter().map(|place| zxid(*place)).collect();
-        let same_tree = trees.iter().all(|tree| tree.is_some() && *tree == trees[0]);
+        let same_tree = trees.iter().all(|tree| tree.is_ok() && *tree == trees[0]);
         if same_tree && zxids.iter().all(|zxid| zxid.is_some() && *zxid == zxids[0]) {
             return;
         }
@@ -115,10 +123,10 @@ pub fn assert_equal(places: &[SocketAddr]) -> usize {
 }
 
 /// The first znodes that are not the same everywhere.
-fn difference(trees: &[Option<Tree>]) -> String {
-    let Some(trees) = trees.iter().map(Option::as_ref).collect::<Option<Vec<&Tree>>>() else {
-        let serving: Vec<bool> = trees.iter().map(Option::is_some).collect();
-        return format!("not all servers answer: {serving:?}");
+fn difference(trees: &[Result<Tree, String>]) -> String {
+    let Ok(trees) = trees.iter().map(Result::as_ref).collect::<Result<Vec<&Tree>, _>>() else {
+        let znodes: Vec<_> = trees.iter().map(|tree| tree.as_ref().map(Tree::len)).collect();
+        return format!("not all servers show a tree: {znodes:?}");
     };
     let mut lines = Vec::new();
     let paths: std::collections::BTreeSet<&String> =
