@@ -13,6 +13,8 @@ use crate::{record, words};
 
 /// How long members may take to hold the same once nobody writes.
 const LIMIT: Duration = Duration::from_secs(40);
+/// Comparisons that are made however long they take. Sessions expire and containers go during a slow one.
+const ATTEMPTS_MIN: usize = 8;
 
 /// What a member says of the whole tree.
 pub type Tree = BTreeMap<String, (Option<Vec<u8>>, Stat, Vec<u8>)>;
@@ -90,7 +92,7 @@ pub fn assert_equal_trees(places: &[SocketAddr]) {
 /// As [`assert_equal_trees`], after `excuse` has taken known differences out of the trees.
 pub fn assert_equal_trees_after(places: &[SocketAddr], mut excuse: impl FnMut(&mut [&mut Tree])) {
     let deadline = Instant::now() + LIMIT;
-    loop {
+    for attempt in 1.. {
         let mut trees: Vec<_> = places.iter().map(|place| read_tree(*place)).collect();
         if let Ok(mut all) = trees.iter_mut().map(Result::as_mut).collect::<Result<Vec<_>, _>>() {
             excuse(&mut all);
@@ -100,7 +102,11 @@ pub fn assert_equal_trees_after(places: &[SocketAddr], mut excuse: impl FnMut(&m
         if same_tree && zxids.iter().all(|zxid| zxid.is_some() && *zxid == zxids[0]) {
             return;
         }
-        assert!(Instant::now() < deadline, "{zxids:?}: {}", difference(&trees));
+        if Instant::now() > deadline {
+            let found = format!("attempt {attempt}, {zxids:?}: {}", difference(&trees));
+            assert!(attempt < ATTEMPTS_MIN, "{found}");
+            println!("late: {found}");
+        }
         std::thread::sleep(Duration::from_millis(50));
     }
 }
