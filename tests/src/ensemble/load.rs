@@ -61,7 +61,8 @@ impl Load {
             self.assert_sane();
             meanwhile();
             if Instant::now() > deadline {
-                return false;
+                // `meanwhile` may have taken all of the time by itself.
+                return self.done() >= wanted;
             }
             std::thread::sleep(Duration::from_millis(5));
         }
