@@ -22,13 +22,8 @@ pub type Tree = BTreeMap<String, (Option<Vec<u8>>, Stat, Vec<u8>)>;
 /// Each server fills it from its own settings, and it is in nobody's digest.
 const CONFIG: &str = "/zookeeper/config";
 
-/// Everything that a server shows after a sync: data, stat, ACL; `None` when it doesn't serve, or when a
+/// Everything that a server shows after a sync: data, stat, ACL; an error when it doesn't serve, or when a
 /// znode went meanwhile, as ephemerals and containers do.
-pub fn tree(address: SocketAddr) -> Option<Tree> {
-    read_tree(address).ok()
-}
-
-/// As [`tree`], with the reason why there is none.
 fn read_tree(address: SocketAddr) -> Result<Tree, String> {
     let stream = TcpStream::connect_timeout(&address, Duration::from_secs(1));
     let stream = stream.map_err(|error| error.to_string())?;
