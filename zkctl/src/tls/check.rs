@@ -87,6 +87,7 @@ fn check_file(args: &Check, path: &Path) -> Found {
 fn settings(args: &Check, own: Option<&Path>) -> Result<Settings> {
     let password =
         args.password_file.as_deref().map(probe::password).transpose()?.unwrap_or_default();
+    let password = password.trim_end().to_owned();
     let open = |of_ca: &str| {
         probe::open(Some((&args.ca, of_ca.to_owned())), own.map(|path| (path, password.clone())))
     };
