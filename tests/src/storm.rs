@@ -115,7 +115,7 @@ impl Crowd {
     }
 }
 
-/// Starts a server and runs a storm of so many clients, whose sessions have this timeout.
+/// Starts a server, opens `clients` sessions with `timeout_ms`, and reconnects all of them at once.
 ///
 /// # Errors
 /// When the server's program is missing.

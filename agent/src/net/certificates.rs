@@ -24,7 +24,7 @@ const DAYS_TOLD: [i64; 5] = [1, 3, 7, 14, 30];
 /// Certificates of other servers whose end is watched. Further ones are not.
 const OTHERS_MAX: usize = 256;
 
-/// The end of something, and what the log has about it.
+/// When a certificate or revocation list expires, and which warning was logged last.
 #[derive(Debug)]
 struct Expiry {
     at_s: i64,

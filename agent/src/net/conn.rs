@@ -112,7 +112,7 @@ pub struct Conn {
     pub closing: bool,
     /// `partial` may hold whole frames.
     pub backlog: bool,
-    /// Stands in the list of handshakes that can go on.
+    /// The connection is queued for the next step of its handshake.
     pub in_knocking: bool,
     /// Stands in the list of connections to be served.
     pub in_ready: bool,

@@ -119,7 +119,7 @@ impl Configured {
     /// The fault of a certificate that names none of these hosts, unless the settings ignore names.
     fn unnamed(&self, facts: &Facts, hosts: &[&str]) -> Option<String> {
         let switch = self.value(SERVERS, "members").map_or("hostnameVerification", |_| "members");
-        // The common name stands in for alternative names, as between servers.
+        // Servers use the common name of a certificate that has no alternative names.
         let names = certificate::hosts_named(facts);
         let facts = Facts { dns_names: names.clone(), ..facts.clone() };
         let fits =

@@ -4,7 +4,7 @@
 //! refused is named in the log with the reason, each address once a minute.
 //!
 //! When thousands connect at once, their first bytes stay in the kernel until a helper is free, and handshakes that
-//! have begun go first. So few are half done at a time, and the loop does little for them in each turn.
+//! have begun go first. So the loop does little for them in each turn.
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;

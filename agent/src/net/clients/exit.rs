@@ -68,7 +68,7 @@ impl Clients {
         self.gone.pop()
     }
 
-    /// Whether the core hasn't heard of everybody who is gone.
+    /// Whether a closed connection has yet to be reported to the core.
     pub fn has_gone(&self) -> bool {
         !self.gone.is_empty()
     }
@@ -79,7 +79,7 @@ impl Clients {
         self.free.push(slot);
     }
 
-    /// Closes whoever hasn't greeted, or hasn't read its last reply, in time.
+    /// Closes each client that has not sent its first frame, or read its last reply, in time.
     pub fn expire(&mut self, now_ms: i64) {
         while let Some(&(deadline, slot, generation)) = self.deadlines.front() {
             if deadline > now_ms {
