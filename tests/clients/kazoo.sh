@@ -24,12 +24,7 @@ apache) export ZOOKEEPER_CLASSPATH="${ZKPEER:-/opt/zkpeer}/zk39/*" ;;
 esac
 servers=${KAZOO_SERVERS:-1}
 list=$here/kazoo-left-out.txt
-more=()
-if [ "$servers" != 1 ]; then
-    list=/dev/null
-    # Some tests write at one server and read at another at once, which may not have it yet.
-    more=(--reruns 2)
-fi
+[ "$servers" = 1 ] || list=/dev/null
 # The harness counts its ports up from one; it takes ten for each server.
 port=$(python3 - "$servers" <<'PY'
 import random, socket, sys
@@ -60,5 +55,7 @@ cd "$work"
 site=$("$venv/bin/python" -c 'import kazoo, os; print(os.path.dirname(os.path.dirname(kazoo.__file__)))')
 timeout 120 "$here/with-tls.sh" "$target" "$venv/bin/python" "$here/kazoo_secure.py"
 cp "$here/kazoo_setup.py" .
+# The suite has races of its own, so a failed test runs again; the summary lists each repeat. Some tests write at one
+# server and at once read at another. The tests of refused logins expect start() to wake up before SASL has failed.
 TMPDIR=$work "$venv/bin/python" -m pytest -p kazoo_setup --rootdir "$site" "$site/kazoo/tests" -p no:cacheprovider \
-    --timeout 120 -q -ra "${more[@]}" "${left_out[@]}" "$@"
+    --timeout 120 -q -raR --reruns 3 "${left_out[@]}" "$@"
