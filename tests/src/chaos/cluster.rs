@@ -32,9 +32,15 @@ pub struct Cluster {
 
 impl Cluster {
     /// Makes and starts so many servers.
-    pub fn start(home: &Path, count: usize, seed: u64, binary: PathBuf) -> Cluster {
+    pub fn start(
+        home: &Path,
+        count: usize,
+        seed: u64,
+        binary: PathBuf,
+        duration: Duration,
+    ) -> Cluster {
         let net = Net::new(count, seed);
-        let nodes = (1..=count).map(|number| Node::new(home, number, count)).collect();
+        let nodes = (1..=count).map(|number| Node::new(home, number, count, duration)).collect();
         let (witness, next_look) = (Witness::default(), Instant::now());
         let mut cluster = Cluster { net, nodes, witness, next_look, binary };
         cluster.numbers().for_each(|number| cluster.revive(number));

@@ -1,11 +1,14 @@
 //! A disk of a server's own: an ext4 filesystem in a file, on a loop device.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::tool::run;
 
-/// Bytes of the filesystem: room for a few segments of the log and what comes with them.
-const BYTES: u64 = 640 << 20;
+/// The smallest filesystem: room for a few log segments and their snapshots.
+const BYTES_MIN: u64 = 640 << 20;
+/// The servers keep every segment and snapshot for the final check, so a long run needs more room.
+const BYTES_PER_SECOND: u64 = 4 << 20;
 
 /// Shuts a filesystem down without flushing its journal: what was not synced is gone, as after a
 /// power cut. In Python because an ioctl is unsafe code.
@@ -20,12 +23,13 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Makes one below `home`.
-    pub fn new(home: &Path) -> Disk {
+    /// Makes one below `home`, large enough for a run of this duration.
+    pub fn new(home: &Path, duration: Duration) -> Disk {
         let (image, place) = (home.join("image"), home.join("disk"));
         std::fs::create_dir_all(&place).expect("a directory of our own");
         let file = std::fs::File::create(&image).expect("a file of our own");
-        file.set_len(BYTES).expect("a hole costs nothing");
+        let bytes = BYTES_MIN.max(BYTES_PER_SECOND * duration.as_secs());
+        file.set_len(bytes).expect("a hole costs nothing");
         run("mkfs.ext4", &["-q", "-F", text(&image)]);
         let disk = Disk { image, place };
         disk.mount();

@@ -3,6 +3,7 @@
 use std::net::{SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use super::disk::Disk;
 use super::net::{self, PORTS};
@@ -23,10 +24,10 @@ pub struct Node {
 
 impl Node {
     /// Makes its disk and settings below `home`; it doesn't run yet.
-    pub fn new(home: &Path, number: usize, count: usize) -> Node {
+    pub fn new(home: &Path, number: usize, count: usize, duration: Duration) -> Node {
         let home = home.join(number.to_string());
         std::fs::create_dir_all(&home).expect("a directory of our own");
-        let disk = Disk::new(&home);
+        let disk = Disk::new(&home, duration);
         let node = Node { number, home, disk, child: None };
         node.write_id();
         let (data, address) = (node.data_dir(), net::address(number));

@@ -98,7 +98,8 @@ pub fn run(options: &Options) -> Summary {
     println!("chaos: seed {} with {} servers", options.seed, options.servers);
     let home = Scratch::new("chaos");
     let (seed, count) = (options.seed, options.servers);
-    let mut cluster = Cluster::start(home.path(), count, seed, options.binary.clone());
+    let mut cluster =
+        Cluster::start(home.path(), count, seed, options.binary.clone(), options.duration);
     cluster.wait_serving();
     let places: Vec<_> = cluster.numbers().map(|n| cluster.node(n).address()).collect();
     let recipes = options.python.as_deref();
