@@ -55,6 +55,8 @@ struct Report {
     simulated_ms: i64,
     steps: u64,
     failed: u64,
+    /// The sum over all seeds, so that the order in which threads finish does not matter.
+    fingerprint: u64,
     summary: Summary,
     tally: Tally,
 }
@@ -63,6 +65,7 @@ impl Report {
     fn add(&mut self, seed: u64, outcome: &Outcome, alone: bool) {
         self.simulated_ms += outcome.simulated_ms;
         self.steps += outcome.steps;
+        self.fingerprint = self.fingerprint.wrapping_add(outcome.fingerprint.0);
         self.tally.add(&outcome.tally);
         match &outcome.result {
             Ok(summary) => self.summary += *summary,
@@ -95,6 +98,7 @@ impl Report {
         let faults: Vec<String> =
             self.tally.0.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
         println!("faults: {}", faults.join(", "));
+        println!("fingerprint of all effects: {:016x}", self.fingerprint);
     }
 }
 

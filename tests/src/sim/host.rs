@@ -85,9 +85,9 @@ impl World {
         replica.step(now, event, &mut effects);
         self.servers[server].due_ms = replica.deadline(now);
         self.steps += 1;
+        self.fingerprint.mix((server as u64) << 48 ^ self.now_ms as u64);
+        self.fingerprint.mix_effects(&effects);
         let lives = self.carry_out(server, &effects);
-        let words = effects.bytes.len() as u64 ^ (effects.list.len() as u64) << 32;
-        self.mix(words ^ (server as u64) << 48 ^ (self.now_ms as u64) << 20);
         effects.clear();
         self.effects = effects;
         if lives {

@@ -6,6 +6,7 @@
 //! or file of this machine.
 
 pub mod plan;
+mod fingerprint;
 mod asks;
 mod mirror;
 pub mod client;
@@ -32,6 +33,7 @@ use zk_core::{Config, Effects, EnsembleConfig, LocalSessions, Member, Members, N
 use crate::rng::Rng;
 use client::{Client, Habit, Recorder};
 use disk::Disk;
+pub use fingerprint::Fingerprint;
 use invariants::{Broken, Monitor};
 use net::{End, Net, Packet};
 pub use plan::{Fault, Plan};
@@ -127,7 +129,7 @@ pub struct World {
     /// Entries of the record that are printed.
     printed: usize,
     /// Changes with everything that happens: the same for the same run.
-    pub fingerprint: u64,
+    pub fingerprint: Fingerprint,
     steps: u64,
 }
 
@@ -269,7 +271,7 @@ impl World {
             tally: Tally::default(),
             verbose: false,
             printed: 0,
-            fingerprint: seed,
+            fingerprint: Fingerprint(seed),
             steps: 0,
             plan,
         }
@@ -298,11 +300,6 @@ impl World {
             self.trace.pop_front();
         }
         self.trace.push_back(line);
-    }
-
-    fn mix(&mut self, word: u64) {
-        self.fingerprint =
-            (self.fingerprint ^ word).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(29);
     }
 
     /// Ends the run when something does not hold.

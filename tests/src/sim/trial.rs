@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::{Plan, Tally, World};
+use super::{Fingerprint, Plan, Tally, World};
 use crate::history::Summary;
 
 /// A run that failed.
@@ -26,7 +26,7 @@ pub struct Outcome {
     /// Faults that came.
     pub tally: Tally,
     /// Changes with everything that happened.
-    pub fingerprint: u64,
+    pub fingerprint: Fingerprint,
     /// What was checked, or what failed.
     pub result: Result<Summary, Failure>,
 }
