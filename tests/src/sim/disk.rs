@@ -260,20 +260,32 @@ impl Disk {
     /// Finishes the first work.
     pub fn finish(&mut self, config: &Config) -> Option<Done> {
         let (_, work) = self.work.pop_front()?;
-        let done = match &work {
-            Work::Sync(_, zxid) => Some(Done::Durable(*zxid)),
-            Work::Epochs(epochs) => Some(Done::Epochs(*epochs)),
-            Work::Publish(saved, replaces) => Some(Done::Taken(saved.zxid, *replaces)),
-            Work::Refuse(_, replaces) => Some(Done::Refused(*replaces)),
-            Work::Read(peer, after, to) => Some(Done::Read(*peer, *after, self.read(*after, *to))),
-            Work::Reload(_) => None,
-        };
+        let done = self.report_of(&work);
         let cut = if let Work::Reload(cut) = &work { *cut } else { None };
         self.take_effect(work);
         Some(done.unwrap_or_else(|| {
             let loaded = self.load(config).expect("what was written a moment ago is read");
             Done::Reloaded(Box::new(loaded), cut)
         }))
+    }
+
+    /// Drops the first work if `skips` chooses it, and returns its report all the same.
+    pub fn skip_if(&mut self, skips: impl Fn(&Work) -> bool) -> Option<Done> {
+        self.work.front().filter(|(_, work)| skips(work))?;
+        let (_, work) = self.work.pop_front()?;
+        self.report_of(&work)
+    }
+
+    /// `None` for a reload, whose report depends on its effect.
+    fn report_of(&self, work: &Work) -> Option<Done> {
+        match work {
+            Work::Sync(_, zxid) => Some(Done::Durable(*zxid)),
+            Work::Epochs(epochs) => Some(Done::Epochs(*epochs)),
+            Work::Publish(saved, replaces) => Some(Done::Taken(saved.zxid, *replaces)),
+            Work::Refuse(_, replaces) => Some(Done::Refused(*replaces)),
+            Work::Read(peer, after, to) => Some(Done::Read(*peer, *after, self.read(*after, *to))),
+            Work::Reload(_) => None,
+        }
     }
 
     /// A few txns of the log; now and then it cannot be read.

@@ -1,11 +1,13 @@
 //! The shell of a simulated server: it steps the replica and carries its effects out.
 
+use zk_core::bugs::Bug;
 use zk_core::members::Members;
 use zk_core::{ConnId, Effect, Effects, Event, PeerId, Port, Replica};
+use zk_wire::Zxid;
 
 use super::disk::{Done, Loss, Refused, Work};
 use super::net::{End, Packet};
-use super::{Fault, World, list_of_joiner};
+use super::{Fault, Server, World, list_of_joiner, planted};
 
 /// Bytes of a snapshot that are asked for at once.
 const SLICE_BYTES: usize = 2_000;
@@ -13,7 +15,7 @@ const SLICE_BYTES: usize = 2_000;
 impl World {
     /// The process starts.
     pub fn start(&mut self, server: usize) {
-        let now = self.now_of(server);
+        let mut now = self.now_of(server);
         let state = &mut self.servers[server];
         state.boots += 1;
         state.restart_at_ms = None;
@@ -40,6 +42,7 @@ impl World {
         self.hold(held);
         self.note(|| format!("S{} starts {epochs:?} {last}", server + 1));
         let state = &mut self.servers[server];
+        planted::at_start(&mut state.config, &mut now);
         state.replica = Some(Replica::new(state.config.clone(), recovered, now));
         self.step(server, Event::Tick);
     }
@@ -57,6 +60,7 @@ impl World {
         state.disk_full_until_ms = 0;
         state.disk_hangs_until_ms = 0;
         state.held.clear();
+        state.withheld.clear();
         let lost = state.disk.crash(loss, &mut self.rng);
         let boot = state.boots;
         for (conn, client) in std::mem::take(&mut state.conns) {
@@ -146,7 +150,7 @@ impl World {
                     self.carry_out_on_net(server, effect, &effects.bytes);
                 }
                 Effect::Send { conn, frames } => {
-                    let bytes = effects.bytes[frames.clone()].to_vec();
+                    let bytes = planted::in_replies(&effects.bytes[frames.clone()]);
                     self.tell_client(server, *conn, |client| {
                         Packet::ToClient(client, conn.0, bytes)
                     });
@@ -156,6 +160,7 @@ impl World {
                 }
                 Effect::Serve { on } => {
                     self.servers[server].serving = *on;
+                    self.release_withheld(server, Bug::Zk4646);
                     self.note(|| format!("S{} serves={on}", server + 1));
                 }
                 Effect::Log { line, .. } => {
@@ -218,12 +223,14 @@ impl World {
             Effect::SendPeer { peer, bytes: range } => {
                 let from = end(*peer);
                 let Some(other) = self.net.links.get(&from).copied() else { return };
-                let mut rest = &bytes[range.clone()];
-                self.i31_strangers_hear_nothing(from, rest.len());
+                self.i31_strangers_hear_nothing(from, range.len());
                 let port = self.net.ports[&from];
-                let disk = &self.servers[server].disk;
-                let held = self.monitor.on_sent(from, other, port, rest, disk);
+                let Server { disk, serving, .. } = &self.servers[server];
+                let sent = planted::in_sent(&bytes[range.clone()], *serving, disk);
+                let held = self.monitor.on_sent(from, other, port, &sent, disk);
                 self.hold(held);
+                let received = planted::in_received(&sent);
+                let mut rest = &received[..];
                 // Cut anywhere, as a stream is.
                 while !rest.is_empty() {
                     let whole = rest.len() == 1 || !self.rng.one_in(8);
@@ -258,18 +265,15 @@ impl World {
     fn carry_out_on_disk(&mut self, server: usize, effect: &Effect, bytes: &[u8]) {
         match effect {
             Effect::Append { zxid, txn } => {
-                let txn = &bytes[txn.clone()];
-                let state = &self.servers[server];
-                let leads = state.replica.as_ref().and_then(Replica::leads);
-                let now_ms = self.now_ms;
-                let held = self.monitor.on_append(server, leads, *zxid, txn, &state.disk, now_ms);
-                let txn = self.hold(held);
-                self.servers[server].disk.append(*zxid, txn);
+                if !self.withhold(server, *zxid, &bytes[txn.clone()]) {
+                    self.append(server, *zxid, &bytes[txn.clone()]);
+                }
             }
             Effect::SaveEpochs { epochs } => {
                 self.flush(server);
                 let at = self.disk_ms(server);
                 self.servers[server].disk.push(at, Work::Epochs(*epochs));
+                self.release_withheld(server, Bug::Zk4643);
             }
             Effect::Reload { cut } => {
                 self.flush(server);
@@ -293,6 +297,14 @@ impl World {
             }
             other => unreachable!("{other:?} is not the disk's"),
         }
+    }
+
+    pub(super) fn append(&mut self, server: usize, zxid: Zxid, txn: &[u8]) {
+        let state = &self.servers[server];
+        let leads = state.replica.as_ref().and_then(Replica::leads);
+        let held = self.monitor.on_append(server, leads, zxid, txn, &state.disk, self.now_ms);
+        let txn = self.hold(held);
+        self.servers[server].disk.append(zxid, txn);
     }
 
     fn flush(&mut self, server: usize) {
@@ -332,9 +344,11 @@ impl World {
         if server.paused_until_ms > self.now_ms {
             return self.servers[to.server].held.push_back((to, packet));
         }
-        if let Packet::ToServer(conn, frame) = packet {
+        if let Packet::ToServer(conn, mut frame) = packet {
             if server.conns.contains_key(&conn) {
                 let conn = ConnId(conn);
+                let status = || server.replica.as_ref()?.conn_status(conn);
+                planted::in_request(&mut frame, || status().is_some_and(|s| s.stats.received == 0));
                 self.step(to.server, Event::ClientRequest { conn, frame: &frame });
             }
             return;
@@ -413,8 +427,10 @@ impl World {
                 Some(Refused::Ends) => return self.down(server, Loss::Process, 4_000),
                 Some(Refused::Told(done)) => self.on_disk_done(server, done),
                 None => {
+                    let skipped = self.skip_disk_work(server);
                     let state = &mut self.servers[server];
-                    let Some(done) = state.disk.finish(&state.config) else { break };
+                    let done = skipped.or_else(|| state.disk.finish(&state.config));
+                    let Some(done) = done else { break };
                     self.on_disk_done(server, done);
                 }
             }

@@ -13,6 +13,7 @@ pub mod client;
 pub mod disk;
 mod net;
 pub mod invariants;
+mod planted;
 mod host;
 mod people;
 mod faults;
@@ -29,6 +30,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zk_core::config::EmptyDisk;
 use zk_core::{Config, Effects, EnsembleConfig, LocalSessions, Member, Members, Now, Replica};
+use zk_wire::Zxid;
 
 use crate::rng::Rng;
 use client::{Client, Habit, Recorder};
@@ -76,6 +78,8 @@ struct Server {
     paused_until_ms: i64,
     /// What came meanwhile.
     held: VecDeque<(End, Packet)>,
+    /// Txns that a planted bug keeps out of the log.
+    withheld: Vec<(Zxid, Vec<u8>)>,
     restart_at_ms: Option<i64>,
     boots: u64,
     /// How far its wall clock is from the others'.
@@ -237,6 +241,7 @@ impl World {
             next_conn: 0,
             paused_until_ms: 0,
             held: VecDeque::new(),
+            withheld: Vec::new(),
             // Who comes later without a reconfig is started by hand.
             restart_at_ms: (plan.reconfigs || number < plan.servers() - plan.spares).then_some(1),
             boots: 0,

@@ -71,7 +71,6 @@ impl Replica {
         opened: &mut Vec<(crate::ids::ConnId, u64, u32)>,
     ) {
         let zxid = entry.zxid;
-        let told = effects.list.len();
         let mut answer = std::mem::take(&mut self.scratch);
         answer.clear();
         let code = self.apply_body(&txn.header, &txn.body, &mut answer, effects);
@@ -102,9 +101,6 @@ impl Replica {
         } else {
             let refused = entry.refused.filter(|_| matches!(txn.body, Body::Error(_)));
             self.reply(now, entry, refused.unwrap_or(code), &answer, effects);
-        }
-        if bugs::on(Bug::EventBehindReply) {
-            effects.list[told..].reverse();
         }
         if entry.op == Op::CLOSE_SESSION && code == Code::OK {
             self.end_session(txn.header.session, effects);

@@ -90,7 +90,7 @@ impl Replica {
 
     /// Sends the history behind `from` and NEWLEADER. The history in memory reaches back to there.
     pub(super) fn offer(&mut self, peer: PeerId, from: Zxid, effects: &mut Effects) {
-        let mut top = self.top();
+        let top = self.top();
         let kept = self.us().history.before();
         assert!(
             from >= kept.min(top),
@@ -102,7 +102,6 @@ impl Replica {
             true if bugs::on(Bug::TxnTwice) && from.counter() > 1 => Zxid(from.0 - 1),
             _ => from,
         };
-        let skipped = usize::from(bugs::on(Bug::Zk2846));
         let start = effects.bytes.len();
         let us = self.ensemble.as_ref().expect("there is an ensemble");
         let Role::Leading(leader) = &us.role else { return };
@@ -113,19 +112,12 @@ impl Replica {
             _ => us.known.newest(),
         };
         let out = &mut effects.bytes;
-        let history = us.history.after(from).skip(skipped);
+        let history = us.history.after(from);
         for (zxid, txn) in history.take_while(|(zxid, _)| *zxid <= top) {
             packet::put_committed(zxid, txn, out);
         }
         for (zxid, txn) in self.pending.txns().filter(|(zxid, _)| *zxid > from && *zxid <= top) {
             packet::put_committed(zxid, txn, out);
-        }
-        if bugs::on(Bug::Zk4394) && leader.phase == Phase::Serving {
-            // As Apache's leaders do, what is on its way goes before NEWLEADER.
-            for (zxid, txn) in self.pending.txns().filter(|(zxid, _)| *zxid > top.max(from)) {
-                packet::put(kind::PROPOSAL, zxid, Some(txn), out);
-            }
-            top = self.pending.zxids().last().unwrap_or(top).max(top);
         }
         packet::put(kind::NEWLEADER, base(epoch), Some(members.text.as_bytes()), out);
         effects.send_peer(peer, start);

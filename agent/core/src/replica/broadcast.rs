@@ -148,11 +148,6 @@ impl Replica {
         for (z, txn) in fresh.clone() {
             packet::put_commit(z, txn, leader, out);
         }
-        if bugs::on(Bug::CommitOutOfOrder) {
-            out.truncate(start);
-            let list: Vec<_> = fresh.clone().collect();
-            list.iter().rev().for_each(|(z, txn)| packet::put_commit(*z, txn, leader, out));
-        }
         let commits = start..out.len();
         if !observers.is_empty() {
             for (z, txn) in fresh {
@@ -218,9 +213,6 @@ impl Replica {
         let op = Op(reader.int("REQUEST.type").map_err(bad)?);
         if op == Op::SYNC {
             self.want_sync(now, SyncFrom::Learner(peer), effects);
-            return Ok(());
-        }
-        if bugs::on(Bug::RequestDropped) && xid % 16 == 7 {
             return Ok(());
         }
         let header = RequestHeader { xid, op };

@@ -6,7 +6,6 @@ use zk_wire::frame;
 use zk_wire::jute::Reader;
 
 use super::Replica;
-use crate::bugs::{self, Bug};
 use crate::conn::{Phase, Waiting};
 use crate::effect::{Effects, Level};
 use crate::ids::ConnId;
@@ -32,7 +31,7 @@ impl Replica {
             return self.close(id, effects);
         }
         let behind = request.last_zxid_seen > self.tree.last_zxid().0;
-        if behind && !bugs::on(Bug::SeenIgnored) {
+        if behind {
             // The client knows more than we do: it must find a server that is not behind.
             let (seen, have) = (Zxid(request.last_zxid_seen), self.tree.last_zxid());
             effects

@@ -248,7 +248,7 @@ impl Replica {
         let wrong = bugs::on(Bug::Zk1549);
         let epoch = if wrong { us.epochs.accepted } else { us.epochs.current };
         let empty = last == Zxid::ZERO || us.epochs.accepted > 0;
-        let asks = epoch == 0 && empty && !bugs::on(Bug::EmptyDiskVotes);
+        let asks = epoch == 0 && empty;
         let disk = if asks { us.empty_disk } else { EmptyDisk::Votes };
         let standing = Standing { zxid: last, epoch, disk };
         let own = us.known.committed.is_voter(us.me).then_some(standing);

@@ -9,7 +9,6 @@ use zk_wire::{Op, Writer, Zxid};
 use super::Replica;
 use super::ensemble::Taken;
 use super::proposal::{check_next, leader_of, proposal_of, read_zxid, repeats};
-use crate::bugs::{self, Bug};
 use crate::conn::Waiting;
 use crate::effect::Effects;
 use crate::ids::ConnId;
@@ -152,7 +151,7 @@ impl Replica {
 
     /// Everything up to here is on disk: tells the leader, one by one.
     pub(super) fn acknowledge(&mut self, now: Now, effects: &mut Effects) {
-        let durable = if bugs::on(Bug::AckBeforeSync) { self.logged } else { self.durable };
+        let durable = self.durable;
         let Some(learner) = self.learner() else { return };
         let peer = learner.peer;
         let start = effects.bytes.len();

@@ -484,7 +484,7 @@ impl Monitor {
             "packet ",
             "COMMIT of",
             "is proposed again",
-            "comes behind",
+            "comes after",
             "holds txn",
             "does not decode",
             "TRUNC to",

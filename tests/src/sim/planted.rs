@@ -1,0 +1,142 @@
+//! The known bugs that the simulator plants outside the core: it falsifies what a server is given,
+//! writes or sends. Without the feature `bugs` none of this has an effect.
+
+use std::borrow::Cow;
+
+use zk_core::bugs::{self, Bug};
+use zk_core::zab::packet::{self, Packet, kind};
+use zk_core::{Config, EmptyDisk, Now};
+use zk_wire::header::xid;
+use zk_wire::{Op, Zxid, frame};
+
+use super::World;
+use super::disk::{Disk, Done, Work};
+
+/// Falsifies what a replica starts with.
+pub(super) fn at_start(config: &mut Config, now: &mut Now) {
+    if bugs::on(Bug::SessionReused) {
+        now.wall_ms = 1;
+    }
+    if let Some(ensemble) = config.ensemble.as_mut().filter(|_| bugs::on(Bug::EmptyDiskVotes)) {
+        ensemble.empty_disk = EmptyDisk::Votes;
+    }
+}
+
+/// Falsifies the last zxid that a client has seen, in its connect request or in its setWatches.
+pub(super) fn in_request(frame: &mut [u8], is_connect: impl Fn() -> bool) {
+    let op = frame.get(4..).and_then(|rest| rest.first_chunk()).map(|op| i32::from_be_bytes(*op));
+    let sets_watches = matches!(op.map(Op), Some(Op::SET_WATCHES | Op::SET_WATCHES2));
+    let (at, seen) = match () {
+        () if bugs::on(Bug::SeenIgnored) && is_connect() => (4, 0),
+        () if bugs::on(Bug::Zk1412) && sets_watches => (8, 0),
+        () if bugs::on(Bug::WatchLost) && sets_watches => (8, i64::MAX),
+        () => return,
+    };
+    frame[at..at + 8].copy_from_slice(&seen.to_be_bytes());
+}
+
+/// Moves watch events after the replies that are sent with them.
+pub(super) fn in_replies(frames: &[u8]) -> Vec<u8> {
+    if !bugs::on(Bug::EventAfterReply) {
+        return frames.to_vec();
+    }
+    let (mut list, mut rest) = (Vec::new(), frames);
+    while let frame::Cut::Frame { length } = frame::cut(rest, usize::MAX) {
+        list.extend(rest.split_off(..4 + length));
+    }
+    list.sort_by_key(|frame| frame[4..].starts_with(&xid::NOTIFICATION.to_be_bytes()));
+    list.concat()
+}
+
+/// The whole packets at the front of `bytes`, each with its type, and the remaining bytes.
+fn split(mut bytes: &[u8]) -> (Vec<(i32, &[u8])>, &[u8]) {
+    let mut list = Vec::new();
+    while let Ok(Some((packet, length))) = Packet::cut(bytes) {
+        list.push((packet.kind, &bytes[..length]));
+        bytes = &bytes[length..];
+    }
+    (list, bytes)
+}
+
+/// Lets `change` edit the packets, if one of these bugs is on.
+fn edit<'a>(
+    bytes: &'a [u8],
+    planted: &[Bug],
+    change: impl FnOnce(&mut Vec<(i32, &'a [u8])>),
+) -> Cow<'a, [u8]> {
+    if !planted.iter().any(|bug| bugs::on(*bug)) {
+        return Cow::Borrowed(bytes);
+    }
+    let (mut list, rest) = split(bytes);
+    change(&mut list);
+    list.iter().flat_map(|(_, packet)| *packet).chain(rest).copied().collect()
+}
+
+/// Falsifies the packets that a server sends.
+pub(super) fn in_sent<'a>(bytes: &'a [u8], serving: bool, disk: &Disk) -> Cow<'a, [u8]> {
+    let acknowledges = bytes.starts_with(&kind::ACK.to_be_bytes());
+    if bugs::on(Bug::Zk4685) && acknowledges && !serving && disk.durable_last().counter() > 0 {
+        let mut early = Vec::new();
+        packet::put(kind::ACK, disk.durable_last(), None, &mut early);
+        return [&early, bytes].concat().into();
+    }
+    edit(bytes, &[Bug::CommitOutOfOrder, Bug::Zk2846], |list| {
+        let kinds: Vec<i32> = list.iter().map(|(kind, _)| *kind).collect();
+        match kinds[..] {
+            [kind::COMMIT, kind::COMMIT, ..] if bugs::on(Bug::CommitOutOfOrder) => list.swap(0, 1),
+            [kind::DIFF, kind::PROPOSAL, kind::COMMIT, ..] if bugs::on(Bug::Zk2846) => {
+                list.drain(1..3);
+            }
+            _ => {}
+        }
+    })
+}
+
+/// Removes the packets that the receiver ignores.
+pub(super) fn in_received(bytes: &[u8]) -> Cow<'_, [u8]> {
+    edit(bytes, &[Bug::RequestDropped, Bug::Zk4394], |list| {
+        let starts_serving = list.first().is_some_and(|(kind, _)| *kind == kind::UPTODATE);
+        list.retain(|(kind, packet)| match *kind {
+            // The last byte of the request's xid.
+            kind::REQUEST => !bugs::on(Bug::RequestDropped) || packet[27] % 16 != 7,
+            kind::PROPOSAL => !bugs::on(Bug::Zk4394) || !starts_serving,
+            _ => true,
+        });
+    })
+}
+
+impl World {
+    /// Whether a txn of the leader's history stays out of the log, although it is reported as durable.
+    pub(super) fn withhold(&mut self, server: usize, zxid: Zxid, txn: &[u8]) -> bool {
+        let planted = [Bug::Zk4643, Bug::Zk4646, Bug::Zk4785].into_iter().any(bugs::on);
+        let state = &mut self.servers[server];
+        if !planted || state.serving {
+            return false;
+        }
+        state.withheld.push((zxid, txn.to_vec()));
+        state.disk.push(self.now_ms, Work::Sync(state.disk.log().len(), zxid));
+        true
+    }
+
+    /// Logs the withheld txns, if `bug` is the one that is on.
+    pub(super) fn release_withheld(&mut self, server: usize, bug: Bug) {
+        if bugs::on(bug) {
+            for (zxid, txn) in std::mem::take(&mut self.servers[server].withheld) {
+                self.append(server, zxid, &txn);
+            }
+        }
+    }
+
+    /// Reports the disk's next work as done without doing it.
+    pub(super) fn skip_disk_work(&mut self, server: usize) -> Option<Done> {
+        let state = &mut self.servers[server];
+        let serving = state.serving;
+        state.disk.skip_if(|work| match work {
+            Work::Sync(..) if serving => bugs::on(Bug::AckBeforeSync),
+            Work::Sync(..) => bugs::on(Bug::Zk3911),
+            Work::Epochs(new) => bugs::on(Bug::PromiseInMemory) && new.current < new.accepted,
+            Work::Publish(_, received) => bugs::on(Bug::Zk2872) && *received,
+            _ => false,
+        })
+    }
+}
