@@ -30,33 +30,7 @@ mod upkeep;
 mod warm;
 mod write;
 #[cfg(test)]
-mod catch_up_tests;
-#[cfg(test)]
-mod cluster_tests;
-#[cfg(test)]
-mod room;
-#[cfg(test)]
-mod proven_tests;
-#[cfg(test)]
-mod identify_tests;
-#[cfg(test)]
-mod local_tests;
-#[cfg(test)]
-mod quota_tests;
-#[cfg(test)]
-mod read_only_tests;
-#[cfg(test)]
-mod reconfig_tests;
-#[cfg(test)]
-mod lost_members_tests;
-#[cfg(test)]
-mod stranger_tests;
-#[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod throttle_tests;
-#[cfg(test)]
-mod turn_tests;
 
 use std::collections::{BTreeSet, VecDeque};
 

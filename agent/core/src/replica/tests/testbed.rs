@@ -147,7 +147,7 @@ enum Done {
 }
 
 /// Everyone.
-pub(super) struct Room {
+pub(super) struct Testbed {
     pub nodes: BTreeMap<Sid, Node>,
     now: Now,
     mail: VecDeque<(Sid, Mail)>,
@@ -179,15 +179,15 @@ pub(super) fn voters(sids: &[Sid]) -> Members {
     Members::parse(&lines.join("\n")).unwrap()
 }
 
-impl Room {
+impl Testbed {
     /// These servers, which know each other and have elected a leader.
-    pub fn of(sids: &[Sid]) -> Room {
-        Room::with(sids, |_| {})
+    pub fn of(sids: &[Sid]) -> Testbed {
+        Testbed::with(sids, |_| {})
     }
 
     /// The same, with other settings.
-    pub fn with(sids: &[Sid], change: impl Fn(&mut Config) + 'static) -> Room {
-        let mut room = Room {
+    pub fn with(sids: &[Sid], change: impl Fn(&mut Config) + 'static) -> Testbed {
+        let mut room = Testbed {
             nodes: BTreeMap::new(),
             now: Now { mono_ms: 1, wall_ms: 1_700_000_000_000 },
             mail: VecDeque::new(),

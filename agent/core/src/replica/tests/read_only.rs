@@ -3,18 +3,18 @@
 use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::{Code, Op};
 
-use super::Standing;
-use super::room::Room;
+use super::testbed::Testbed;
 use crate::config::LocalSessions;
 use crate::event::Event;
 use crate::ids::ConnId;
+use crate::replica::Standing;
 
 const ANN: ConnId = ConnId(1);
 const BEN: ConnId = ConnId(2);
 
 /// Three servers under server 3, of which 2 and 3 have gone, and a znode.
-fn alone(sessions: LocalSessions) -> Room {
-    let mut room = Room::with(&[1, 2, 3], move |config| {
+fn alone(sessions: LocalSessions) -> Testbed {
+    let mut room = Testbed::with(&[1, 2, 3], move |config| {
         config.local_sessions = sessions;
         config.read_only_after_ms = Some(2_000);
     });
@@ -27,11 +27,11 @@ fn alone(sessions: LocalSessions) -> Room {
     room
 }
 
-fn standing(room: &Room) -> Standing {
+fn standing(room: &Testbed) -> Standing {
     room.nodes[&1].replica.as_ref().unwrap().standing()
 }
 
-fn greet(room: &mut Room, conn: ConnId, session: (i64, &[u8]), read_only: Option<bool>) {
+fn greet(room: &mut Testbed, conn: ConnId, session: (i64, &[u8]), read_only: Option<bool>) {
     let request = ConnectRequest {
         protocol_version: 0,
         last_zxid_seen: 0,
@@ -44,11 +44,11 @@ fn greet(room: &mut Room, conn: ConnId, session: (i64, &[u8]), read_only: Option
     room.deliver();
 }
 
-fn greeted(room: &Room, conn: ConnId) -> Option<ConnectResponse> {
+fn greeted(room: &Testbed, conn: ConnId) -> Option<ConnectResponse> {
     room.nodes[&1].guests[&conn].greeted.clone()
 }
 
-fn closed(room: &Room, conn: ConnId) -> bool {
+fn closed(room: &Testbed, conn: ConnId) -> bool {
     room.nodes[&1].guests[&conn].closed
 }
 

@@ -3,12 +3,12 @@
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op};
 
-use super::room::Room;
+use super::testbed::Testbed;
 use crate::members::Sid;
 
 /// Three servers under server 3 that enforce quotas, with room for two znodes below `/w`.
-fn walled() -> Room {
-    let mut room = Room::of(&[1, 2, 3]);
+fn walled() -> Testbed {
+    let mut room = Testbed::of(&[1, 2, 3]);
     for sid in 1..=3 {
         room.crash(sid);
         room.nodes.get_mut(&sid).unwrap().config.enforce_quota = true;
@@ -31,7 +31,7 @@ fn walled() -> Room {
     room
 }
 
-fn create(room: &mut Room, sid: Sid, path: &str) -> Option<Code> {
+fn create(room: &mut Testbed, sid: Sid, path: &str) -> Option<Code> {
     let xid = room.create(sid, path);
     room.answer(sid, xid)
 }

@@ -2,10 +2,10 @@
 
 use zk_wire::{Code, Zxid};
 
-use super::room::{Room, line, voters};
+use super::testbed::{Testbed, line, voters};
 use crate::members::Sid;
 
-fn serve(room: &Room, sids: &[Sid]) -> bool {
+fn serve(room: &Testbed, sids: &[Sid]) -> bool {
     sids.iter().all(|sid| room.nodes[sid].serves)
 }
 
@@ -13,7 +13,7 @@ fn serve(room: &Room, sids: &[Sid]) -> bool {
 /// first leads all the same: without it nothing was acknowledged.
 #[test]
 fn a_proposed_configuration_goes_with_its_txn() {
-    let mut room = Room::of(&[1]);
+    let mut room = Testbed::of(&[1]);
     room.enter(2, voters(&[1, 2]));
     room.pass(1_000);
     assert!(serve(&room, &[1, 2]), "{}", room.story());
@@ -39,7 +39,7 @@ fn a_proposed_configuration_goes_with_its_txn() {
 /// that missed the change.
 #[test]
 fn who_was_removed_makes_no_second_ensemble() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     room.enter(4, voters(&[1, 2, 3, 4]));
     room.pass(1_000);
     room.crash(1);
@@ -63,7 +63,7 @@ fn who_was_removed_makes_no_second_ensemble() {
 /// Goal: a log can be cut to the beginning of an epoch, which has no txn of its own.
 #[test]
 fn a_log_is_cut_to_where_an_epoch_begins() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     room.create(3, "/a");
     room.crash(3);
     room.pass(8_000);
@@ -94,11 +94,11 @@ fn a_log_is_cut_to_where_an_epoch_begins() {
 #[test]
 fn a_newer_promise_of_a_server_without_a_vote_begins_a_new_epoch() {
     for txns in [0, 3] {
-        let mut room = Room::of(&[1, 2, 3]);
+        let mut room = Testbed::of(&[1, 2, 3]);
         for number in 0..txns {
             room.create(1, &format!("/{number}"));
         }
-        let looked = |room: &Room| {
+        let looked = |room: &Testbed| {
             let lines = room.nodes.values().take(3).flat_map(|node| &node.lines);
             lines.filter(|line| line.contains("looking for a leader")).count()
         };
@@ -122,7 +122,7 @@ fn a_newer_promise_of_a_server_without_a_vote_begins_a_new_epoch() {
 /// quorum can: the first leads, and the second cuts it off.
 #[test]
 fn a_new_voter_cuts_off_what_no_quorum_can_have() {
-    let mut room = Room::of(&[1]);
+    let mut room = Testbed::of(&[1]);
     room.enter(2, voters(&[1, 2]));
     room.pass(1_000);
     room.create(1, "/s");

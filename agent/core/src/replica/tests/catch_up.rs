@@ -2,18 +2,18 @@
 
 use zk_wire::{Code, Zxid};
 
-use super::room::Room;
+use super::testbed::Testbed;
 use crate::members::Sid;
 
 /// The newest txn that a server's disk holds, in its log or in a received database.
-fn on_disk(room: &Room, sid: Sid) -> Zxid {
+fn on_disk(room: &Testbed, sid: Sid) -> Zxid {
     let node = &room.nodes[&sid];
     let logged = node.log.last().map_or(Zxid::ZERO, |(zxid, _)| *zxid);
     logged.max(node.base.as_ref().map_or(Zxid::ZERO, |(zxid, _)| *zxid))
 }
 
 /// Its log is of no use to the next leader: it asks for the whole database.
-fn wants_database(room: &mut Room, sid: Sid) {
+fn wants_database(room: &mut Testbed, sid: Sid) {
     room.nodes.get_mut(&sid).unwrap().replica.as_mut().unwrap().wants_database = true;
 }
 
@@ -21,7 +21,7 @@ fn wants_database(room: &mut Room, sid: Sid) {
 /// though the leader's own disk lags and it has not applied that yet.
 #[test]
 fn a_database_holds_what_is_committed() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     assert_eq!(room.leader(), Some(3));
     room.create(1, "/a");
     room.slow.insert(3);
@@ -45,7 +45,7 @@ fn a_database_holds_what_is_committed() {
 /// Goal: the same while a new leader brings its quorum up, and has not applied all of its log.
 #[test]
 fn a_database_of_a_new_leader_holds_its_whole_log() {
-    let mut room = Room::of(&[1, 2, 3, 4, 5]);
+    let mut room = Testbed::of(&[1, 2, 3, 4, 5]);
     room.create(4, "/a");
     room.slow.insert(5);
     room.held.extend([1, 2, 3]);
@@ -68,8 +68,8 @@ fn a_database_of_a_new_leader_holds_its_whole_log() {
 
 /// Three servers under server 3 that keep two txns in memory. Server 1 goes; then much is written.
 /// `permille`: how much of the log may be sent for the database.
-fn one_is_away(permille: Option<u32>) -> Room {
-    let mut room = Room::of(&[1, 2, 3]);
+fn one_is_away(permille: Option<u32>) -> Testbed {
+    let mut room = Testbed::of(&[1, 2, 3]);
     for sid in 1..=3 {
         room.crash(sid);
         let config = &mut room.nodes.get_mut(&sid).unwrap().config;
@@ -92,13 +92,13 @@ fn one_is_away(permille: Option<u32>) -> Room {
     room
 }
 
-fn how(room: &Room, sid: Sid) -> Vec<String> {
+fn how(room: &Testbed, sid: Sid) -> Vec<String> {
     let word = format!("syncing server={sid} ");
     let lines = room.nodes[&3].lines.iter().filter(|line| line.contains(&word));
     lines.cloned().collect()
 }
 
-fn is_whole(room: &mut Room) {
+fn is_whole(room: &mut Testbed) {
     assert!(room.nodes[&1].serves, "{}", room.story());
     assert!((0..40).all(|number| room.has(1, &format!("/b{number}"))));
     let digest = |sid| room.nodes[&sid].replica.as_ref().unwrap().tree().digest();

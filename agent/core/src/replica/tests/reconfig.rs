@@ -3,7 +3,7 @@
 
 use zk_wire::Code;
 
-use super::room::{Room, line, voters};
+use super::testbed::{Testbed, line, voters};
 use crate::hash::Rng;
 use crate::members::Sid;
 
@@ -12,8 +12,8 @@ fn participant(sid: Sid) -> String {
 }
 
 /// Three servers under server 3, and two more that follow without a vote.
-fn three_and_two() -> Room {
-    let mut room = Room::of(&[1, 2, 3]);
+fn three_and_two() -> Testbed {
+    let mut room = Testbed::of(&[1, 2, 3]);
     assert_eq!(room.leader(), Some(3), "{}", room.story());
     for sid in [4, 5] {
         room.enter(sid, voters(&[1, 2, 3, sid]));
@@ -31,7 +31,7 @@ fn three_and_two() -> Room {
 
 #[test]
 fn a_configuration_of_a_file_gets_the_epochs_version() {
-    let room = Room::of(&[1, 2, 3]);
+    let room = Testbed::of(&[1, 2, 3]);
     for node in room.nodes.values() {
         let members = &node.config.ensemble.as_ref().unwrap().members;
         assert_eq!((members.version, members.servers.len()), (0x1_0000_0000, 3));
@@ -247,7 +247,7 @@ fn roles_change_without_a_restart() {
 
 #[test]
 fn a_leader_that_moves_does_not_lead_on() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     let moved = "server.3=h3b:1:2;0.0.0.0:3".to_owned();
     let xid = room.reconfigure(3, &[moved], "");
     assert_eq!(room.answer(3, xid), Some(Code::OK));

@@ -2,13 +2,13 @@
 
 use zk_wire::{Code, Writer};
 
-use super::room::{Room, line, voters};
+use super::testbed::{Testbed, line, voters};
 use crate::config::PeerNames;
 use crate::event::Event;
 use crate::ids::{PeerId, Port};
 use crate::members::Sid;
 
-impl Room {
+impl Testbed {
     /// Shows a server the certificate of the other side, when that has one.
     pub(super) fn prove(&mut self, sid: Sid, peer: PeerId) {
         let other = self.links.get(&(sid, peer)).map(|(other, _)| *other);
@@ -49,8 +49,8 @@ impl Room {
 }
 
 /// Three servers, each with a certificate for its own host, connected anew.
-fn proven(names: PeerNames) -> Room {
-    let mut room = Room::with(&[1, 2, 3], move |config| config.peer_names = names);
+fn proven(names: PeerNames) -> Testbed {
+    let mut room = Testbed::with(&[1, 2, 3], move |config| config.peer_names = names);
     for sid in 1..=3 {
         room.certify(sid, &format!("H{sid}"));
     }

@@ -5,38 +5,38 @@ use zk_wire::multi;
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Writer, Zxid};
 
-use super::ensemble::Role;
-use super::room::Room;
+use super::testbed::Testbed;
 use crate::event::Event;
 use crate::ids::{Cluster, ConnId};
 use crate::members::Sid;
+use crate::replica::ensemble::Role;
 use crate::txn::TxnHeader;
 use crate::zab::packet::{self, kind};
 
 const GUEST: ConnId = ConnId(7);
 
-fn lines_with(room: &Room, sid: Sid, text: &str) -> usize {
+fn lines_with(room: &Testbed, sid: Sid, text: &str) -> usize {
     room.nodes[&sid].lines.iter().filter(|line| line.contains(text)).count()
 }
 
 /// Three servers that keep two txns in memory and do not send their log: a learner that lacks more gets
 /// the database.
-fn brief() -> Room {
-    Room::with(&[1, 2, 3], |config| {
+fn brief() -> Testbed {
+    Testbed::with(&[1, 2, 3], |config| {
         (config.history_txns_min, config.history_bytes_max) = (2, 0);
         config.log_sync_permille = None;
     })
 }
 
 /// More txns than such servers keep.
-fn write_four(room: &mut Room) {
+fn write_four(room: &mut Testbed) {
     for path in ["/a", "/b", "/c", "/d"] {
         room.create(2, path);
     }
 }
 
 /// Server 1 needs the database and has no room for it.
-fn without_room() -> Room {
+fn without_room() -> Testbed {
     let mut room = brief();
     room.crash(1);
     write_four(&mut room);
@@ -46,7 +46,7 @@ fn without_room() -> Room {
 }
 
 /// How often server 1 could not write a database.
-fn failed(room: &Room) -> usize {
+fn failed(room: &Testbed) -> usize {
     lines_with(room, 1, "the database could not be written")
 }
 
@@ -55,7 +55,7 @@ fn failed(room: &Room) -> usize {
 #[test]
 fn an_impossible_epoch_stops_nobody_else() {
     for current in [0, i64::from(i32::MAX) - 1] {
-        let mut room = Room::of(&[1, 2, 3]);
+        let mut room = Testbed::of(&[1, 2, 3]);
         room.create(1, "/a");
         room.crash(3);
         let node = room.nodes.get_mut(&3).unwrap();
@@ -79,7 +79,7 @@ fn an_impossible_epoch_stops_nobody_else() {
 /// does not decode, is acknowledged and changes nothing.
 #[test]
 fn a_repeated_error_txn_is_passed_over() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     room.create(1, "/a");
     let replica = room.nodes[&1].replica.as_ref().unwrap();
     let Role::Learning(learner) = &replica.ensemble.as_ref().unwrap().role else {
@@ -109,7 +109,7 @@ fn a_repeated_error_txn_is_passed_over() {
 /// connection, and the server nothing.
 #[test]
 fn a_session_may_end_before_its_connection_is_open() {
-    let mut room = Room::with(&[1, 2, 3], |config| {
+    let mut room = Testbed::with(&[1, 2, 3], |config| {
         (config.tick_ms, config.session_timeout_min_ms) = (500, 500);
         config.ensemble.as_mut().unwrap().sync_ticks = 20;
     });
@@ -170,7 +170,7 @@ fn who_has_no_room_elects_nobody_who_sends_it_a_database() {
 #[test]
 fn what_was_found_in_a_tree_goes_with_it() {
     let mut room = brief();
-    let reaper = |room: &mut Room| {
+    let reaper = |room: &mut Testbed| {
         let replica = room.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap();
         std::mem::take(&mut replica.reaper.found)
     };
@@ -189,8 +189,8 @@ fn what_was_found_in_a_tree_goes_with_it() {
 /// it is. Method: the leader is made to believe that server 1 is Apache's.
 #[test]
 fn a_write_that_an_apache_member_cannot_read_is_refused() {
-    let mut room = Room::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
-    let create = |room: &mut Room, sid: Sid, path: &str, bytes: usize| {
+    let mut room = Testbed::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
+    let create = |room: &mut Testbed, sid: Sid, path: &str, bytes: usize| {
         let data = vec![0; bytes];
         let xid = room.ask(sid, Op::CREATE, |out| {
             encode_create(out, path, Some(&data), &Acl::open(), 0, None);
@@ -198,7 +198,7 @@ fn a_write_that_an_apache_member_cannot_read_is_refused() {
         room.answer(sid, xid)
     };
     assert_eq!(create(&mut room, 2, "/ours", 3 << 20), Some(Code::OK));
-    let met = |room: &mut Room, is_kin: bool| {
+    let met = |room: &mut Testbed, is_kin: bool| {
         let leader = room.nodes.get_mut(&3).unwrap().replica.as_mut().unwrap();
         leader.us().foreign.met(1, is_kin);
     };
@@ -217,9 +217,9 @@ fn a_write_that_an_apache_member_cannot_read_is_refused() {
 /// a multi too; without such a member nobody minds.
 #[test]
 fn a_quota_that_ends_an_apache_member_is_refused() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     let limits = "/zookeeper/quota/zookeeper_limits";
-    let create = |room: &mut Room, sid: Sid, multi: bool| {
+    let create = |room: &mut Testbed, sid: Sid, multi: bool| {
         let op = if multi { Op::MULTI } else { Op::CREATE };
         let xid = room.ask(sid, op, |out| {
             if multi {
@@ -232,7 +232,7 @@ fn a_quota_that_ends_an_apache_member_is_refused() {
         });
         room.answer(sid, xid)
     };
-    let met = |room: &mut Room, is_kin: bool| {
+    let met = |room: &mut Testbed, is_kin: bool| {
         for (sid, other) in [(1, 3), (3, 1)] {
             let replica = room.nodes.get_mut(&sid).unwrap().replica.as_mut().unwrap();
             replica.us().foreign.met(other, is_kin);
@@ -252,7 +252,7 @@ fn a_quota_that_ends_an_apache_member_is_refused() {
 /// Goal: a member that was not met yet counts as Apache's, until all voters have agreed on an id.
 #[test]
 fn a_member_that_was_not_met_may_be_apaches() {
-    let mut room = Room::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
+    let mut room = Testbed::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
     room.crash(1);
     for sid in [2, 3] {
         room.crash(sid);
@@ -261,7 +261,7 @@ fn a_member_that_was_not_met_may_be_apaches() {
     }
     [2, 3].iter().for_each(|sid| room.start(*sid));
     room.pass(3_000);
-    let large = |room: &mut Room, path: &str| {
+    let large = |room: &mut Testbed, path: &str| {
         let xid = room.ask(2, Op::CREATE, |out| {
             encode_create(out, path, Some(&vec![0; 3 << 20]), &Acl::open(), 0, None);
         });
@@ -278,7 +278,7 @@ fn a_member_that_was_not_met_may_be_apaches() {
 /// on. Method: both followers of three, which are a quorum without it.
 #[test]
 fn an_acknowledgement_of_nothing_costs_the_connection() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     let leader = room.nodes[&3].replica.as_ref().unwrap();
     let peers: Vec<_> = leader.leading().unwrap().learners.keys().copied().collect();
     let mut bytes = Vec::new();
@@ -296,7 +296,7 @@ fn an_acknowledgement_of_nothing_costs_the_connection() {
 /// Goal: an ensemble whose files of epochs are older than its logs elects a leader all the same.
 #[test]
 fn an_old_file_of_epochs_stops_no_leader() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     for sid in [3, 2] {
         room.crash(sid);
         room.pass(6_000);
@@ -321,7 +321,7 @@ fn an_old_file_of_epochs_stops_no_leader() {
 /// Apache leader would commit nothing more after it.
 #[test]
 fn a_record_that_does_not_decode_goes_to_no_leader() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     room.create(1, "/a");
     let before = room.nodes[&3].replica.as_ref().unwrap().logged;
     let bad = room.ask(1, Op::CREATE, |out| out.put_string("/cut off"));
@@ -334,7 +334,7 @@ fn a_record_that_does_not_decode_goes_to_no_leader() {
 /// its packet made by hand.
 #[test]
 fn an_error_without_a_zxid_is_the_clients_answer() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     room.create(1, "/a");
     room.held.insert(3);
     let bad = room.create(1, "/bad");

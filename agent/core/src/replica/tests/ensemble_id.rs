@@ -2,28 +2,28 @@
 
 use zk_wire::{Code, Writer, Zxid};
 
-use super::room::Room;
+use super::testbed::Testbed;
 use crate::event::Event;
 use crate::ids::{Cluster, PeerId, Port};
 use crate::members::Sid;
 use crate::zab::packet::{self, PROTOCOL, kind};
 
-fn id(room: &Room, sid: Sid) -> u128 {
+fn id(room: &Testbed, sid: Sid) -> u128 {
     let cluster = room.nodes[&sid].config.ensemble.as_ref().unwrap().cluster;
     if cluster.agreed { cluster.id } else { 0 }
 }
 
-fn set_id(room: &mut Room, sid: Sid, id: u128) {
+fn set_id(room: &mut Testbed, sid: Sid, id: u128) {
     let ensemble = room.nodes.get_mut(&sid).unwrap().config.ensemble.as_mut().unwrap();
     ensemble.cluster = Cluster { id, agreed: id != 0 };
 }
 
-fn restart(room: &mut Room, sids: &[Sid]) {
+fn restart(room: &mut Testbed, sids: &[Sid]) {
     sids.iter().for_each(|sid| room.crash(*sid));
     sids.iter().for_each(|sid| room.start(*sid));
 }
 
-fn said(room: &Room, sid: Sid, text: &str) -> bool {
+fn said(room: &Testbed, sid: Sid, text: &str) -> bool {
     room.nodes[&sid].lines.iter().any(|line| line.contains(text))
 }
 
@@ -31,7 +31,7 @@ fn said(room: &Room, sid: Sid, text: &str) -> bool {
 /// one takes it over, and a new leader does not draw another.
 #[test]
 fn an_id_is_given_out_when_everybody_is_there() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     room.pass(1_000);
     assert_eq!([1, 2, 3].map(|sid| id(&room, sid)), [103; 3], "the leader's");
     (1..=3).for_each(|sid| set_id(&mut room, sid, 0));
@@ -54,7 +54,7 @@ fn an_id_is_given_out_when_everybody_is_there() {
 /// Goal: an id that any of them has is everybody's.
 #[test]
 fn an_id_that_is_there_is_taken() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     for (sid, id) in [(1, 7), (2, 0), (3, 0)] {
         set_id(&mut room, sid, id);
     }
@@ -68,7 +68,7 @@ fn an_id_that_is_there_is_taken() {
 #[test]
 fn data_of_another_ensemble_is_refused() {
     for stranger in [1, 3] {
-        let mut room = Room::of(&[1, 2, 3]);
+        let mut room = Testbed::of(&[1, 2, 3]);
         room.pass(1_000);
         let others: Vec<Sid> = (1..=3).filter(|sid| *sid != stranger).collect();
         set_id(&mut room, stranger, 0xdead);
@@ -99,7 +99,7 @@ fn data_of_another_ensemble_is_refused() {
 /// Goal: an id that was given out and not agreed on refuses nobody: the others may have another.
 #[test]
 fn an_id_that_was_not_agreed_on_gives_way() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     room.pass(1_000);
     let ensemble = room.nodes.get_mut(&1).unwrap().config.ensemble.as_mut().unwrap();
     ensemble.cluster = Cluster { id: 9, agreed: false };
@@ -111,7 +111,7 @@ fn an_id_that_was_not_agreed_on_gives_way() {
 /// Goal: who comes with the leader's own id is sent away, with the reason.
 #[test]
 fn two_servers_with_one_id_are_told() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     let peer = PeerId(PeerId::ACCEPTED + 1_000);
     room.step(3, Event::PeerAccepted { peer, port: Port::Quorum });
     let (mut info, mut bytes) = (Vec::new(), Vec::new());

@@ -2,7 +2,7 @@
 
 use zk_wire::{Code, Op};
 
-use super::tests::Driver;
+use super::standalone::Driver;
 use crate::config::{Config, SaslConfig};
 use crate::event::{Event, Proof};
 use crate::ids::ConnId;

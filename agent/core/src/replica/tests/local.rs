@@ -6,7 +6,7 @@ use zk_wire::header::ReplyHeader;
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Zxid};
 
-use super::room::Room;
+use super::testbed::Testbed;
 use crate::config::LocalSessions;
 use crate::event::Event;
 use crate::hash::Rng;
@@ -18,8 +18,8 @@ const BEN: ConnId = ConnId(2);
 const TIMEOUT_MS: i32 = 6_000;
 
 /// Three servers under server 3.
-fn three(sessions: LocalSessions) -> Room {
-    let mut room = Room::with(&[1, 2, 3], move |config| config.local_sessions = sessions);
+fn three(sessions: LocalSessions) -> Testbed {
+    let mut room = Testbed::with(&[1, 2, 3], move |config| config.local_sessions = sessions);
     assert_eq!(room.leader(), Some(3), "{}", room.story());
     let xid = room.create(2, "/first");
     assert_eq!(room.answer(2, xid), Some(Code::OK), "{}", room.story());
@@ -43,46 +43,46 @@ fn create(path: &str, flags: i32) -> Vec<u8> {
     body
 }
 
-fn session_of(room: &Room, sid: Sid, conn: ConnId) -> ConnectResponse {
+fn session_of(room: &Testbed, sid: Sid, conn: ConnId) -> ConnectResponse {
     let guest = &room.nodes[&sid].guests[&conn];
     guest.greeted.clone().unwrap_or_else(|| panic!("no answer: {}", room.story()))
 }
 
 /// A new session on a server.
-fn open(room: &mut Room, sid: Sid, conn: ConnId) -> ConnectResponse {
+fn open(room: &mut Testbed, sid: Sid, conn: ConnId) -> ConnectResponse {
     room.greet(sid, conn, &hello(None));
     session_of(room, sid, conn)
 }
 
 /// A client comes back to its session on some server; whether that was granted.
-fn reattach(room: &mut Room, sid: Sid, conn: ConnId, old: &ConnectResponse) -> bool {
+fn reattach(room: &mut Testbed, sid: Sid, conn: ConnId, old: &ConnectResponse) -> bool {
     room.greet(sid, conn, &hello(Some(old)));
     room.deliver();
     session_of(room, sid, conn).session_id == old.session_id
 }
 
-fn replies(room: &Room, sid: Sid, conn: ConnId) -> &[ReplyHeader] {
+fn replies(room: &Testbed, sid: Sid, conn: ConnId) -> &[ReplyHeader] {
     &room.nodes[&sid].guests[&conn].replies
 }
 
-fn codes(room: &Room, sid: Sid, conn: ConnId) -> Vec<(i32, Code)> {
+fn codes(room: &Testbed, sid: Sid, conn: ConnId) -> Vec<(i32, Code)> {
     replies(room, sid, conn).iter().map(|reply| (reply.xid, reply.code)).collect()
 }
 
-fn zxid(room: &Room, sid: Sid) -> Zxid {
+fn zxid(room: &Testbed, sid: Sid) -> Zxid {
     room.nodes[&sid].replica.as_ref().unwrap().tree().last_zxid()
 }
 
-fn knows(room: &Room, sid: Sid, session: &ConnectResponse) -> bool {
+fn knows(room: &Testbed, sid: Sid, session: &ConnectResponse) -> bool {
     room.nodes[&sid].replica.as_ref().unwrap().knows_session(session.session_id)
 }
 
-fn locals(room: &Room, sid: Sid) -> usize {
+fn locals(room: &Testbed, sid: Sid) -> usize {
     room.nodes[&sid].replica.as_ref().unwrap().status().local_sessions
 }
 
 /// Every ephemeral belongs to a session that there is.
-fn assert_owned(room: &Room) {
+fn assert_owned(room: &Testbed) {
     for node in room.nodes.values() {
         let Some(replica) = &node.replica else { continue };
         for (session, paths) in replica.ephemerals() {
@@ -296,7 +296,7 @@ fn a_leader_that_goes_in_the_middle_of_an_upgrade_leaves_all_or_nothing() {
 #[test]
 fn an_end_that_waits_in_the_throttle_is_carried_out() {
     for sessions in [LocalSessions::Off, LocalSessions::On] {
-        let mut room = Room::with(&[1, 2, 3], move |config| {
+        let mut room = Testbed::with(&[1, 2, 3], move |config| {
             config.local_sessions = sessions;
             config.throttle_requests_max = 1;
         });
@@ -339,7 +339,7 @@ fn a_leader_knows_its_own() {
 
 /// What clients do by chance, and what they must find.
 struct Crowd {
-    room: Room,
+    room: Testbed,
     rng: Rng,
     next_conn: u32,
     /// Server, connection and xids of creates of ephemerals, with their paths.

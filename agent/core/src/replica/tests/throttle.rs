@@ -2,7 +2,7 @@
 
 use zk_wire::{Code, Op, Writer, Zxid};
 
-use super::tests::Driver;
+use super::standalone::Driver;
 use crate::config::Config;
 use crate::event::Event;
 use crate::ids::ConnId;

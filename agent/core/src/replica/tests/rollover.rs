@@ -2,12 +2,12 @@
 
 use zk_wire::{Code, Zxid};
 
-use super::room::Room;
+use super::testbed::Testbed;
 use crate::members::Sid;
 
 /// Three servers under server 3, whose epochs have few txns.
-fn short_epochs() -> Room {
-    let mut room = Room::of(&[1, 2, 3]);
+fn short_epochs() -> Testbed {
+    let mut room = Testbed::of(&[1, 2, 3]);
     for sid in 1..=3 {
         room.crash(sid);
         room.nodes.get_mut(&sid).unwrap().config.epoch_txns_max = 10;
@@ -18,15 +18,15 @@ fn short_epochs() -> Room {
     room
 }
 
-fn epochs(room: &Room) -> [i64; 3] {
+fn epochs(room: &Testbed) -> [i64; 3] {
     [1, 2, 3].map(|sid| room.nodes[&sid].epochs.current)
 }
 
-fn logged(room: &Room, sid: Sid) -> Zxid {
+fn logged(room: &Testbed, sid: Sid) -> Zxid {
     room.nodes[&sid].log.last().unwrap().0
 }
 
-fn lines(room: &Room, text: &str) -> usize {
+fn lines(room: &Testbed, text: &str) -> usize {
     let all = room.nodes.values().flat_map(|node| &node.lines);
     all.filter(|line| line.contains(text)).count()
 }
@@ -155,7 +155,7 @@ fn nobody_holds_it_up_for_long() {
 /// is taken in by an epoch above that, and disturbs nobody.
 #[test]
 fn a_voter_that_has_promised_more_disturbs_nobody() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     room.crash(1);
     room.create(2, "/before");
     room.nodes.get_mut(&1).unwrap().epochs.accepted = 7;
@@ -171,7 +171,7 @@ fn a_voter_that_has_promised_more_disturbs_nobody() {
 /// Goal: a new leader does not step down for the counter of the epoch before, however long its followers take.
 #[test]
 fn a_leader_is_elected_after_a_spent_counter() {
-    let mut room = Room::of(&[1, 2, 3]);
+    let mut room = Testbed::of(&[1, 2, 3]);
     room.create(3, "/a");
     (1..=3).for_each(|sid| room.crash(sid));
     for (zxid, txn) in room.nodes.values_mut().flat_map(|node| &mut node.log) {

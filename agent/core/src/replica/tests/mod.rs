@@ -1,0 +1,16 @@
+//! Tests of the replica as a whole, driven by hand. The simulator in `tests/` drives it by chance.
+
+mod standalone;
+mod testbed;
+mod auth;
+mod bad_peers;
+mod catch_up;
+mod certificates;
+mod ensemble_id;
+mod local;
+mod lost_members;
+mod quota;
+mod read_only;
+mod reconfig;
+mod rollover;
+mod throttle;
