@@ -48,7 +48,7 @@ pub struct Audit {
 
 /// What a client asked for, kept with its txn until the result is known.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct Audited {
     users: String,
     address: IpAddr,
     op: Op,
@@ -59,11 +59,11 @@ pub struct Asked {
     kinds: Vec<(String, &'static str)>,
 }
 
-impl Asked {
+impl Audited {
     /// Reads a request's record; `None` for operations that are not audited.
-    pub fn of(op: Op, record: Reader<'_>, ids: &[Id], address: IpAddr) -> Option<Box<Asked>> {
+    pub fn of(op: Op, record: Reader<'_>, ids: &[Id], address: IpAddr) -> Option<Box<Audited>> {
         operation(op)?;
-        let mut asked = Asked {
+        let mut asked = Audited {
             users: users(ids),
             address,
             op,

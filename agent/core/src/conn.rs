@@ -26,15 +26,15 @@ pub enum Phase {
 
 /// Who keeps the session of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Keeper {
+pub enum SessionScope {
     /// The ensemble, or the server that is alone.
-    All,
+    Global,
     /// This server only.
-    Own,
+    Local,
     /// This server did, and has asked for it to become the ensemble's.
     Upgrading,
     /// Nobody: it has ended, and its last answer waits for its turn.
-    Nobody,
+    Ended,
 }
 
 /// One place in the order of answers.
@@ -108,7 +108,7 @@ pub struct Conn {
     /// Its session, 0 before there is one.
     pub session: i64,
     /// Who keeps the session.
-    pub keeper: Keeper,
+    pub scope: SessionScope,
     /// Slot of the session in its keeper's table.
     pub slot: u32,
     /// Negotiated timeout in ms.
@@ -148,7 +148,7 @@ impl Conn {
             ids: vec![Id::new("ip", &peer.to_string())],
             phase: Phase::Fresh,
             session: 0,
-            keeper: Keeper::All,
+            scope: SessionScope::Global,
             slot: 0,
             timeout_ms: 0,
             says_read_only: false,

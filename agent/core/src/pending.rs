@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use zk_wire::{Code, Op, Reader, Zxid};
 
-use crate::audit::Asked;
+use crate::audit::Audited;
 use crate::ids::ConnId;
 use crate::tree::Warmer;
 use crate::txn::TxnHeader;
@@ -24,7 +24,7 @@ pub struct Pending {
     /// When it came in, on the monotonic clock.
     pub arrived_ms: i64,
     /// For the audit log.
-    pub asked: Option<Box<Asked>>,
+    pub asked: Option<Box<Audited>>,
     /// The error to answer with, should there be one.
     pub refused: Option<Code>,
     bytes: Range<usize>,

@@ -9,7 +9,7 @@ use zk_wire::{Code, Op, Zxid, frame};
 
 use super::Replica;
 use crate::bugs::{self, Bug};
-use crate::conn::{Conn, Keeper, Phase, Waiting, letters};
+use crate::conn::{Conn, Phase, SessionScope, Waiting, letters};
 use crate::effect::{Effect, Effects, Level};
 use crate::ids::ConnId;
 use crate::request::read::{Read, Refused};
@@ -192,7 +192,7 @@ impl Replica {
                 conn.outstanding += u32::from(header.xid > 0);
                 conn.park(bytes);
             }
-            Way::Write if header.op == Op::CLOSE_SESSION && conn.keeper == Keeper::Own => {
+            Way::Write if header.op == Op::CLOSE_SESSION && conn.scope == SessionScope::Local => {
                 return self.close_local(now, id, header, bytes, effects);
             }
             Way::Write => {

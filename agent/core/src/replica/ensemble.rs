@@ -15,10 +15,10 @@ use crate::effect::{Effect, Effects, Level};
 use crate::history::History;
 use crate::ids::{Cluster, Epochs, PeerId, Port};
 use crate::time::Now;
-use crate::zab::election::{Say, Standing, State, Vote};
+use crate::zab::election::{Candidate, ElectionAction, State, Vote};
 use crate::zab::leader::Leader;
 use crate::zab::learner::Learner;
-use crate::zab::links::{Links, Wish};
+use crate::zab::links::{LinkAction, Links};
 use crate::zab::packet::Packet;
 use crate::zab::{self, notification};
 use crate::zab::{Election, Known, Members, Sid};
@@ -85,8 +85,8 @@ pub(super) struct Ensemble {
     pub init_ms: i64,
     pub sync_ms: i64,
     next_peer: u64,
-    says: Vec<Say>,
-    pub wishes: Vec<Wish>,
+    says: Vec<ElectionAction>,
+    pub wishes: Vec<LinkAction>,
 }
 
 impl Ensemble {
@@ -250,8 +250,8 @@ impl Replica {
         let empty = last == Zxid::ZERO || us.epochs.accepted > 0;
         let asks = epoch == 0 && empty;
         let disk = if asks { us.empty_disk } else { EmptyDisk::Votes };
-        let standing = Standing { zxid: last, epoch, disk };
-        let own = us.known.committed.is_voter(us.me).then_some(standing);
+        let candidate = Candidate { zxid: last, epoch, disk };
+        let own = us.known.committed.is_voter(us.me).then_some(candidate);
         let mut says = std::mem::take(&mut us.says);
         let electorate = us.known.electorate();
         us.election.start(now.mono_ms, own, &electorate, &mut says);
@@ -282,20 +282,20 @@ impl Replica {
         (self.read_only.on, self.read_only.due_ms) = (false, None);
     }
 
-    fn carry(&mut self, now: Now, mut says: Vec<Say>, effects: &mut Effects) {
+    fn carry(&mut self, now: Now, mut says: Vec<ElectionAction>, effects: &mut Effects) {
         let mut settled = None;
         for say in says.drain(..) {
             match say {
-                Say::To(sid, state, vote) => self.notify(sid, state, vote, effects),
-                Say::All(vote) => {
+                ElectionAction::To(sid, state, vote) => self.notify(sid, state, vote, effects),
+                ElectionAction::All(vote) => {
                     let us = self.us();
                     let me = us.me;
                     for sid in us.known.voters().into_iter().filter(|sid| *sid != me) {
                         self.notify(sid, State::Looking, vote, effects);
                     }
                 }
-                Say::Waits => self.say_who_is_missing(effects),
-                Say::Redial => {
+                ElectionAction::Waits => self.say_who_is_missing(effects),
+                ElectionAction::Redial => {
                     let us = self.us();
                     let mut wishes = std::mem::take(&mut us.wishes);
                     for sid in us.known.voters() {
@@ -303,7 +303,7 @@ impl Replica {
                     }
                     self.grant(now, wishes, effects);
                 }
-                Say::Settled(leader) => settled = Some(leader),
+                ElectionAction::Settled(leader) => settled = Some(leader),
             }
         }
         self.us().says = says;
@@ -326,7 +326,7 @@ impl Replica {
     fn settled(&mut self, now: Now, leader: Sid, effects: &mut Effects) {
         effects.log(Level::Info, format!("ensemble: elected leader={leader}"));
         self.end_read_only(effects);
-        self.us().links.forget_said();
+        self.us().links.forget_votes();
         if leader == self.us().me {
             self.lead(now, effects);
         } else {
@@ -345,11 +345,11 @@ impl Replica {
     }
 
     /// Does what the election port wants.
-    pub(super) fn grant(&mut self, now: Now, mut wishes: Vec<Wish>, effects: &mut Effects) {
+    pub(super) fn grant(&mut self, now: Now, mut wishes: Vec<LinkAction>, effects: &mut Effects) {
         let mut heard = Vec::new();
         for wish in wishes.drain(..) {
             match wish {
-                Wish::Dial(peer, sid, named) => {
+                LinkAction::Dial(peer, sid, named) => {
                     let addresses = match named.is_empty() {
                         true => self.us().known.election_places(sid),
                         false => named,
@@ -357,17 +357,17 @@ impl Replica {
                     let port = Port::Election;
                     effects.list.push(Effect::Dial { peer, addresses, port });
                 }
-                Wish::Send(peer, bytes) => {
+                LinkAction::Send(peer, bytes) => {
                     let start = effects.bytes.len();
                     effects.bytes.extend_from_slice(&bytes);
                     let bytes = start..effects.bytes.len();
                     effects.list.push(Effect::SendPeer { peer, bytes });
                 }
-                Wish::Close(peer) => effects.list.push(Effect::ClosePeer { peer }),
-                Wish::Fault(peer, why) => {
+                LinkAction::Close(peer) => effects.list.push(Effect::ClosePeer { peer }),
+                LinkAction::Fault(peer, why) => {
                     effects.log(Level::Warn, format!("election: closed peer={peer} {why}"));
                 }
-                Wish::Heard(sid, payload) => heard.push((sid, payload)),
+                LinkAction::Heard(sid, payload) => heard.push((sid, payload)),
             }
         }
         self.us().wishes = wishes;

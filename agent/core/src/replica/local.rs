@@ -5,9 +5,9 @@ use zk_wire::jute::Reader;
 use zk_wire::{Code, Op};
 
 use super::Replica;
-use crate::audit::Asked;
+use crate::audit::Audited;
 use crate::config::LocalSessions;
-use crate::conn::{Keeper, Phase};
+use crate::conn::{Phase, SessionScope};
 use crate::effect::{Effects, Level};
 use crate::ids::ConnId;
 use crate::request::ephemeral::creates_ephemeral;
@@ -57,7 +57,7 @@ impl Replica {
         let slot = self.locals.table.add(session, timeout_ms);
         self.locals.table.find_mut(session).expect("it is there now").owner = Some(id);
         conn.session = session;
-        conn.keeper = Keeper::Own;
+        conn.scope = SessionScope::Local;
         conn.slot = slot;
         conn.phase = Phase::Open;
         self.answer_connect(now, id, session, timeout_ms, effects);
@@ -67,11 +67,11 @@ impl Replica {
     #[inline]
     pub(super) fn touch(&mut self, id: ConnId) -> bool {
         let conn = self.conns[id.0 as usize].as_ref().expect("the caller has it");
-        let table = match conn.keeper {
-            Keeper::All => &mut self.sessions,
-            Keeper::Own => &mut self.locals.table,
-            Keeper::Upgrading => return true,
-            Keeper::Nobody => return false,
+        let table = match conn.scope {
+            SessionScope::Global => &mut self.sessions,
+            SessionScope::Local => &mut self.locals.table,
+            SessionScope::Upgrading => return true,
+            SessionScope::Ended => return false,
         };
         table.touch(conn.slot, conn.session, conn.timeout_ms)
     }
@@ -87,7 +87,7 @@ impl Replica {
         effects: &mut Effects,
     ) {
         let conn = self.conns[id.0 as usize].as_mut().expect("the caller has it");
-        conn.keeper = Keeper::Nobody;
+        conn.scope = SessionScope::Ended;
         self.locals.table.remove(conn.session);
         if conn.waiting.is_empty() {
             return self.answer_close(now, id, header, effects);
@@ -125,7 +125,7 @@ impl Replica {
     /// comes behind this everywhere.
     pub(super) fn upgrade(&mut self, now: Now, id: ConnId, effects: &mut Effects) {
         let conn = self.conns[id.0 as usize].as_mut().expect("the caller has it");
-        conn.keeper = Keeper::Upgrading;
+        conn.scope = SessionScope::Upgrading;
         let (session, serial, timeout_ms) = (conn.session, conn.serial, conn.timeout_ms);
         effects.log(Level::Info, format!("session: upgrading session={session:#x}"));
         self.locals.begin_upgrade(session, (id, serial));
@@ -143,7 +143,7 @@ impl Replica {
         effects: &mut Effects,
     ) -> Option<Code> {
         let conn = self.conns[id.0 as usize].as_ref().expect("the caller has it");
-        if conn.keeper != Keeper::Own {
+        if conn.scope != SessionScope::Local {
             return None;
         }
         let wanted = creates_ephemeral(op, reader.clone());
@@ -159,7 +159,7 @@ impl Replica {
     /// Adds two things to the write that was just forwarded: the error to return for a local
     /// session, which the leader takes for one that has ended; and the audit record, which the
     /// client's own server writes, as in Apache's.
-    pub(super) fn keep_forwarded(&mut self, refused: Option<Code>, asked: Option<Box<Asked>>) {
+    pub(super) fn keep_forwarded(&mut self, refused: Option<Code>, asked: Option<Box<Audited>>) {
         if (refused.is_some() || asked.is_some())
             && let Some(learner) = self.learner()
             && let Some(forwarded) = learner.forwarded.back_mut()
@@ -173,8 +173,8 @@ impl Replica {
         let Some(client) = self.locals.end_upgrade(session) else { return false };
         let slot = self.sessions.slot(session).expect("it was created just now");
         if let Some((id, conn)) = self.asker(Some(client)) {
-            assert_eq!(conn.keeper, Keeper::Upgrading, "session {session:#x} on {id:?}");
-            conn.keeper = Keeper::All;
+            assert_eq!(conn.scope, SessionScope::Upgrading, "session {session:#x} on {id:?}");
+            conn.scope = SessionScope::Global;
             conn.slot = slot;
             let found = self.sessions.find_mut(session).expect("it has a slot");
             if found.owner.is_some() || found.learner.is_some() {

@@ -8,7 +8,7 @@ use zk_wire::header::RequestHeader;
 use zk_wire::{Code, Op, Reader};
 
 use super::Replica;
-use crate::conn::{Conn, Keeper};
+use crate::conn::{Conn, SessionScope};
 use crate::effect::Effects;
 use crate::ids::ConnId;
 use crate::time::Now;
@@ -72,7 +72,7 @@ impl Replica {
             let header = RequestHeader::decode(&mut reader).expect("decoded before");
             conn.stalled -= 1;
             conn.waiting_bytes -= stalled.frame.len();
-            if conn.keeper == Keeper::Nobody {
+            if conn.scope == SessionScope::Ended {
                 continue;
             }
             let waited_ms = now.mono_ms - stalled.arrived_ms;

@@ -10,7 +10,7 @@ use zk_wire::{Code, DecodeError, Id, Op, Writer, Zxid};
 
 use super::Replica;
 use super::client::{Way, way};
-use crate::audit::Asked;
+use crate::audit::Audited;
 use crate::bugs::{self, Bug};
 use crate::conn::Waiting;
 use crate::effect::{Effect, Effects, Level};
@@ -29,7 +29,7 @@ pub(super) struct Asker<'a> {
     /// Why its session may have no ephemerals, if so.
     no_ephemerals: Option<Code>,
     /// For the audit log.
-    asked: Option<Box<Asked>>,
+    asked: Option<Box<Audited>>,
 }
 
 impl Asker<'static> {
@@ -118,7 +118,7 @@ impl Replica {
         let conn = self.conns[id.0 as usize].as_mut().expect("the caller has it");
         let (serial, session) = (conn.serial, conn.session);
         let asked = match self.config.audit {
-            true => Asked::of(header.op, reader.clone(), &conn.ids, conn.peer),
+            true => Audited::of(header.op, reader.clone(), &conn.ids, conn.peer),
             false => None,
         };
         if forwards {
@@ -166,7 +166,7 @@ impl Replica {
         now: Now,
         id: ConnId,
         header: RequestHeader,
-        (code, asked): (Code, Option<Box<Asked>>),
+        (code, asked): (Code, Option<Box<Audited>>),
         effects: &mut Effects,
     ) {
         if let Some(asked) = asked {

@@ -85,7 +85,7 @@ pub struct Heard {
 
 /// With what a voter stands for election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct Candidate {
     /// The newest zxid in its log.
     pub zxid: Zxid,
     /// The epoch whose history it has.
@@ -96,7 +96,7 @@ pub struct Standing {
 
 /// What must be done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Say {
+pub enum ElectionAction {
     /// Send this to one server.
     To(Sid, State, Vote),
     /// Send the own proposal to every voter.
@@ -141,7 +141,7 @@ pub struct Election {
     /// The vote that is shown once settled.
     current: Vote,
     own: Vote,
-    standing: Option<Standing>,
+    candidate: Option<Candidate>,
     /// The best that each voter stood for since this process began.
     stood: BTreeMap<Sid, Vote>,
     proposal: Vote,
@@ -169,7 +169,7 @@ impl Election {
             state: State::Looking,
             current: none,
             own: none,
-            standing: None,
+            candidate: None,
             stood: BTreeMap::new(),
             proposal: none,
             received: BTreeMap::new(),
@@ -198,13 +198,13 @@ impl Election {
     pub fn start(
         &mut self,
         now_ms: i64,
-        standing: Option<Standing>,
+        candidate: Option<Candidate>,
         electorate: &Electorate<'_>,
-        out: &mut Vec<Say>,
+        out: &mut Vec<ElectionAction>,
     ) {
         self.round += 1;
         self.state = State::Looking;
-        self.standing = standing;
+        self.candidate = candidate;
         self.trusted = false;
         self.own = self.own_vote(electorate);
         self.proposal = Vote { round: self.round, ..self.own };
@@ -218,7 +218,7 @@ impl Election {
         self.propose(self.proposal, out);
         // Who is alone need not wait for others.
         let mine = Cast { state: State::Looking, vote: self.proposal, version: 0 };
-        if standing.is_some() && Election::agreed(&self.received, &mine, electorate) {
+        if candidate.is_some() && Election::agreed(&self.received, &mine, electorate) {
             self.settle_at_ms = Some(now_ms);
         }
     }
@@ -226,7 +226,7 @@ impl Election {
     /// The vote to begin with.
     fn own_vote(&self, electorate: &Electorate<'_>) -> Vote {
         let none = Vote { leader: NOBODY, zxid: Zxid(i64::MIN), round: 0, epoch: i64::MIN };
-        let Some(Standing { zxid, epoch, disk }) = self.standing else { return none };
+        let Some(Candidate { zxid, epoch, disk }) = self.candidate else { return none };
         let own = Vote { leader: self.me, zxid, round: 0, epoch };
         if disk == EmptyDisk::Votes {
             return own;
@@ -253,11 +253,11 @@ impl Election {
 
     /// Whether its promise may count: its disk was not empty, or it voted with all that it heard.
     pub fn is_trusted(&self) -> bool {
-        self.trusted || self.standing.is_none_or(|standing| standing.disk == EmptyDisk::Votes)
+        self.trusted || self.candidate.is_none_or(|candidate| candidate.disk == EmptyDisk::Votes)
     }
 
     /// Takes note of what a voter stands for. Who waited for that votes now.
-    fn note(&mut self, heard: &Heard, electorate: &Electorate<'_>, out: &mut Vec<Say>) {
+    fn note(&mut self, heard: &Heard, electorate: &Electorate<'_>, out: &mut Vec<ElectionAction>) {
         let known = self.stood.entry(heard.from).or_insert(heard.vote);
         if heard.vote.rank() > known.rank() {
             *known = heard.vote;
@@ -287,7 +287,7 @@ impl Election {
     }
 
     /// Lets time pass.
-    pub fn on_time(&mut self, now_ms: i64, out: &mut Vec<Say>) {
+    pub fn on_time(&mut self, now_ms: i64, out: &mut Vec<ElectionAction>) {
         if self.state != State::Looking {
             return;
         }
@@ -297,18 +297,18 @@ impl Election {
         }
         if now_ms >= self.resend_at_ms {
             if !std::mem::take(&mut self.heard_since) {
-                out.push(Say::Redial);
+                out.push(ElectionAction::Redial);
             }
             if self.abstains() {
-                out.push(Say::Waits);
+                out.push(ElectionAction::Waits);
             }
-            out.push(Say::All(self.proposal));
+            out.push(ElectionAction::All(self.proposal));
             self.resend_ms = (self.resend_ms * 2).min(RESEND_MS_MAX);
             self.resend_at_ms = now_ms + self.resend_ms;
         }
     }
 
-    fn settle(&mut self, vote: Vote, out: &mut Vec<Say>) {
+    fn settle(&mut self, vote: Vote, out: &mut Vec<ElectionAction>) {
         self.current = Vote { round: self.round, ..vote };
         self.settle_at_ms = None;
         self.resend_at_ms = i64::MAX;
@@ -317,7 +317,7 @@ impl Election {
         self.state = if leads { State::Leading } else { State::Following };
         self.received.clear();
         self.outside.clear();
-        out.push(Say::Settled(vote.leader));
+        out.push(ElectionAction::Settled(vote.leader));
     }
 
     /// The last leader says who is the next one: no election is held. As in Apache's servers the
@@ -339,19 +339,19 @@ impl Election {
         now_ms: i64,
         heard: Heard,
         electorate: &Electorate<'_>,
-        out: &mut Vec<Say>,
+        out: &mut Vec<ElectionAction>,
     ) {
         if !electorate.is_voter(heard.from) {
             // Observers and joiners learn from this who leads.
             let vote = Vote { round: self.round, ..self.current() };
             if heard.from != self.me && self.is_due(&heard, vote) {
-                out.push(Say::To(heard.from, self.state, vote));
+                out.push(ElectionAction::To(heard.from, self.state, vote));
             }
             return;
         }
         if self.state != State::Looking {
             if heard.state == State::Looking && heard.from != self.me {
-                out.push(Say::To(heard.from, self.state, self.current));
+                out.push(ElectionAction::To(heard.from, self.state, self.current));
             }
             return;
         }
@@ -361,7 +361,7 @@ impl Election {
         }
         if heard.state == State::Looking && heard.vote.round < self.round {
             if heard.from != self.me {
-                out.push(Say::To(heard.from, State::Looking, self.proposal));
+                out.push(ElectionAction::To(heard.from, State::Looking, self.proposal));
             }
             return;
         }
@@ -384,8 +384,8 @@ impl Election {
 
     /// A vote for this server with what it has. Others may remember more, from before its log was cut.
     fn corrected(&self, vote: Vote) -> (Vote, bool) {
-        match self.standing {
-            Some(Standing { zxid, epoch, disk: EmptyDisk::Votes })
+        match self.candidate {
+            Some(Candidate { zxid, epoch, disk: EmptyDisk::Votes })
                 if vote.leader == self.me && (epoch, zxid) < (vote.epoch, vote.zxid) =>
             {
                 (Vote { zxid, epoch, ..vote }, true)
@@ -416,7 +416,7 @@ impl Election {
         now_ms: i64,
         heard: Heard,
         electorate: &Electorate<'_>,
-        out: &mut Vec<Say>,
+        out: &mut Vec<ElectionAction>,
     ) {
         // Who abstains neither votes nor is voted for.
         if self.abstains() || heard.vote.zxid == Zxid::NONE {
@@ -438,7 +438,7 @@ impl Election {
         }
         if Election::beats(electorate, &self.proposal, &heard.vote) && heard.from != self.me {
             // Our vote may have come while the other one was not looking yet, which forgot it.
-            out.push(Say::To(heard.from, State::Looking, self.proposal));
+            out.push(ElectionAction::To(heard.from, State::Looking, self.proposal));
         }
         let cast = Cast { state: State::Looking, vote: heard.vote, version: 0 };
         self.received.insert(heard.from, cast);
@@ -448,11 +448,11 @@ impl Election {
         }
     }
 
-    fn propose(&mut self, vote: Vote, out: &mut Vec<Say>) {
+    fn propose(&mut self, vote: Vote, out: &mut Vec<ElectionAction>) {
         self.proposal = vote;
         let mine = Cast { state: State::Looking, vote, version: 0 };
         self.received.insert(self.me, mine);
-        out.push(Say::All(vote));
+        out.push(ElectionAction::All(vote));
     }
 
     fn agreed(votes: &BTreeMap<Sid, Cast>, wanted: &Cast, electorate: &Electorate<'_>) -> bool {
@@ -477,7 +477,12 @@ impl Election {
         votes.get(&vote.leader).is_some_and(|cast| cast.state == State::Leading)
     }
 
-    fn on_settled(&mut self, heard: Heard, electorate: &Electorate<'_>, out: &mut Vec<Say>) {
+    fn on_settled(
+        &mut self,
+        heard: Heard,
+        electorate: &Electorate<'_>,
+        out: &mut Vec<ElectionAction>,
+    ) {
         let Heard { from, state, vote, version } = heard;
         if vote.round == self.round {
             let cast = Cast { state, vote, version: 0 };
@@ -498,7 +503,7 @@ impl Election {
 
     /// Settles on the leader that others have settled on. If this server could have voted for it, its promise
     /// counts as if it had: the leader may need that promise for its quorum.
-    fn join(&mut self, vote: Vote, out: &mut Vec<Say>) {
+    fn join(&mut self, vote: Vote, out: &mut Vec<ElectionAction>) {
         self.trusted = !self.abstains() && vote.rank() >= self.own.rank();
         self.settle(vote, out);
     }

@@ -9,7 +9,7 @@ use zk_wire::{Code, Op, Zxid};
 use super::kin;
 use super::stream::Receiver;
 use super::{Members, Sid};
-use crate::audit::Asked;
+use crate::audit::Audited;
 use crate::ids::{ConnId, PeerId};
 
 /// How far a learner has come.
@@ -87,7 +87,7 @@ pub struct Forwarded {
     /// The error to answer with, should there be one.
     pub refused: Option<Code>,
     /// For the audit log.
-    pub asked: Option<Box<Asked>>,
+    pub asked: Option<Box<Audited>>,
 }
 
 /// A request that an Apache leader could not decode. Its error has no zxid of its own.

@@ -24,7 +24,7 @@ const ANONYMOUS: Sid = i64::MAX;
 
 /// What must be done.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wish {
+pub enum LinkAction {
     /// Dial a server; at the addresses that it named, when it named some.
     Dial(PeerId, Sid, Vec<(String, u16)>),
     /// Send bytes.
@@ -76,7 +76,7 @@ impl Links {
     }
 
     /// A server is no member any more, or is somewhere else: its connection goes.
-    pub fn forget(&mut self, sid: Sid, out: &mut Vec<Wish>) {
+    pub fn forget(&mut self, sid: Sid, out: &mut Vec<LinkAction>) {
         self.last.remove(&sid);
         self.active.remove(&sid);
         let of = |link: &Link| link.sid == Some(sid) || link.dialed == Some(sid);
@@ -84,7 +84,7 @@ impl Links {
             self.links.iter().filter(|(_, link)| of(link)).map(|(peer, _)| *peer).collect();
         for peer in gone {
             self.links.remove(&peer);
-            out.push(Wish::Close(peer));
+            out.push(LinkAction::Close(peer));
         }
     }
 
@@ -104,11 +104,11 @@ impl Links {
     }
 
     /// Sends a notification. It replaces one that could not be sent yet.
-    pub fn send(&mut self, sid: Sid, payload: &[u8], out: &mut Vec<Wish>) {
+    pub fn send(&mut self, sid: Sid, payload: &[u8], out: &mut Vec<LinkAction>) {
         let mut frame = Vec::with_capacity(4 + payload.len());
         frame.put_buffer(Some(payload));
         match self.active.get(&sid) {
-            Some(peer) => out.push(Wish::Send(*peer, frame.clone())),
+            Some(peer) => out.push(LinkAction::Send(*peer, frame.clone())),
             None => self.dial(sid, Vec::new(), out),
         }
         self.last.insert(sid, frame);
@@ -116,12 +116,12 @@ impl Links {
 
     /// What was said last is not said again on new connections: it was a vote, and this server votes
     /// no more. Who lost its disk must not take it for one of now.
-    pub fn forget_said(&mut self) {
+    pub fn forget_votes(&mut self) {
         self.last.clear();
     }
 
     /// Dials a server unless it is there, or dialed already.
-    pub fn dial(&mut self, sid: Sid, addresses: Vec<(String, u16)>, out: &mut Vec<Wish>) {
+    pub fn dial(&mut self, sid: Sid, addresses: Vec<(String, u16)>, out: &mut Vec<LinkAction>) {
         let dialing = self.links.values().any(|link| link.dialed == Some(sid));
         if sid < 0 || sid == self.me || self.active.contains_key(&sid) || dialing {
             return;
@@ -130,22 +130,22 @@ impl Links {
         self.next += 2;
         let peer = PeerId(self.next);
         self.links.insert(peer, Link { dialed: Some(sid), ..Link::default() });
-        out.push(Wish::Dial(peer, sid, addresses));
+        out.push(LinkAction::Dial(peer, sid, addresses));
     }
 
     /// A connection that was dialed is there.
-    pub fn on_connected(&mut self, peer: PeerId, out: &mut Vec<Wish>) {
+    pub fn on_connected(&mut self, peer: PeerId, out: &mut Vec<LinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(sid) = link.dialed.take() else { return };
         let mut hello = Vec::new();
         hello.put_long(VERSION_ONE);
         hello.put_long(self.me);
         hello.put_string(&self.address);
-        out.push(Wish::Send(peer, hello));
+        out.push(LinkAction::Send(peer, hello));
         if self.me < sid {
             // It will dial us.
             self.links.remove(&peer);
-            out.push(Wish::Close(peer));
+            out.push(LinkAction::Close(peer));
         } else {
             self.adopt(peer, sid, out);
         }
@@ -166,27 +166,27 @@ impl Links {
         }
     }
 
-    fn adopt(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<Wish>) {
+    fn adopt(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<LinkAction>) {
         if let Some(link) = self.links.get_mut(&peer) {
             link.sid = Some(sid);
         }
         if let Some(old) = self.active.insert(sid, peer) {
             self.links.remove(&old);
-            out.push(Wish::Close(old));
+            out.push(LinkAction::Close(old));
         }
         if let Some(frame) = self.last.get(&sid) {
-            out.push(Wish::Send(peer, frame.clone()));
+            out.push(LinkAction::Send(peer, frame.clone()));
         }
     }
 
-    fn fault(&mut self, peer: PeerId, why: String, out: &mut Vec<Wish>) {
+    fn fault(&mut self, peer: PeerId, why: String, out: &mut Vec<LinkAction>) {
         self.on_closed(peer);
-        out.push(Wish::Fault(peer, why));
-        out.push(Wish::Close(peer));
+        out.push(LinkAction::Fault(peer, why));
+        out.push(LinkAction::Close(peer));
     }
 
     /// Takes bytes of a connection.
-    pub fn on_bytes(&mut self, peer: PeerId, bytes: &[u8], out: &mut Vec<Wish>) {
+    pub fn on_bytes(&mut self, peer: PeerId, bytes: &[u8], out: &mut Vec<LinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.bytes.extend_from_slice(bytes);
         if link.sid.is_none() {
@@ -209,7 +209,7 @@ impl Links {
         peer: PeerId,
         sid: Sid,
         addresses: Vec<(String, u16)>,
-        out: &mut Vec<Wish>,
+        out: &mut Vec<LinkAction>,
     ) {
         if sid == self.me {
             let why = format!("server id {sid} is ours: two servers have the same id");
@@ -223,15 +223,15 @@ impl Links {
             return self.adopt(peer, sid, out);
         }
         self.links.remove(&peer);
-        out.push(Wish::Close(peer));
+        out.push(LinkAction::Close(peer));
         if let Some(old) = self.active.remove(&sid) {
             self.links.remove(&old);
-            out.push(Wish::Close(old));
+            out.push(LinkAction::Close(old));
         }
         self.dial(sid, addresses, out);
     }
 
-    fn take_frames(&mut self, peer: PeerId, out: &mut Vec<Wish>) {
+    fn take_frames(&mut self, peer: PeerId, out: &mut Vec<LinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(sid) = link.sid else { return };
         let mut used = 0;
@@ -242,7 +242,7 @@ impl Links {
                 return self.fault(peer, why, out);
             }
             let Some(payload) = link.bytes.get(used + 4..used + 4 + length as usize) else { break };
-            out.push(Wish::Heard(sid, payload.to_vec()));
+            out.push(LinkAction::Heard(sid, payload.to_vec()));
             used += 4 + length as usize;
         }
         link.bytes.drain(..used);
@@ -323,7 +323,10 @@ mod tests {
             links.on_bytes(accepted(1), &golden[cut..], &mut out);
             let named = vec![("zk1".to_owned(), 3888)];
             // The smaller id knocked: it is dialed where it said.
-            assert_eq!(out, [Wish::Close(accepted(1)), Wish::Dial(PeerId(2), 1, named)]);
+            assert_eq!(
+                out,
+                [LinkAction::Close(accepted(1)), LinkAction::Dial(PeerId(2), 1, named)]
+            );
         }
     }
 
@@ -332,22 +335,25 @@ mod tests {
         let (mut links, mut out) = (links(), Vec::new());
         links.send(3, b"first", &mut out);
         links.send(3, b"second", &mut out);
-        assert_eq!(out, [Wish::Dial(PeerId(2), 3, Vec::new())]);
+        assert_eq!(out, [LinkAction::Dial(PeerId(2), 3, Vec::new())]);
         out.clear();
         links.on_connected(PeerId(2), &mut out);
-        assert!(matches!(&out[..], [Wish::Send(_, _), Wish::Close(PeerId(2))]), "{out:?}");
+        assert!(
+            matches!(&out[..], [LinkAction::Send(_, _), LinkAction::Close(PeerId(2))]),
+            "{out:?}"
+        );
         out.clear();
         links.on_accepted(accepted(1));
         links.on_bytes(accepted(1), &hello_of(3), &mut out);
-        assert_eq!(out, [Wish::Send(accepted(1), b"\0\0\0\x06second".to_vec())]);
+        assert_eq!(out, [LinkAction::Send(accepted(1), b"\0\0\0\x06second".to_vec())]);
         out.clear();
         links.on_bytes(accepted(1), b"\0\0\0\x02hi\0\0", &mut out);
-        assert_eq!(out, [Wish::Heard(3, b"hi".to_vec())]);
+        assert_eq!(out, [LinkAction::Heard(3, b"hi".to_vec())]);
         out.clear();
         // A newer one takes its place.
         links.on_accepted(accepted(2));
         links.on_bytes(accepted(2), &hello_of(3), &mut out);
-        assert_eq!(out[0], Wish::Close(accepted(1)));
+        assert_eq!(out[0], LinkAction::Close(accepted(1)));
         assert!(!links.has(accepted(1)) && links.is_up(3));
         links.on_closed(accepted(2));
         assert!(!links.is_up(3));
@@ -364,7 +370,10 @@ mod tests {
             let (mut links, mut out) = (links(), Vec::new());
             links.on_accepted(accepted(1));
             links.on_bytes(accepted(1), &bytes, &mut out);
-            assert!(matches!(&out[..], [Wish::Fault(..), Wish::Close(_)]), "{bytes:?}: {out:?}");
+            assert!(
+                matches!(&out[..], [LinkAction::Fault(..), LinkAction::Close(_)]),
+                "{bytes:?}: {out:?}"
+            );
             assert!(!links.has(accepted(1)));
         }
     }

@@ -15,8 +15,8 @@ use crate::zab::packet::{self, kind};
 
 const GUEST: ConnId = ConnId(7);
 
-fn lines_with(room: &Testbed, sid: Sid, text: &str) -> usize {
-    room.nodes[&sid].lines.iter().filter(|line| line.contains(text)).count()
+fn lines_with(bed: &Testbed, sid: Sid, text: &str) -> usize {
+    bed.nodes[&sid].lines.iter().filter(|line| line.contains(text)).count()
 }
 
 /// Three servers that keep two txns in memory and do not send their log: a learner that lacks more gets
@@ -29,25 +29,25 @@ fn brief() -> Testbed {
 }
 
 /// More txns than such servers keep.
-fn write_four(room: &mut Testbed) {
+fn write_four(bed: &mut Testbed) {
     for path in ["/a", "/b", "/c", "/d"] {
-        room.create(2, path);
+        bed.create(2, path);
     }
 }
 
 /// Server 1 needs the database and has no room for it.
 fn without_room() -> Testbed {
-    let mut room = brief();
-    room.crash(1);
-    write_four(&mut room);
-    room.full.insert(1);
-    room.start(1);
-    room
+    let mut bed = brief();
+    bed.crash(1);
+    write_four(&mut bed);
+    bed.full.insert(1);
+    bed.start(1);
+    bed
 }
 
 /// How often server 1 could not write a database.
-fn failed(room: &Testbed) -> usize {
-    lines_with(room, 1, "the database could not be written")
+fn failed(bed: &Testbed) -> usize {
+    lines_with(bed, 1, "the database could not be written")
 }
 
 /// Goal: a member whose files name an epoch that no elections have reached is refused, whether the
@@ -55,23 +55,23 @@ fn failed(room: &Testbed) -> usize {
 #[test]
 fn an_impossible_epoch_stops_nobody_else() {
     for current in [0, i64::from(i32::MAX) - 1] {
-        let mut room = Testbed::of(&[1, 2, 3]);
-        room.create(1, "/a");
-        room.crash(3);
-        let node = room.nodes.get_mut(&3).unwrap();
+        let mut bed = Testbed::of(&[1, 2, 3]);
+        bed.create(1, "/a");
+        bed.crash(3);
+        let node = bed.nodes.get_mut(&3).unwrap();
         (node.epochs.accepted, node.epochs.current) = (i64::from(i32::MAX), current);
-        room.start(3);
-        room.pass(3_000);
-        room.crash(2);
-        room.start(2);
-        room.pass(10_000);
-        assert!(room.nodes[&1].serves && room.nodes[&2].serves, "{}", room.story());
-        assert!(!room.nodes[&3].serves, "{}", room.story());
-        let xid = room.create(1, "/b");
-        assert_eq!(room.answer(1, xid), Some(Code::OK));
+        bed.start(3);
+        bed.pass(3_000);
+        bed.crash(2);
+        bed.start(2);
+        bed.pass(10_000);
+        assert!(bed.nodes[&1].serves && bed.nodes[&2].serves, "{}", bed.story());
+        assert!(!bed.nodes[&3].serves, "{}", bed.story());
+        let xid = bed.create(1, "/b");
+        assert_eq!(bed.answer(1, xid), Some(Code::OK));
         let told: usize =
-            [1, 2].map(|sid| lines_with(&room, sid, "epoch files are damaged")).iter().sum();
-        assert!(told > 0, "{}", room.story());
+            [1, 2].map(|sid| lines_with(&bed, sid, "epoch files are damaged")).iter().sum();
+        assert!(told > 0, "{}", bed.story());
     }
 }
 
@@ -79,9 +79,9 @@ fn an_impossible_epoch_stops_nobody_else() {
 /// does not decode, is acknowledged and changes nothing.
 #[test]
 fn a_repeated_error_txn_is_passed_over() {
-    let mut room = Testbed::of(&[1, 2, 3]);
-    room.create(1, "/a");
-    let replica = room.nodes[&1].replica.as_ref().unwrap();
+    let mut bed = Testbed::of(&[1, 2, 3]);
+    bed.create(1, "/a");
+    let replica = bed.nodes[&1].replica.as_ref().unwrap();
     let Role::Learning(learner) = &replica.ensemble.as_ref().unwrap().role else {
         panic!("server 3 leads")
     };
@@ -91,30 +91,30 @@ fn a_repeated_error_txn_is_passed_over() {
     txn.put_int(Code::MARSHALLING_ERROR.0);
     packet::put(kind::PROPOSAL, zxid, Some(&txn), &mut bytes);
     packet::put(kind::COMMIT, zxid, None, &mut bytes);
-    room.step(1, Event::PeerBytes { peer, bytes: &bytes });
-    room.pass(100);
-    assert!(room.nodes[&1].serves, "{}", room.story());
-    let xid = room.create(1, "/b");
-    assert_eq!(room.answer(1, xid), Some(Code::OK), "{}", room.story());
+    bed.step(1, Event::PeerBytes { peer, bytes: &bytes });
+    bed.pass(100);
+    assert!(bed.nodes[&1].serves, "{}", bed.story());
+    let xid = bed.create(1, "/b");
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
     // A proposal that is no error, or of another epoch than the leader's, is a fault.
     let mut bytes = Vec::new();
     packet::put(kind::PROPOSAL, Zxid(i64::MAX), Some(&txn), &mut bytes);
-    room.step(1, Event::PeerBytes { peer, bytes: &bytes });
-    assert!(!room.nodes[&1].serves);
-    room.pass(3_000);
-    assert!(room.nodes[&1].serves, "it follows again: {}", room.story());
+    bed.step(1, Event::PeerBytes { peer, bytes: &bytes });
+    assert!(!bed.nodes[&1].serves);
+    bed.pass(3_000);
+    assert!(bed.nodes[&1].serves, "it follows again: {}", bed.story());
 }
 
 /// Goal: a session that begins and ends while the disk of its server hangs costs the client its
 /// connection, and the server nothing.
 #[test]
 fn a_session_may_end_before_its_connection_is_open() {
-    let mut room = Testbed::with(&[1, 2, 3], |config| {
+    let mut bed = Testbed::with(&[1, 2, 3], |config| {
         (config.tick_ms, config.session_timeout_min_ms) = (500, 500);
         config.ensemble.as_mut().unwrap().sync_ticks = 20;
     });
-    assert_eq!(room.leader(), Some(3));
-    room.slow.insert(1);
+    assert_eq!(bed.leader(), Some(3));
+    bed.slow.insert(1);
     let request = ConnectRequest {
         protocol_version: 0,
         last_zxid_seen: 0,
@@ -123,105 +123,105 @@ fn a_session_may_end_before_its_connection_is_open() {
         password: None,
         read_only: Some(false),
     };
-    room.greet(1, GUEST, &request);
-    room.pass(4_000);
-    assert_eq!(lines_with(&room, 3, "session: expired"), 1, "{}", room.story());
-    room.hurry(1);
-    room.pass(100);
-    let guest = &room.nodes[&1].guests[&GUEST];
+    bed.greet(1, GUEST, &request);
+    bed.pass(4_000);
+    assert_eq!(lines_with(&bed, 3, "session: expired"), 1, "{}", bed.story());
+    bed.hurry(1);
+    bed.pass(100);
+    let guest = &bed.nodes[&1].guests[&GUEST];
     assert!(guest.closed && guest.greeted.is_none());
-    assert!(room.nodes[&1].serves, "{}", room.story());
+    assert!(bed.nodes[&1].serves, "{}", bed.story());
 }
 
 /// Goal: a learner without room for the database asks for it at growing intervals, and follows when
-/// there is room.
+/// there is bed.
 #[test]
 fn a_database_without_room_is_asked_for_at_growing_intervals() {
-    let mut room = without_room();
-    room.pass(20_000);
-    let first = failed(&room);
-    assert!((2..=6).contains(&first), "{first} attempts: {}", room.story());
-    room.pass(60_000);
-    let then = failed(&room) - first;
-    assert!((1..=3).contains(&then), "{then} further attempts: {}", room.story());
-    room.full.clear();
-    room.pass(70_000);
-    assert!(room.nodes[&1].serves && room.has(1, "/a"), "{}", room.story());
+    let mut bed = without_room();
+    bed.pass(20_000);
+    let first = failed(&bed);
+    assert!((2..=6).contains(&first), "{first} attempts: {}", bed.story());
+    bed.pass(60_000);
+    let then = failed(&bed) - first;
+    assert!((1..=3).contains(&then), "{then} further attempts: {}", bed.story());
+    bed.full.clear();
+    bed.pass(70_000);
+    assert!(bed.nodes[&1].serves && bed.has(1, "/a"), "{}", bed.story());
 }
 
 /// Goal: that pause holds though the others elect the same leader anew meanwhile.
 #[test]
 fn who_has_no_room_elects_nobody_who_sends_it_a_database() {
-    let mut room = without_room();
+    let mut bed = without_room();
     // Attempts after 0, 1, 3, 7 and 15 s, about; the next one is 16 s later.
-    room.pass(20_000);
-    let before = failed(&room);
-    assert!(before >= 3, "{}", room.story());
-    room.crash(3);
-    room.start(3);
-    room.pass(3_000);
-    assert!(room.nodes[&3].serves && room.nodes[&2].serves, "{}", room.story());
-    assert_eq!(room.leader(), Some(3));
-    assert_eq!(failed(&room), before, "{}", room.story());
+    bed.pass(20_000);
+    let before = failed(&bed);
+    assert!(before >= 3, "{}", bed.story());
+    bed.crash(3);
+    bed.start(3);
+    bed.pass(3_000);
+    assert!(bed.nodes[&3].serves && bed.nodes[&2].serves, "{}", bed.story());
+    assert_eq!(bed.leader(), Some(3));
+    assert_eq!(failed(&bed), before, "{}", bed.story());
 }
 
 /// Goal: a server that led, and had found containers to delete, does not look for them in the database
 /// that it receives later: they would be other znodes, or none.
 #[test]
 fn what_was_found_in_a_tree_goes_with_it() {
-    let mut room = brief();
-    let reaper = |room: &mut Testbed| {
-        let replica = room.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap();
+    let mut bed = brief();
+    let reaper = |bed: &mut Testbed| {
+        let replica = bed.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap();
         std::mem::take(&mut replica.reaper.found)
     };
-    let replica = room.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap();
+    let replica = bed.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap();
     replica.reaper.found.push_back((1_000, 1));
-    room.held.insert(1);
-    write_four(&mut room);
-    room.lose_held();
-    room.held.clear();
-    room.pass(20_000);
-    assert_eq!(lines_with(&room, 1, "syncing kind=15"), 1, "{}", room.story());
-    assert!(room.has(1, "/d") && reaper(&mut room).is_empty());
+    bed.held.insert(1);
+    write_four(&mut bed);
+    bed.lose_held();
+    bed.held.clear();
+    bed.pass(20_000);
+    assert_eq!(lines_with(&bed, 1, "syncing kind=15"), 1, "{}", bed.story());
+    assert!(bed.has(1, "/d") && reaper(&mut bed).is_empty());
 }
 
 /// Goal: no write is committed that a member of Apache's could not read; once all members are ours
 /// it is. Method: the leader is made to believe that server 1 is Apache's.
 #[test]
 fn a_write_that_an_apache_member_cannot_read_is_refused() {
-    let mut room = Testbed::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
-    let create = |room: &mut Testbed, sid: Sid, path: &str, bytes: usize| {
+    let mut bed = Testbed::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
+    let create = |bed: &mut Testbed, sid: Sid, path: &str, bytes: usize| {
         let data = vec![0; bytes];
-        let xid = room.ask(sid, Op::CREATE, |out| {
+        let xid = bed.ask(sid, Op::CREATE, |out| {
             encode_create(out, path, Some(&data), &Acl::open(), 0, None);
         });
-        room.answer(sid, xid)
+        bed.answer(sid, xid)
     };
-    assert_eq!(create(&mut room, 2, "/ours", 3 << 20), Some(Code::OK));
-    let met = |room: &mut Testbed, is_kin: bool| {
-        let leader = room.nodes.get_mut(&3).unwrap().replica.as_mut().unwrap();
+    assert_eq!(create(&mut bed, 2, "/ours", 3 << 20), Some(Code::OK));
+    let met = |bed: &mut Testbed, is_kin: bool| {
+        let leader = bed.nodes.get_mut(&3).unwrap().replica.as_mut().unwrap();
         leader.us().foreign.met(1, is_kin);
     };
-    met(&mut room, false);
+    met(&mut bed, false);
     for sid in 1..=3 {
         let path = format!("/large{sid}");
-        assert_eq!(create(&mut room, sid, &path, 1 << 20), Some(Code::CONNECTION_LOSS));
-        assert_eq!(create(&mut room, sid, &path, 1_000_000), Some(Code::OK));
+        assert_eq!(create(&mut bed, sid, &path, 1 << 20), Some(Code::CONNECTION_LOSS));
+        assert_eq!(create(&mut bed, sid, &path, 1_000_000), Some(Code::OK));
     }
-    assert_eq!(lines_with(&room, 3, "write_refused"), 1, "{}", room.story());
-    met(&mut room, true);
-    assert_eq!(create(&mut room, 1, "/again", 3 << 20), Some(Code::OK));
+    assert_eq!(lines_with(&bed, 3, "write_refused"), 1, "{}", bed.story());
+    met(&mut bed, true);
+    assert_eq!(create(&mut bed, 1, "/again", 3 << 20), Some(Code::OK));
 }
 
 /// Goal: no quota is committed at which a member of Apache's would end, through whichever server and in
 /// a multi too; without such a member nobody minds.
 #[test]
 fn a_quota_that_ends_an_apache_member_is_refused() {
-    let mut room = Testbed::of(&[1, 2, 3]);
+    let mut bed = Testbed::of(&[1, 2, 3]);
     let limits = "/zookeeper/quota/zookeeper_limits";
-    let create = |room: &mut Testbed, sid: Sid, multi: bool| {
+    let create = |bed: &mut Testbed, sid: Sid, multi: bool| {
         let op = if multi { Op::MULTI } else { Op::CREATE };
-        let xid = room.ask(sid, op, |out| {
+        let xid = bed.ask(sid, op, |out| {
             if multi {
                 multi::encode_header(out, Op::CREATE.0, false, -1);
             }
@@ -230,103 +230,103 @@ fn a_quota_that_ends_an_apache_member_is_refused() {
                 multi::encode_header(out, -1, true, -1);
             }
         });
-        room.answer(sid, xid)
+        bed.answer(sid, xid)
     };
-    let met = |room: &mut Testbed, is_kin: bool| {
+    let met = |bed: &mut Testbed, is_kin: bool| {
         for (sid, other) in [(1, 3), (3, 1)] {
-            let replica = room.nodes.get_mut(&sid).unwrap().replica.as_mut().unwrap();
+            let replica = bed.nodes.get_mut(&sid).unwrap().replica.as_mut().unwrap();
             replica.us().foreign.met(other, is_kin);
         }
     };
-    met(&mut room, false);
+    met(&mut bed, false);
     for sid in [1, 3] {
-        assert_eq!(create(&mut room, sid, false), Some(Code::BAD_ARGUMENTS), "server {sid}");
+        assert_eq!(create(&mut bed, sid, false), Some(Code::BAD_ARGUMENTS), "server {sid}");
         // The leader's answer names the operation, in its body.
-        assert!(create(&mut room, sid, true).is_some());
-        assert!(!room.has(3, limits), "server {sid}");
+        assert!(create(&mut bed, sid, true).is_some());
+        assert!(!bed.has(3, limits), "server {sid}");
     }
-    met(&mut room, true);
-    assert_eq!(create(&mut room, 1, false), Some(Code::OK));
+    met(&mut bed, true);
+    assert_eq!(create(&mut bed, 1, false), Some(Code::OK));
 }
 
 /// Goal: a member that was not met yet counts as Apache's, until all voters have agreed on an id.
 #[test]
 fn a_member_that_was_not_met_may_be_apaches() {
-    let mut room = Testbed::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
-    room.crash(1);
+    let mut bed = Testbed::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
+    bed.crash(1);
     for sid in [2, 3] {
-        room.crash(sid);
-        let config = &mut room.nodes.get_mut(&sid).unwrap().config;
+        bed.crash(sid);
+        let config = &mut bed.nodes.get_mut(&sid).unwrap().config;
         config.ensemble.as_mut().unwrap().cluster = Cluster::default();
     }
-    [2, 3].iter().for_each(|sid| room.start(*sid));
-    room.pass(3_000);
-    let large = |room: &mut Testbed, path: &str| {
-        let xid = room.ask(2, Op::CREATE, |out| {
+    [2, 3].iter().for_each(|sid| bed.start(*sid));
+    bed.pass(3_000);
+    let large = |bed: &mut Testbed, path: &str| {
+        let xid = bed.ask(2, Op::CREATE, |out| {
             encode_create(out, path, Some(&vec![0; 3 << 20]), &Acl::open(), 0, None);
         });
-        room.answer(2, xid)
+        bed.answer(2, xid)
     };
-    assert_eq!(large(&mut room, "/a"), Some(Code::CONNECTION_LOSS), "{}", room.story());
-    assert_eq!(lines_with(&room, 3, "server 1 was not met yet"), 1, "{}", room.story());
-    room.start(1);
-    room.pass(3_000);
-    assert_eq!(large(&mut room, "/a"), Some(Code::OK), "{}", room.story());
+    assert_eq!(large(&mut bed, "/a"), Some(Code::CONNECTION_LOSS), "{}", bed.story());
+    assert_eq!(lines_with(&bed, 3, "server 1 was not met yet"), 1, "{}", bed.story());
+    bed.start(1);
+    bed.pass(3_000);
+    assert_eq!(large(&mut bed, "/a"), Some(Code::OK), "{}", bed.story());
 }
 
 /// Goal: followers that acknowledge what was never proposed lose their connection, and the leader goes
 /// on. Method: both followers of three, which are a quorum without it.
 #[test]
 fn an_acknowledgement_of_nothing_costs_the_connection() {
-    let mut room = Testbed::of(&[1, 2, 3]);
-    let leader = room.nodes[&3].replica.as_ref().unwrap();
+    let mut bed = Testbed::of(&[1, 2, 3]);
+    let leader = bed.nodes[&3].replica.as_ref().unwrap();
     let peers: Vec<_> = leader.leading().unwrap().learners.keys().copied().collect();
     let mut bytes = Vec::new();
     packet::put(kind::ACK, Zxid::new(1, 1_000), None, &mut bytes);
     assert_eq!(peers.len(), 2);
     for peer in peers {
-        room.step(3, Event::PeerBytes { peer, bytes: &bytes });
+        bed.step(3, Event::PeerBytes { peer, bytes: &bytes });
     }
-    assert_eq!(lines_with(&room, 3, "is the last proposal"), 2, "{}", room.story());
-    room.pass(10_000);
-    let xid = room.create(1, "/a");
-    assert_eq!(room.answer(1, xid), Some(Code::OK), "{}", room.story());
+    assert_eq!(lines_with(&bed, 3, "is the last proposal"), 2, "{}", bed.story());
+    bed.pass(10_000);
+    let xid = bed.create(1, "/a");
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
 }
 
 /// Goal: an ensemble whose files of epochs are older than its logs elects a leader all the same.
 #[test]
 fn an_old_file_of_epochs_stops_no_leader() {
-    let mut room = Testbed::of(&[1, 2, 3]);
+    let mut bed = Testbed::of(&[1, 2, 3]);
     for sid in [3, 2] {
-        room.crash(sid);
-        room.pass(6_000);
-        room.start(sid);
-        room.pass(6_000);
+        bed.crash(sid);
+        bed.pass(6_000);
+        bed.start(sid);
+        bed.pass(6_000);
     }
-    room.create(1, "/a");
+    bed.create(1, "/a");
     for sid in 1..=3 {
-        room.crash(sid);
-        let node = room.nodes.get_mut(&sid).unwrap();
-        assert!(node.epochs.current > 1, "{}", room.story());
+        bed.crash(sid);
+        let node = bed.nodes.get_mut(&sid).unwrap();
+        assert!(node.epochs.current > 1, "{}", bed.story());
         (node.epochs.accepted, node.epochs.current) = (1, 1);
     }
-    (1..=3).for_each(|sid| room.start(sid));
-    room.pass(6_000);
-    let xid = room.create(1, "/b");
-    assert_eq!(room.answer(1, xid), Some(Code::OK), "{}", room.story());
-    assert!(room.has(2, "/a"));
+    (1..=3).for_each(|sid| bed.start(sid));
+    bed.pass(6_000);
+    let xid = bed.create(1, "/b");
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
+    assert!(bed.has(2, "/a"));
 }
 
 /// Goal: a record that does not decode is refused by the follower that gets it, and costs no zxid: an
 /// Apache leader would commit nothing more after it.
 #[test]
 fn a_record_that_does_not_decode_goes_to_no_leader() {
-    let mut room = Testbed::of(&[1, 2, 3]);
-    room.create(1, "/a");
-    let before = room.nodes[&3].replica.as_ref().unwrap().logged;
-    let bad = room.ask(1, Op::CREATE, |out| out.put_string("/cut off"));
-    assert_eq!(room.answer(1, bad), Some(Code::MARSHALLING_ERROR), "{}", room.story());
-    assert_eq!(room.nodes[&3].replica.as_ref().unwrap().logged, before);
+    let mut bed = Testbed::of(&[1, 2, 3]);
+    bed.create(1, "/a");
+    let before = bed.nodes[&3].replica.as_ref().unwrap().logged;
+    let bad = bed.ask(1, Op::CREATE, |out| out.put_string("/cut off"));
+    assert_eq!(bed.answer(1, bad), Some(Code::MARSHALLING_ERROR), "{}", bed.story());
+    assert_eq!(bed.nodes[&3].replica.as_ref().unwrap().logged, before);
 }
 
 /// Goal: when an Apache leader refuses a request of this server's client by an error without a zxid of
@@ -334,12 +334,12 @@ fn a_record_that_does_not_decode_goes_to_no_leader() {
 /// its packet made by hand.
 #[test]
 fn an_error_without_a_zxid_is_the_clients_answer() {
-    let mut room = Testbed::of(&[1, 2, 3]);
-    room.create(1, "/a");
-    room.held.insert(3);
-    let bad = room.create(1, "/bad");
-    let good = room.create(1, "/b");
-    let replica = room.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap();
+    let mut bed = Testbed::of(&[1, 2, 3]);
+    bed.create(1, "/a");
+    bed.held.insert(3);
+    let bad = bed.create(1, "/bad");
+    let good = bed.create(1, "/b");
+    let replica = bed.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap();
     let zxid = replica.logged;
     let learner = replica.learner().expect("server 3 leads");
     let (peer, session) = (learner.peer, learner.forwarded[0].session);
@@ -347,9 +347,9 @@ fn an_error_without_a_zxid_is_the_clients_answer() {
     TxnHeader { session, cxid: bad, zxid, time_ms: 0, op: Op::ERROR }.encode(&mut txn);
     txn.put_int(Code::MARSHALLING_ERROR.0);
     packet::put(kind::PROPOSAL, zxid, Some(&txn), &mut bytes);
-    room.step(1, Event::PeerBytes { peer, bytes: &bytes });
-    assert_eq!(room.answer(1, bad), Some(Code::MARSHALLING_ERROR), "{}", room.story());
-    assert_eq!(room.answer(1, good), None);
-    room.release(3);
-    assert_eq!(room.answer(1, good), Some(Code::OK), "{}", room.story());
+    bed.step(1, Event::PeerBytes { peer, bytes: &bytes });
+    assert_eq!(bed.answer(1, bad), Some(Code::MARSHALLING_ERROR), "{}", bed.story());
+    assert_eq!(bed.answer(1, good), None);
+    bed.release(3);
+    assert_eq!(bed.answer(1, good), Some(Code::OK), "{}", bed.story());
 }

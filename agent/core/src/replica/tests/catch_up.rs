@@ -6,134 +6,134 @@ use super::testbed::Testbed;
 use crate::members::Sid;
 
 /// The newest txn that a server's disk holds, in its log or in a received database.
-fn on_disk(room: &Testbed, sid: Sid) -> Zxid {
-    let node = &room.nodes[&sid];
+fn on_disk(bed: &Testbed, sid: Sid) -> Zxid {
+    let node = &bed.nodes[&sid];
     let logged = node.log.last().map_or(Zxid::ZERO, |(zxid, _)| *zxid);
     logged.max(node.base.as_ref().map_or(Zxid::ZERO, |(zxid, _)| *zxid))
 }
 
 /// Its log is of no use to the next leader: it asks for the whole database.
-fn wants_database(room: &mut Testbed, sid: Sid) {
-    room.nodes.get_mut(&sid).unwrap().replica.as_mut().unwrap().wants_database = true;
+fn wants_database(bed: &mut Testbed, sid: Sid) {
+    bed.nodes.get_mut(&sid).unwrap().replica.as_mut().unwrap().wants_database = true;
 }
 
 /// Goal: a database that takes the place of a learner's log holds what the learner acknowledged,
 /// though the leader's own disk lags and it has not applied that yet.
 #[test]
 fn a_database_holds_what_is_committed() {
-    let mut room = Testbed::of(&[1, 2, 3]);
-    assert_eq!(room.leader(), Some(3));
-    room.create(1, "/a");
-    room.slow.insert(3);
-    room.create(1, "/b");
-    let promised = on_disk(&room, 1);
-    assert!(room.has(1, "/b") && room.has(2, "/b") && !room.has(3, "/b"), "two of three have it");
-    room.crash(1);
-    room.start(1);
-    wants_database(&mut room, 1);
-    room.pass(700);
-    assert!(on_disk(&room, 1) >= promised, "it has lost what it acknowledged: {}", room.story());
-    assert!(!room.nodes[&1].serves, "it waits for the leader's disk");
-    room.hurry(3);
-    room.pass(700);
-    let (zxid, _) = room.nodes[&1].base.as_ref().expect("it was sent the database");
+    let mut bed = Testbed::of(&[1, 2, 3]);
+    assert_eq!(bed.leader(), Some(3));
+    bed.create(1, "/a");
+    bed.slow.insert(3);
+    bed.create(1, "/b");
+    let promised = on_disk(&bed, 1);
+    assert!(bed.has(1, "/b") && bed.has(2, "/b") && !bed.has(3, "/b"), "two of three have it");
+    bed.crash(1);
+    bed.start(1);
+    wants_database(&mut bed, 1);
+    bed.pass(700);
+    assert!(on_disk(&bed, 1) >= promised, "it has lost what it acknowledged: {}", bed.story());
+    assert!(!bed.nodes[&1].serves, "it waits for the leader's disk");
+    bed.hurry(3);
+    bed.pass(700);
+    let (zxid, _) = bed.nodes[&1].base.as_ref().expect("it was sent the database");
     assert!(*zxid >= promised, "the database stands at {zxid}");
-    let xid = room.create(1, "/c");
-    assert_eq!(room.answer(1, xid), Some(Code::OK), "{}", room.story());
+    let xid = bed.create(1, "/c");
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
 }
 
 /// Goal: the same while a new leader brings its quorum up, and has not applied all of its log.
 #[test]
 fn a_database_of_a_new_leader_holds_its_whole_log() {
-    let mut room = Testbed::of(&[1, 2, 3, 4, 5]);
-    room.create(4, "/a");
-    room.slow.insert(5);
-    room.held.extend([1, 2, 3]);
-    room.create(4, "/b");
-    assert!(!room.has(4, "/b"), "one of five has it");
-    let logged = on_disk(&room, 4);
-    room.crash(5);
-    room.lose_held();
-    wants_database(&mut room, 1);
+    let mut bed = Testbed::of(&[1, 2, 3, 4, 5]);
+    bed.create(4, "/a");
+    bed.slow.insert(5);
+    bed.held.extend([1, 2, 3]);
+    bed.create(4, "/b");
+    assert!(!bed.has(4, "/b"), "one of five has it");
+    let logged = on_disk(&bed, 4);
+    bed.crash(5);
+    bed.lose_held();
+    wants_database(&mut bed, 1);
     for sid in 1..=3 {
         // They miss that the leader is gone, and hear it by its silence.
-        room.release(sid);
+        bed.release(sid);
     }
-    room.pass(10_000);
-    assert_eq!(room.leader(), Some(4), "{}", room.story());
-    let (zxid, _) = room.nodes[&1].base.as_ref().expect("it was sent the database");
-    assert_eq!(*zxid, logged, "{}", room.story());
-    assert!(room.has(1, "/b") && room.nodes[&1].serves);
+    bed.pass(10_000);
+    assert_eq!(bed.leader(), Some(4), "{}", bed.story());
+    let (zxid, _) = bed.nodes[&1].base.as_ref().expect("it was sent the database");
+    assert_eq!(*zxid, logged, "{}", bed.story());
+    assert!(bed.has(1, "/b") && bed.nodes[&1].serves);
 }
 
 /// Three servers under server 3 that keep two txns in memory. Server 1 goes; then much is written.
 /// `permille`: how much of the log may be sent for the database.
 fn one_is_away(permille: Option<u32>) -> Testbed {
-    let mut room = Testbed::of(&[1, 2, 3]);
+    let mut bed = Testbed::of(&[1, 2, 3]);
     for sid in 1..=3 {
-        room.crash(sid);
-        let config = &mut room.nodes.get_mut(&sid).unwrap().config;
+        bed.crash(sid);
+        let config = &mut bed.nodes.get_mut(&sid).unwrap().config;
         config.history_txns_min = 2;
         config.history_bytes_max = 0;
         config.history_pinned_bytes_max = 1_000;
         config.log_sync_permille = permille;
     }
-    (1..=3).for_each(|sid| room.start(sid));
-    room.pass(1_000);
-    assert_eq!(room.leader(), Some(3), "{}", room.story());
+    (1..=3).for_each(|sid| bed.start(sid));
+    bed.pass(1_000);
+    assert_eq!(bed.leader(), Some(3), "{}", bed.story());
     for number in 0..5 {
-        room.create(1, &format!("/a{number}"));
+        bed.create(1, &format!("/a{number}"));
     }
-    room.crash(1);
+    bed.crash(1);
     for number in 0..40 {
-        let xid = room.create(2, &format!("/b{number}"));
-        assert_eq!(room.answer(2, xid), Some(Code::OK));
+        let xid = bed.create(2, &format!("/b{number}"));
+        assert_eq!(bed.answer(2, xid), Some(Code::OK));
     }
-    room
+    bed
 }
 
-fn how(room: &Testbed, sid: Sid) -> Vec<String> {
+fn how(bed: &Testbed, sid: Sid) -> Vec<String> {
     let word = format!("syncing server={sid} ");
-    let lines = room.nodes[&3].lines.iter().filter(|line| line.contains(&word));
+    let lines = bed.nodes[&3].lines.iter().filter(|line| line.contains(&word));
     lines.cloned().collect()
 }
 
-fn is_whole(room: &mut Testbed) {
-    assert!(room.nodes[&1].serves, "{}", room.story());
-    assert!((0..40).all(|number| room.has(1, &format!("/b{number}"))));
-    let digest = |sid| room.nodes[&sid].replica.as_ref().unwrap().tree().digest();
+fn is_whole(bed: &mut Testbed) {
+    assert!(bed.nodes[&1].serves, "{}", bed.story());
+    assert!((0..40).all(|number| bed.has(1, &format!("/b{number}"))));
+    let digest = |sid| bed.nodes[&sid].replica.as_ref().unwrap().tree().digest();
     assert_eq!(digest(1), digest(3));
-    let xid = room.create(1, "/c");
-    assert_eq!(room.answer(1, xid), Some(Code::OK));
+    let xid = bed.create(1, "/c");
+    assert_eq!(bed.answer(1, xid), Some(Code::OK));
 }
 
 /// Goal: who lacks more than the leader has in memory is sent that from the log on disk, and not the
 /// database, while writes go on.
 #[test]
 fn the_log_on_disk_brings_a_learner_up() {
-    let mut room = one_is_away(Some(0));
-    room.start(1);
+    let mut bed = one_is_away(Some(0));
+    bed.start(1);
     for number in 0..40 {
-        room.create(2, &format!("/d{number}"));
-        room.pass(5);
+        bed.create(2, &format!("/d{number}"));
+        bed.pass(5);
     }
-    room.pass(1_000);
-    is_whole(&mut room);
-    let story = how(&room, 1);
+    bed.pass(1_000);
+    is_whole(&mut bed);
+    let story = how(&bed, 1);
     let last = story.last().expect("it was brought up");
     assert!(last.contains("by=DIFF") && last.ends_with("log=disk"), "{story:?}");
-    assert!(room.nodes[&1].base.is_none(), "it was sent the database");
+    assert!(bed.nodes[&1].base.is_none(), "it was sent the database");
 }
 
 /// Goal: a log that is longer than its share of the database is not sent.
 #[test]
 fn a_long_log_gives_way_to_the_database() {
     for (permille, log) in [(None, false), (Some(1), false), (Some(1_000_000), true)] {
-        let mut room = one_is_away(permille);
-        room.start(1);
-        room.pass(2_000);
-        is_whole(&mut room);
-        assert_eq!(room.nodes[&1].base.is_none(), log, "{}", room.story());
+        let mut bed = one_is_away(permille);
+        bed.start(1);
+        bed.pass(2_000);
+        is_whole(&mut bed);
+        assert_eq!(bed.nodes[&1].base.is_none(), log, "{}", bed.story());
     }
 }
 
@@ -141,16 +141,16 @@ fn a_long_log_gives_way_to_the_database() {
 #[test]
 fn a_log_that_cannot_be_read_gives_way_to_the_database() {
     for damaged_at in [0, 9] {
-        let mut room = one_is_away(Some(0));
-        let node = room.nodes.get_mut(&3).unwrap();
+        let mut bed = one_is_away(Some(0));
+        let node = bed.nodes.get_mut(&3).unwrap();
         node.log_damaged_behind = match damaged_at {
             0 => Zxid::ZERO,
             txns => node.log[node.log.len() - 40 + txns].0,
         };
-        room.start(1);
-        room.pass(5_000);
-        is_whole(&mut room);
-        let story = how(&room, 1);
+        bed.start(1);
+        bed.pass(5_000);
+        is_whole(&mut bed);
+        let story = how(&bed, 1);
         assert!(story.last().unwrap().contains("by=SNAP"), "{story:?}");
         assert_eq!(story.iter().any(|line| line.contains("log=disk")), damaged_at > 0);
     }
@@ -161,21 +161,21 @@ fn a_log_that_cannot_be_read_gives_way_to_the_database() {
 #[test]
 fn much_is_written_while_the_database_is_sent() {
     for damaged in [false, true] {
-        let mut room = one_is_away(None);
-        room.stuck.insert(3);
-        room.start(1);
-        room.pass(500);
-        assert!(how(&room, 1).iter().any(|line| line.contains("by=SNAP")), "{}", room.story());
+        let mut bed = one_is_away(None);
+        bed.stuck.insert(3);
+        bed.start(1);
+        bed.pass(500);
+        assert!(how(&bed, 1).iter().any(|line| line.contains("by=SNAP")), "{}", bed.story());
         for number in 0..40 {
-            let xid = room.create(2, &format!("/e{number}"));
-            assert_eq!(room.answer(2, xid), Some(Code::OK));
+            let xid = bed.create(2, &format!("/e{number}"));
+            assert_eq!(bed.answer(2, xid), Some(Code::OK));
         }
         if damaged {
-            room.nodes.get_mut(&3).unwrap().log_damaged_behind = Zxid::ZERO;
+            bed.nodes.get_mut(&3).unwrap().log_damaged_behind = Zxid::ZERO;
         }
-        room.release(3);
-        room.pass(5_000);
-        is_whole(&mut room);
-        assert!((0..40).all(|number| room.has(1, &format!("/e{number}"))), "{}", room.story());
+        bed.release(3);
+        bed.pass(5_000);
+        is_whole(&mut bed);
+        assert!((0..40).all(|number| bed.has(1, &format!("/e{number}"))), "{}", bed.story());
     }
 }

@@ -50,14 +50,14 @@ impl Testbed {
 
 /// Three servers, each with a certificate for its own host, connected anew.
 fn proven(names: PeerNames) -> Testbed {
-    let mut room = Testbed::with(&[1, 2, 3], move |config| config.peer_names = names);
+    let mut bed = Testbed::with(&[1, 2, 3], move |config| config.peer_names = names);
     for sid in 1..=3 {
-        room.certify(sid, &format!("H{sid}"));
+        bed.certify(sid, &format!("H{sid}"));
     }
-    (1..=3).for_each(|sid| room.restart(sid));
-    assert!((1..=3).all(|sid| room.nodes[&sid].serves), "{}", room.story());
-    assert_eq!((1..=3).map(|sid| room.lines_with(sid, "CN=test")).sum::<usize>(), 0);
-    room
+    (1..=3).for_each(|sid| bed.restart(sid));
+    assert!((1..=3).all(|sid| bed.nodes[&sid].serves), "{}", bed.story());
+    assert_eq!((1..=3).map(|sid| bed.lines_with(sid, "CN=test")).sum::<usize>(), 0);
+    bed
 }
 
 /// Goal: a server with the certificate of another member is no member, whoever dials, and comes back
@@ -65,17 +65,17 @@ fn proven(names: PeerNames) -> Testbed {
 #[test]
 fn the_certificate_of_another_member_is_refused() {
     for sid in [1, 3] {
-        let mut room = proven(PeerNames::Required);
-        room.certify(sid, "h2");
-        room.restart(sid);
-        room.pass(20_000);
-        assert!(!room.nodes[&sid].serves && room.nodes[&2].serves, "{}", room.story());
+        let mut bed = proven(PeerNames::Required);
+        bed.certify(sid, "h2");
+        bed.restart(sid);
+        bed.pass(20_000);
+        assert!(!bed.nodes[&sid].serves && bed.nodes[&2].serves, "{}", bed.story());
         let text = format!("names other, h2, and server {sid} is h{sid} in the server list; issue");
-        let lines = room.lines_with(2, &text);
-        assert!((1..=2).contains(&lines), "{lines} lines: {}", room.story());
-        room.certify(sid, &format!("h{sid}"));
-        room.restart(sid);
-        assert!(room.nodes[&sid].serves, "{}", room.story());
+        let lines = bed.lines_with(2, &text);
+        assert!((1..=2).contains(&lines), "{lines} lines: {}", bed.story());
+        bed.certify(sid, &format!("h{sid}"));
+        bed.restart(sid);
+        assert!(bed.nodes[&sid].serves, "{}", bed.story());
     }
 }
 
@@ -83,61 +83,61 @@ fn the_certificate_of_another_member_is_refused() {
 #[test]
 fn the_rule_can_be_a_warning_or_off() {
     for (names, warns) in [(PeerNames::Warned, true), (PeerNames::Ignored, false)] {
-        let mut room = proven(names);
-        room.certify(1, "h2");
-        room.restart(1);
-        assert!(room.nodes[&1].serves, "{}", room.story());
-        let lines = (2..=3).map(|sid| room.lines_with(sid, "peer_not_named")).sum::<usize>();
-        assert_eq!(lines > 0, warns, "{}", room.story());
+        let mut bed = proven(names);
+        bed.certify(1, "h2");
+        bed.restart(1);
+        assert!(bed.nodes[&1].serves, "{}", bed.story());
+        let lines = (2..=3).map(|sid| bed.lines_with(sid, "peer_not_named")).sum::<usize>();
+        assert_eq!(lines > 0, warns, "{}", bed.story());
     }
 }
 
 /// Goal: the certificate of a client opens neither port.
 #[test]
 fn the_certificate_of_a_client_is_refused_at_once() {
-    let mut room = proven(PeerNames::Required);
+    let mut bed = proven(PeerNames::Required);
     for (number, port) in [(1, Port::Election), (2, Port::Quorum)] {
-        let peer = room.knock(3, number, port, "alice");
-        assert!(!room.is_linked(3, peer), "{}", room.story());
+        let peer = bed.knock(3, number, port, "alice");
+        assert!(!bed.is_linked(3, peer), "{}", bed.story());
     }
     let text =
         r"the certificate of CN=alice\n names alice, and the server list has h1, h2, h3; issue";
-    assert_eq!(room.lines_with(3, text), 1, "{}", room.story());
+    assert_eq!(bed.lines_with(3, text), 1, "{}", bed.story());
 }
 
 /// Goal: who claims the id of another member at the election port does not take the place of its
 /// connection, however the message is cut.
 #[test]
 fn a_claimed_id_has_to_fit_the_certificate() {
-    let mut room = proven(PeerNames::Required);
+    let mut bed = proven(PeerNames::Required);
     let mut hello = Vec::new();
     hello.put_long(-65536);
     hello.put_long(3);
     hello.put_string("h3:2");
     for cut in [0, 1, 8, 17, hello.len()] {
-        let peer = room.knock(2, cut as u64, Port::Election, "h1");
-        assert!(room.is_linked(2, peer));
+        let peer = bed.knock(2, cut as u64, Port::Election, "h1");
+        assert!(bed.is_linked(2, peer));
         for bytes in [&hello[..cut], &hello[cut..]] {
-            room.step(2, Event::PeerBytes { peer, bytes });
+            bed.step(2, Event::PeerBytes { peer, bytes });
         }
-        assert!(!room.is_linked(2, peer), "{}", room.story());
-        let us = room.nodes[&2].replica.as_ref().unwrap().ensemble.as_ref().unwrap();
+        assert!(!bed.is_linked(2, peer), "{}", bed.story());
+        let us = bed.nodes[&2].replica.as_ref().unwrap().ensemble.as_ref().unwrap();
         assert!(us.links.is_up(3) && !us.proven.has(peer));
     }
-    room.pass(1_000);
-    assert!((1..=3).all(|sid| room.nodes[&sid].serves), "{}", room.story());
+    bed.pass(1_000);
+    assert!((1..=3).all(|sid| bed.nodes[&sid].serves), "{}", bed.story());
 }
 
 /// Goal: a server joins when a reconfig has named it, and not before.
 #[test]
 fn a_joiner_is_taken_once_it_is_in_a_list() {
-    let mut room = proven(PeerNames::Required);
-    room.certify(4, "h4");
-    room.enter(4, voters(&[1, 2, 3, 4]));
-    room.pass(3_000);
-    assert!(!room.nodes[&4].serves, "{}", room.story());
-    let xid = room.reconfigure(1, &[line(4, "participant")], "");
-    room.pass(20_000);
-    assert_eq!(room.answer(1, xid), Some(Code::OK), "{}", room.story());
-    assert!(room.nodes[&4].serves, "{}", room.story());
+    let mut bed = proven(PeerNames::Required);
+    bed.certify(4, "h4");
+    bed.enter(4, voters(&[1, 2, 3, 4]));
+    bed.pass(3_000);
+    assert!(!bed.nodes[&4].serves, "{}", bed.story());
+    let xid = bed.reconfigure(1, &[line(4, "participant")], "");
+    bed.pass(20_000);
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
+    assert!(bed.nodes[&4].serves, "{}", bed.story());
 }

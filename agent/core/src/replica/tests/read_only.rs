@@ -14,24 +14,24 @@ const BEN: ConnId = ConnId(2);
 
 /// Three servers under server 3, of which 2 and 3 have gone, and a znode.
 fn alone(sessions: LocalSessions) -> Testbed {
-    let mut room = Testbed::with(&[1, 2, 3], move |config| {
+    let mut bed = Testbed::with(&[1, 2, 3], move |config| {
         config.local_sessions = sessions;
         config.read_only_after_ms = Some(2_000);
     });
-    let xid = room.create(1, "/a");
-    assert_eq!(room.answer(1, xid), Some(Code::OK), "{}", room.story());
+    let xid = bed.create(1, "/a");
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.story());
     for sid in [2, 3] {
-        room.crash(sid);
+        bed.crash(sid);
     }
-    room.deliver();
-    room
+    bed.deliver();
+    bed
 }
 
-fn standing(room: &Testbed) -> Standing {
-    room.nodes[&1].replica.as_ref().unwrap().standing()
+fn standing(bed: &Testbed) -> Standing {
+    bed.nodes[&1].replica.as_ref().unwrap().standing()
 }
 
-fn greet(room: &mut Testbed, conn: ConnId, session: (i64, &[u8]), read_only: Option<bool>) {
+fn greet(bed: &mut Testbed, conn: ConnId, session: (i64, &[u8]), read_only: Option<bool>) {
     let request = ConnectRequest {
         protocol_version: 0,
         last_zxid_seen: 0,
@@ -40,46 +40,46 @@ fn greet(room: &mut Testbed, conn: ConnId, session: (i64, &[u8]), read_only: Opt
         password: Some(session.1),
         read_only,
     };
-    room.greet(1, conn, &request);
-    room.deliver();
+    bed.greet(1, conn, &request);
+    bed.deliver();
 }
 
-fn greeted(room: &Testbed, conn: ConnId) -> Option<ConnectResponse> {
-    room.nodes[&1].guests[&conn].greeted.clone()
+fn greeted(bed: &Testbed, conn: ConnId) -> Option<ConnectResponse> {
+    bed.nodes[&1].guests[&conn].greeted.clone()
 }
 
-fn closed(room: &Testbed, conn: ConnId) -> bool {
-    room.nodes[&1].guests[&conn].closed
+fn closed(bed: &Testbed, conn: ConnId) -> bool {
+    bed.nodes[&1].guests[&conn].closed
 }
 
 #[test]
 fn it_begins_after_a_while_and_ends_with_the_election() {
     for sessions in [LocalSessions::Off, LocalSessions::On] {
-        let mut room = alone(sessions);
-        assert_eq!(standing(&room), Standing::Apart, "{}", room.story());
-        room.pass(1_900);
-        assert_eq!(standing(&room), Standing::Apart, "{}", room.story());
-        greet(&mut room, ANN, (0, &[]), Some(true));
-        assert!(closed(&room, ANN) && greeted(&room, ANN).is_none());
-        room.pass(200);
-        assert_eq!(standing(&room), Standing::ReadOnly, "{}", room.story());
+        let mut bed = alone(sessions);
+        assert_eq!(standing(&bed), Standing::Apart, "{}", bed.story());
+        bed.pass(1_900);
+        assert_eq!(standing(&bed), Standing::Apart, "{}", bed.story());
+        greet(&mut bed, ANN, (0, &[]), Some(true));
+        assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none());
+        bed.pass(200);
+        assert_eq!(standing(&bed), Standing::ReadOnly, "{}", bed.story());
         // Whoever would write finds no session here.
         for would_write in [Some(false), None] {
-            greet(&mut room, ANN, (0, &[]), would_write);
-            assert!(closed(&room, ANN) && greeted(&room, ANN).is_none());
+            greet(&mut bed, ANN, (0, &[]), would_write);
+            assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none());
         }
-        greet(&mut room, ANN, (0, &[]), Some(true));
-        let ann = greeted(&room, ANN).expect("an answer");
-        assert!(ann.session_id >> 56 == 1 && ann.read_only == Some(true) && !closed(&room, ANN));
-        room.pass(1_000);
-        room.start(2);
-        room.pass(3_000);
-        assert!(room.leader().is_some(), "{}", room.story());
-        assert!(closed(&room, ANN), "{}", room.story());
-        assert_ne!(standing(&room), Standing::ReadOnly);
+        greet(&mut bed, ANN, (0, &[]), Some(true));
+        let ann = greeted(&bed, ANN).expect("an answer");
+        assert!(ann.session_id >> 56 == 1 && ann.read_only == Some(true) && !closed(&bed, ANN));
+        bed.pass(1_000);
+        bed.start(2);
+        bed.pass(3_000);
+        assert!(bed.leader().is_some(), "{}", bed.story());
+        assert!(closed(&bed, ANN), "{}", bed.story());
+        assert_ne!(standing(&bed), Standing::ReadOnly);
         // The session was of that time.
-        greet(&mut room, BEN, (ann.session_id, &ann.password), Some(true));
-        let refused = greeted(&room, BEN).expect("an answer");
+        greet(&mut bed, BEN, (ann.session_id, &ann.password), Some(true));
+        let refused = greeted(&bed, BEN).expect("an answer");
         assert_eq!((refused.session_id, refused.read_only), (0, Some(false)));
     }
 }
@@ -87,47 +87,47 @@ fn it_begins_after_a_while_and_ends_with_the_election() {
 /// What this server does not know may have been opened since, or ended in its log alone.
 #[test]
 fn it_neither_renews_nor_ends_a_session_of_the_ensemble() {
-    let mut room = alone(LocalSessions::On);
-    room.pass(2_100);
-    assert_eq!(standing(&room), Standing::ReadOnly, "{}", room.story());
+    let mut bed = alone(LocalSessions::On);
+    bed.pass(2_100);
+    assert_eq!(standing(&bed), Standing::ReadOnly, "{}", bed.story());
     let id = 0x0200_0000_0000_0007;
-    greet(&mut room, ANN, (id, &session_password(id)), Some(true));
-    assert!(closed(&room, ANN) && greeted(&room, ANN).is_none(), "{}", room.story());
+    greet(&mut bed, ANN, (id, &session_password(id)), Some(true));
+    assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "{}", bed.story());
 }
 
 #[test]
 fn a_database_that_came_in_part_is_shown_to_nobody() {
-    let mut room = alone(LocalSessions::On);
-    room.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap().read_only.whole = false;
-    room.pass(5_000);
-    assert_eq!(standing(&room), Standing::Apart, "{}", room.story());
-    room.start(2);
-    room.pass(3_000);
-    assert!(room.leader().is_some(), "{}", room.story());
-    room.crash(2);
-    room.pass(3_500);
-    assert_eq!(standing(&room), Standing::ReadOnly, "it was whole in between: {}", room.story());
+    let mut bed = alone(LocalSessions::On);
+    bed.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap().read_only.whole = false;
+    bed.pass(5_000);
+    assert_eq!(standing(&bed), Standing::Apart, "{}", bed.story());
+    bed.start(2);
+    bed.pass(3_000);
+    assert!(bed.leader().is_some(), "{}", bed.story());
+    bed.crash(2);
+    bed.pass(3_500);
+    assert_eq!(standing(&bed), Standing::ReadOnly, "it was whole in between: {}", bed.story());
 }
 
 #[test]
 fn a_server_that_stops_serves_nobody_read_only() {
     for after_ms in [500, 2_500] {
-        let mut room = alone(LocalSessions::On);
-        room.pass(after_ms);
-        room.step(1, Event::Stopping);
-        room.step(1, Event::Stopped);
-        assert_eq!(standing(&room), Standing::Apart, "{}", room.story());
-        room.pass(5_000);
-        assert_eq!(standing(&room), Standing::Apart, "{}", room.story());
+        let mut bed = alone(LocalSessions::On);
+        bed.pass(after_ms);
+        bed.step(1, Event::Stopping);
+        bed.step(1, Event::Stopped);
+        assert_eq!(standing(&bed), Standing::Apart, "{}", bed.story());
+        bed.pass(5_000);
+        assert_eq!(standing(&bed), Standing::Apart, "{}", bed.story());
     }
 }
 
 #[test]
 fn what_changes_something_is_refused() {
-    let mut room = alone(LocalSessions::On);
-    room.pass(2_500);
-    let zxid = room.nodes[&1].replica.as_ref().unwrap().tree().last_zxid();
-    greet(&mut room, ANN, (0, &[]), Some(true));
+    let mut bed = alone(LocalSessions::On);
+    bed.pass(2_500);
+    let zxid = bed.nodes[&1].replica.as_ref().unwrap().tree().last_zxid();
+    greet(&mut bed, ANN, (0, &[]), Some(true));
     let writes = [
         Op::SYNC,
         Op::CREATE,
@@ -141,42 +141,42 @@ fn what_changes_something_is_refused() {
         Op::RECONFIG,
     ];
     for (xid, op) in (1..).zip(writes) {
-        room.send(1, ANN, xid, op, &[]);
+        bed.send(1, ANN, xid, op, &[]);
     }
-    room.send(1, ANN, 20, Op::EXISTS, b"\0\0\0\x02/a\0");
-    room.send(1, ANN, -2, Op::PING, &[]);
-    room.send(1, ANN, 21, Op::CLOSE_SESSION, &[]);
-    let replies = &room.nodes[&1].guests[&ANN].replies;
+    bed.send(1, ANN, 20, Op::EXISTS, b"\0\0\0\x02/a\0");
+    bed.send(1, ANN, -2, Op::PING, &[]);
+    bed.send(1, ANN, 21, Op::CLOSE_SESSION, &[]);
+    let replies = &bed.nodes[&1].guests[&ANN].replies;
     assert!(replies.iter().all(|reply| reply.zxid == zxid));
     let (refused, done) = replies.split_at(writes.len());
     assert!(refused.iter().all(|reply| reply.code == Code::NOT_READ_ONLY), "{refused:?}");
     let xids: Vec<i32> = done.iter().map(|reply| reply.xid).collect();
     assert_eq!(xids, [20, -2, 21]);
-    assert!(done.iter().all(|reply| reply.code == Code::OK) && closed(&room, ANN));
-    assert_eq!(room.nodes[&1].replica.as_ref().unwrap().logged, zxid);
+    assert!(done.iter().all(|reply| reply.code == Code::OK) && closed(&bed, ANN));
+    assert_eq!(bed.nodes[&1].replica.as_ref().unwrap().logged, zxid);
 }
 
 #[test]
 fn sessions_here_are_its_own_and_those_of_the_ensemble_are_not_touched() {
-    let mut room = alone(LocalSessions::Off);
-    let replica = room.nodes[&1].replica.as_ref().unwrap();
+    let mut bed = alone(LocalSessions::Off);
+    let replica = bed.nodes[&1].replica.as_ref().unwrap();
     let (session, _) = replica.sessions().next().expect("the first client's");
-    room.pass(2_500);
+    bed.pass(2_500);
     let password = zk_wire::connect::session_password(session);
-    greet(&mut room, ANN, (session, &password), Some(true));
-    assert!(closed(&room, ANN) && greeted(&room, ANN).is_none(), "no answer is no refusal");
+    greet(&mut bed, ANN, (session, &password), Some(true));
+    assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "no answer is no refusal");
     // Its own: they go on, and they expire.
-    greet(&mut room, ANN, (0, &[]), Some(true));
-    let ann = greeted(&room, ANN).expect("an answer");
-    room.pass(4_000);
-    greet(&mut room, BEN, (ann.session_id, &ann.password), Some(true));
-    assert_eq!(greeted(&room, BEN).map(|again| again.session_id), Some(ann.session_id));
-    assert!(closed(&room, ANN) && !closed(&room, BEN));
-    room.pass(8_000);
-    assert!(closed(&room, BEN), "{}", room.story());
-    greet(&mut room, ANN, (ann.session_id, &ann.password), Some(true));
+    greet(&mut bed, ANN, (0, &[]), Some(true));
+    let ann = greeted(&bed, ANN).expect("an answer");
+    bed.pass(4_000);
+    greet(&mut bed, BEN, (ann.session_id, &ann.password), Some(true));
+    assert_eq!(greeted(&bed, BEN).map(|again| again.session_id), Some(ann.session_id));
+    assert!(closed(&bed, ANN) && !closed(&bed, BEN));
+    bed.pass(8_000);
+    assert!(closed(&bed, BEN), "{}", bed.story());
+    greet(&mut bed, ANN, (ann.session_id, &ann.password), Some(true));
     // That it is gone is told by who takes writes.
-    assert!(closed(&room, ANN) && greeted(&room, ANN).is_none(), "{}", room.story());
+    assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "{}", bed.story());
     // Without a leader nobody of the ensemble's expires.
-    assert!(room.nodes[&1].replica.as_ref().unwrap().knows_session(session));
+    assert!(bed.nodes[&1].replica.as_ref().unwrap().knows_session(session));
 }

@@ -187,7 +187,7 @@ impl Testbed {
 
     /// The same, with other settings.
     pub fn with(sids: &[Sid], change: impl Fn(&mut Config) + 'static) -> Testbed {
-        let mut room = Testbed {
+        let mut bed = Testbed {
             nodes: BTreeMap::new(),
             now: Now { mono_ms: 1, wall_ms: 1_700_000_000_000 },
             mail: VecDeque::new(),
@@ -202,11 +202,11 @@ impl Testbed {
             change: Box::new(change),
         };
         for sid in sids {
-            room.enter(*sid, voters(sids));
+            bed.enter(*sid, voters(sids));
         }
-        room.pass(1_000);
-        assert!(room.leader().is_some(), "nobody leads: {}", room.story());
-        room
+        bed.pass(1_000);
+        assert!(bed.leader().is_some(), "nobody leads: {}", bed.story());
+        bed
     }
 
     /// A server comes with an empty disk and this configuration.

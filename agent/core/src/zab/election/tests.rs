@@ -24,7 +24,7 @@ impl Room {
         Room { members, all, queue, settled }
     }
 
-    fn join(&mut self, now_ms: i64, sid: Sid, own: Option<Standing>) {
+    fn join(&mut self, now_ms: i64, sid: Sid, own: Option<Candidate>) {
         let (mut election, mut says) = (Election::new(sid, SETTLE_MS), Vec::new());
         let electorate = self.members.electorate();
         election.start(now_ms, own, &electorate, &mut says);
@@ -33,20 +33,20 @@ impl Room {
         self.talk(now_ms);
     }
 
-    fn spread(&mut self, from: Sid, says: Vec<Say>) {
+    fn spread(&mut self, from: Sid, says: Vec<ElectionAction>) {
         for say in says {
             match say {
-                Say::To(to, state, vote) => {
+                ElectionAction::To(to, state, vote) => {
                     self.queue.push_back((to, Heard { from, state, vote, version: 2 }));
                 }
-                Say::All(vote) => {
+                ElectionAction::All(vote) => {
                     for to in self.members.voters().filter(|to| *to != from) {
                         let heard = Heard { from, state: State::Looking, vote, version: 2 };
                         self.queue.push_back((to, heard));
                     }
                 }
-                Say::Redial | Say::Waits => {}
-                Say::Settled(leader) => {
+                ElectionAction::Redial | ElectionAction::Waits => {}
+                ElectionAction::Settled(leader) => {
                     assert_eq!(self.settled.insert(from, leader), None);
                 }
             }
@@ -77,12 +77,12 @@ impl Room {
     }
 }
 
-fn own(epoch: i64, counter: u32) -> Option<Standing> {
-    Some(Standing { zxid: Zxid::new(epoch as i32, counter), epoch, disk: EmptyDisk::Votes })
+fn own(epoch: i64, counter: u32) -> Option<Candidate> {
+    Some(Candidate { zxid: Zxid::new(epoch as i32, counter), epoch, disk: EmptyDisk::Votes })
 }
 
-fn blank() -> Option<Standing> {
-    Some(Standing { zxid: Zxid::ZERO, epoch: 0, disk: EmptyDisk::Asks })
+fn blank() -> Option<Candidate> {
+    Some(Candidate { zxid: Zxid::ZERO, epoch: 0, disk: EmptyDisk::Asks })
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn nobody_votes_for_itself_with_what_it_lost() {
     let members = members(3, 0);
     let electorate = members.electorate();
     let (mut election, mut says) = (Election::new(1, SETTLE_MS), Vec::new());
-    let own = Standing { zxid: Zxid(5), epoch: 1, disk: EmptyDisk::Votes };
+    let own = Candidate { zxid: Zxid(5), epoch: 1, disk: EmptyDisk::Votes };
     election.start(0, Some(own), &electorate, &mut says);
     let remembered = Vote { leader: 1, zxid: Zxid(9), round: 1, epoch: 1 };
     for state in [State::Looking, State::Following] {
@@ -221,7 +221,7 @@ fn nobody_votes_for_itself_with_what_it_lost() {
             assert_eq!(election.current(), Vote { zxid: Zxid(5), ..remembered });
         }
     }
-    assert!(!says.contains(&Say::Settled(1)), "{says:?}");
+    assert!(!says.contains(&ElectionAction::Settled(1)), "{says:?}");
 }
 
 /// Goal: the promise of an empty server counts when the leader that it voted for settles first. It does not count
@@ -241,7 +241,7 @@ fn an_empty_server_counts_when_its_leader_settles_first() {
         for (from, state, vote) in first.into_iter().chain(then) {
             election.on_heard(1, Heard { from, state, vote, version: 2 }, &electorate, &mut says);
         }
-        assert!(says.contains(&Say::Settled(3)), "{says:?}");
+        assert!(says.contains(&ElectionAction::Settled(3)), "{says:?}");
         assert_eq!(election.is_trusted(), counts, "{of_second:?}");
     }
 }
