@@ -4,7 +4,11 @@
 use std::collections::VecDeque;
 use std::net::IpAddr;
 
-use zk_wire::{Code, Id, Op};
+use zk_wire::header::RequestHeader;
+use zk_wire::{Code, Id, Op, Zxid};
+
+use crate::ids::Client;
+use crate::time::Now;
 
 /// Requests that wait behind a write, at most; then the connection is not read.
 pub const WAITING_MAX: usize = 4096;
@@ -47,7 +51,16 @@ pub enum Waiting {
     /// A request that is answered when its turn has come.
     Frame(Box<[u8]>),
     /// An error that is known already but must not overtake.
-    Refused(i32, Op, Code),
+    Refused(RequestHeader, Code),
+}
+
+impl Waiting {
+    /// Lets a sync be answered like a read. Returns false for anything else.
+    pub fn confirm(&mut self) -> bool {
+        let Waiting::Sync(frame) = self else { return false };
+        *self = Waiting::Frame(std::mem::take(frame));
+        true
+    }
 }
 
 /// What `cons` shows of a connection. Times in ms.
@@ -80,6 +93,22 @@ pub struct ConnStats {
 }
 
 impl ConnStats {
+    /// Counts a reply.
+    #[inline]
+    pub fn answered(&mut self, now: Now, arrived_ms: i64, op: &'static str, xid: i32, zxid: Zxid) {
+        let latency_ms = now.mono_ms - arrived_ms;
+        self.sent += 1;
+        self.count += 1;
+        self.last_op = Some(op);
+        self.last_cxid = i64::from(xid);
+        self.last_zxid = zxid.0;
+        self.last_response_ms = now.mono_ms;
+        self.last_latency_ms = latency_ms;
+        self.min_latency_ms = self.min_latency_ms.min(latency_ms);
+        self.max_latency_ms = self.max_latency_ms.max(latency_ms);
+        self.total_latency_ms += latency_ms;
+    }
+
     /// What `crst` does.
     pub fn reset(&mut self) {
         let established_ms = self.established_ms;
@@ -97,8 +126,8 @@ impl ConnStats {
 /// A connection.
 #[derive(Debug)]
 pub struct Conn {
-    /// Tells this use of the number from later ones.
-    pub serial: u64,
+    /// Its number, and which use of that number it is.
+    pub client: Client,
     /// Where it comes from.
     pub peer: IpAddr,
     /// Who it is; additive.
@@ -122,7 +151,7 @@ pub struct Conn {
     /// Bytes of the frames that wait, here or in the throttle.
     pub waiting_bytes: usize,
     /// Requests that wait in the throttle.
-    pub stalled: usize,
+    pub throttled: usize,
     /// Requests with an xid above 0 that are not answered.
     pub outstanding: u32,
     /// The xid of the SASL token that the shell judges.
@@ -135,7 +164,7 @@ pub struct Conn {
 
 impl Conn {
     /// A connection that was just made.
-    pub fn new(serial: u64, peer: IpAddr, wall_ms: i64) -> Conn {
+    pub fn new(client: Client, peer: IpAddr, wall_ms: i64) -> Conn {
         let stats = ConnStats {
             established_ms: wall_ms,
             last_cxid: -1,
@@ -143,7 +172,7 @@ impl Conn {
             ..ConnStats::default()
         };
         Conn {
-            serial,
+            client,
             peer,
             ids: vec![Id::new("ip", &peer.to_string())],
             phase: Phase::Fresh,
@@ -155,7 +184,7 @@ impl Conn {
             waiting: VecDeque::new(),
             syncs_passed: 0,
             waiting_bytes: 0,
-            stalled: 0,
+            throttled: 0,
             outstanding: 0,
             proving: None,
             paused: false,
@@ -178,7 +207,7 @@ impl Conn {
 
     /// Whether so much waits that no more should be read.
     pub fn is_full(&self) -> bool {
-        self.waiting.len() + self.stalled > WAITING_MAX || self.waiting_bytes > WAITING_BYTES_MAX
+        self.waiting.len() + self.throttled > WAITING_MAX || self.waiting_bytes > WAITING_BYTES_MAX
     }
 }
 

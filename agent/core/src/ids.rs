@@ -5,6 +5,15 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId(pub u32);
 
+/// One use of a connection's number. A reply for it does not reach a later connection with that number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Client {
+    /// The number.
+    pub conn: ConnId,
+    /// Which use of the number.
+    pub serial: u64,
+}
+
 /// A connection to another server of the ensemble, never used for a second one. Those that the core
 /// dials have numbers of its choice, below [`PeerId::ACCEPTED`]; those that the shell accepts have
 /// numbers from there on.

@@ -104,6 +104,10 @@ impl Members {
         Electorate { committed: self, proposed: None }
     }
 
+    fn counts(&self, sid: Sid) -> bool {
+        self.is_voter(sid) || bugs::on(Bug::Zk2959)
+    }
+
     fn weight(&self, sid: Sid) -> i64 {
         self.weights.get(&sid).copied().unwrap_or(1)
     }
@@ -111,10 +115,8 @@ impl Members {
     /// Whether these servers, as far as they have a vote, are a quorum.
     pub fn is_quorum(&self, sids: &BTreeSet<Sid>) -> bool {
         if self.groups.is_empty() {
-            let counts = |sid: &Sid| self.is_voter(*sid) || bugs::on(Bug::Zk2959);
-            let count = sids.iter().filter(|sid| counts(sid)).count();
-            let half = bugs::on(Bug::HalfIsQuorum);
-            return count * 2 + usize::from(half) > self.voters().count();
+            let count = sids.iter().filter(|sid| self.counts(**sid)).count();
+            return is_majority(count, self.voters().count());
         }
         let mut weights: BTreeMap<i64, (i64, i64)> = BTreeMap::new();
         for (sid, group) in self.groups.iter().filter(|(sid, _)| self.is_voter(**sid)) {
@@ -126,6 +128,10 @@ impl Members {
         let won = counted.clone().filter(|(have, all)| *have > *all / 2).count();
         won > counted.count() / 2
     }
+}
+
+fn is_majority(count: usize, of: usize) -> bool {
+    count * 2 + usize::from(bugs::on(Bug::HalfIsQuorum)) > of
 }
 
 /// What a server knows of configurations.
@@ -143,6 +149,11 @@ impl Known {
         Electorate { committed: &self.committed, proposed: self.proposed.as_ref() }
     }
 
+    /// The configuration in force, then the proposed one.
+    pub fn both(&self) -> impl Iterator<Item = &Members> {
+        std::iter::once(&self.committed).chain(&self.proposed)
+    }
+
     /// The newest one.
     pub fn newest(&self) -> &Members {
         self.proposed.as_ref().unwrap_or(&self.committed)
@@ -150,13 +161,12 @@ impl Known {
 
     /// Everyone with a vote in either.
     pub fn voters(&self) -> BTreeSet<Sid> {
-        self.committed.voters().chain(self.proposed.iter().flat_map(|next| next.voters())).collect()
+        self.both().flat_map(Members::voters).collect()
     }
 
     /// The hosts of a server, or of all servers, in either configuration.
     pub fn hosts(&self, sid: Option<Sid>) -> BTreeSet<&str> {
-        let known = [Some(&self.committed), self.proposed.as_ref()].into_iter().flatten();
-        let members = known.flat_map(|members| &members.servers);
+        let members = self.both().flat_map(|members| &members.servers);
         let members = members.filter(|(of, _)| sid.is_none_or(|sid| sid == **of));
         let places = members.flat_map(|(_, member)| member.quorum.iter().chain(&member.election));
         places.map(|(host, _)| host.as_str()).collect()
@@ -165,7 +175,7 @@ impl Known {
     /// Where a server takes votes: the place in the one, then in the other when that differs.
     pub fn election_places(&self, sid: Sid) -> Vec<(String, u16)> {
         let mut places = Vec::new();
-        for members in [Some(&self.committed), self.proposed.as_ref()].into_iter().flatten() {
+        for members in self.both() {
             for place in members.servers.get(&sid).map_or(&[][..], |member| &member.election) {
                 if !places.contains(place) {
                     places.push(place.clone());
@@ -189,6 +199,11 @@ impl Electorate<'_> {
     /// Whether a server has a vote in either configuration.
     pub fn is_voter(&self, sid: Sid) -> bool {
         self.committed.is_voter(sid) || self.proposed.is_some_and(|next| next.is_voter(sid))
+    }
+
+    /// Whether a server's promise counts towards a quorum.
+    pub fn counts(&self, sid: Sid) -> bool {
+        self.committed.counts(sid) || self.is_voter(sid)
     }
 
     /// Everyone who has a vote in either configuration.

@@ -3,45 +3,49 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
+use zk_wire::header::RequestHeader;
 use zk_wire::{Code, Op, Reader, Zxid};
 
 use crate::audit::Audited;
-use crate::ids::ConnId;
+use crate::ids::Client;
+use crate::time::Now;
 use crate::tree::Warmer;
 use crate::txn::TxnHeader;
 
-/// A txn under way and who waits for it.
+/// A write whose txn is not applied yet.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// The client to answer, if it is connected to this server.
+    pub client: Option<Client>,
+    /// The xid of the reply.
+    pub xid: i32,
+    /// The operation that was requested.
+    pub op: Op,
+    /// When it arrived, on the monotonic clock.
+    pub arrived_ms: i64,
+    /// Its record for the audit log.
+    pub audited: Option<Box<Audited>>,
+    /// The error to return in place of the txn's, if that is an error txn.
+    pub refused: Option<Code>,
+}
+
+impl Request {
+    /// A request that arrives now.
+    pub fn new(client: Option<Client>, header: RequestHeader, now: Now) -> Request {
+        let RequestHeader { xid, op } = header;
+        Request { client, xid, op, arrived_ms: now.mono_ms, audited: None, refused: None }
+    }
+}
+
+/// A txn that is not applied yet.
 #[derive(Clone, Debug)]
 pub struct Pending {
     /// Its zxid.
     pub zxid: Zxid,
-    /// The connection that asked, with its serial; `None` for the server itself.
-    pub client: Option<(ConnId, u64)>,
-    /// The xid to answer.
-    pub xid: i32,
-    /// What was asked for.
-    pub op: Op,
-    /// When it came in, on the monotonic clock.
-    pub arrived_ms: i64,
-    /// For the audit log.
-    pub asked: Option<Box<Audited>>,
-    /// The error to answer with, should there be one.
-    pub refused: Option<Code>,
-    bytes: Range<usize>,
-}
-
-impl Pending {
-    /// A request that was refused without a txn of its own, after this zxid.
-    pub fn without_txn(
-        zxid: Zxid,
-        client: (ConnId, u64),
-        xid: i32,
-        op: Op,
-        arrived_ms: i64,
-    ) -> Pending {
-        let (client, asked, refused) = (Some(client), None, None);
-        Pending { zxid, client, xid, op, arrived_ms, asked, refused, bytes: 0..0 }
-    }
+    /// The write that it comes from.
+    pub request: Request,
+    /// Its place among the queue's bytes.
+    pub bytes: Range<usize>,
 }
 
 /// The queue.
@@ -64,16 +68,8 @@ impl PendingQueue {
         self.entries.is_empty()
     }
 
-    /// Adds a txn at the end and gives its entry.
-    pub fn push(
-        &mut self,
-        zxid: Zxid,
-        client: Option<(ConnId, u64)>,
-        xid: i32,
-        op: Op,
-        arrived_ms: i64,
-        txn: &[u8],
-    ) -> &mut Pending {
+    /// Adds a txn at the end.
+    pub fn push(&mut self, zxid: Zxid, request: Request, txn: &[u8]) {
         // Dropping the front when it is the larger half keeps the cost at one move a byte.
         if self.head > 64 << 10 && self.head * 2 > self.bytes.len() {
             self.bytes.drain(..self.head);
@@ -84,11 +80,7 @@ impl PendingQueue {
         }
         let start = self.bytes.len();
         self.bytes.extend_from_slice(txn);
-        let bytes = start..self.bytes.len();
-        let (asked, refused) = (None, None);
-        let entry = Pending { zxid, client, xid, op, arrived_ms, asked, refused, bytes };
-        self.entries.push_back(entry);
-        self.entries.back_mut().expect("pushed just now")
+        self.entries.push_back(Pending { zxid, request, bytes: start..self.bytes.len() });
     }
 
     /// The zxids, oldest first.
@@ -115,16 +107,16 @@ impl PendingQueue {
     /// The txns that open or close a session, newest first.
     fn ends_of(&self, session: i64) -> impl Iterator<Item = Op> {
         let of = move |entry: &&Pending| {
-            matches!(entry.op, Op::CREATE_SESSION | Op::CLOSE_SESSION)
+            matches!(entry.request.op, Op::CREATE_SESSION | Op::CLOSE_SESSION)
                 && self.bytes[entry.bytes.clone()].starts_with(&session.to_be_bytes())
         };
-        self.entries.iter().rev().filter(of).map(|entry| entry.op)
+        self.entries.iter().rev().filter(of).map(|entry| entry.request.op)
     }
 
     /// Nobody waits for them any more.
     pub fn forget_clients(&mut self) {
         for entry in &mut self.entries {
-            entry.client = None;
+            entry.request.client = None;
         }
     }
 
@@ -152,7 +144,7 @@ impl PendingQueue {
             let Some(body) = self.bytes[entry.bytes.clone()].get(TxnHeader::BYTES..) else {
                 continue;
             };
-            match entry.op {
+            match entry.request.op {
                 Op::SET_DATA | Op::DELETE => warm_path(body, warmer),
                 Op::MULTI => warm_multi(body, warmer),
                 _ => {}
@@ -194,12 +186,5 @@ fn warm_multi(body: &[u8], warmer: &mut Warmer<'_>) {
         if matches!(Op(op), Op::SET_DATA | Op::DELETE) {
             warm_path(inner, warmer);
         }
-    }
-}
-
-impl Pending {
-    /// The txn among the bytes of the queue.
-    pub fn txn<'a>(&self, bytes: &'a [u8]) -> &'a [u8] {
-        &bytes[self.bytes.clone()]
     }
 }

@@ -1,4 +1,4 @@
-//! What is about to be stepped, told beforehand: its look-ups then wait for memory side by side.
+//! Prefetches the znodes that the next requests will look up, so that their cache misses overlap.
 
 use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
@@ -8,7 +8,7 @@ use zk_wire::{Op, frame};
 use super::Replica;
 use crate::tree::Warmer;
 
-/// Names the znodes that a request will look up. What does not decode is judged elsewhere.
+/// Adds the paths of a request. A malformed one is refused later.
 fn warm_request(body: &[u8], warmer: &mut Warmer<'_>) {
     let mut reader = Reader::new(body);
     let Ok(header) = RequestHeader::decode(&mut reader) else { return };
@@ -31,16 +31,15 @@ fn warm_request(body: &[u8], warmer: &mut Warmer<'_>) {
 }
 
 impl Replica {
-    /// Tells what is about to be stepped: for each of some clients its frames, each with its
-    /// length, the last one perhaps not whole. Changes nothing; what they will look up is brought
-    /// into the cache.
+    /// Prefetches for requests that are about to be stepped, and changes nothing. Each item holds the
+    /// frames of one client, with their lengths; the last frame may be incomplete.
     pub fn warm<'a>(&self, clients: impl Iterator<Item = &'a [u8]>) {
-        let mut warmer = Warmer::new(&self.tree);
+        let mut warmer = Warmer::new(self.tree());
         for frames in clients {
             let mut rest = frames;
             while let frame::Cut::Frame { length } = frame::cut(rest, frames.len()) {
-                let (body, behind) = rest[4..].split_at(length);
-                rest = behind;
+                let (body, after) = rest[4..].split_at(length);
+                rest = after;
                 warm_request(body, &mut warmer);
             }
         }

@@ -75,7 +75,7 @@ pub fn is_due(kind: Kind, cversion: i32, age_ms: i64, config: &Config) -> bool {
     match kind {
         Kind::Container if cversion > 0 => true,
         Kind::Container => never_used_ms != 0 && age_ms > never_used_ms,
-        Kind::Ttl(ttl_ms) => age_ms > ttl_ms || bugs::on(Bug::TtlIgnored),
+        Kind::Ttl(ttl_ms) => has_expired(age_ms, ttl_ms),
         _ => false,
     }
 }
@@ -417,9 +417,7 @@ impl Preparer<'_> {
             };
         }
         // What was its ephemeral may be another znode by the time this is applied.
-        let owned = |view: &View| view.stat.ephemeral_owner == self.session;
-        let any = bugs::on(Bug::EphemeralsOfOthers);
-        paths.retain(|path| self.view(path).is_some_and(|view| any || owned(&view)));
+        paths.retain(|path| self.view(path).is_some_and(|view| is_owned(&view, self.session)));
         for path in &paths {
             let view = self.view(path).expect("an ephemeral under way or there exists");
             self.put_delete(path, &view);
@@ -433,6 +431,14 @@ impl Preparer<'_> {
         out.put_strings(&paths);
         true
     }
+}
+
+fn has_expired(age_ms: i64, ttl_ms: i64) -> bool {
+    age_ms > ttl_ms || bugs::on(Bug::TtlIgnored)
+}
+
+fn is_owned(view: &View, session: i64) -> bool {
+    view.stat.ephemeral_owner == session || bugs::on(Bug::EphemeralsOfOthers)
 }
 
 fn encode_sub_error(code: Code, out: &mut Vec<u8>) {

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::ids::ConnId;
+use crate::ids::{Client, ConnId};
 use crate::session::SessionTable;
 use crate::time::Now;
 
@@ -19,7 +19,7 @@ pub struct LocalSessions {
     /// Those that are local.
     pub table: SessionTable,
     /// Those whose createSession is under way, with the connection and its serial.
-    upgrading: BTreeMap<i64, (ConnId, u64)>,
+    upgrading: BTreeMap<i64, Client>,
     /// Sessions of the ensemble that ended lately, and the same, oldest first.
     ended: (BTreeSet<i64>, VecDeque<i64>),
 }
@@ -38,7 +38,7 @@ impl LocalSessions {
 
     /// The connection on which a session was established last.
     pub fn owner(&self, session: i64) -> Option<ConnId> {
-        let upgrading = self.upgrading.get(&session).map(|(conn, _)| *conn);
+        let upgrading = self.upgrading.get(&session).map(|client| client.conn);
         self.table.find(session).map_or(upgrading, |session| session.owner)
     }
 
@@ -50,14 +50,14 @@ impl LocalSessions {
     }
 
     /// The createSession of a session is asked for.
-    pub fn begin_upgrade(&mut self, session: i64, client: (ConnId, u64)) {
+    pub fn begin_upgrade(&mut self, session: i64, client: Client) {
         let local = self.table.remove(session);
         assert!(local.is_some(), "session {session:#x} is upgraded and was not local");
         self.upgrading.insert(session, client);
     }
 
     /// The createSession of a session is applied: its connection, if it had begun here.
-    pub fn end_upgrade(&mut self, session: i64) -> Option<(ConnId, u64)> {
+    pub fn end_upgrade(&mut self, session: i64) -> Option<Client> {
         self.upgrading.remove(&session)
     }
 
@@ -104,10 +104,10 @@ mod tests {
         locals.table.add(7, 1000);
         locals.table.find_mut(7).unwrap().owner = Some(ConnId(3));
         assert_eq!((locals.has(7), locals.owner(7)), (true, Some(ConnId(3))));
-        locals.begin_upgrade(7, (ConnId(3), 1));
+        locals.begin_upgrade(7, Client { conn: ConnId(3), serial: 1 });
         assert!(locals.table.is_empty() && locals.has(7));
         assert_eq!(locals.owner(7), Some(ConnId(3)));
-        assert_eq!(locals.end_upgrade(7), Some((ConnId(3), 1)));
+        assert_eq!(locals.end_upgrade(7), Some(Client { conn: ConnId(3), serial: 1 }));
         assert_eq!((locals.has(7), locals.end_upgrade(7)), (false, None));
     }
 }

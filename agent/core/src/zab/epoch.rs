@@ -4,10 +4,17 @@
 //! damaged file, or a stranger at the quorum port, that names a huge epoch would use up all that are
 //! left, and nobody could ever lead again. So an epoch that is far above the known ones is refused.
 
+use zk_wire::Zxid;
+
 /// Elections that others may have held while a server was away: one a second for half a year.
 const AHEAD_MAX: i64 = 1 << 24;
 /// The largest epoch that a server without an epoch of its own believes: it leaves the other half.
 const FIRST_MAX: i64 = 1 << 30;
+
+/// The zxid at which an epoch begins. No txn has it.
+pub fn first_zxid(epoch: i64) -> Zxid {
+    Zxid::new(i32::try_from(epoch).expect("an epoch has 32 bits"), 0)
+}
 
 /// Whether an epoch that another server names can be true. `known`: the newest that this server has
 /// accepted, 0 for none.

@@ -10,8 +10,6 @@ pub mod kin;
 pub mod notification;
 pub mod links;
 pub mod stream;
-pub mod leader;
-pub mod learner;
 
 pub use crate::members::{Electorate, Known, Members, Sid};
 pub use election::Election;

@@ -492,7 +492,7 @@ impl Monitor {
             "a promise without",
             "a proposal without",
             "without a list",
-            "a notification that is none",
+            "a malformed notification",
         ];
         let closed = line.contains("closed peer") || line.starts_with("election:");
         if closed && CONTRADICTIONS.iter().any(|text| line.contains(text)) {

@@ -9,7 +9,6 @@ use super::testbed::Testbed;
 use crate::event::Event;
 use crate::ids::{Cluster, ConnId};
 use crate::members::Sid;
-use crate::replica::ensemble::Role;
 use crate::txn::TxnHeader;
 use crate::zab::packet::{self, kind};
 
@@ -81,11 +80,8 @@ fn an_impossible_epoch_stops_nobody_else() {
 fn a_repeated_error_txn_is_passed_over() {
     let mut bed = Testbed::of(&[1, 2, 3]);
     bed.create(1, "/a");
-    let replica = bed.nodes[&1].replica.as_ref().unwrap();
-    let Role::Learning(learner) = &replica.ensemble.as_ref().unwrap().role else {
-        panic!("server 3 leads")
-    };
-    let (peer, zxid) = (learner.peer, replica.logged);
+    let peer = *bed.peers(1).inbox.keys().next().unwrap();
+    let zxid = bed.replica(1).pipeline.logged();
     let (mut txn, mut bytes) = (Vec::new(), Vec::new());
     TxnHeader { session: 1, cxid: 1, zxid, time_ms: 0, op: Op::ERROR }.encode(&mut txn);
     txn.put_int(Code::MARSHALLING_ERROR.0);
@@ -171,11 +167,11 @@ fn who_has_no_room_elects_nobody_who_sends_it_a_database() {
 fn what_was_found_in_a_tree_goes_with_it() {
     let mut bed = brief();
     let reaper = |bed: &mut Testbed| {
-        let replica = bed.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap();
-        std::mem::take(&mut replica.reaper.found)
+        let replica = bed.replica(1);
+        std::mem::take(replica.pipeline.found_by_reaper())
     };
-    let replica = bed.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap();
-    replica.reaper.found.push_back((1_000, 1));
+    let replica = bed.replica(1);
+    replica.pipeline.found_by_reaper().push_back((1_000, 1));
     bed.held.insert(1);
     write_four(&mut bed);
     bed.lose_held();
@@ -199,8 +195,8 @@ fn a_write_that_an_apache_member_cannot_read_is_refused() {
     };
     assert_eq!(create(&mut bed, 2, "/ours", 3 << 20), Some(Code::OK));
     let met = |bed: &mut Testbed, is_kin: bool| {
-        let leader = bed.nodes.get_mut(&3).unwrap().replica.as_mut().unwrap();
-        leader.us().foreign.met(1, is_kin);
+        let leader = bed.replica(3);
+        leader.ensemble.as_mut().unwrap().peers_mut().kinds.meet(1, is_kin);
     };
     met(&mut bed, false);
     for sid in 1..=3 {
@@ -234,8 +230,8 @@ fn a_quota_that_ends_an_apache_member_is_refused() {
     };
     let met = |bed: &mut Testbed, is_kin: bool| {
         for (sid, other) in [(1, 3), (3, 1)] {
-            let replica = bed.nodes.get_mut(&sid).unwrap().replica.as_mut().unwrap();
-            replica.us().foreign.met(other, is_kin);
+            let replica = bed.replica(sid);
+            replica.ensemble.as_mut().unwrap().peers_mut().kinds.meet(other, is_kin);
         }
     };
     met(&mut bed, false);
@@ -279,8 +275,7 @@ fn a_member_that_was_not_met_may_be_apaches() {
 #[test]
 fn an_acknowledgement_of_nothing_costs_the_connection() {
     let mut bed = Testbed::of(&[1, 2, 3]);
-    let leader = bed.nodes[&3].replica.as_ref().unwrap();
-    let peers: Vec<_> = leader.leading().unwrap().learners.keys().copied().collect();
+    let peers: Vec<_> = bed.peers(3).inbox.keys().copied().collect();
     let mut bytes = Vec::new();
     packet::put(kind::ACK, Zxid::new(1, 1_000), None, &mut bytes);
     assert_eq!(peers.len(), 2);
@@ -323,10 +318,10 @@ fn an_old_file_of_epochs_stops_no_leader() {
 fn a_record_that_does_not_decode_goes_to_no_leader() {
     let mut bed = Testbed::of(&[1, 2, 3]);
     bed.create(1, "/a");
-    let before = bed.nodes[&3].replica.as_ref().unwrap().logged;
+    let before = bed.nodes[&3].replica.as_ref().unwrap().pipeline.logged();
     let bad = bed.ask(1, Op::CREATE, |out| out.put_string("/cut off"));
     assert_eq!(bed.answer(1, bad), Some(Code::MARSHALLING_ERROR), "{}", bed.story());
-    assert_eq!(bed.nodes[&3].replica.as_ref().unwrap().logged, before);
+    assert_eq!(bed.nodes[&3].replica.as_ref().unwrap().pipeline.logged(), before);
 }
 
 /// Goal: when an Apache leader refuses a request of this server's client by an error without a zxid of
@@ -339,10 +334,10 @@ fn an_error_without_a_zxid_is_the_clients_answer() {
     bed.held.insert(3);
     let bad = bed.create(1, "/bad");
     let good = bed.create(1, "/b");
-    let replica = bed.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap();
-    let zxid = replica.logged;
-    let learner = replica.learner().expect("server 3 leads");
-    let (peer, session) = (learner.peer, learner.forwarded[0].session);
+    let replica = bed.replica(1);
+    let (zxid, session) =
+        (replica.pipeline.logged(), replica.conn_status(ConnId(0)).unwrap().session);
+    let peer = *bed.peers(1).inbox.keys().next().unwrap();
     let (mut txn, mut bytes) = (Vec::new(), Vec::new());
     TxnHeader { session, cxid: bad, zxid, time_ms: 0, op: Op::ERROR }.encode(&mut txn);
     txn.put_int(Code::MARSHALLING_ERROR.0);

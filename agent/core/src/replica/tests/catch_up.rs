@@ -14,7 +14,7 @@ fn on_disk(bed: &Testbed, sid: Sid) -> Zxid {
 
 /// Its log is of no use to the next leader: it asks for the whole database.
 fn wants_database(bed: &mut Testbed, sid: Sid) {
-    bed.nodes.get_mut(&sid).unwrap().replica.as_mut().unwrap().wants_database = true;
+    bed.peers(sid).attempts.needs_database = true;
 }
 
 /// Goal: a database that takes the place of a learner's log holds what the learner acknowledged,

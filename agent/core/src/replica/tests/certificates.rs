@@ -34,8 +34,8 @@ impl Testbed {
 
     fn is_linked(&self, sid: Sid, peer: PeerId) -> bool {
         let replica = self.nodes[&sid].replica.as_ref().unwrap();
-        let us = replica.ensemble.as_ref().unwrap();
-        us.links.has(peer) || us.peers.contains_key(&peer)
+        let us = replica.ensemble.as_ref().unwrap().peers();
+        us.voting.links.has(peer) || us.inbox.contains_key(&peer)
     }
 
     /// A stranger connects with a certificate for this name.
@@ -121,8 +121,8 @@ fn a_claimed_id_has_to_fit_the_certificate() {
             bed.step(2, Event::PeerBytes { peer, bytes });
         }
         assert!(!bed.is_linked(2, peer), "{}", bed.story());
-        let us = bed.nodes[&2].replica.as_ref().unwrap().ensemble.as_ref().unwrap();
-        assert!(us.links.is_up(3) && !us.proven.has(peer));
+        let us = bed.nodes[&2].replica.as_ref().unwrap().ensemble.as_ref().unwrap().peers();
+        assert!(us.voting.links.is_up(3) && !us.certificates.is_unchecked(peer));
     }
     bed.pass(1_000);
     assert!((1..=3).all(|sid| bed.nodes[&sid].serves), "{}", bed.story());

@@ -313,7 +313,7 @@ fn an_end_that_waits_in_the_throttle_is_carried_out() {
         bed.send(3, BEN, 1, Op::CREATE, &create("/b", 0));
         bed.held.insert(3);
         bed.deliver();
-        assert!(bed.nodes[&1].replica.as_ref().unwrap().must_stall());
+        assert_eq!(bed.replica(1).status().outstanding, 1, "the throttle is not reached");
         bed.send(1, ANN, 1, Op::CLOSE_SESSION, &[]);
         bed.step(1, Event::ClientClosed { conn: ANN });
         bed.deliver();
@@ -328,13 +328,18 @@ fn an_end_that_waits_in_the_throttle_is_carried_out() {
 /// A leader takes a session that it does not know for another server's, but not one of its own.
 #[test]
 fn a_leader_knows_its_own() {
-    let bed = three(LocalSessions::On);
-    let leader = bed.nodes[&3].replica.as_ref().unwrap();
-    assert!(leader.tolerates(1 << 56) && !leader.tolerates((3 << 56) + 7));
-    // As Apache's leader has it, ids above 127 are nobody's.
-    assert!(leader.tolerates(i64::MIN) && !leader.tolerates(3 << 56));
-    let bed = three(LocalSessions::Off);
-    assert!(!bed.nodes[&3].replica.as_ref().unwrap().tolerates(1 << 56));
+    let accepts = |sessions, session| {
+        let mut bed = three(sessions);
+        let leader = bed.replica(3);
+        leader
+            .clients
+            .session_error(&leader.config, &mut leader.pipeline, Op::CREATE, session, None)
+            .is_none()
+    };
+    assert!(accepts(LocalSessions::On, 1 << 56) && !accepts(LocalSessions::On, (3 << 56) + 7));
+    // As in Apache's leader, a server id above 127 never matches.
+    assert!(accepts(LocalSessions::On, i64::MIN) && !accepts(LocalSessions::On, 3 << 56));
+    assert!(!accepts(LocalSessions::Off, 1 << 56));
 }
 
 /// What clients do by chance, and what they must find.

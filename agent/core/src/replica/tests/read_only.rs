@@ -98,7 +98,7 @@ fn it_neither_renews_nor_ends_a_session_of_the_ensemble() {
 #[test]
 fn a_database_that_came_in_part_is_shown_to_nobody() {
     let mut bed = alone(LocalSessions::On);
-    bed.nodes.get_mut(&1).unwrap().replica.as_mut().unwrap().read_only.whole = false;
+    bed.replica(1).pipeline.assume_fuzzy();
     bed.pass(5_000);
     assert_eq!(standing(&bed), Standing::Apart, "{}", bed.story());
     bed.start(2);
@@ -153,7 +153,7 @@ fn what_changes_something_is_refused() {
     let xids: Vec<i32> = done.iter().map(|reply| reply.xid).collect();
     assert_eq!(xids, [20, -2, 21]);
     assert!(done.iter().all(|reply| reply.code == Code::OK) && closed(&bed, ANN));
-    assert_eq!(bed.nodes[&1].replica.as_ref().unwrap().logged, zxid);
+    assert_eq!(bed.nodes[&1].replica.as_ref().unwrap().pipeline.logged(), zxid);
 }
 
 #[test]

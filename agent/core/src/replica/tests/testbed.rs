@@ -18,6 +18,7 @@ use crate::ids::{ConnId, Epochs, PeerId, Port};
 use crate::load::{Loader, Recovered};
 use crate::members::{Members, Sid};
 use crate::replica::Replica;
+use crate::replica::ensemble::peers::Peers;
 use crate::time::Now;
 
 const CONN: ConnId = ConnId(0);
@@ -334,7 +335,7 @@ impl Testbed {
         if self.slow.contains(&sid) {
             return;
         }
-        if node.replica.as_ref().is_some_and(|replica| replica.durable < newest) {
+        if node.replica.as_ref().is_some_and(|replica| replica.pipeline.durable() < newest) {
             self.step(sid, Event::Durable { zxid: newest });
         }
     }
@@ -574,10 +575,18 @@ impl Testbed {
         self.nodes[&sid].answers.get(&xid).copied()
     }
 
-    /// Ids in the configuration in force, as a server that runs knows it.
+    pub fn replica(&mut self, sid: Sid) -> &mut Replica {
+        self.nodes.get_mut(&sid).unwrap().replica.as_mut().expect("the server runs")
+    }
+
+    pub fn peers(&mut self, sid: Sid) -> &mut Peers {
+        self.replica(sid).ensemble.as_mut().unwrap().peers_mut()
+    }
+
+    /// The ids in a running server's configuration in force.
     pub fn members(&self, sid: Sid) -> Vec<Sid> {
-        let us = self.nodes[&sid].replica.as_ref().unwrap().ensemble.as_ref().unwrap();
-        us.known.committed.servers.keys().copied().collect()
+        let ensemble = self.nodes[&sid].replica.as_ref().unwrap().ensemble.as_ref().unwrap();
+        ensemble.peers().known().committed.servers.keys().copied().collect()
     }
 
     /// Whether a server has a znode.

@@ -1,0 +1,116 @@
+//! Adds identities to a connection: by auth packets and by SASL.
+//!
+//! The shell checks SASL tokens, because that needs cryptography and perhaps Kerberos. Meanwhile nothing
+//! is read from the client.
+
+use zk_wire::header::RequestHeader;
+use zk_wire::jute::Reader;
+use zk_wire::request::AuthPacket;
+use zk_wire::{Code, Op, Writer, Zxid};
+
+use super::Clients;
+use crate::conn::Phase;
+use crate::effect::Effect;
+use crate::event::Proof;
+use crate::ids::ConnId;
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::Pipeline;
+use crate::session::auth::{Verdict, authenticate, of_user};
+
+impl Clients {
+    pub(super) fn on_auth(
+        &mut self,
+        cx: &mut Cx<'_>,
+        id: ConnId,
+        header: RequestHeader,
+        mut body: Reader<'_>,
+    ) {
+        let Ok(packet) = AuthPacket::decode(&mut body) else { return self.close(cx, id) };
+        let conn = &mut self.conns[id];
+        match authenticate(
+            cx.config,
+            packet.scheme.as_deref().unwrap_or(""),
+            packet.auth,
+            &conn.ids,
+        ) {
+            Verdict::Accepted(ids) => {
+                ids.into_iter().for_each(|identity| conn.add_id(identity));
+                self.answer(cx, id, header, Zxid::ZERO, Code::OK, &[]);
+            }
+            Verdict::Failed => {
+                self.stats.auth_failed += 1;
+                self.answer(cx, id, header, Zxid::ZERO, Code::AUTH_FAILED, &[]);
+                self.close(cx, id);
+            }
+            Verdict::CloseNow => self.close(cx, id),
+        }
+    }
+
+    /// Without SASL settings each token is answered by a null token, and the client gets no identity.
+    pub(super) fn on_sasl(&mut self, cx: &mut Cx<'_>, id: ConnId, xid: i32, mut body: Reader<'_>) {
+        let Ok(token) = body.buffer("GetSASLRequest.token") else { return self.close(cx, id) };
+        if cx.config.sasl.is_none() {
+            // Apache's server closes the connection for a null token.
+            return match token {
+                Some(_) => self.answer_token(cx, id, xid, Code::OK, None),
+                None => self.close(cx, id),
+            };
+        }
+        let token = cx.encode(|out| out.extend_from_slice(token.unwrap_or_default()));
+        let conn = &mut self.conns[id];
+        conn.proving = Some(xid);
+        if !std::mem::replace(&mut conn.paused, true) {
+            cx.push(Effect::Pause { conn: id });
+        }
+        cx.push(Effect::Authenticate { conn: id, token });
+    }
+
+    /// The shell has checked a token.
+    pub fn on_authenticated(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &Pipeline,
+        id: ConnId,
+        proof: Proof<'_>,
+    ) {
+        let Some(conn) = self.conns.get_mut(id) else { return };
+        let Some(xid) = conn.proving.take().filter(|_| conn.phase != Phase::Closing) else {
+            return;
+        };
+        let admits_failed = cx.config.sasl.as_ref().is_some_and(|sasl| sasl.admits_failed);
+        let enforced = cx.config.enforced_schemes.iter().any(|scheme| scheme == "sasl");
+        let token = match proof {
+            Proof::GoesOn(token) => Some(token),
+            Proof::Done(token, user) => {
+                of_user(cx.config, user).into_iter().for_each(|identity| conn.add_id(identity));
+                token
+            }
+            Proof::Refused if admits_failed && !enforced => None,
+            Proof::Refused => {
+                self.stats.auth_failed += 1;
+                let code = if enforced {
+                    Code::SESSION_CLOSED_REQUIRE_SASL_AUTH
+                } else {
+                    Code::AUTH_FAILED
+                };
+                self.answer_token(cx, id, xid, code, None);
+                return self.close(cx, id);
+            }
+        };
+        self.answer_token(cx, id, xid, Code::OK, token);
+        self.resume_if_possible(cx, pipeline, id);
+    }
+
+    fn answer_token(
+        &mut self,
+        cx: &mut Cx<'_>,
+        id: ConnId,
+        xid: i32,
+        code: Code,
+        token: Option<&[u8]>,
+    ) {
+        let mut body = Vec::new();
+        body.put_buffer(token);
+        self.answer(cx, id, RequestHeader { xid, op: Op::SASL }, Zxid::ZERO, code, &body);
+    }
+}

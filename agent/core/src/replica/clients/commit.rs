@@ -1,0 +1,170 @@
+//! Has committed txns applied, and answers the writes and syncs that waited for them.
+
+use zk_wire::header::ReplyHeader;
+use zk_wire::{Code, Op, Zxid};
+
+use super::Clients;
+use super::upstream::Upstream;
+use crate::conn::{Phase, Waiting, letters};
+use crate::ids::Client;
+use crate::pending::Request;
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::{Duty, Pipeline};
+use crate::txn::{Body, Txn};
+
+impl Clients {
+    /// Applies every txn that is committed and durable. Returns false if no txn was pending.
+    pub fn apply_committed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+    ) -> bool {
+        let Some(batch) = pipeline.begin_batch() else { return false };
+        let (duty, mut body) = (up.duty(), std::mem::take(&mut self.scratch));
+        // The requests that these clients have sent meanwhile may make txns, so they wait for the end.
+        let mut created = Vec::new();
+        while let Some(pending) = pipeline.next_of(&batch) {
+            let (bytes, mut request) = (&batch.bytes[pending.bytes], pending.request);
+            let txn = Txn::decode(bytes).expect("a txn is checked before it is logged");
+            let (session, zxid) = (txn.header.session, pending.zxid);
+            if duty != Duty::Standalone {
+                request = up.on_applying(&txn.header, bytes).unwrap_or(request);
+                self.pass_syncs(cx, pipeline, request.client);
+            }
+            body.clear();
+            let code = pipeline.apply(cx, duty, &txn, &request, self, &mut body);
+            match txn.body {
+                Body::CreateSession(_) if self.end_upgrade(cx, pipeline, session) => {}
+                _ if request.op == Op::CREATE_SESSION => {
+                    created.extend(request.client.zip(pipeline.sessions().slot(session)));
+                    self.stats.answered(cx.now, request.arrived_ms);
+                }
+                Body::Error(_) => {
+                    self.reply(
+                        cx,
+                        pipeline,
+                        &request,
+                        zxid,
+                        request.refused.unwrap_or(code),
+                        &body,
+                    );
+                }
+                _ => self.reply(cx, pipeline, &request, zxid, code, &body),
+            }
+            if matches!(txn.body, Body::CloseSession(_)) {
+                self.on_session_ended(cx, pipeline, up, session);
+            }
+            if duty.forwards() {
+                self.answer_refused(cx, pipeline, up);
+            }
+        }
+        pipeline.end_batch(batch);
+        self.scratch = body;
+        for (client, slot) in created {
+            if self.conns.of(client).is_some_and(|conn| conn.phase == Phase::Opening) {
+                self.on_session_ready(cx, pipeline, up, client.conn, slot);
+            }
+        }
+        self.release_syncs(cx, pipeline);
+        true
+    }
+
+    /// Answers a write, and then the reads that waited for it.
+    fn reply(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &Pipeline,
+        request: &Request,
+        zxid: Zxid,
+        code: Code,
+        body: &[u8],
+    ) {
+        let conn = request.client.and_then(|client| self.conns.of(client));
+        let Some(conn) = conn.filter(|conn| conn.phase == Phase::Open) else { return };
+        let (id, first) = (conn.client.conn, conn.waiting.pop_front());
+        assert!(matches!(first, Some(Waiting::Write)), "{first:?} is not answered before a write");
+        conn.outstanding -= u32::from(request.xid > 0);
+        if code == Code::SESSION_MOVED {
+            // The client is already connected to another server, and needs no reply.
+            return self.close(cx, id);
+        }
+        // Apache's `cons` shows no operation for a failed write.
+        let op = if code == Code::OK { letters(request.op) } else { "NA" };
+        let header = ReplyHeader { xid: request.xid, zxid, code };
+        self.send_reply(cx, id, header, body, (op, request.arrived_ms));
+        self.drain(cx, pipeline, id);
+    }
+
+    fn on_session_ended(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        session: i64,
+    ) {
+        if self.opens_locally(cx.config) && up.duty() != Duty::CatchesUp {
+            self.locals.note_end(session);
+        }
+        let Some(ended) = pipeline.sessions_mut().remove(session) else { return };
+        if let Some(id) = ended.owner {
+            self.close(cx, id);
+        }
+        up.on_session_ended(cx, session, &ended.asked);
+    }
+
+    /// Answers the writes that an Apache leader has refused without a txn of their own.
+    pub fn answer_refused(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, up: &mut dyn Upstream) {
+        while let Some((request, zxid, code)) = up.next_refused(pipeline.applied()) {
+            self.pass_syncs(cx, pipeline, request.client);
+            self.reply(cx, pipeline, &request, zxid, code, &[]);
+        }
+    }
+
+    /// On a leader: answers the syncs that a quorum has confirmed.
+    pub fn answer_synced(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, up: &mut dyn Upstream) {
+        while let Some(client) = up.next_synced(cx, pipeline) {
+            self.finish_sync(cx, pipeline, client);
+        }
+    }
+
+    /// On a learner: the leader has confirmed a sync. It is answered when everything is applied that is
+    /// committed now.
+    pub fn on_sync_confirmed(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, client: Client) {
+        self.confirmed_syncs.push_back((pipeline.committed(), client));
+        self.release_syncs(cx, pipeline);
+    }
+
+    fn release_syncs(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline) {
+        while let Some(&(zxid, client)) = self.confirmed_syncs.front()
+            && zxid <= pipeline.applied()
+        {
+            self.confirmed_syncs.pop_front();
+            self.finish_sync(cx, pipeline, client);
+        }
+    }
+
+    fn finish_sync(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, client: Client) {
+        let Some(conn) = self.conns.of(client) else { return };
+        if conn.syncs_passed > 0 {
+            conn.syncs_passed -= 1;
+            return;
+        }
+        conn.waiting.iter_mut().any(Waiting::confirm);
+        self.drain(cx, pipeline, client.conn);
+    }
+
+    /// A client's write is about to be applied, perhaps before its earlier syncs are confirmed. A quorum
+    /// has acknowledged the write after they arrived, and that confirms them too. They and the reads
+    /// between them are answered now, while the write is not visible yet.
+    fn pass_syncs(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, client: Option<Client>) {
+        let Some(conn) = client.and_then(|client| self.conns.of(client)) else { return };
+        let earlier = conn.waiting.iter_mut().take_while(|it| !matches!(it, Waiting::Write));
+        let passed: u32 = earlier.map(|waiting| u32::from(waiting.confirm())).sum();
+        if passed > 0 {
+            conn.syncs_passed += passed;
+            let id = conn.client.conn;
+            self.drain(cx, pipeline, id);
+        }
+    }
+}

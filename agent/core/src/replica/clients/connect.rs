@@ -1,0 +1,199 @@
+//! The handshake: a ConnectRequest creates a session, resumes one, or ends the connection.
+
+use zk_wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_BYTES, session_password};
+use zk_wire::jute::Reader;
+use zk_wire::{Zxid, frame};
+
+use super::Clients;
+use super::upstream::Upstream;
+use crate::conn::{Phase, Waiting};
+use crate::effect::Level;
+use crate::ids::{Client, ConnId};
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::{Duty, Pipeline};
+use crate::session::auth::same;
+
+impl Clients {
+    pub(super) fn on_connect(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        bytes: &[u8],
+    ) {
+        if self.is_off() {
+            return self.close(cx, id);
+        }
+        if !cx.config.leader_serves && up.duty() == Duty::Leads {
+            return self.reject(cx, id, "leaderServes is off");
+        }
+        let Ok(request) = ConnectRequest::decode(&mut Reader::new(bytes)) else {
+            return self.reject(cx, id, "its connect request is malformed");
+        };
+        if self.are_read_only() && request.read_only != Some(true) {
+            return self.reject(cx, id, "it does not accept a read-only server");
+        }
+        let (seen, have) = (Zxid(request.last_zxid_seen), pipeline.applied());
+        if seen > have {
+            // The client must find a server that has everything it has seen.
+            cx.log(Level::Info, format!("client: refused, it has seen {seen}, we have {have}"));
+            return self.close(cx, id);
+        }
+        let conn = &mut self.conns[id];
+        conn.says_read_only = request.read_only.is_some();
+        conn.timeout_ms = request
+            .timeout_ms
+            .max(cx.config.session_timeout_min_ms)
+            .min(cx.config.session_timeout_max_ms);
+        if request.session_id != 0 {
+            self.resume(cx, pipeline, up, id, &request);
+        } else if self.opens_locally(cx.config) {
+            self.open_local(cx, pipeline, id);
+        } else if pipeline.disk_has_room() {
+            let conn = &mut self.conns[id];
+            conn.session = pipeline.sessions_mut().fresh_id();
+            conn.phase = Phase::Opening;
+            self.create_session(cx, pipeline, up, id);
+        } else {
+            self.close(cx, id);
+        }
+    }
+
+    /// Closes a connection, with the reason in the debug log.
+    pub(super) fn reject(&mut self, cx: &mut Cx<'_>, id: ConnId, why: &str) {
+        cx.log(Level::Debug, format!("client: {id:?} closed, {why}"));
+        self.close(cx, id);
+    }
+
+    /// A client returns to its session.
+    fn resume(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        request: &ConnectRequest<'_>,
+    ) {
+        let session = request.session_id;
+        let is_local = self.locals.table.find(session).is_some();
+        if self.are_read_only() && !is_local {
+            // Without a leader this server cannot know whether a global session is alive. A wrong
+            // answer would make the client give the session up.
+            return self.close(cx, id);
+        }
+        let found = pipeline.sessions().find(session);
+        let owner = found.and_then(|found| found.owner).or_else(|| self.locals.owner(session));
+        if let Some(owner) = owner.filter(|owner| *owner != id) {
+            self.close(cx, owner);
+        }
+        if !same(request.password.unwrap_or(&[]), &session_password(session)) {
+            return self.answer_expired(cx, id);
+        }
+        if is_local {
+            self.stats.sent += 1;
+            return self.attach_local(cx, id, session);
+        }
+        let conn = &mut self.conns[id];
+        if up.duty().forwards() {
+            conn.phase = Phase::Opening;
+            return up.revalidate(cx, conn.client, session, conn.timeout_ms);
+        }
+        match found {
+            // The close may never be committed. The client learns the result when it reconnects.
+            Some(found) if found.closing => return self.close(cx, id),
+            // A quorum may have created the session before this server has applied that.
+            None if !pipeline.pending().opens_session(session) => {
+                return self.answer_expired(cx, id);
+            }
+            _ => {}
+        }
+        let sessions = pipeline.sessions_mut();
+        (conn.session, conn.slot) = (session, sessions.renew(session, conn.timeout_ms));
+        conn.phase = Phase::Open;
+        let renewed = sessions.find_mut(session).expect("it was renewed just now");
+        (renewed.owner, renewed.learner) = (Some(id), None);
+        // For a new session the reply is counted with its txn.
+        self.stats.sent += 1;
+        self.answer_connect(cx, id, true);
+    }
+
+    /// The leader has answered whether the session of a returning client is alive.
+    pub fn on_revalidated(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        client: Client,
+        session: i64,
+        alive: bool,
+    ) {
+        let Some(conn) = self.conns.of(client) else { return };
+        if !alive {
+            return self.answer_expired(cx, client.conn);
+        }
+        self.stats.sent += 1;
+        conn.session = session;
+        let slot = pipeline.sessions_mut().renew(session, conn.timeout_ms);
+        pipeline.sessions_mut().touch(slot, session, conn.timeout_ms);
+        self.on_session_ready(cx, pipeline, up, client.conn, slot);
+    }
+
+    /// Completes the handshake, and handles the requests that have arrived meanwhile.
+    pub(super) fn on_session_ready(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        slot: u32,
+    ) {
+        let conn = &mut self.conns[id];
+        let Some(session) = pipeline.sessions_mut().find_mut(conn.session) else {
+            // The disk hung for longer than the session's timeout, and its end was applied together
+            // with its creation.
+            return self.close(cx, id);
+        };
+        session.owner = Some(id);
+        (conn.slot, conn.phase, conn.waiting_bytes) = (slot, Phase::Open, 0);
+        conn.stats.last_op = Some("SESS");
+        let early = std::mem::take(&mut conn.waiting);
+        self.answer_connect(cx, id, true);
+        for waiting in early {
+            if let Waiting::Frame(bytes) = waiting {
+                self.stats.received += 1;
+                self.on_request(cx, pipeline, up, id, &bytes);
+            }
+        }
+        self.resume_if_possible(cx, pipeline, id);
+    }
+
+    fn answer_expired(&mut self, cx: &mut Cx<'_>, id: ConnId) {
+        self.stats.sent += 1;
+        self.answer_connect(cx, id, false);
+        self.close(cx, id);
+    }
+
+    /// Sends the ConnectResponse. For a session that is not alive it holds zeros.
+    pub(super) fn answer_connect(&mut self, cx: &mut Cx<'_>, id: ConnId, alive: bool) {
+        let read_only = self.are_read_only();
+        let conn = &mut self.conns[id];
+        let (session_id, timeout_ms, password) = match alive {
+            true => (conn.session, conn.timeout_ms, session_password(conn.session)),
+            false => (0, 0, [0; PASSWORD_BYTES]),
+        };
+        let response = ConnectResponse {
+            protocol_version: 0,
+            timeout_ms,
+            session_id,
+            password: password.to_vec(),
+            read_only: conn.says_read_only.then_some(read_only),
+        };
+        conn.stats.sent += 1;
+        conn.stats.last_response_ms = cx.now.mono_ms;
+        let start = frame::begin(&mut cx.effects.bytes);
+        response.encode(&mut cx.effects.bytes);
+        frame::end(&mut cx.effects.bytes, start);
+        cx.effects.send(id, start);
+    }
+}

@@ -1,0 +1,172 @@
+//! Local sessions, which only this server knows: how they begin, end and are upgraded to global ones.
+
+use zk_wire::header::RequestHeader;
+use zk_wire::{Code, Op};
+
+use super::Clients;
+use super::request::Frame;
+use super::upstream::Upstream;
+use crate::config::{Config, LocalSessions};
+use crate::conn::{Phase, SessionScope};
+use crate::effect::Level;
+use crate::ids::{ConnId, PeerId};
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::Pipeline;
+use crate::request::ephemeral::creates_ephemeral;
+use crate::session::SessionTable;
+
+impl Clients {
+    /// Whether new sessions are local.
+    pub fn opens_locally(&self, config: &Config) -> bool {
+        config.local_sessions != LocalSessions::Off || self.are_read_only()
+    }
+
+    pub fn local_sessions(&self) -> &SessionTable {
+        &self.locals.table
+    }
+
+    pub(super) fn open_local(&mut self, cx: &mut Cx<'_>, pipeline: &mut Pipeline, id: ConnId) {
+        let mut session = pipeline.sessions_mut().fresh_id();
+        while self.locals.has(session) {
+            session = pipeline.sessions_mut().fresh_id();
+        }
+        self.attach_local(cx, id, session);
+        self.stats.answered(cx.now, cx.now.mono_ms);
+        self.conns[id].stats.last_op = Some("SESS");
+    }
+
+    /// Completes the handshake with a new or an existing local session.
+    pub(super) fn attach_local(&mut self, cx: &mut Cx<'_>, id: ConnId, session: i64) {
+        let (conn, table) = (&mut self.conns[id], &mut self.locals.table);
+        (conn.session, conn.slot) = (session, table.add(session, conn.timeout_ms));
+        (conn.scope, conn.phase) = (SessionScope::Local, Phase::Open);
+        table.find_mut(session).expect("it was added just now").owner = Some(id);
+        self.answer_connect(cx, id, true);
+    }
+
+    /// Restarts the timeout of a connection's session. Returns false if the session has ended.
+    #[inline]
+    pub(super) fn touch(&mut self, pipeline: &mut Pipeline, id: ConnId) -> bool {
+        let conn = &self.conns[id];
+        let table = match conn.scope {
+            SessionScope::Global => pipeline.sessions_mut(),
+            SessionScope::Local => &mut self.locals.table,
+            SessionScope::Upgrading => return true,
+            SessionScope::Ended => return false,
+        };
+        table.touch(conn.slot, conn.session, conn.timeout_ms)
+    }
+
+    /// closeSession ends a local session at once. Its reply follows those of earlier requests.
+    pub(super) fn close_local(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &Pipeline,
+        id: ConnId,
+        frame: &Frame<'_>,
+    ) {
+        let conn = &mut self.conns[id];
+        conn.scope = SessionScope::Ended;
+        self.locals.table.remove(conn.session);
+        if conn.waiting.is_empty() {
+            return self.answer_close(cx, pipeline, id, frame.header);
+        }
+        conn.outstanding += u32::from(frame.header.xid > 0);
+        conn.park(frame.bytes);
+    }
+
+    pub(super) fn answer_close(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &Pipeline,
+        id: ConnId,
+        header: RequestHeader,
+    ) {
+        self.answer(cx, id, header, pipeline.applied(), Code::OK, &[]);
+        self.close(cx, id);
+    }
+
+    pub(super) fn expire_locals(&mut self, cx: &mut Cx<'_>) {
+        for session in self.locals.table.expired() {
+            self.stats.sessions_expired += 1;
+            cx.log(Level::Info, format!("session: expired session={session:#x} local=true"));
+            if let Some(id) = self.locals.table.remove(session).and_then(|ended| ended.owner) {
+                self.close(cx, id);
+            }
+        }
+    }
+
+    /// A local session cannot own ephemerals. If this write creates one, the session is upgraded first,
+    /// where the settings allow that. Otherwise returns the error for such a create.
+    pub(super) fn check_ephemerals(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        frame: Frame<'_>,
+    ) -> Option<Code> {
+        let conn = &mut self.conns[id];
+        if conn.scope != SessionScope::Local {
+            return None;
+        }
+        if !creates_ephemeral(frame.header.op, frame.body) {
+            // The server that prepares the write refuses other creates with ephemeral flags.
+            return (!up.duty().forwards()).then_some(Code::SESSION_EXPIRED);
+        }
+        if cx.config.local_sessions != LocalSessions::Upgraded {
+            return Some(Code::EPHEMERAL_ON_LOCAL_SESSION);
+        }
+        conn.scope = SessionScope::Upgrading;
+        cx.log(Level::Info, format!("session: upgrading session={:#x}", conn.session));
+        self.locals.begin_upgrade(conn.session, conn.client);
+        self.create_session(cx, pipeline, up, id);
+        None
+    }
+
+    /// A createSession was applied. Returns whether it upgraded a local session of this server.
+    pub(super) fn end_upgrade(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        session: i64,
+    ) -> bool {
+        let Some(client) = self.locals.end_upgrade(session) else { return false };
+        let Some(conn) = self.conns.of(client) else { return true };
+        assert_eq!(conn.scope, SessionScope::Upgrading, "session {session:#x} of {client:?}");
+        conn.scope = SessionScope::Global;
+        conn.slot = pipeline.sessions().slot(session).expect("it was created just now");
+        let created = pipeline.sessions_mut().find_mut(session).expect("it has a slot");
+        if created.owner.is_some() || created.learner.is_some() {
+            // The client has resumed the session on another connection meanwhile.
+            self.close(cx, client.conn);
+        } else {
+            created.owner = Some(client.conn);
+        }
+        true
+    }
+
+    /// The error for a write of a session that has ended or moved. `learner` has forwarded the write.
+    pub fn session_error(
+        &self,
+        config: &Config,
+        pipeline: &mut Pipeline,
+        op: Op,
+        session: i64,
+        learner: Option<PeerId>,
+    ) -> Option<Code> {
+        // closeSession is accepted from any connection.
+        if op == Op::CLOSE_SESSION {
+            return None;
+        }
+        pipeline.session_error(session, learner, || {
+            // An unknown session may be local to another server, unless it has ended or has this
+            // server's id. The comparison is Apache's, which never matches a server id above 127.
+            let member = config.ensemble.as_ref();
+            let of_another = config.local_sessions != LocalSessions::Off
+                && member.is_some_and(|member| session >> 56 != member.me)
+                && !self.locals.has_ended(session);
+            of_another || self.locals.table.find(session).is_some()
+        })
+    }
+}

@@ -1,0 +1,244 @@
+//! The clients of this server: their connections, the order of their replies, their watches, the
+//! throttle, local sessions and read-only mode.
+//!
+//! A connection's replies are sent in the order of its requests. A read is answered at once unless a
+//! write or a sync of the same connection is still waiting.
+
+mod table;
+mod upstream;
+mod watches;
+mod connect;
+mod auth;
+mod request;
+mod write;
+mod commit;
+mod local;
+mod throttle;
+
+use std::collections::VecDeque;
+use std::net::IpAddr;
+
+use zk_wire::Zxid;
+
+use super::cx::Cx;
+use super::pipeline::Pipeline;
+use crate::config::Config;
+use crate::conn::{Conn, Phase};
+use crate::effect::{Effect, Level};
+use crate::ids::{Client, ConnId};
+use crate::request::read::ChildrenCache;
+use crate::session::LocalSessions;
+use crate::session::auth::of_certificate;
+use crate::time::Now;
+use crate::tree::WatchTable;
+
+pub use request::is_write;
+use table::Conns;
+pub use table::{ConnStatus, ServerStats};
+pub use upstream::Upstream;
+
+/// Which clients are accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Service {
+    /// None. Read-only mode begins at this time, unless a leader is found first.
+    Off {
+        read_only_at_ms: Option<i64>,
+    },
+    /// Those that accept a read-only server. Their sessions are local, and end with the election.
+    ReadOnly,
+    Full,
+}
+
+const OFF: Service = Service::Off { read_only_at_ms: None };
+
+#[derive(Debug)]
+pub struct Clients {
+    service: Service,
+    conns: Conns,
+    watches: WatchTable,
+    /// Empty while the service is off.
+    locals: LocalSessions,
+    /// Requests that wait in the throttle, oldest first. Empty while no txn is pending.
+    throttled: VecDeque<throttle::Throttled>,
+    /// Syncs that the leader has confirmed, each with the zxid that must be applied before its reply.
+    confirmed_syncs: VecDeque<(Zxid, Client)>,
+    /// Encoded lists of children; valid for the current tree only.
+    cache: ChildrenCache,
+    stats: ServerStats,
+    /// The body of the reply to the write that is being applied.
+    scratch: Vec<u8>,
+}
+
+impl Clients {
+    pub fn new(config: &Config, now: Now) -> Clients {
+        Clients {
+            service: if config.ensemble.is_none() { Service::Full } else { OFF },
+            conns: Conns::default(),
+            watches: WatchTable::new(config.seed.rotate_left(32)),
+            locals: LocalSessions::new(config.tick_ms, now),
+            throttled: VecDeque::new(),
+            confirmed_syncs: VecDeque::new(),
+            cache: ChildrenCache::default(),
+            stats: ServerStats::new(now.mono_ms),
+            scratch: Vec::new(),
+        }
+    }
+
+    /// Asserts what must hold between two steps.
+    pub fn check(&self, pipeline: &Pipeline) {
+        let idle = pipeline.pending().is_empty();
+        assert!(!idle || self.throttled.is_empty(), "requests are throttled without a pending txn");
+        assert!(
+            !self.is_off() || self.locals.table.is_empty(),
+            "local sessions outlive the service"
+        );
+    }
+
+    fn is_off(&self) -> bool {
+        matches!(self.service, Service::Off { .. })
+    }
+
+    /// Whether clients may read and write.
+    pub fn are_served(&self) -> bool {
+        self.service == Service::Full
+    }
+
+    pub fn are_read_only(&self) -> bool {
+        self.service == Service::ReadOnly
+    }
+
+    pub fn begin_serving(&mut self, cx: &mut Cx<'_>) {
+        assert!(self.is_off(), "clients are served already");
+        self.service = Service::Full;
+        cx.push(Effect::Serve { on: true });
+    }
+
+    /// Closes all connections. Pending writes may still be committed, but get no reply.
+    pub fn stop_serving(&mut self, cx: &mut Cx<'_>, pipeline: &mut Pipeline) {
+        if std::mem::replace(&mut self.service, OFF) == Service::Full {
+            cx.push(Effect::Serve { on: false });
+        }
+        self.conns.ids().for_each(|id| self.close(cx, id));
+        self.locals.clear();
+        pipeline.forget_clients();
+    }
+
+    /// Starts the timer of read-only mode.
+    pub fn on_election_begun(&mut self, cx: &Cx<'_>) {
+        if let Service::Off { read_only_at_ms } = &mut self.service {
+            *read_only_at_ms = cx.config.read_only_after_ms.map(|ms| cx.now.mono_ms + ms);
+        }
+    }
+
+    /// Ends read-only mode, or stops its timer.
+    pub fn on_election_ended(&mut self, cx: &mut Cx<'_>, pipeline: &mut Pipeline) {
+        if self.are_read_only() {
+            cx.log(Level::Info, "ensemble: read-only no more");
+            self.stop_serving(cx, pipeline);
+        }
+        self.service = OFF;
+    }
+
+    pub fn on_tree_replaced(&mut self) {
+        self.cache = ChildrenCache::default();
+    }
+
+    pub fn advance(&mut self, now: Now) {
+        self.locals.table.advance(now);
+    }
+
+    fn read_only_at_ms(&self) -> i64 {
+        match self.service {
+            Service::Off { read_only_at_ms: Some(at_ms) } => at_ms,
+            _ => i64::MAX,
+        }
+    }
+
+    pub fn deadline_ms(&self, now: Now) -> i64 {
+        let locals = &self.locals.table;
+        let expiry_ms = locals.next_due_ms().map_or(i64::MAX, |ms| now.mono_ms + ms);
+        self.read_only_at_ms().min(expiry_ms).min(locals.reading_due_ms().unwrap_or(i64::MAX))
+    }
+
+    pub fn on_tick(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline) {
+        if cx.now.mono_ms >= self.read_only_at_ms() {
+            if pipeline.is_consistent() {
+                self.service = Service::ReadOnly;
+                cx.log(Level::Warn, format!("ensemble: read-only zxid={}", pipeline.applied()));
+            } else {
+                self.service = OFF;
+                let reason = "the database was received in part";
+                cx.log(Level::Warn, format!("ensemble: not read-only reason={reason:?}"));
+            }
+        }
+        self.expire_locals(cx);
+    }
+
+    pub fn on_opened(&mut self, cx: &Cx<'_>, id: ConnId, peer: IpAddr, certificate: Option<&str>) {
+        let conn = self.conns.open(id, |client| Conn::new(client, peer, cx.now.wall_ms));
+        if let Some(subject) = certificate {
+            conn.ids.splice(..0, of_certificate(cx.config, subject));
+        }
+    }
+
+    pub fn on_closed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+    ) {
+        let Some(conn) = self.conns.remove(id) else { return };
+        self.watches.drop_conn(id);
+        if let Some(session) = pipeline.sessions_mut().find_mut(conn.session) {
+            session.owner.take_if(|owner| *owner == id);
+        }
+        self.locals.disown(conn.session, id);
+        // A closeSession that waits in the throttle takes effect although its client is gone.
+        if conn.throttled > 0 && self.drop_throttled(id) {
+            self.close_session_of(cx, pipeline, up, &conn);
+        }
+    }
+
+    /// Closes a connection after the replies that were sent, and drops its waiting requests.
+    pub fn close(&mut self, cx: &mut Cx<'_>, id: ConnId) {
+        let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
+            return;
+        };
+        conn.phase = Phase::Closing;
+        conn.waiting.clear();
+        conn.waiting_bytes = 0;
+        if std::mem::take(&mut conn.throttled) > 0 {
+            self.drop_throttled(id);
+        }
+        cx.push(Effect::Close { conn: id });
+    }
+
+    pub fn count(&self) -> usize {
+        self.conns.len()
+    }
+
+    pub fn status_of(&self, id: ConnId) -> Option<ConnStatus<'_>> {
+        self.conns.status(id)
+    }
+
+    pub fn watches(&self) -> &WatchTable {
+        &self.watches
+    }
+
+    pub fn stats(&self) -> &ServerStats {
+        &self.stats
+    }
+
+    pub fn count_expired(&mut self, sessions: usize) {
+        self.stats.sessions_expired += sessions as u64;
+    }
+
+    pub fn reset_stats(&mut self) {
+        self.stats.reset();
+    }
+
+    pub fn reset_conn_stats(&mut self) {
+        self.conns.reset_stats();
+    }
+}

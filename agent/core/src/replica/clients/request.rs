@@ -1,0 +1,339 @@
+//! The way of a frame to its reply, and the way of a read.
+
+use zk_wire::header::{ReplyHeader, RequestHeader, xid};
+use zk_wire::jute::Reader;
+use zk_wire::request::SetWatchesRequest;
+use zk_wire::{Code, Op, Zxid, frame};
+
+use super::Clients;
+use super::upstream::Upstream;
+use crate::bugs::{self, Bug};
+use crate::conn::{Conn, Phase, SessionScope, Waiting, letters};
+use crate::effect::Effect;
+use crate::ids::ConnId;
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::{Duty, Pipeline};
+use crate::request::read::{Read, Refused};
+
+fn is_read(op: Op) -> bool {
+    matches!(
+        op,
+        Op::EXISTS
+            | Op::GET_DATA
+            | Op::GET_ACL
+            | Op::GET_CHILDREN
+            | Op::GET_CHILDREN2
+            | Op::SYNC
+            | Op::PING
+            | Op::CHECK_WATCHES
+            | Op::REMOVE_WATCHES
+            | Op::MULTI_READ
+            | Op::SET_WATCHES
+            | Op::SET_WATCHES2
+            | Op::GET_EPHEMERALS
+            | Op::GET_ALL_CHILDREN_NUMBER
+            | Op::ADD_WATCH
+            | Op::WHO_AM_I
+    )
+}
+
+/// The writes that a client may request. With deleteContainer or createSession it could bypass
+/// permissions and choose session ids.
+pub fn is_write(op: Op) -> bool {
+    matches!(
+        op,
+        Op::CREATE
+            | Op::CREATE2
+            | Op::CREATE_CONTAINER
+            | Op::CREATE_TTL
+            | Op::DELETE
+            | Op::SET_DATA
+            | Op::SET_ACL
+            | Op::MULTI
+            | Op::RECONFIG
+            | Op::CLOSE_SESSION
+    )
+}
+
+fn needs_quorum(op: Op, up: &dyn Upstream) -> bool {
+    op == Op::SYNC && up.duty() != Duty::Standalone && !bugs::on(Bug::SyncLocal)
+}
+
+fn may_read_now(conn: &Conn) -> bool {
+    conn.waiting.is_empty() || bugs::on(Bug::ReadOvertakes)
+}
+
+/// A request whose header is decoded.
+#[derive(Clone)]
+pub(super) struct Frame<'a> {
+    pub header: RequestHeader,
+    pub body: Reader<'a>,
+    /// Header and body.
+    pub bytes: &'a [u8],
+}
+
+impl Frame<'_> {
+    pub fn decode(bytes: &[u8]) -> Option<Frame<'_>> {
+        let mut body = Reader::new(bytes);
+        Some(Frame { header: RequestHeader::decode(&mut body).ok()?, body, bytes })
+    }
+}
+
+impl Clients {
+    pub fn on_frame(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        bytes: &[u8],
+    ) {
+        let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
+            return;
+        };
+        if conn.proving.is_some() {
+            return self.reject(cx, id, "it does not wait for its SASL token");
+        }
+        conn.stats.received += 1;
+        if conn.phase == Phase::Opening {
+            conn.park(bytes);
+            return self.pause_if_needed(cx, pipeline, id);
+        }
+        self.stats.received += 1;
+        match conn.phase {
+            Phase::Fresh => self.on_connect(cx, pipeline, up, id, bytes),
+            _ => self.on_request(cx, pipeline, up, id, bytes),
+        }
+    }
+
+    pub(super) fn on_request(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        bytes: &[u8],
+    ) {
+        let Some(frame) = Frame::decode(bytes) else {
+            return self.reject(cx, id, "its frame has no header");
+        };
+        match frame.header.op {
+            Op::AUTH => return self.on_auth(cx, id, frame.header, frame.body),
+            Op::SASL => return self.on_sasl(cx, id, frame.header.xid, frame.body),
+            _ => {}
+        }
+        let (conn, enforced) = (&self.conns[id], &cx.config.enforced_schemes);
+        let holds = |scheme: &String| conn.ids.iter().any(|id| id.scheme() == scheme);
+        if !enforced.is_empty() && !enforced.iter().any(holds) {
+            let code = Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
+            self.answer(cx, id, frame.header, Zxid::ZERO, code, &[]);
+            return self.close(cx, id);
+        }
+        if conn.phase != Phase::Open || !self.touch(pipeline, id) {
+            return;
+        }
+        if self.must_throttle(cx, pipeline) {
+            return self.throttle(cx, pipeline, id, &frame, None);
+        }
+        self.execute(cx, pipeline, up, id, frame);
+    }
+
+    /// Handles a request that has passed the throttle.
+    #[inline]
+    pub(super) fn execute(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        frame: Frame<'_>,
+    ) {
+        let header @ RequestHeader { xid, op } = frame.header;
+        // closeSession passes, because all sessions of a read-only server are local.
+        if self.are_read_only() && (op == Op::SYNC || is_write(op) && op != Op::CLOSE_SESSION) {
+            return self.answer(cx, id, header, pipeline.applied(), Code::NOT_READ_ONLY, &[]);
+        }
+        let conn = &mut self.conns[id];
+        if needs_quorum(op, up) {
+            conn.outstanding += u32::from(xid > 0);
+            self.sync(cx, pipeline, up, id, &frame);
+        } else if is_read(op) {
+            if may_read_now(conn) {
+                return self.read(cx, pipeline, id, frame);
+            }
+            conn.outstanding += u32::from(xid > 0);
+            conn.park(frame.bytes);
+        } else if op == Op::CLOSE_SESSION && conn.scope == SessionScope::Local {
+            return self.close_local(cx, pipeline, id, &frame);
+        } else if is_write(op) {
+            conn.outstanding += u32::from(xid > 0);
+            self.write(cx, pipeline, up, id, frame);
+        } else {
+            self.answer(cx, id, header, Zxid::NONE, Code::UNIMPLEMENTED, &[]);
+            return self.close(cx, id);
+        }
+        self.pause_if_needed(cx, pipeline, id);
+    }
+
+    /// Answers a read, straight into the bytes of the effects.
+    #[inline]
+    fn read(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, id: ConnId, frame: Frame<'_>) {
+        let Frame { header: RequestHeader { xid, op }, mut body, .. } = frame;
+        let (conn, zxid) = (&mut self.conns[id], pipeline.applied());
+        let mut read = Read {
+            config: cx.config,
+            tree: pipeline.tree(),
+            watches: &mut self.watches,
+            cache: &mut self.cache,
+            ids: &conn.ids,
+            conn: id,
+            session: conn.session,
+        };
+        let out = &mut cx.effects.bytes;
+        let start = out.len();
+        // The events that a client has missed are sent before the reply to its setWatches.
+        let watches_set = matches!(op, Op::SET_WATCHES | Op::SET_WATCHES2).then(|| {
+            let request = SetWatchesRequest::decode(&mut body, op == Op::SET_WATCHES2)?;
+            let (events, result) = read.set_watches(&request, out);
+            conn.stats.sent += events;
+            self.stats.sent += events;
+            result
+        });
+        let at = frame::begin(out);
+        let body_at = out.len() + ReplyHeader::BYTES;
+        let echo = if op == Op::PING { xid::PING } else { xid };
+        ReplyHeader { xid: echo, zxid, code: Code::OK }.encode(out);
+        let result = watches_set.unwrap_or_else(|| read.answer(op, &mut body, out));
+        if let Err(Refused { code, keep_body }) = result {
+            if !keep_body {
+                out.truncate(body_at);
+            }
+            out[body_at - 4..body_at].copy_from_slice(&code.0.to_be_bytes());
+        }
+        frame::end(out, at);
+        cx.effects.send(id, start);
+        self.stats.answered(cx.now, cx.now.mono_ms);
+        conn.stats.answered(cx.now, cx.now.mono_ms, letters(op), xid, zxid);
+    }
+
+    /// Sends a reply at once.
+    pub(super) fn answer(
+        &mut self,
+        cx: &mut Cx<'_>,
+        id: ConnId,
+        to: RequestHeader,
+        zxid: Zxid,
+        code: Code,
+        body: &[u8],
+    ) {
+        let header = ReplyHeader { xid: to.xid, zxid, code };
+        self.send_reply(cx, id, header, body, (letters(to.op), cx.now.mono_ms));
+    }
+
+    /// The last argument is for the statistics: the operation's letters, and when the request arrived.
+    pub(super) fn send_reply(
+        &mut self,
+        cx: &mut Cx<'_>,
+        id: ConnId,
+        header: ReplyHeader,
+        body: &[u8],
+        (op, arrived_ms): (&'static str, i64),
+    ) {
+        let out = &mut cx.effects.bytes;
+        let start = frame::begin(out);
+        header.encode(out);
+        out.extend_from_slice(body);
+        frame::end(out, start);
+        cx.effects.send(id, start);
+        self.stats.answered(cx.now, arrived_ms);
+        self.conns[id].stats.answered(cx.now, arrived_ms, op, header.xid, header.zxid);
+    }
+
+    /// Answers with an error after the connection's earlier requests, without a txn.
+    pub(super) fn refuse(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &Pipeline,
+        id: ConnId,
+        header: RequestHeader,
+        code: Code,
+    ) {
+        self.conns[id].waiting.push_back(Waiting::Refused(header, code));
+        self.drain(cx, pipeline, id);
+    }
+
+    /// Answers a connection's waiting requests, up to its next write or unconfirmed sync.
+    pub(super) fn drain(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, id: ConnId) {
+        while let conn = &mut self.conns[id]
+            && conn.phase == Phase::Open
+            && !matches!(conn.waiting.front(), Some(Waiting::Write | Waiting::Sync(_)))
+        {
+            match conn.waiting.pop_front() {
+                Some(Waiting::Refused(header, code)) => {
+                    conn.outstanding -= u32::from(header.xid > 0);
+                    self.answer(cx, id, header, pipeline.applied(), code, &[]);
+                }
+                Some(Waiting::Frame(bytes)) => {
+                    let frame = Frame::decode(&bytes).expect("it was decoded before it was queued");
+                    conn.waiting_bytes -= bytes.len();
+                    conn.outstanding -= u32::from(frame.header.xid > 0);
+                    match frame.header.op {
+                        Op::CLOSE_SESSION => self.answer_close(cx, pipeline, id, frame.header),
+                        _ => self.read(cx, pipeline, id, frame),
+                    }
+                }
+                _ => break,
+            }
+        }
+        self.resume_if_possible(cx, pipeline, id);
+    }
+
+    /// A frame above the limit, whose body the shell skips. Apache's server closes the connection. Here
+    /// the client's caller sees the same error, and the connection stays.
+    pub fn on_oversized(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        id: ConnId,
+        head: &[u8],
+    ) {
+        let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
+            return;
+        };
+        conn.stats.received += 1;
+        self.stats.received += 1;
+        let Some(frame) = Frame::decode(head).filter(|_| conn.phase == Phase::Open) else {
+            return self.close(cx, id);
+        };
+        if !self.touch(pipeline, id) {
+            return;
+        }
+        if self.must_throttle(cx, pipeline) {
+            return self.throttle(cx, pipeline, id, &frame, Some(Code::CONNECTION_LOSS));
+        }
+        self.conns[id].outstanding += u32::from(frame.header.xid > 0);
+        self.refuse(cx, pipeline, id, frame.header, Code::CONNECTION_LOSS);
+    }
+
+    /// Whether a connection's requests must not be read, because of its own queue or the server's.
+    fn is_overloaded(&self, cx: &Cx<'_>, pipeline: &Pipeline, id: ConnId) -> bool {
+        let crowded =
+            pipeline.pending().len().max(self.throttled.len()) > cx.config.outstanding_max;
+        self.conns[id].is_full() || (crowded && self.conns[id].outstanding > 0)
+    }
+
+    pub(super) fn pause_if_needed(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, id: ConnId) {
+        if !self.conns[id].paused && self.is_overloaded(cx, pipeline, id) {
+            self.conns[id].paused = true;
+            cx.push(Effect::Pause { conn: id });
+        }
+    }
+
+    pub(super) fn resume_if_possible(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, id: ConnId) {
+        let conn = &self.conns[id];
+        if conn.paused && conn.proving.is_none() && !self.is_overloaded(cx, pipeline, id) {
+            self.conns[id].paused = false;
+            cx.push(Effect::Resume { conn: id });
+        }
+    }
+}

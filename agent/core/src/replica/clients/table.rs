@@ -1,0 +1,137 @@
+//! The table of connections, and what operators see of them.
+
+use std::ops::{Index, IndexMut};
+
+use crate::conn::{Conn, ConnStats};
+use crate::ids::{Client, ConnId};
+use crate::time::Now;
+
+/// All connections, by their numbers. Indexing is for a connection that is known to exist.
+#[derive(Debug, Default)]
+pub(super) struct Conns {
+    slots: Vec<Option<Conn>>,
+    count: usize,
+    /// Connections that were ever opened.
+    serial: u64,
+}
+
+impl Conns {
+    pub fn len(&self) -> usize {
+        self.count
+    }
+
+    /// Every number that may be in use.
+    pub fn ids(&self) -> impl Iterator<Item = ConnId> + use<> {
+        (0..self.slots.len() as u32).map(ConnId)
+    }
+
+    pub fn open(&mut self, id: ConnId, new: impl FnOnce(Client) -> Conn) -> &mut Conn {
+        let at = id.0 as usize;
+        if self.slots.len() <= at {
+            self.slots.resize_with(at + 1, || None);
+        }
+        assert!(self.slots[at].is_none(), "connection {at} is opened twice");
+        self.serial += 1;
+        self.count += 1;
+        self.slots[at].insert(new(Client { conn: id, serial: self.serial }))
+    }
+
+    pub fn remove(&mut self, id: ConnId) -> Option<Conn> {
+        self.slots.get_mut(id.0 as usize)?.take().inspect(|_| self.count -= 1)
+    }
+
+    pub fn get(&self, id: ConnId) -> Option<&Conn> {
+        self.slots.get(id.0 as usize)?.as_ref()
+    }
+
+    pub fn get_mut(&mut self, id: ConnId) -> Option<&mut Conn> {
+        self.slots.get_mut(id.0 as usize)?.as_mut()
+    }
+
+    /// The client's connection, unless it is gone.
+    pub fn of(&mut self, client: Client) -> Option<&mut Conn> {
+        self.get_mut(client.conn).filter(|conn| conn.client == client)
+    }
+
+    pub fn reset_stats(&mut self) {
+        self.slots.iter_mut().flatten().for_each(|conn| conn.stats.reset());
+    }
+
+    pub fn status(&self, id: ConnId) -> Option<ConnStatus<'_>> {
+        let &Conn { session, timeout_ms, outstanding, paused, ref stats, .. } = self.get(id)?;
+        Some(ConnStatus { session, timeout_ms, outstanding, paused, stats })
+    }
+}
+
+impl Index<ConnId> for Conns {
+    type Output = Conn;
+
+    fn index(&self, id: ConnId) -> &Conn {
+        self.get(id).expect("a connection stays until the shell reports its end")
+    }
+}
+
+impl IndexMut<ConnId> for Conns {
+    fn index_mut(&mut self, id: ConnId) -> &mut Conn {
+        self.get_mut(id).expect("a connection stays until the shell reports its end")
+    }
+}
+
+/// One connection, for `cons`.
+#[derive(Clone, Debug)]
+pub struct ConnStatus<'a> {
+    /// Its session, or 0.
+    pub session: i64,
+    /// The negotiated timeout in ms.
+    pub timeout_ms: i32,
+    /// Requests that are not answered yet.
+    pub outstanding: u32,
+    /// Whether reading from it is paused.
+    pub paused: bool,
+    /// Its counters.
+    pub stats: &'a ConnStats,
+}
+
+/// Counters since the start or the last `srst`. Latencies are in ms.
+#[derive(Clone, Debug, Default)]
+pub struct ServerStats {
+    /// Frames received.
+    pub received: u64,
+    /// Frames sent.
+    pub sent: u64,
+    /// The smallest latency of a request; `i64::MAX` before the first.
+    pub min_latency_ms: i64,
+    /// The largest latency of a request.
+    pub max_latency_ms: i64,
+    /// The sum of all latencies.
+    pub total_latency_ms: i64,
+    /// Requests measured.
+    pub count: u64,
+    /// Failed authentications; `srst` keeps this.
+    pub auth_failed: u64,
+    /// Sessions that timed out; `srst` keeps this.
+    pub sessions_expired: u64,
+    /// When the replica started, on the monotonic clock.
+    pub started_ms: i64,
+}
+
+impl ServerStats {
+    pub(super) fn new(started_ms: i64) -> ServerStats {
+        ServerStats { min_latency_ms: i64::MAX, started_ms, ..ServerStats::default() }
+    }
+
+    pub(super) fn reset(&mut self) {
+        let ServerStats { auth_failed, sessions_expired, started_ms, .. } = *self;
+        *self = ServerStats { auth_failed, sessions_expired, ..ServerStats::new(started_ms) };
+    }
+
+    #[inline]
+    pub(super) fn answered(&mut self, now: Now, arrived_ms: i64) {
+        let latency_ms = now.mono_ms - arrived_ms;
+        self.sent += 1;
+        self.count += 1;
+        self.total_latency_ms += latency_ms;
+        self.min_latency_ms = self.min_latency_ms.min(latency_ms);
+        self.max_latency_ms = self.max_latency_ms.max(latency_ms);
+    }
+}

@@ -1,0 +1,94 @@
+//! The request throttle: while the configured number of txns is pending, all requests of open sessions
+//! wait here, in their order of arrival.
+//!
+//! It is off by default. A waiting request counts towards the limits of its connection.
+
+use zk_wire::{Code, Op};
+
+use super::Clients;
+use super::request::Frame;
+use super::upstream::Upstream;
+use crate::conn::SessionScope;
+use crate::ids::ConnId;
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::Pipeline;
+
+/// A waiting request. It is dropped when its connection closes.
+#[derive(Debug)]
+pub(super) struct Throttled {
+    conn: ConnId,
+    op: Op,
+    arrived_ms: i64,
+    frame: Box<[u8]>,
+    /// The reply, if it is already known.
+    refused: Option<Code>,
+}
+
+impl Clients {
+    #[inline]
+    pub(super) fn must_throttle(&self, cx: &Cx<'_>, pipeline: &Pipeline) -> bool {
+        let max = cx.config.throttle_requests_max;
+        max != 0
+            && !self.are_read_only()
+            && (pipeline.pending().len() >= max || !self.throttled.is_empty())
+    }
+
+    pub(super) fn throttle(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &Pipeline,
+        id: ConnId,
+        frame: &Frame<'_>,
+        refused: Option<Code>,
+    ) {
+        let conn = &mut self.conns[id];
+        conn.outstanding += u32::from(frame.header.xid > 0);
+        conn.throttled += 1;
+        conn.waiting_bytes += frame.bytes.len();
+        let (op, arrived_ms, frame) = (frame.header.op, cx.now.mono_ms, frame.bytes.into());
+        self.throttled.push_back(Throttled { conn: id, op, arrived_ms, frame, refused });
+        self.pause_if_needed(cx, pipeline, id);
+    }
+
+    /// Executes waiting requests until the limit is reached again.
+    pub fn release_throttled(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+    ) {
+        while pipeline.pending().len() < cx.config.throttle_requests_max {
+            let Some(next) = self.throttled.pop_front() else { return };
+            let (id, conn) = (next.conn, &mut self.conns[next.conn]);
+            conn.throttled -= 1;
+            conn.waiting_bytes -= next.frame.len();
+            if conn.scope == SessionScope::Ended {
+                continue;
+            }
+            let waited_ms = cx.now.mono_ms - next.arrived_ms;
+            let is_stale = waited_ms > i64::from(conn.timeout_ms) && next.op != Op::CLOSE_SESSION;
+            if is_stale && cx.config.throttle_drops_late {
+                self.close(cx, id);
+                continue;
+            }
+            let wait_max_ms = cx.config.throttled_op_wait_ms;
+            let is_exempt = matches!(next.op, Op::PING | Op::CLOSE_SESSION);
+            let is_late = wait_max_ms > 0 && waited_ms > wait_max_ms && !is_exempt;
+            let frame = Frame::decode(&next.frame).expect("it was decoded before it was queued");
+            if let Some(code) = next.refused.or(is_late.then_some(Code::THROTTLED_OP)) {
+                self.refuse(cx, pipeline, id, frame.header, code);
+            } else {
+                conn.outstanding -= u32::from(frame.header.xid > 0);
+                self.execute(cx, pipeline, up, id, frame);
+            }
+            self.resume_if_possible(cx, pipeline, id);
+        }
+    }
+
+    /// Drops a connection's waiting requests. Returns whether one of them was a closeSession.
+    pub(super) fn drop_throttled(&mut self, id: ConnId) -> bool {
+        let closes = self.throttled.iter().any(|it| it.conn == id && it.op == Op::CLOSE_SESSION);
+        self.throttled.retain(|it| it.conn != id);
+        closes
+    }
+}

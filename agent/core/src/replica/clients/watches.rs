@@ -1,0 +1,84 @@
+//! Sends watch events. They are encoded before the reply to the write that causes them, so that no
+//! client sees a change before its event.
+
+use zk_wire::watch::event;
+use zk_wire::{Zxid, path, perms};
+
+use super::Clients;
+use crate::conn::Phase;
+use crate::effect::Effect;
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::{Change, Watchers};
+use crate::request::read::put_event;
+use crate::session::auth::permitted;
+use crate::tree::DataTree;
+use crate::tree::watch_table::mark;
+
+/// The watches that a change of the znode itself fires.
+const OF_ZNODE: u32 = mark::DATA | mark::PERSISTENT | mark::RECURSIVE;
+/// The watches that a change of its children fires.
+const OF_CHILDREN: u32 = mark::CHILD | mark::PERSISTENT;
+
+#[derive(Clone, Copy)]
+struct Notification<'a> {
+    kind: i32,
+    path: &'a str,
+    /// Only clients that this ACL list lets read are notified.
+    acl: u32,
+    zxid: Zxid,
+}
+
+impl Watchers for Clients {
+    fn fire(
+        &mut self,
+        cx: &mut Cx<'_>,
+        tree: &DataTree,
+        zxid: Zxid,
+        what: Change,
+        path: &str,
+        acl: u32,
+    ) {
+        if self.watches.is_empty() {
+            return;
+        }
+        let kind = match what {
+            Change::Created => event::CREATED,
+            Change::Deleted => event::DELETED,
+            Change::DataChanged => event::DATA_CHANGED,
+        };
+        let notification = Notification { kind, path, acl, zxid };
+        self.watches.begin();
+        self.notify(cx, tree, notification, OF_ZNODE);
+        match what {
+            Change::DataChanged => return,
+            // In the same firing, so that a client with both kinds of watch gets one event.
+            Change::Deleted => self.notify(cx, tree, notification, OF_CHILDREN),
+            Change::Created => {}
+        }
+        let path = path::parent(path).filter(|parent| !parent.is_empty()).unwrap_or("/");
+        let Some(parent) = tree.find(path) else { return };
+        let (kind, acl) = (event::CHILDREN_CHANGED, tree.node(parent).acl);
+        self.watches.begin();
+        self.notify(cx, tree, Notification { kind, path, acl, zxid }, OF_CHILDREN);
+    }
+}
+
+impl Clients {
+    /// Fires the watches with these marks. All receivers share one encoding of the event.
+    fn notify(&mut self, cx: &mut Cx<'_>, tree: &DataTree, what: Notification<'_>, marks: u32) {
+        let watchers = self.watches.fire(what.path, marks, marks & mark::RECURSIVE != 0);
+        if watchers.is_empty() {
+            return;
+        }
+        let frames = cx.encode(|out| put_event(out, what.zxid, what.kind, what.path));
+        for id in watchers {
+            let Some(conn) = self.conns.get_mut(*id) else { continue };
+            let may_read = permitted(cx.config, &tree.acls, what.acl, perms::READ, &conn.ids);
+            if may_read && conn.phase != Phase::Closing {
+                conn.stats.sent += 1;
+                self.stats.sent += 1;
+                cx.push(Effect::Send { conn: *id, frames: frames.clone() });
+            }
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! Hands a client's write or sync on: to the pipeline, or on a learner to the leader.
+
+use zk_wire::header::RequestHeader;
+use zk_wire::jute::Reader;
+use zk_wire::multi::{SubRequest, SubRequests};
+use zk_wire::request::{CreateRequest, PathVersionRequest, SetAclRequest, SetDataRequest};
+use zk_wire::{Code, Op};
+
+use super::Clients;
+use super::request::Frame;
+use super::upstream::Upstream;
+use crate::audit::Audited;
+use crate::conn::{Conn, Waiting};
+use crate::ids::ConnId;
+use crate::pending::Request;
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::{Pipeline, Write};
+use crate::tree::quota;
+
+impl Clients {
+    /// A write is prepared at once, whatever waits before it, and is answered in order.
+    pub(super) fn write(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        frame: Frame<'_>,
+    ) {
+        let (Frame { header, body, .. }, op) = (frame.clone(), frame.header.op);
+        if !pipeline.disk_has_room() {
+            self.refuse(cx, pipeline, id, header, Code::SYSTEM_ERROR);
+            if op == Op::CLOSE_SESSION {
+                self.close(cx, id);
+            }
+            return;
+        }
+        let no_ephemerals = self.check_ephemerals(cx, pipeline, up, id, frame);
+        let Conn { client, session, ref ids, peer, .. } = self.conns[id];
+        let mut request = Request::new(Some(client), header, cx.now);
+        if cx.config.audit {
+            // As in Apache's server, the client's own server writes the audit log.
+            request.audited = Audited::of(op, body.clone(), ids, peer);
+        }
+        let rejected = if !up.duty().forwards() {
+            let refused = self.session_error(cx.config, pipeline, op, session, None);
+            let write = Write { request, session, ids, no_ephemerals };
+            let malformed = pipeline.write(cx, up, write, body, refused).err();
+            malformed.map(|request| (request, Code::MARSHALLING_ERROR))
+        } else if let Err(code) = check_for_leader(op, body.clone(), up.has_apache_member()) {
+            Some((request, code))
+        } else {
+            // The leader refuses an ephemeral of a local session as if the session had expired.
+            request.refused = no_ephemerals;
+            up.forward(cx, request, session, ids, body.rest());
+            None
+        };
+        let Some((request, code)) = rejected else {
+            return self.conns[id].waiting.push_back(Waiting::Write);
+        };
+        if let Some(audited) = request.audited {
+            cx.effects.audit(audited.lines(session, None));
+        }
+        self.refuse(cx, pipeline, id, header, code);
+    }
+
+    /// Asks for the connection's session to be created in the whole ensemble.
+    pub(super) fn create_session(
+        &self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+    ) {
+        let Conn { client, session, timeout_ms, ref ids, .. } = self.conns[id];
+        let header = RequestHeader { xid: 0, op: Op::CREATE_SESSION };
+        let request = Request::new(Some(client), header, cx.now);
+        if up.duty().forwards() {
+            up.forward(cx, request, session, ids, &timeout_ms.to_be_bytes());
+        } else {
+            pipeline.create_session(cx, up, Write::new(request, session), timeout_ms);
+        }
+    }
+
+    /// Closes the session of a connection that is gone.
+    pub(super) fn close_session_of(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        conn: &Conn,
+    ) {
+        self.locals.table.remove(conn.session);
+        let alive = pipeline.sessions().find(conn.session).is_some_and(|session| !session.closing);
+        if !alive || !pipeline.disk_has_room() {
+            return;
+        }
+        if up.duty().forwards() {
+            let header = RequestHeader { xid: 0, op: Op::CLOSE_SESSION };
+            up.forward(cx, Request::new(Some(conn.client), header, cx.now), conn.session, &[], &[]);
+        } else {
+            pipeline.close_session(cx, up, conn.session);
+        }
+    }
+
+    /// A sync in an ensemble waits until a quorum has confirmed the leader.
+    pub(super) fn sync(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        frame: &Frame<'_>,
+    ) {
+        let conn = &mut self.conns[id];
+        conn.waiting_bytes += frame.bytes.len();
+        conn.waiting.push_back(Waiting::Sync(frame.bytes.into()));
+        if up.duty().forwards() {
+            let request = Request::new(Some(conn.client), frame.header, cx.now);
+            up.forward(cx, request, conn.session, &conn.ids, frame.body.rest());
+        } else {
+            up.begin_sync(cx, pipeline, conn.client);
+            self.answer_synced(cx, pipeline, up);
+        }
+    }
+}
+
+/// Refuses a write that would stop an Apache leader. For a malformed body that leader proposes an error
+/// with a zxid that is already committed, and then commits nothing more. It also commits quotas that
+/// make its own members exit.
+fn check_for_leader(op: Op, mut body: Reader<'_>, apache: bool) -> Result<(), Code> {
+    let check = |path: Option<&str>, data: Option<&[u8]>| match path {
+        Some(path) if apache && quota::breaks_apache(path, data) => Err(Code::BAD_ARGUMENTS),
+        _ => Ok(()),
+    };
+    let create = |request: CreateRequest<'_>| check(request.path.as_deref(), request.data);
+    let set = |request: SetDataRequest<'_>| check(request.path.as_deref(), request.data);
+    let reader = &mut body;
+    let checked = match op {
+        Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER => {
+            CreateRequest::decode(reader).map(create)
+        }
+        Op::CREATE_TTL => CreateRequest::decode_ttl(reader).map(create),
+        Op::DELETE => PathVersionRequest::decode(reader).map(|_| Ok(())),
+        Op::SET_DATA => SetDataRequest::decode(reader).map(set),
+        Op::SET_ACL => SetAclRequest::decode(reader).map(|_| Ok(())),
+        Op::MULTI if apache => {
+            let mut requests = SubRequests::new(body);
+            // A malformed multi does no harm: its error gets a zxid of its own.
+            while let Ok(Some(request)) = requests.read_next() {
+                match request {
+                    SubRequest::Create(_, request) => create(request)?,
+                    SubRequest::SetData(request) => set(request)?,
+                    _ => {}
+                }
+            }
+            return Ok(());
+        }
+        _ => return Ok(()),
+    };
+    checked.unwrap_or(Err(Code::MARSHALLING_ERROR))
+}

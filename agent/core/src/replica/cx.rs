@@ -1,0 +1,49 @@
+//! What every part of the replica gets during a step: the time, the settings and the list of effects.
+
+use std::ops::Range;
+
+use zk_wire::Zxid;
+
+use crate::config::Config;
+use crate::effect::{Effect, Effects, Level};
+use crate::ids::PeerId;
+use crate::time::Now;
+use crate::zab::packet;
+
+/// The context of one step.
+pub struct Cx<'a> {
+    pub now: Now,
+    pub config: &'a Config,
+    pub effects: &'a mut Effects,
+}
+
+impl Cx<'_> {
+    pub fn reborrow(&mut self) -> Cx<'_> {
+        Cx { now: self.now, config: self.config, effects: self.effects }
+    }
+
+    pub fn push(&mut self, effect: Effect) {
+        self.effects.list.push(effect);
+    }
+
+    pub fn log(&mut self, level: Level, line: impl Into<String>) {
+        self.effects.log(level, line.into());
+    }
+
+    /// Lets `encode` add to the bytes of the effects, and returns the range that it added.
+    pub fn encode(&mut self, encode: impl FnOnce(&mut Vec<u8>)) -> Range<usize> {
+        let start = self.effects.bytes.len();
+        encode(&mut self.effects.bytes);
+        start..self.effects.bytes.len()
+    }
+
+    /// Sends the bytes that `encode` writes to a peer.
+    pub fn send_peer(&mut self, peer: PeerId, encode: impl FnOnce(&mut Vec<u8>)) {
+        let start = self.encode(encode).start;
+        self.effects.send_peer(peer, start);
+    }
+
+    pub fn send_packet(&mut self, peer: PeerId, kind: i32, zxid: Zxid, data: Option<&[u8]>) {
+        self.send_peer(peer, |out| packet::put(kind, zxid, data, out));
+    }
+}

@@ -1,0 +1,75 @@
+//! Which members run Apache's server. While one does, nothing is committed that it cannot take.
+//!
+//! Our servers recognise each other by the mark of `zab::kin`, which a leader and a learner exchange.
+//! Each server remembers the kind of the members that it has met since its start. A member that it has
+//! not met may be Apache's, unless the ensemble has an agreed id: only our voters agree on one.
+
+use std::collections::BTreeMap;
+
+use zk_wire::Code;
+
+use crate::effect::Level;
+use crate::members::{Known, Sid};
+use crate::replica::cx::Cx;
+
+/// The largest request that Apache's servers accept, in bytes. `jute.maxbuffer` in `zoo.cfg` does not
+/// change it; only a system property on each of them does.
+const REQUEST_BYTES_MAX: usize = 0xf_ffff;
+/// Bytes of a request's header.
+const HEADER_BYTES: usize = 8;
+/// Pause between two warnings, in ms.
+const WARNING_PAUSE_MS: i64 = 60_000;
+
+/// A member that is Apache's or may be, and words for which of the two.
+pub type Suspect = (Sid, &'static str);
+
+#[derive(Debug, Default)]
+pub struct Kinds {
+    /// Whether each server that was met is ours.
+    met: BTreeMap<Sid, bool>,
+    /// `met` holds a `false`.
+    any_apache: bool,
+    next_warning_ms: i64,
+}
+
+impl Kinds {
+    pub fn meet(&mut self, sid: Sid, is_ours: bool) {
+        if sid >= 0 {
+            self.met.insert(sid, is_ours);
+            self.any_apache = self.met.values().any(|is_ours| !is_ours);
+        }
+    }
+
+    pub fn find_apache(&self, me: Sid, known: &Known, id_agreed: bool) -> Option<Suspect> {
+        if id_agreed && !self.any_apache {
+            return None;
+        }
+        let members = known.both().flat_map(|members| members.servers.keys());
+        members.filter(|sid| **sid != me).find_map(|sid| match self.met.get(sid) {
+            Some(true) => None,
+            Some(false) => Some((*sid, "is Apache's")),
+            None if id_agreed => None,
+            None => Some((*sid, "was not met yet and may be Apache's")),
+        })
+    }
+
+    /// Refuses a write that is too large for Apache's servers, with the error that their clients see. A
+    /// member that cannot read a txn leaves the ensemble and cannot return.
+    pub fn refuse(&mut self, cx: &mut Cx<'_>, (sid, what): Suspect, body_bytes: usize) -> Code {
+        if cx.now.mono_ms >= self.next_warning_ms {
+            self.next_warning_ms = cx.now.mono_ms + WARNING_PAUSE_MS;
+            let line = format!(
+                "ensemble: write_refused bytes={} reason=\"server {sid} {what}, and Apache's \
+                 servers take {REQUEST_BYTES_MAX} at most; larger writes are possible when all \
+                 members are zk-agent\"",
+                HEADER_BYTES + body_bytes
+            );
+            cx.log(Level::Warn, line);
+        }
+        Code::CONNECTION_LOSS
+    }
+}
+
+pub fn is_too_large(body_bytes: usize) -> bool {
+    HEADER_BYTES + body_bytes > REQUEST_BYTES_MAX
+}

@@ -1,0 +1,103 @@
+//! What a leader or a learner works with, and how it gives up its role or a connection.
+
+use zk_wire::DecodeError;
+
+use super::peers::Peers;
+use crate::load::Recovered;
+use crate::members::{Members, Sid};
+use crate::replica::clients::Clients;
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::Pipeline;
+
+/// The rest of the replica, lent to the role for one step.
+pub struct Host<'a> {
+    pub cx: Cx<'a>,
+    pub peers: &'a mut Peers,
+    pub pipeline: &'a mut Pipeline,
+    pub clients: &'a mut Clients,
+}
+
+impl Host<'_> {
+    pub fn now_ms(&self) -> i64 {
+        self.cx.now.mono_ms
+    }
+
+    pub fn save_epochs(&mut self, accepted: i64, current: i64) {
+        self.peers.epochs.save(&mut self.cx, accepted, current);
+    }
+
+    /// See [`Membership::activate`](super::membership::Membership::activate).
+    pub fn activate(&mut self, members: Members, leader: Option<Sid>) -> bool {
+        self.peers.members.activate(&mut self.cx, &mut self.peers.voting, members, leader)
+    }
+
+    pub fn show_members(&mut self) {
+        self.pipeline.show_members(&self.peers.known().committed, self.cx.now);
+    }
+
+    /// Replaces the state with one from the disk or from a leader.
+    pub fn install(&mut self, Recovered { tree, sessions, history, .. }: Recovered) {
+        let last = tree.last_zxid();
+        self.peers.history = if history.last() == last { history } else { history.emptied(last) };
+        self.pipeline.install(tree, sessions);
+        self.clients.on_tree_replaced();
+        self.peers.members.on_loaded(self.pipeline, self.cx.now);
+    }
+}
+
+/// The server leaves its role and looks for a leader, for this reason.
+#[derive(Debug)]
+pub struct Leave(pub String);
+
+/// The result of anything that may end the role.
+pub type RoleResult = Result<(), Leave>;
+
+pub fn leave(why: impl Into<String>) -> RoleResult {
+    Err(Leave(why.into()))
+}
+
+/// Why no further packet of a connection is handled.
+#[derive(Debug)]
+pub enum Stop {
+    /// The peer is at fault, and its connection is closed.
+    Close(String),
+    Leave(Leave),
+}
+
+pub type PacketResult = Result<(), Stop>;
+
+pub fn refuse(why: impl Into<String>) -> PacketResult {
+    Err(Stop::Close(why.into()))
+}
+
+impl From<Leave> for Stop {
+    fn from(leave: Leave) -> Stop {
+        Stop::Leave(leave)
+    }
+}
+
+impl From<String> for Stop {
+    fn from(why: String) -> Stop {
+        Stop::Close(why)
+    }
+}
+
+impl From<&str> for Stop {
+    fn from(why: &str) -> Stop {
+        Stop::Close(why.to_owned())
+    }
+}
+
+impl From<DecodeError> for Stop {
+    fn from(error: DecodeError) -> Stop {
+        Stop::Close(error.to_string())
+    }
+}
+
+/// The remedy that a leader and a learner log when two servers have one id.
+pub fn duplicate_id(sid: Sid) -> String {
+    format!(
+        "two servers have the id {sid}: give the newcomer its own number in the file myid, and a line \
+         server.N of its own at every member, or stop it"
+    )
+}

@@ -1,0 +1,111 @@
+//! Which learners a leader admits: not one with another ensemble's data, and not two with one id.
+//!
+//! **The ensemble's id.** At first no server has one. A serving leader that is connected to all voters,
+//! all of them ours, hands one out: one that any of them has, or else a new one. Each server stores it
+//! and answers. When every voter has it, it is agreed, and each stores that too. So once one server has
+//! an agreed id, every server that could hand out another has it too. Servers with different agreed ids
+//! refuse each other; servers without one, and Apache's, are accepted.
+//!
+//! **Duplicate server ids.** Two processes with one id would make the leader count a false quorum. A new
+//! connection replaces the old one unless that one was active just now. A process that has exited has
+//! closed its connection, and a host that lost power was silent for long enough. At worst a legitimate
+//! server is refused once.
+
+use zk_wire::Zxid;
+
+use super::Leader;
+use super::follower::Follower;
+use crate::ids::{Cluster, PeerId};
+use crate::members::Sid;
+use crate::replica::ensemble::host::{Host, PacketResult, duplicate_id, refuse};
+use crate::zab::epoch::first_zxid;
+use crate::zab::kin;
+use crate::zab::packet::{PROTOCOL, kind};
+
+/// A learner that has sent something this recently is active, in ms; see [`kin::PING_MS`].
+const ACTIVE_MS: i64 = 1_000;
+
+impl Leader {
+    /// Refuses a learner of another ensemble, and sends it our id so that it can log the reason.
+    pub(super) fn check_ensemble(
+        &self,
+        host: &mut Host<'_>,
+        peer: PeerId,
+        sid: Sid,
+        theirs: Cluster,
+    ) -> PacketResult {
+        host.peers.check_id(host.cx.now, sid, theirs).or_else(|why| {
+            let mut data = PROTOCOL.to_be_bytes().to_vec();
+            kin::put(host.peers.id, &mut data);
+            host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
+            refuse(why)
+        })
+    }
+
+    /// Closes a learner's older connections. If one of them is active, refuses the learner instead.
+    pub(super) fn check_duplicate(
+        &mut self,
+        host: &mut Host<'_>,
+        peer: PeerId,
+        sid: Sid,
+        extensions: u32,
+    ) -> PacketResult {
+        let older = self.peers_where(|f| f.sid == sid && sid >= 0);
+        // Apache's learners are pinged only every half tick.
+        let apache_ms = ACTIVE_MS.max(host.peers.limits.tick_ms / 2 + ACTIVE_MS / 2);
+        let is_active = |f: &Follower| {
+            host.now_ms() < f.heard_ms + if f.supports(kin::PINGS) { ACTIVE_MS } else { apache_ms }
+        };
+        if sid == self.me || older.iter().any(|other| is_active(&self.learners[other])) {
+            if extensions & kin::TWINS != 0 {
+                let mut data = PROTOCOL.to_be_bytes().to_vec();
+                kin::put_refusal(&mut data);
+                host.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
+            }
+            let holder = if sid == self.me { "this server" } else { "a server that follows" };
+            return refuse(format!("{}; {holder} has it already", duplicate_id(sid)));
+        }
+        // What the server acknowledged on an older connection may be truncated on this one.
+        for other in older {
+            self.drop_learner(host, other, "the server has connected anew");
+        }
+        Ok(())
+    }
+
+    /// Takes the next step towards an agreed id, and sends the id to the learners that lack it.
+    pub(super) fn agree_on_id(&mut self, host: &mut Host<'_>) {
+        if let Some(next) = self.next_id(host) {
+            host.peers.save_id(&mut host.cx, next);
+        }
+        let (ours, round) = (host.peers.id, self.round);
+        for (peer, follower) in self.learners.iter_mut().filter(|_| ours.id != 0) {
+            let lacks = follower.id.is_some_and(|theirs| theirs != ours && !theirs.agreed);
+            if lacks && follower.serves() && follower.id_sent.is_none() {
+                let mut data = Vec::new();
+                kin::put_cluster(ours, &mut data);
+                host.cx.send_packet(*peer, kind::PING, host.pipeline.logged(), Some(&data));
+                follower.pings.push_back(round);
+                follower.id_sent = Some((ours, follower.pings.len()));
+            }
+        }
+    }
+
+    fn next_id(&self, host: &Host<'_>) -> Option<Cluster> {
+        let ours = Some(host.peers.id).filter(|ours| !ours.agreed)?;
+        let serving = self.learners.values().filter(|f| f.serves());
+        let theirs = serving.filter_map(|f| Some((f.sid, f.id?)));
+        if let Some((_, agreed)) = theirs.clone().find(|(_, id)| id.agreed) {
+            return Some(agreed);
+        }
+        let of = |sid| theirs.clone().find(|(other, _)| *other == sid).map(|(_, id)| id);
+        let electorate = host.peers.electorate();
+        let voters: Vec<Cluster> =
+            electorate.voters().filter(|sid| *sid != self.me).map(of).collect::<Option<_>>()?;
+        if ours.id != 0 {
+            return voters.iter().all(|id| *id == ours).then_some(Cluster { agreed: true, ..ours });
+        }
+        let known = theirs.map(|(_, theirs)| theirs.id).find(|id| *id != 0);
+        let fresh = host.cx.config.ensemble.as_ref()?.fresh_cluster;
+        Some(Cluster { id: known.unwrap_or(fresh), agreed: false })
+    }
+}

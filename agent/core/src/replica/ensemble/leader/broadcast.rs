@@ -1,0 +1,144 @@
+//! An established leader proposes txns, counts acknowledgements and commits.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use zk_wire::Zxid;
+
+use super::Leader;
+use super::follower::Follower;
+use crate::bugs::{self, Bug};
+use crate::effect::Effect;
+use crate::ids::PeerId;
+use crate::members::{Electorate, Known, Sid};
+use crate::replica::cx::Cx;
+use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, refuse};
+use crate::replica::ensemble::route::Route;
+use crate::zab::packet::{self, kind};
+
+impl Leader {
+    /// Sends a new txn to the followers. `txn` is a range of the effects' bytes.
+    pub fn propose(&mut self, cx: &mut Cx<'_>, zxid: Zxid, txn: Range<usize>) {
+        let bytes = cx.encode(|out| packet::put_within(kind::PROPOSAL, zxid, txn, out));
+        for (peer, follower) in self.learners.iter_mut().filter(|(_, f)| f.acknowledges()) {
+            follower.lag.get_or_insert((zxid, cx.now.mono_ms));
+            cx.push(Effect::SendPeer { peer: *peer, bytes: bytes.clone() });
+        }
+    }
+
+    /// A follower has all txns through this one on disk.
+    pub(super) fn on_ack(&mut self, host: &Host<'_>, peer: PeerId, zxid: Zxid) -> PacketResult {
+        let (follower, logged) = (self.follower(peer), host.pipeline.logged());
+        if zxid.counter() == 0 || zxid <= follower.acked {
+            return Ok(());
+        }
+        if zxid > logged {
+            return refuse(format!("it acknowledges {zxid}, and {logged} is the last proposal"));
+        }
+        follower.acked = zxid;
+        follower.lag.take_if(|(oldest, _)| *oldest <= zxid);
+        self.has_new_acks = true;
+        Ok(())
+    }
+
+    /// The largest value that a quorum has reached: the leader `own`, each follower `of` it.
+    pub(super) fn reached_by_quorum<T: Ord>(
+        &self,
+        electorate: &Electorate<'_>,
+        own: T,
+        of: impl Fn(&Follower) -> T,
+    ) -> Option<T> {
+        let followers = self.learners.values().filter(|f| f.acknowledges());
+        let mut values: Vec<(T, Sid)> =
+            followers.map(|f| (of(f), f.sid)).chain([(own, self.me)]).collect();
+        values.sort_unstable();
+        let mut sids = BTreeSet::new();
+        values.into_iter().rev().find_map(|(value, sid)| {
+            sids.insert(sid);
+            electorate.is_quorum(&sids).then_some(value)
+        })
+    }
+
+    /// The newest txn on the disks of a quorum.
+    fn on_quorum(&self, electorate: &Electorate<'_>, durable: Zxid) -> Option<Zxid> {
+        if bugs::on(Bug::CommitAlone) {
+            return Some(durable);
+        }
+        self.reached_by_quorum(electorate, durable, |f| f.acked)
+    }
+
+    /// How far to commit next. The old configuration commits the txns before a reconfig, both together
+    /// commit the reconfig by itself, and the new one commits the txns after it.
+    fn committable(&self, known: &Known, durable: Zxid, committed: Zxid) -> Option<Zxid> {
+        let by = |electorate| self.on_quorum(&electorate, durable).filter(|zxid| *zxid > committed);
+        match known.proposed.as_ref().map(|next| next.version) {
+            None => by(known.electorate()),
+            Some(at) if committed.0 + 1 < at => {
+                Some(by(known.committed.electorate())?.min(Zxid(at - 1)))
+            }
+            Some(at) => by(known.electorate()).and(Some(Zxid(at))).filter(|at| durable >= *at),
+        }
+    }
+
+    /// Commits and applies what a quorum has on disk.
+    pub(super) fn commit(&mut self, host: &mut Host<'_>) -> RoleResult {
+        if !self.serves() {
+            return self.advance(host);
+        }
+        while let before = host.pipeline.committed()
+            && let Some(zxid) =
+                self.committable(host.peers.known(), host.pipeline.durable(), before)
+        {
+            assert!(zxid <= host.pipeline.logged(), "{zxid} is acknowledged and was not proposed");
+            host.pipeline.commit(zxid);
+            let sent = self.answer_syncs_before(host, before, zxid);
+            match &host.peers.known().proposed {
+                Some(next) if next.version == zxid.0 => {
+                    self.commit_reconfig(host, sent, next.clone())?
+                }
+                Some(_) => self.send_commits(host, sent, zxid, -1),
+                None => {
+                    self.send_commits(host, sent, zxid, -1);
+                    break;
+                }
+            }
+        }
+        self.apply(host);
+        Ok(())
+    }
+
+    /// Sends the commits after `before` through `last`. For a reconfig, `leader` is the next leader.
+    pub(super) fn send_commits(&self, host: &mut Host<'_>, before: Zxid, last: Zxid, leader: Sid) {
+        let txns =
+            host.pipeline.pending().txns().filter(|(zxid, _)| *zxid > before && *zxid <= last);
+        for observers in [false, true] {
+            let receivers =
+                self.learners.iter().filter(|(_, f)| f.serves() && f.observer == observers);
+            let put = if observers { packet::put_inform } else { packet::put_commit };
+            let encode = |out: &mut Vec<u8>| {
+                txns.clone().for_each(|(zxid, txn)| put(zxid, txn, leader, out))
+            };
+            let mut encoded = None;
+            for (peer, _) in receivers {
+                let bytes = encoded.get_or_insert_with(|| host.cx.encode(encode)).clone();
+                host.cx.push(Effect::SendPeer { peer: *peer, bytes });
+            }
+        }
+    }
+
+    pub(super) fn apply(&mut self, host: &mut Host<'_>) {
+        let up = &mut Route::Leader(self, host.peers);
+        if host.clients.apply_committed(&mut host.cx, host.pipeline, up) {
+            self.on_applied(host);
+        }
+    }
+
+    /// Continues what has waited for txns to be applied.
+    pub(super) fn on_applied(&mut self, host: &mut Host<'_>) {
+        self.answer_syncs(host);
+        if self.serves() {
+            self.bring_up_waiting(host);
+            self.continue_rollover(host);
+        }
+    }
+}

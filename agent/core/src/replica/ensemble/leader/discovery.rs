@@ -1,0 +1,296 @@
+//! From the election to an established leader: three quorums report, promise and synchronise.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use zk_wire::Zxid;
+use zk_wire::jute::Reader;
+
+use super::follower::Stage;
+use super::pings::Clock;
+use super::{Leader, Phase};
+use crate::bugs::{self, Bug};
+use crate::effect::Level;
+use crate::ids::PeerId;
+use crate::members::{Electorate, Known, Sid};
+use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
+use crate::zab::epoch::first_zxid;
+use crate::zab::kin;
+use crate::zab::packet::{PROTOCOL, Packet, kind};
+
+/// How long a leader waits for its first learner, in ms: the others may have elected another server.
+const ALONE_MS: i64 = 2_000;
+
+/// The servers that have completed each step. The leader itself must be among them.
+#[derive(Debug, Default)]
+pub(super) struct Quorums {
+    /// The leader's current epoch and last zxid at its election.
+    own: (i64, Zxid),
+    elected_ms: i64,
+    reported: BTreeSet<Sid>,
+    promised: BTreeSet<Sid>,
+    /// The servers that have no txn which the leader lacks.
+    covered: BTreeSet<Sid>,
+    synced: BTreeSet<Sid>,
+}
+
+impl Quorums {
+    /// Whether a learner has txns that the leader lacks and that a quorum may have. If no quorum can have
+    /// them they were never committed, and the learner truncates them.
+    fn is_ahead(&mut self, known: &Known, sid: Sid, history: (i64, Zxid)) -> bool {
+        if history <= self.own {
+            self.covered.insert(sid);
+            return false;
+        }
+        known.electorate().is_quorum(&(&known.voters() - &self.covered))
+    }
+
+    fn is_synced(&self, electorate: &Electorate<'_>) -> bool {
+        electorate.is_quorum(&self.synced) || bugs::on(Bug::ServesEarly)
+    }
+}
+
+fn epoch_after(accepted: i64) -> i64 {
+    if bugs::on(Bug::EpochReused) { accepted.max(1) } else { accepted + 1 }
+}
+
+/// The planted bug needs snapshots that hold uncommitted txns.
+fn provoke_bug_4837(host: &mut Host<'_>) {
+    if bugs::on(Bug::Zk4837) {
+        host.pipeline.begin_snapshot_if_idle(&mut host.cx);
+    }
+}
+
+impl Leader {
+    pub fn new(host: &Host<'_>) -> Leader {
+        let (me, epochs, now_ms) = (host.peers.me, &host.peers.epochs, host.now_ms());
+        let last = host.pipeline.logged();
+        let (own, reported, covered) = ((epochs.saved.current, last), [me].into(), [me].into());
+        Leader {
+            me,
+            phase: Phase::Discovery,
+            phase_due_ms: now_ms + host.peers.limits.init_ms.min(ALONE_MS),
+            // The file of epochs may be an old copy, so the log counts too.
+            epoch: epoch_after(epochs.saved.accepted.max(epochs.heard).max(last.epoch())),
+            quorums: Quorums { own, elected_ms: now_ms, reported, covered, ..Quorums::default() },
+            learners: BTreeMap::new(),
+            clock: Clock::new(now_ms),
+            round: 0,
+            syncs: VecDeque::new(),
+            has_new_acks: false,
+            unreadable: Zxid::NONE,
+            rollover: None,
+        }
+    }
+
+    /// Takes the learners that connected during the election.
+    pub fn begin(&mut self, host: &mut Host<'_>) -> RoleResult {
+        provoke_bug_4837(host);
+        for peer in host.peers.inbox.keys().copied().collect::<Vec<_>>() {
+            self.add_learner(host.peers.limits, peer);
+            self.take_packets(host, peer)?;
+        }
+        self.advance(host)
+    }
+
+    fn enter(&mut self, host: &Host<'_>, phase: Phase) {
+        assert!(phase > self.phase, "from {:?} to {phase:?}", self.phase);
+        self.phase = phase;
+        let due_ms = host.now_ms() + host.peers.limits.init_ms;
+        self.phase_due_ms = if self.serves() { i64::MAX } else { due_ms };
+    }
+
+    /// Enters the next phase if this one has its quorum.
+    pub(super) fn advance(&mut self, host: &mut Host<'_>) -> RoleResult {
+        let (electorate, epoch) = (host.peers.electorate(), self.epoch);
+        match self.phase {
+            Phase::Discovery if electorate.is_quorum(&self.quorums.reported) => {
+                self.enter(host, Phase::Promising);
+                let peers = &mut *host.peers;
+                peers.members.give_version(&mut host.cx, &mut peers.voting, first_zxid(epoch));
+                host.save_epochs(epoch, host.peers.epochs.saved.current);
+            }
+            Phase::EpochAck if electorate.is_quorum(&self.quorums.promised) => {
+                self.enter(host, Phase::Entering);
+                host.save_epochs(epoch, epoch);
+            }
+            Phase::Synchronizing if host.pipeline.is_all_durable() => {
+                self.quorums.synced.insert(self.me);
+                if self.quorums.is_synced(&electorate) {
+                    return self.establish(host);
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn on_epochs_saved(&mut self, host: &mut Host<'_>) -> RoleResult {
+        match self.phase {
+            Phase::Promising => {
+                self.enter(host, Phase::EpochAck);
+                self.quorums.promised.insert(self.me);
+                self.send_epoch_to_waiting(host);
+            }
+            Phase::Entering => {
+                self.enter(host, Phase::Synchronizing);
+                self.bring_up_waiting(host);
+            }
+            phase => unreachable!("epochs were saved in {phase:?}"),
+        }
+        self.advance(host)
+    }
+
+    pub(super) fn send_epoch_to_waiting(&mut self, host: &mut Host<'_>) {
+        for peer in self.peers_where(|f| f.stage == Stage::Introduced) {
+            self.send_epoch(host, peer);
+        }
+    }
+
+    fn send_epoch(&mut self, host: &mut Host<'_>, peer: PeerId) {
+        let mut data = PROTOCOL.to_be_bytes().to_vec();
+        let follower = self.follower(peer);
+        follower.stage = Stage::EpochSent;
+        if follower.supports(kin::PINGS) {
+            kin::put(host.peers.id, &mut data);
+        }
+        host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
+    }
+
+    /// FOLLOWERINFO or OBSERVERINFO. A server outside the configuration may follow without a vote, so that
+    /// it is up to date when it joins.
+    pub(super) fn on_introduction(
+        &mut self,
+        host: &mut Host<'_>,
+        peer: PeerId,
+        packet: &Packet<'_>,
+    ) -> PacketResult {
+        let mut reader = Reader::new(packet.data.unwrap_or_default());
+        let (sid, accepted) = (reader.long("LearnerInfo.serverid")?, packet.zxid.epoch());
+        let version = reader.int("LearnerInfo.protocolVersion").unwrap_or(PROTOCOL);
+        if version != PROTOCOL {
+            return refuse(format!("server {sid} speaks protocol {version:#x}, not {PROTOCOL:#x}"));
+        }
+        if host.peers.is_impostor(&mut host.cx, peer, Some(sid)) {
+            host.peers.close(&mut host.cx, peer, None);
+            self.on_learner_gone(host, peer);
+            return Ok(());
+        }
+        host.peers.certificates.forget(peer);
+        let config = reader.long("LearnerInfo.configVersion").unwrap_or(0);
+        if config > host.peers.known().newest().version {
+            return refuse(format!("server {sid} has a newer configuration, {config:#x}"));
+        }
+        let (extensions, id) = (kin::promises(reader.rest()), kin::cluster(reader.rest()));
+        host.peers.check_epoch(host.cx.now, sid, accepted)?;
+        self.check_ensemble(host, peer, sid, id.unwrap_or_default())?;
+        self.check_duplicate(host, peer, sid, extensions)?;
+        host.peers.kinds.meet(sid, extensions & kin::PINGS != 0);
+        let follower = self.follower(peer);
+        (follower.sid, follower.extensions, follower.id) = (sid, extensions, id);
+        (follower.observer, follower.stage) =
+            (packet.kind == kind::OBSERVERINFO, Stage::Introduced);
+        self.on_report(host, sid, accepted)?;
+        // During a rollover a new learner waits for the next epoch.
+        if self.phase >= Phase::EpochAck && self.rollover.is_none() {
+            self.send_epoch(host, peer);
+        }
+        Ok(self.advance(host)?)
+    }
+
+    /// A learner reports the epoch that it has accepted. The leader's must be above it, also if the
+    /// learner has no vote.
+    fn on_report(&mut self, host: &mut Host<'_>, sid: Sid, accepted: i64) -> RoleResult {
+        let is_voter = host.peers.electorate().counts(sid);
+        if self.phase == Phase::Discovery {
+            self.epoch = self.epoch.max(epoch_after(accepted));
+            if self.quorums.reported.insert(if is_voter { sid } else { -1 }) {
+                self.phase_due_ms = self.quorums.elected_ms + host.peers.limits.init_ms;
+            }
+        }
+        // This learner cannot follow the present epoch. If no rollover is possible, a voter causes an
+        // election, and any other learner waits for one.
+        let is_above = self.serves() && self.rollover.is_none() && accepted > self.epoch;
+        if is_above && !self.begin_rollover(host, accepted + 1) && is_voter {
+            host.peers.epochs.heard = host.peers.epochs.heard.max(accepted);
+            return leave("a voter has promised a newer epoch");
+        }
+        Ok(())
+    }
+
+    /// ACKEPOCH. Its epoch is -1 if the learner has made this promise before, perhaps to another leader.
+    pub(super) fn on_promise(
+        &mut self,
+        host: &mut Host<'_>,
+        peer: PeerId,
+        packet: &Packet<'_>,
+    ) -> PacketResult {
+        let data = packet.data.and_then(|data| data.first_chunk());
+        let current = i64::from(i32::from_be_bytes(*data.ok_or("a promise without an epoch")?));
+        let (follower, last) = (self.follower(peer), packet.zxid);
+        (follower.position, follower.stage) = (last, Stage::Promised);
+        let sid = follower.sid;
+        if self.phase == Phase::EpochAck && current != -1 {
+            if self.quorums.is_ahead(host.peers.known(), sid, (current, last)) {
+                return refuse(format!("server {sid} has more: epoch {current}, {last}"));
+            }
+            if last != Zxid::NONE && host.peers.electorate().counts(sid) {
+                self.quorums.promised.insert(sid);
+            }
+        }
+        if self.phase >= Phase::Synchronizing {
+            self.bring_up(host, peer);
+        }
+        Ok(self.advance(host)?)
+    }
+
+    /// The acknowledgement of NEWLEADER: a learner has the history on disk.
+    pub(super) fn on_synced(
+        &mut self,
+        host: &mut Host<'_>,
+        peer: PeerId,
+        zxid: Zxid,
+    ) -> RoleResult {
+        let epoch = self.epoch;
+        if zxid != first_zxid(epoch) {
+            // Some versions acknowledge a proposal first (ZOOKEEPER-4685).
+            return Ok(());
+        }
+        let follower = self.follower(peer);
+        (follower.stage, follower.entered, follower.acked) =
+            (Stage::Synced, epoch, follower.position);
+        let sid = follower.sid;
+        if host.peers.electorate().counts(sid) {
+            self.quorums.synced.insert(sid);
+        }
+        if self.serves() {
+            self.let_serve(host, peer);
+        }
+        self.advance(host)
+    }
+
+    /// A quorum has the history: it is committed, and the epoch begins.
+    fn establish(&mut self, host: &mut Host<'_>) -> RoleResult {
+        let (epoch, history_end) = (self.epoch, host.pipeline.logged());
+        self.enter(host, Phase::Serving);
+        host.pipeline.commit(history_end);
+        self.apply(host);
+        assert!(
+            host.pipeline.pending().is_empty(),
+            "the history is applied before the epoch begins"
+        );
+        assert!(first_zxid(epoch) > history_end, "epoch {epoch} begins below {history_end}");
+        host.pipeline.begin_epoch(first_zxid(epoch));
+        host.pipeline.on_caught_up();
+        host.peers.voting.election.established(epoch);
+        host.cx.log(Level::Info, format!("ensemble: leading epoch={epoch} history={history_end}"));
+        let stays = self.activate_inherited(host);
+        for peer in self.peers_where(|f| f.stage == Stage::Synced) {
+            self.let_serve(host, peer);
+        }
+        if !stays {
+            return leave("the configuration has another leader");
+        }
+        host.clients.begin_serving(&mut host.cx);
+        Ok(())
+    }
+}

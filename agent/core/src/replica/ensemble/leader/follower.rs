@@ -1,0 +1,103 @@
+//! A learner's connection as its leader sees it.
+
+use std::collections::VecDeque;
+
+use zk_wire::Zxid;
+
+use crate::ids::Cluster;
+use crate::members::Sid;
+
+/// How far a learner has come. `bring_up.rs` has the diagram.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stage {
+    Connected,
+    /// It has sent its id, and waits for the epoch.
+    Introduced,
+    EpochSent,
+    /// It has promised the epoch, and waits to be brought up.
+    Promised,
+    /// The same, but the log on disk is of no use for it.
+    LogUseless,
+    /// The first piece of the log is being read. It decides how the learner is brought up.
+    ReadingFirst,
+    ReadingNext,
+    /// The network has not taken the last piece of the log, or the end of the database.
+    SendingPiece,
+    SendingDatabase,
+    /// It was sent the whole history and NEWLEADER.
+    Offered,
+    /// It has the history on disk.
+    Synced,
+    /// It was sent UPTODATE, and gets every proposal; an observer gets every committed txn.
+    Serving,
+}
+
+#[derive(Debug)]
+pub struct Follower {
+    /// Negative for a learner without an id.
+    pub sid: Sid,
+    pub stage: Stage,
+    pub observer: bool,
+    /// The bits of `zab::kin` that it supports; 0 for Apache's server.
+    pub extensions: u32,
+    /// The id of its ensemble; `None` if its version has no such ids.
+    pub id: Option<Cluster>,
+    /// The id that it was sent, and how many pings it must answer until it has stored that id.
+    pub id_sent: Option<(Cluster, usize)>,
+    /// The last zxid that it has reported, or through which it was sent the history.
+    pub position: Zxid,
+    /// The epoch that it has entered.
+    pub entered: i64,
+    /// It has all txns through this one on disk.
+    pub acked: Zxid,
+    /// The leader's tick by which it must send something.
+    pub tick_due: i64,
+    /// When it last sent something, on the monotonic clock.
+    pub heard_ms: i64,
+    /// The rounds of the pings that it has not answered.
+    pub pings: VecDeque<u64>,
+    /// The newest round that it has answered.
+    pub round: u64,
+    /// The oldest proposal that it has not acknowledged, and when that was sent.
+    pub lag: Option<(Zxid, i64)>,
+}
+
+impl Follower {
+    pub fn new(tick_due: i64) -> Follower {
+        Follower {
+            sid: -1,
+            stage: Stage::Connected,
+            observer: false,
+            extensions: 0,
+            id: None,
+            id_sent: None,
+            position: Zxid::NONE,
+            entered: -1,
+            acked: Zxid::NONE,
+            tick_due,
+            heard_ms: 0,
+            pings: VecDeque::new(),
+            round: 0,
+            lag: None,
+        }
+    }
+
+    pub fn supports(&self, extension: u32) -> bool {
+        self.extensions & extension != 0
+    }
+
+    pub fn serves(&self) -> bool {
+        self.stage == Stage::Serving
+    }
+
+    /// Whether it gets proposals and acknowledges them.
+    pub fn acknowledges(&self) -> bool {
+        self.serves() && !self.observer
+    }
+
+    /// Whether it has all txns through `last` on disk. An epoch's first zxid has no txn: a server that
+    /// has entered the epoch has everything before it.
+    pub fn has(&self, last: Zxid) -> bool {
+        self.acked >= last || (last.counter() == 0 && self.entered == last.epoch())
+    }
+}

@@ -1,0 +1,234 @@
+//! The leader. Discovery chooses an epoch that a quorum promises to follow, synchronisation brings a
+//! quorum to the leader's history, and broadcast commits what a quorum has on disk.
+
+mod follower;
+mod admit;
+mod discovery;
+mod bring_up;
+mod from_log;
+mod broadcast;
+mod reconfig;
+mod requests;
+mod pings;
+mod rollover;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use zk_wire::Zxid;
+
+use super::host::{Host, PacketResult, RoleResult, Stop, refuse};
+use super::peers::{Limits, Peers};
+use crate::event::Event;
+use crate::ids::PeerId;
+use crate::members::Sid;
+use crate::replica::pipeline::Pipeline;
+use crate::zab::packet::{Packet, kind};
+
+use follower::{Follower, Stage};
+pub use requests::SyncFrom;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    /// Learners report the epochs that they have accepted.
+    Discovery,
+    /// The new epoch is being stored as the accepted one.
+    Promising,
+    /// Learners promise to follow the epoch.
+    EpochAck,
+    /// The epoch is being stored as the current one.
+    Entering,
+    /// Learners are brought to the leader's history.
+    Synchronizing,
+    Serving,
+}
+
+#[derive(Debug)]
+pub struct Leader {
+    me: Sid,
+    /// It only moves forward.
+    phase: Phase,
+    /// When the leader gives up if the phase has not ended.
+    phase_due_ms: i64,
+    /// During discovery: the smallest epoch above all that were reported.
+    epoch: i64,
+    quorums: discovery::Quorums,
+    /// One entry for each connection in [`Peers::inbox`].
+    learners: BTreeMap<PeerId, Follower>,
+    clock: pings::Clock,
+    /// The round of the newest pings.
+    round: u64,
+    /// Syncs that wait for a round of pings, oldest first.
+    syncs: VecDeque<requests::Sync>,
+    /// Acknowledgements have arrived since the last commit. False between steps.
+    has_new_acks: bool,
+    /// The log on disk could not be read after this txn.
+    unreadable: Zxid,
+    /// The change to the next epoch, while it runs. Only in `Serving`.
+    rollover: Option<rollover::Rollover>,
+}
+
+/// A leader's figures, for operators.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LeadingStatus {
+    /// Its epoch.
+    pub epoch: i64,
+    /// Connected learners.
+    pub learners: usize,
+    /// Voters that are up to date.
+    pub synced_followers: usize,
+    /// Observers that are up to date.
+    pub synced_observers: usize,
+    /// Followers without a vote that are up to date.
+    pub synced_non_voting: usize,
+    /// Syncs that wait for a quorum.
+    pub pending_syncs: usize,
+}
+
+impl Leader {
+    /// The epoch, once a quorum has the history.
+    pub fn established(&self) -> Option<i64> {
+        self.serves().then_some(self.epoch)
+    }
+
+    fn serves(&self) -> bool {
+        self.phase == Phase::Serving
+    }
+
+    pub fn is_idle(&self, pipeline: &Pipeline) -> bool {
+        !self.serves() || (pipeline.pending().is_empty() && self.syncs.is_empty())
+    }
+
+    pub fn deadline_ms(&self) -> i64 {
+        let rollover_ms = self.rollover.as_ref().map_or(i64::MAX, |rollover| rollover.due_ms);
+        self.clock.deadline_ms().min(self.phase_due_ms).min(rollover_ms)
+    }
+
+    pub fn status(&self, peers: &Peers) -> LeadingStatus {
+        let serving = self.learners.values().filter(|f| f.serves());
+        let followers = serving.clone().filter(|f| !f.observer);
+        let voters = followers.clone().filter(|f| peers.known().committed.is_voter(f.sid)).count();
+        LeadingStatus {
+            epoch: self.epoch,
+            learners: self.learners.len(),
+            synced_followers: voters,
+            synced_observers: serving.filter(|f| f.observer).count(),
+            synced_non_voting: followers.count() - voters,
+            pending_syncs: self.syncs.len(),
+        }
+    }
+
+    /// The learner of a connection that is known to be open.
+    fn follower(&mut self, peer: PeerId) -> &mut Follower {
+        self.learners.get_mut(&peer).expect("a learner stays until its connection ends")
+    }
+
+    fn peers_where(&self, wanted: impl Fn(&Follower) -> bool) -> Vec<PeerId> {
+        self.learners.iter().filter(|(_, f)| wanted(f)).map(|(peer, _)| *peer).collect()
+    }
+
+    /// The ids of these learners and of the leader.
+    fn with_leader(&self, wanted: impl Fn(&Follower) -> bool) -> BTreeSet<Sid> {
+        self.learners.values().filter(|f| wanted(f)).map(|f| f.sid).chain([self.me]).collect()
+    }
+
+    pub fn add_learner(&mut self, limits: Limits, peer: PeerId) {
+        let ticks = (limits.init_ms + limits.sync_ms) / limits.tick_ms;
+        self.learners.insert(peer, Follower::new(self.clock.tick() + ticks));
+    }
+
+    /// Gives a learner `syncLimit` ticks from now, if it has less.
+    fn extend_time(&mut self, limits: Limits, peer: PeerId) {
+        let due = self.clock.tick() + limits.sync_ms / limits.tick_ms;
+        let follower = self.follower(peer);
+        follower.tick_due = follower.tick_due.max(due);
+    }
+
+    fn drop_learner(&mut self, host: &mut Host<'_>, peer: PeerId, why: &str) {
+        host.peers.close(&mut host.cx, peer, Some(why));
+        self.on_learner_gone(host, peer);
+    }
+
+    pub fn on_learner_gone(&mut self, host: &mut Host<'_>, peer: PeerId) {
+        if host.pipeline.database_receiver() == Some(peer) {
+            host.pipeline.end_sending();
+        }
+        self.learners.remove(&peer);
+        self.syncs.retain(|sync| sync.from != SyncFrom::Learner(peer));
+        self.pin_history(host.peers);
+        self.bring_up_waiting(host);
+    }
+
+    /// Time has passed, or the disk or the network has finished something.
+    pub fn on_progress(&mut self, host: &mut Host<'_>, event: &Event<'_>) -> RoleResult {
+        match *event {
+            Event::Durable { .. } => return self.commit(host),
+            Event::Tick => return self.on_tick(host),
+            Event::EpochsSaved { .. } if self.serves() => self.on_rollover_saved(host),
+            Event::EpochsSaved { .. } => return self.on_epochs_saved(host),
+            Event::PeerDrained { peer } => self.on_drained(host, peer),
+            Event::LogRead { peer, after, piece } => self.on_log_read(host, peer, after, piece),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Bytes of a learner have arrived in its inbox.
+    pub fn on_bytes(&mut self, host: &mut Host<'_>, peer: PeerId) -> RoleResult {
+        self.take_packets(host, peer)?;
+        // Many acknowledgements arrive together, and one commit serves them all.
+        if std::mem::take(&mut self.has_new_acks) {
+            self.commit(host)?;
+            self.continue_rollover(host);
+        }
+        Ok(())
+    }
+
+    fn take_packets(&mut self, host: &mut Host<'_>, peer: PeerId) -> RoleResult {
+        let Some(bytes) = host.peers.inbox.get_mut(&peer).map(std::mem::take) else {
+            return Ok(());
+        };
+        let mut used = 0;
+        while self.learners.contains_key(&peer) {
+            let Some(cut) = Packet::cut(&bytes[used..]).transpose() else { break };
+            let handled = cut.map_err(Stop::from).and_then(|(packet, length)| {
+                used += length;
+                self.on_packet(host, peer, &packet)
+            });
+            match handled {
+                Ok(()) => {}
+                Err(Stop::Close(why)) => self.drop_learner(host, peer, &why),
+                Err(Stop::Leave(leave)) => return Err(leave),
+            }
+        }
+        host.peers.keep_rest(peer, bytes, used);
+        Ok(())
+    }
+
+    fn on_packet(
+        &mut self,
+        host: &mut Host<'_>,
+        peer: PeerId,
+        packet: &Packet<'_>,
+    ) -> PacketResult {
+        self.extend_time(host.peers.limits, peer);
+        let follower = self.follower(peer);
+        follower.heard_ms = host.now_ms();
+        match (follower.stage, packet.kind) {
+            (Stage::Connected, kind::FOLLOWERINFO | kind::OBSERVERINFO) => {
+                self.on_introduction(host, peer, packet)
+            }
+            (Stage::EpochSent, kind::ACKEPOCH) => self.on_promise(host, peer, packet),
+            (Stage::Offered, kind::ACK) => Ok(self.on_synced(host, peer, packet.zxid)?),
+            (Stage::Offered | Stage::Synced, kind::PING) => Ok(()),
+            (Stage::Serving, kind::ACKEPOCH) => self.on_rollover_ack(host, peer, packet),
+            (Stage::Serving, kind::ACK) if self.is_epoch_ack(packet.zxid) => {
+                self.on_rollover_ack(host, peer, packet)
+            }
+            (Stage::Serving | Stage::Synced, kind::ACK) => self.on_ack(host, peer, packet.zxid),
+            (Stage::Serving, kind::PING) => self.on_ping_reply(host, peer, packet),
+            (Stage::Serving, kind::REQUEST) => self.on_request(host, peer, packet),
+            (Stage::Serving, kind::REVALIDATE) => self.on_revalidate(host, peer, packet),
+            (stage, kind) => refuse(format!("packet {kind} of a learner that is {stage:?}")),
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! The leader's timers: it pings its learners, drops silent ones, and steps down without a quorum.
+
+use std::collections::BTreeSet;
+
+use zk_wire::Zxid;
+use zk_wire::jute::Reader;
+
+use super::Leader;
+use super::follower::{Follower, Stage};
+use crate::effect::Effect;
+use crate::ids::PeerId;
+use crate::members::Sid;
+use crate::replica::cx::Cx;
+use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave};
+use crate::replica::pipeline::Pipeline;
+use crate::zab::kin;
+use crate::zab::packet::{self, Packet, kind};
+
+/// Times are on the monotonic clock.
+#[derive(Debug)]
+pub(super) struct Clock {
+    /// Half ticks since the election. All learners are pinged at each of them.
+    half_ticks: i64,
+    next_half_tick_ms: i64,
+    /// When our own learners are pinged next, and the leader checks its disk.
+    next_check_ms: i64,
+    /// The leader's durable zxid while a quorum of followers has more, and since when.
+    lagging: Option<(Zxid, i64)>,
+}
+
+impl Clock {
+    pub fn new(now_ms: i64) -> Clock {
+        Clock { half_ticks: 0, next_half_tick_ms: now_ms, next_check_ms: now_ms, lagging: None }
+    }
+
+    pub fn tick(&self) -> i64 {
+        self.half_ticks / 2
+    }
+
+    pub fn deadline_ms(&self) -> i64 {
+        self.next_half_tick_ms.min(self.next_check_ms)
+    }
+}
+
+impl Leader {
+    /// The leader, and the followers that get proposals and were heard in time.
+    pub(super) fn up_to_date(&self) -> BTreeSet<Sid> {
+        self.with_leader(|f| f.acknowledges() && f.tick_due >= self.clock.tick())
+    }
+
+    /// Pings every serving learner, in a new round.
+    pub(super) fn begin_round(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline) {
+        self.round += 1;
+        self.ping(cx, pipeline, |_| true);
+    }
+
+    fn ping(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, wanted: impl Fn(&Follower) -> bool) {
+        let bytes = cx.encode(|out| packet::put(kind::PING, pipeline.logged(), None, out));
+        for (peer, follower) in self.learners.iter_mut().filter(|(_, f)| f.serves() && wanted(f)) {
+            follower.pings.push_back(self.round);
+            cx.push(Effect::SendPeer { peer: *peer, bytes: bytes.clone() });
+        }
+    }
+
+    /// The reply lists the sessions that were active at the learner.
+    pub(super) fn on_ping_reply(
+        &mut self,
+        host: &mut Host<'_>,
+        peer: PeerId,
+        packet: &Packet<'_>,
+    ) -> PacketResult {
+        let mut list = Reader::new(packet.data.ok_or("a ping without a list of sessions")?);
+        let sessions = host.pipeline.sessions_mut();
+        while !list.is_empty() {
+            let (session, timeout_ms) = (list.long("PING.session")?, list.int("PING.timeout")?);
+            if let Some(slot) = sessions.slot(session) {
+                sessions.touch(slot, session, timeout_ms);
+            }
+        }
+        let follower = self.follower(peer);
+        if let Some(round) = follower.pings.pop_front() {
+            follower.round = round;
+            match follower.id_sent.take() {
+                Some((id, ..=1)) => follower.id = Some(id),
+                sent => follower.id_sent = sent.map(|(id, pings)| (id, pings - 1)),
+            }
+        }
+        self.answer_syncs(host);
+        Ok(())
+    }
+
+    pub(super) fn on_tick(&mut self, host: &mut Host<'_>) -> RoleResult {
+        let now_ms = host.now_ms();
+        if now_ms >= self.clock.next_check_ms {
+            self.clock.next_check_ms = now_ms + kin::PING_MS;
+            if self.serves() {
+                self.check_disk(host)?;
+                self.ping(&mut host.cx, host.pipeline, |f| f.supports(kin::PINGS));
+                self.agree_on_id(host);
+            }
+            // A snapshot for the disk may have released the cursor.
+            self.bring_up_waiting(host);
+            self.check_counter(host)?;
+        }
+        self.on_rollover_tick(host)?;
+        if now_ms >= self.phase_due_ms {
+            return leave(format!("no quorum came in {:?}", self.phase));
+        }
+        if now_ms < self.clock.next_half_tick_ms {
+            return Ok(());
+        }
+        self.clock.next_half_tick_ms = now_ms + (host.peers.limits.tick_ms / 2).max(1);
+        self.clock.half_ticks += 1;
+        if self.serves() { self.on_half_tick(host) } else { Ok(()) }
+    }
+
+    fn on_half_tick(&mut self, host: &mut Host<'_>) -> RoleResult {
+        let (tick, oldest_ms) = (self.clock.tick(), host.now_ms() - host.peers.limits.sync_ms);
+        let is_heard = |f: &Follower| f.tick_due >= tick && f.stage > Stage::Connected;
+        if self.clock.half_ticks % 2 == 0
+            && !host.peers.electorate().is_quorum(&self.with_leader(is_heard))
+        {
+            return leave("no quorum was heard of");
+        }
+        let lags = |f: &Follower| f.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
+        for peer in self.peers_where(|f| f.tick_due < tick || lags(f)) {
+            self.drop_learner(host, peer, "it lags behind or is silent");
+        }
+        self.begin_round(&mut host.cx, host.pipeline);
+        self.answer_syncs(host);
+        Ok(())
+    }
+
+    /// Steps down if the leader's own disk makes no progress while a quorum of followers has more.
+    fn check_disk(&mut self, host: &Host<'_>) -> RoleResult {
+        let (durable, now_ms) = (host.pipeline.durable(), host.now_ms());
+        let others = self.reached_by_quorum(&host.peers.electorate(), Zxid::NONE, |f| f.acked);
+        let since =
+            self.clock.lagging.filter(|(zxid, _)| *zxid == durable).unwrap_or((durable, now_ms));
+        self.clock.lagging = (others > Some(durable)).then_some(since);
+        let limit_ms = host.peers.limits.sync_ms.min(kin::HUNG_MS);
+        match self.clock.lagging {
+            Some((_, since_ms)) if now_ms - since_ms > limit_ms => {
+                leave("a quorum waits for the disk of this server")
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The leader's part of a reconfig: it checks the request, commits it, and may name its successor.
+
+use std::cmp::Reverse;
+
+use zk_wire::ensemble::{Ensemble, Rules};
+use zk_wire::request::ReconfigRequest;
+use zk_wire::{Code, Zxid};
+
+use super::Leader;
+use crate::config::Config;
+use crate::members::{Known, Members, Sid};
+use crate::replica::ensemble::host::{Host, RoleResult, leave};
+use crate::request::reconfig;
+
+impl Leader {
+    pub fn plan_members(
+        &self,
+        config: &Config,
+        known: &Known,
+        request: &ReconfigRequest<'_>,
+    ) -> Result<Ensemble, Code> {
+        // During a rollover the new version would belong to an epoch that another leader may yet take.
+        if known.proposed.is_some() || self.rollover.is_some() {
+            return Err(Code::RECONFIG_IN_PROGRESS);
+        }
+        if request.config_id != -1 && request.config_id != known.committed.version {
+            return Err(Code::BAD_VERSION);
+        }
+        let rules = Rules {
+            standalone: config.standalone_enabled,
+            several_addresses: config.several_addresses,
+            // Servers before 3.10 refuse a configuration with secure ports, and leave their leader.
+            secure_clients: false,
+        };
+        let next = reconfig::next(&known.committed.text, request, &rules)?;
+        let has_quorum = Members::of(&next).is_quorum(&self.up_to_date());
+        if has_quorum { Ok(next) } else { Err(Code::NEW_CONFIG_NO_QUORUM) }
+    }
+
+    /// The txn of `next` is committed. The learners were sent the commits through `sent`.
+    pub(super) fn commit_reconfig(
+        &mut self,
+        host: &mut Host<'_>,
+        sent: Zxid,
+        next: Members,
+    ) -> RoleResult {
+        let successor = (!host.peers.members.may_lead(&next)).then(|| self.successor(&next));
+        let leader = successor.flatten().unwrap_or(self.me);
+        self.send_commits(host, sent, Zxid(next.version), leader);
+        self.apply(host);
+        host.activate(next, Some(leader));
+        if leader == self.me {
+            return Ok(());
+        }
+        host.peers.voting.designated = Some(leader);
+        leave("the configuration has another leader")
+    }
+
+    /// The voter of `next` that has most txns on disk, and at least the reconfig.
+    fn successor(&self, next: &Members) -> Option<Sid> {
+        let followers = self.learners.values().filter(|f| f.acknowledges() && f.sid != self.me);
+        let able = followers.filter(|f| f.acked.0 >= next.version && next.is_voter(f.sid));
+        able.max_by_key(|f| (f.acked, Reverse(f.sid))).map(|f| f.sid)
+    }
+
+    /// A new leader puts a proposed configuration into force: quorums of both have acknowledged it.
+    /// Returns false if this server cannot lead under it.
+    pub(super) fn activate_inherited(&self, host: &mut Host<'_>) -> bool {
+        let Some(next) = host.peers.known().proposed.clone() else { return true };
+        let stays = host.peers.members.may_lead(&next);
+        host.activate(next, stays.then_some(self.me));
+        host.show_members();
+        stays
+    }
+}

@@ -1,0 +1,199 @@
+//! What learners ask of the leader for their clients: writes, syncs, and whether a session is alive.
+//!
+//! A sync is answered when a quorum has confirmed, after the sync arrived, that this server leads.
+
+use zk_wire::header::RequestHeader;
+use zk_wire::jute::Reader;
+use zk_wire::{Code, Op, Writer, Zxid};
+
+use super::Leader;
+use crate::bugs::{self, Bug};
+use crate::config::LocalSessions;
+use crate::ids::{Client, PeerId};
+use crate::pending::Request;
+use crate::replica::clients::is_write;
+use crate::replica::cx::Cx;
+use crate::replica::ensemble::host::{Host, PacketResult};
+use crate::replica::ensemble::peers::Peers;
+use crate::replica::ensemble::route::Route;
+use crate::replica::pipeline::{Pipeline, Write};
+use crate::zab::packet::{Packet, kind};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SyncFrom {
+    Learner(PeerId),
+    Client(Client),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sync {
+    pub from: SyncFrom,
+    /// The newest proposal when it arrived.
+    after: Zxid,
+    /// The round of pings that confirms it.
+    round: u64,
+}
+
+impl Leader {
+    /// A write or a sync of a learner's client. Every write becomes exactly one txn.
+    pub(super) fn on_request(
+        &mut self,
+        host: &mut Host<'_>,
+        peer: PeerId,
+        packet: &Packet<'_>,
+    ) -> PacketResult {
+        if host.peers.stopping {
+            // The client repeats it under the next leader.
+            return Ok(());
+        }
+        let mut body = Reader::new(packet.data.ok_or("a request without a body")?);
+        let (session, xid) = (body.long("REQUEST.session")?, body.int("REQUEST.cxid")?);
+        let op = Op(body.int("REQUEST.type")?);
+        if op == Op::SYNC {
+            self.begin_sync(&mut host.cx, host.pipeline, SyncFrom::Learner(peer));
+            self.answer_syncs(host);
+            return Ok(());
+        }
+        let Host { cx, peers, pipeline, clients } = host;
+        let request = Request::new(None, RequestHeader { xid, op }, cx.now);
+        // An unknown session is local to the learner, and may not own ephemerals.
+        let may_create = matches!(
+            op,
+            Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL | Op::MULTI
+        );
+        let is_local = may_create
+            && cx.config.local_sessions != LocalSessions::Off
+            && pipeline.sessions().find(session).is_none()
+            && !pipeline.pending().opens_session(session);
+        let no_ephemerals = is_local.then_some(Code::SESSION_EXPIRED);
+        let write = Write { request, session, ids: &packet.auth, no_ephemerals };
+        let route = &mut Route::Leader(self, peers);
+        if op == Op::CREATE_SESSION {
+            pipeline.create_session(cx, route, write, body.int("createSession.timeout")?);
+            return Ok(());
+        }
+        let refused = match is_write(op) {
+            true => clients.session_error(cx.config, pipeline, op, session, Some(peer)),
+            false => Some(Code::UNIMPLEMENTED),
+        };
+        pipeline.write(cx, route, write, body, refused).expect("a forwarded write becomes a txn");
+        Ok(())
+    }
+
+    /// A client has returned to its session at a learner.
+    pub(super) fn on_revalidate(
+        &mut self,
+        host: &mut Host<'_>,
+        peer: PeerId,
+        packet: &Packet<'_>,
+    ) -> PacketResult {
+        let mut body = Reader::new(packet.data.ok_or("a revalidation without a session")?);
+        let (session, timeout_ms) =
+            (body.long("REVALIDATE.session")?, body.int("REVALIDATE.timeout")?);
+        let alive = match host.pipeline.sessions_mut().find_mut(session) {
+            Some(found) if found.closing => {
+                found.asked.push(peer);
+                return Ok(());
+            }
+            Some(_) => true,
+            None => host.pipeline.pending().opens_session(session),
+        };
+        if alive {
+            let sessions = host.pipeline.sessions_mut();
+            let slot = sessions.renew(session, timeout_ms);
+            sessions.touch(slot, session, timeout_ms);
+            let renewed = sessions.find_mut(session).expect("it was renewed just now");
+            renewed.learner = Some(peer);
+            if let Some(conn) = renewed.owner.take() {
+                host.clients.close(&mut host.cx, conn);
+            }
+        }
+        self.answer_revalidate(&mut host.cx, peer, session, alive);
+        Ok(())
+    }
+
+    pub fn answer_revalidate(&self, cx: &mut Cx<'_>, peer: PeerId, session: i64, alive: bool) {
+        if self.learners.contains_key(&peer) {
+            let mut answer = Vec::new();
+            answer.put_long(session);
+            answer.put_boolean(alive);
+            cx.send_packet(peer, kind::REVALIDATE, Zxid::NONE, Some(&answer));
+        }
+    }
+
+    pub fn begin_sync(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, from: SyncFrom) {
+        let round = self.round + 1;
+        self.syncs.push_back(Sync { from, after: pipeline.logged(), round });
+        // While an earlier sync waits for its round, the next round begins when that one has ended.
+        if self.syncs[0].round == round {
+            self.begin_round(cx, pipeline);
+        }
+    }
+
+    /// Answers the syncs that are confirmed and whose txns are applied.
+    pub(super) fn answer_syncs(&mut self, host: &mut Host<'_>) {
+        host.clients.answer_synced(
+            &mut host.cx,
+            host.pipeline,
+            &mut Route::Leader(self, host.peers),
+        );
+    }
+
+    /// Answers such syncs of learners, up to the next one of a client, and returns that client.
+    pub fn next_synced(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &Pipeline,
+        peers: &Peers,
+    ) -> Option<Client> {
+        loop {
+            let first = *self.syncs.front()?;
+            let is_confirmed = first.round <= self.confirmed_round(peers);
+            if !is_confirmed && first.round > self.round {
+                self.begin_round(cx, pipeline);
+            }
+            if !is_confirmed || first.after > pipeline.applied() {
+                return None;
+            }
+            self.syncs.pop_front();
+            match first.from {
+                SyncFrom::Learner(peer) => cx.send_packet(peer, kind::SYNC, Zxid::ZERO, None),
+                SyncFrom::Client(client) => return Some(client),
+            }
+        }
+    }
+
+    /// The newest round of pings that a quorum has answered.
+    fn confirmed_round(&self, peers: &Peers) -> u64 {
+        if bugs::on(Bug::SyncUnconfirmed) {
+            return self.round + 1;
+        }
+        self.reached_by_quorum(&peers.electorate(), self.round, |f| f.round).unwrap_or(0)
+    }
+
+    /// The txns after `sent` through `last` are committed now. Their quorum also confirms the learners'
+    /// syncs that arrived before `last` was proposed. Apache's learners match replies to requests by their
+    /// order, so each SYNC is sent between the commits of earlier and of later proposals. Returns the zxid
+    /// through which commits were sent.
+    pub(super) fn answer_syncs_before(
+        &mut self,
+        host: &mut Host<'_>,
+        mut sent: Zxid,
+        last: Zxid,
+    ) -> Zxid {
+        let mut syncs = std::mem::take(&mut self.syncs);
+        syncs.retain(|sync| match sync.from {
+            SyncFrom::Learner(peer) if sync.after < last => {
+                if sync.after > sent {
+                    self.send_commits(host, sent, sync.after, -1);
+                    sent = sync.after;
+                }
+                host.cx.send_packet(peer, kind::SYNC, Zxid::ZERO, None);
+                false
+            }
+            _ => true,
+        });
+        self.syncs = syncs;
+        sent
+    }
+}

@@ -1,0 +1,213 @@
+//! Begins the next epoch without an election, before the zxid's counter runs out.
+//!
+//! All learners must be ours and up to date. First every follower acknowledges the last txn of the old
+//! epoch, so that the histories are equal. Then the leader repeats the steps of a new leader on the open
+//! connections: it stores the epoch, a quorum promises it (LEADERINFO, ACKEPOCH), it enters the epoch,
+//! and a quorum enters it (NEWLEADER, ACK). Writes meanwhile get zxids of the next epoch, and are logged
+//! and proposed when that is established. If a step fails the leader steps down, and those writes were
+//! never logged.
+//!
+//! Apache's learners cannot do this. With one of them the leader steps down before the counter ends.
+
+use std::collections::BTreeSet;
+
+use zk_wire::Zxid;
+
+use super::Leader;
+use super::follower::{Follower, Stage};
+use crate::effect::{Effect, Level};
+use crate::ids::PeerId;
+use crate::members::Sid;
+use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
+use crate::replica::pipeline::Pipeline;
+use crate::zab::epoch::first_zxid;
+use crate::zab::kin;
+use crate::zab::packet::{PROTOCOL, Packet, kind};
+
+/// How long a follower may take to acknowledge the old epoch's txns, in ms.
+const DRAIN_MS: i64 = 1_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    /// The old epoch's txns are committed, and acknowledged by every follower.
+    Draining,
+    /// The epoch is being stored as the accepted one.
+    Promising,
+    /// Learners promise it.
+    Promised,
+    /// It is being stored as the current one.
+    Entering,
+    /// Learners enter it.
+    Offered,
+}
+
+#[derive(Debug)]
+pub(super) struct Rollover {
+    epoch: i64,
+    /// The last zxid of the old epoch.
+    last: Zxid,
+    step: Step,
+    /// When the step must have ended.
+    pub due_ms: i64,
+    begun_ms: i64,
+    /// The servers that have completed the step, the leader included.
+    done: BTreeSet<Sid>,
+}
+
+impl Leader {
+    /// The first zxid of the epoch that is about to begin.
+    pub fn next_epoch(&self) -> Option<Zxid> {
+        self.rollover.as_ref().map(|rollover| first_zxid(rollover.epoch))
+    }
+
+    /// Whether an ACK is for the next epoch, or for the present one from a learner that came late.
+    pub(super) fn is_epoch_ack(&self, zxid: Zxid) -> bool {
+        zxid == self.next_epoch().unwrap_or_else(|| first_zxid(self.epoch))
+    }
+
+    /// Begins a rollover if one is due. If none is possible, steps down before the counter ends.
+    pub(super) fn check_counter(&mut self, host: &mut Host<'_>) -> RoleResult {
+        let (counter, limit) = (host.pipeline.logged().counter(), host.cx.config.epoch_txns_max);
+        // Until a new leader serves, the counter is that of the epoch before.
+        let is_due = counter > limit && self.serves() && self.rollover.is_none();
+        // Half of the rest is more than any leader proposes between two checks.
+        if is_due
+            && !self.begin_rollover(host, self.epoch + 1)
+            && counter > limit + (u32::MAX - limit) / 2
+        {
+            return leave("the counter of the epoch is nearly spent");
+        }
+        Ok(())
+    }
+
+    /// Returns false if no rollover is possible now. The leader must serve, and have none running.
+    pub(super) fn begin_rollover(&mut self, host: &mut Host<'_>, epoch: i64) -> bool {
+        let is_ready = |f: &Follower| {
+            let can_follow = f.supports(kin::EPOCHS) && f.serves() && f.entered == self.epoch;
+            can_follow || f.stage <= Stage::Introduced
+        };
+        let is_busy = host.peers.known().proposed.is_some() || host.peers.stopping;
+        if is_busy || epoch > i64::from(i32::MAX) || !self.learners.values().all(is_ready) {
+            return false;
+        }
+        let (last, begun_ms, done) = (host.pipeline.logged(), host.now_ms(), BTreeSet::new());
+        let (step, due_ms) = (Step::Draining, begun_ms + DRAIN_MS);
+        self.rollover = Some(Rollover { epoch, last, step, due_ms, begun_ms, done });
+        self.continue_rollover(host);
+        true
+    }
+
+    /// Takes the next step if this one is complete.
+    pub(super) fn continue_rollover(&mut self, host: &mut Host<'_>) {
+        let Some(rollover) = &mut self.rollover else { return };
+        let (epoch, last) = (rollover.epoch, rollover.last);
+        let has_quorum = host.peers.electorate().is_quorum(&rollover.done);
+        let mut followers = self.learners.values().filter(|f| f.acknowledges());
+        let (step, current) = match rollover.step {
+            Step::Draining if host.pipeline.applied() == last && followers.all(|f| f.has(last)) => {
+                (Step::Promising, host.peers.epochs.saved.current)
+            }
+            Step::Promised if has_quorum => (Step::Entering, epoch),
+            Step::Offered if has_quorum => return self.finish_rollover(host),
+            _ => return,
+        };
+        (rollover.step, rollover.due_ms) = (step, host.now_ms() + host.peers.limits.sync_ms);
+        host.save_epochs(epoch, current);
+    }
+
+    pub(super) fn on_rollover_saved(&mut self, host: &mut Host<'_>) {
+        let Some(rollover) = &mut self.rollover else { return };
+        let (step, kind, data) = match rollover.step {
+            Step::Promising => (Step::Promised, kind::LEADERINFO, &PROTOCOL.to_be_bytes()[..]),
+            Step::Entering => {
+                (Step::Offered, kind::NEWLEADER, host.peers.known().committed.text.as_bytes())
+            }
+            step => unreachable!("epochs were saved in {step:?}"),
+        };
+        (rollover.step, rollover.done) = (step, [self.me].into());
+        for (peer, _) in self.learners.iter().filter(|(_, f)| f.serves()) {
+            host.cx.send_packet(*peer, kind, first_zxid(rollover.epoch), Some(data));
+        }
+        self.continue_rollover(host);
+    }
+
+    /// A learner has promised the next epoch (ACKEPOCH) or has entered it (ACK).
+    pub(super) fn on_rollover_ack(
+        &mut self,
+        host: &mut Host<'_>,
+        peer: PeerId,
+        packet: &Packet<'_>,
+    ) -> PacketResult {
+        let (follower, zxid) = (self.follower(peer), packet.zxid);
+        let step = if packet.kind == kind::ACKEPOCH { Step::Promised } else { Step::Offered };
+        if step == Step::Offered {
+            follower.entered = zxid.epoch();
+        }
+        let sid = follower.sid;
+        // If the step is another one by now, a quorum has answered before this learner.
+        if let Some(Rollover { last, done, .. }) =
+            self.rollover.as_mut().filter(|it| it.step == step)
+        {
+            // In an epoch without a txn a learner's log ends before the epoch's first zxid.
+            let is_equal = zxid == *last || (last.counter() == 0 && zxid < *last);
+            if step == Step::Promised && !is_equal {
+                return refuse(format!("its log ends at {zxid}, not {last}"));
+            }
+            done.insert(sid);
+        }
+        self.continue_rollover(host);
+        Ok(())
+    }
+
+    /// The next epoch is established: the writes that have waited are logged and proposed.
+    fn finish_rollover(&mut self, host: &mut Host<'_>) {
+        let Some(Rollover { epoch, last, begun_ms, .. }) = self.rollover.take() else { return };
+        self.epoch = epoch;
+        host.pipeline.begin_epoch(first_zxid(epoch));
+        host.peers.voting.election.established(epoch);
+        let (took_ms, waited) = (host.now_ms() - begun_ms, host.pipeline.pending().len());
+        let line = format!(
+            "ensemble: leading epoch={epoch} history={last} took_ms={took_ms} waited={waited}"
+        );
+        host.cx.log(Level::Info, line);
+        for peer in self.peers_where(Follower::serves) {
+            host.cx.send_packet(peer, kind::UPTODATE, Zxid::NONE, None);
+        }
+        for (zxid, txn) in host.pipeline.pending().txns() {
+            let txn = host.cx.encode(|out| out.extend_from_slice(txn));
+            host.cx.push(Effect::Append { zxid, txn: txn.clone() });
+            self.propose(&mut host.cx, zxid, txn);
+        }
+        self.send_epoch_to_waiting(host);
+        self.on_applied(host);
+    }
+
+    /// The leader steps down: the writes that have waited for the next epoch are dropped.
+    pub fn abandon_rollover(&self, pipeline: &mut Pipeline) {
+        if let Some(rollover) = &self.rollover {
+            pipeline.discard_after(rollover.last);
+        }
+    }
+
+    pub(super) fn on_rollover_tick(&mut self, host: &mut Host<'_>) -> RoleResult {
+        let now_ms = host.now_ms();
+        let Some(rollover) = self.rollover.as_mut().filter(|it| now_ms >= it.due_ms) else {
+            return Ok(());
+        };
+        let Rollover { epoch, last, step, begun_ms, .. } = *rollover;
+        if step != Step::Draining {
+            return leave(format!("epoch {epoch} did not begin in {step:?}"));
+        }
+        rollover.due_ms = now_ms + DRAIN_MS;
+        for peer in self.peers_where(|f| f.acknowledges() && !f.has(last)) {
+            self.drop_learner(host, peer, "it holds up the next epoch");
+        }
+        // New learners wait for the next epoch, so they cannot restore a lost quorum.
+        let has_quorum = host.peers.electorate().is_quorum(&self.up_to_date());
+        if !has_quorum || now_ms - begun_ms > host.peers.limits.sync_ms {
+            return leave("the old epoch does not come to its end");
+        }
+        self.continue_rollover(host);
+        Ok(())
+    }
+}

@@ -1,0 +1,134 @@
+//! A serving learner logs proposals, acknowledges them, and applies commits.
+
+use zk_wire::{Op, Writer, Zxid};
+
+use super::Learner;
+use super::proposal::{Proposal, next_leader};
+use crate::members::Sid;
+use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
+use crate::replica::ensemble::membership;
+use crate::txn::Body;
+use crate::zab::kin;
+use crate::zab::packet::{self, Packet, kind};
+
+impl Learner {
+    pub(super) fn on_broadcast(
+        &mut self,
+        host: &mut Host<'_>,
+        packet: &Packet<'_>,
+    ) -> PacketResult {
+        match packet.kind {
+            kind::PROPOSAL if !self.observer => self.on_proposal(host, packet),
+            kind::INFORM | kind::INFORMANDACTIVATE if self.observer => {
+                self.on_proposal(host, packet)
+            }
+            // The catch-up of an observer may end with proposals.
+            kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE | kind::UPTODATE => Ok(()),
+            kind::COMMIT | kind::COMMITANDACTIVATE => self.on_commit(host, packet),
+            kind::PING => self.on_ping(host, packet),
+            kind::REVALIDATE => self.on_revalidated(host, packet),
+            kind::SYNC => {
+                self.on_synced(host);
+                Ok(())
+            }
+            kind::LEADERINFO | kind::NEWLEADER => self.on_next_epoch(host, packet),
+            kind => refuse(format!("packet {kind} of the leader while serving")),
+        }
+    }
+
+    fn on_proposal(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+        let (proposal, logged) = (Proposal::read(packet)?, host.pipeline.logged());
+        let zxid = proposal.zxid;
+        if proposal.repeats(logged) {
+            self.on_repeated(host, &proposal);
+            return Ok(());
+        }
+        if zxid <= logged {
+            return refuse(format!("{zxid} is proposed again"));
+        }
+        proposal.check_follows(logged, self.epoch)?;
+        Learner::note_reconfig(host, &proposal)?;
+        host.pipeline.log_proposal(&mut host.cx, zxid, proposal.txn.header.op, proposal.bytes);
+        if self.observer {
+            host.pipeline.commit(zxid);
+        } else {
+            self.to_ack.push_back(zxid);
+        }
+        self.apply(host);
+        Ok(Learner::activate(host, zxid, proposal.leader)?)
+    }
+
+    /// COMMIT or COMMITANDACTIVATE, also before UPTODATE.
+    pub(super) fn on_commit(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+        let leader =
+            (packet.kind == kind::COMMITANDACTIVATE).then(|| next_leader(packet)).transpose()?;
+        let (zxid, committed) = (packet.zxid, host.pipeline.committed());
+        if !self.serves() {
+            self.commit_history(host, zxid)?;
+        } else if zxid > committed {
+            let expected = host.pipeline.pending().zxids().find(|zxid| *zxid > committed);
+            if expected != Some(zxid) {
+                return refuse(format!("COMMIT of {zxid}, expected {expected:?}"));
+            }
+            host.pipeline.commit(zxid);
+            self.apply(host);
+        }
+        Ok(Learner::activate(host, zxid, leader)?)
+    }
+
+    /// Acknowledges each proposal that is on disk now.
+    pub(super) fn on_durable(&mut self, host: &mut Host<'_>) {
+        let count = self.to_ack.iter().take_while(|zxid| **zxid <= host.pipeline.durable()).count();
+        if count > 0 {
+            host.cx.send_peer(self.peer, |out| {
+                self.to_ack.drain(..count).for_each(|zxid| packet::put(kind::ACK, zxid, None, out));
+            });
+        }
+        self.enter_if_flushed(host);
+        self.enter_next_if_flushed(host);
+        self.apply(host);
+    }
+
+    /// Replies with the sessions that were active. A leader of ours may send the ensemble's id.
+    fn on_ping(&self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+        if let Some(id) = packet.data.and_then(kin::read_cluster).filter(|it| it.id != 0) {
+            host.peers.check_id(host.cx.now, self.leader, id)?;
+            if id != host.peers.id && !host.peers.id.agreed {
+                host.peers.save_id(&mut host.cx, id);
+            }
+        }
+        let mut active = Vec::new();
+        for (session, timeout_ms) in host.pipeline.sessions_mut().take_touches() {
+            active.put_long(session);
+            active.put_int(timeout_ms);
+        }
+        host.cx.send_packet(self.peer, kind::PING, packet.zxid, Some(&active));
+        Ok(())
+    }
+
+    /// Stores the configuration of a reconfig before its txn is logged.
+    pub(super) fn note_reconfig(host: &mut Host<'_>, proposal: &Proposal<'_>) -> PacketResult {
+        if proposal.txn.header.op == Op::RECONFIG
+            && host.cx.config.reconfig_enabled
+            && let Body::SetData(_, text, _) = proposal.txn.body
+        {
+            let members = membership::parse(text.unwrap_or_default())?;
+            if members.version > host.peers.known().committed.version {
+                host.peers.members.propose(&mut host.cx, &mut host.peers.voting, members);
+            }
+        }
+        Ok(())
+    }
+
+    /// The txn `zxid` is committed. If it came with the next `leader`, it is a reconfig, and its
+    /// configuration comes into force.
+    pub(super) fn activate(host: &mut Host<'_>, zxid: Zxid, leader: Option<Sid>) -> RoleResult {
+        let proposed = host.peers.known().proposed.as_ref();
+        let next = proposed.filter(|next| leader.is_some() && next.version == zxid.0).cloned();
+        if next.is_some_and(|next| host.activate(next, leader)) {
+            host.peers.voting.designated = leader;
+            return leave("the configuration changed");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,265 @@
+//! A learner receives its leader's history: from DIFF, TRUNC or SNAP to UPTODATE.
+
+use std::collections::VecDeque;
+
+use zk_wire::{Op, Zxid};
+
+use super::proposal::Proposal;
+use super::{Learner, Phase};
+use crate::effect::{Effect, Level};
+use crate::load::Loader;
+use crate::members::Members;
+use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
+use crate::replica::ensemble::membership;
+use crate::zab::epoch::first_zxid;
+use crate::zab::packet::{Packet, kind};
+use crate::zab::stream::{Progress, Receiver};
+
+/// Bytes of proposals that may wait in memory. It is more than a leader keeps in memory for a learner,
+/// and sends at once.
+const HELD_BYTES_MAX: usize = 256 << 20;
+
+#[derive(Debug)]
+pub(super) struct CatchUp {
+    /// The zxid of the database that was received, or NONE.
+    database: Zxid,
+    /// The newest proposal that has arrived.
+    newest: Option<Zxid>,
+    /// The history through this zxid is committed.
+    committed: Zxid,
+    /// Proposals that are not logged yet, oldest first. One is logged when it is committed or the epoch is
+    /// entered, but never before a received database is on disk: until then the log is another history's.
+    held: VecDeque<(Zxid, Op, Box<[u8]>)>,
+    held_bytes: usize,
+    /// The configuration of NEWLEADER, which comes into force with UPTODATE.
+    offered: Option<Members>,
+}
+
+impl CatchUp {
+    pub fn new() -> CatchUp {
+        let (database, committed, held) = (Zxid::NONE, Zxid::NONE, VecDeque::new());
+        CatchUp { database, newest: None, committed, held, held_bytes: 0, offered: None }
+    }
+}
+
+impl Learner {
+    /// DIFF, TRUNC or SNAP.
+    pub(super) fn on_method(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+        let (kind, zxid, logged) = (packet.kind, packet.zxid, host.pipeline.logged());
+        self.phase = match kind {
+            kind::SNAP => {
+                Phase::Receiving(Box::new(Receiver::new(Loader::new(host.cx.config))), zxid)
+            }
+            _ if host.peers.attempts.needs_database => {
+                return refuse(format!("packet {kind}, where only a database is of use"));
+            }
+            kind::DIFF => {
+                // The whole log is a part of the leader's history.
+                self.catch_up.committed = logged;
+                Phase::Syncing
+            }
+            _ if zxid > logged => {
+                return refuse(format!("TRUNC to {zxid}, the log ends at {logged}"));
+            }
+            _ => {
+                host.peers.reloading = true;
+                host.pipeline.abandon_snapshot(&mut host.cx);
+                host.cx.push(Effect::Reload { cut: Some(zxid) });
+                Phase::Truncating(zxid)
+            }
+        };
+        host.cx
+            .log(Level::Info, format!("ensemble: syncing kind={kind} zxid={zxid} from={logged}"));
+        Ok(())
+    }
+
+    /// The state was loaded from the truncated log.
+    pub(super) fn on_truncated(&mut self, host: &mut Host<'_>) -> RoleResult {
+        let Phase::Truncating(wanted) = self.phase else { return Ok(()) };
+        let (last, entered) = (host.pipeline.logged(), host.peers.epochs.saved.current);
+        // An epoch's first zxid has no txn. A server that has entered the epoch has all txns before it.
+        let has_epoch = wanted.counter() == 0 && last < wanted && wanted.epoch() <= entered;
+        if last != wanted && !has_epoch {
+            // No older snapshot exists. The data stays until a database replaces it on disk, because it
+            // may hold txns that this server has acknowledged.
+            host.peers.attempts.needs_database = true;
+            return leave(format!("the log cannot be cut to {wanted}, it ends at {last}"));
+        }
+        (self.phase, self.catch_up.committed) = (Phase::Syncing, last);
+        self.take_packets(host)
+    }
+
+    /// Takes bytes of the database, and returns how many of them belong to it.
+    pub(super) fn on_database(
+        &mut self,
+        host: &mut Host<'_>,
+        bytes: &[u8],
+    ) -> Result<usize, String> {
+        let Phase::Receiving(mut receiver, zxid) =
+            std::mem::replace(&mut self.phase, Phase::Syncing)
+        else {
+            unreachable!("the caller has checked the phase");
+        };
+        let Progress::Complete(used) = receiver.take(bytes)? else {
+            self.phase = Phase::Receiving(receiver, zxid);
+            return Ok(bytes.len());
+        };
+        (self.catch_up.database, self.catch_up.committed) = (zxid, zxid);
+        let mut recovered = receiver.finish();
+        recovered.tree.applied(zxid);
+        host.pipeline.abandon_snapshot(&mut host.cx);
+        host.install(recovered);
+        host.peers.attempts.sender = Some(self.leader);
+        host.peers.attempts.needs_database = false;
+        host.pipeline.write_received(&mut host.cx);
+        Ok(used)
+    }
+
+    pub(super) fn on_database_written(&mut self, host: &mut Host<'_>) {
+        self.log_committed(host);
+        self.enter_if_flushed(host);
+    }
+
+    /// A proposal before UPTODATE.
+    pub(super) fn on_history(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+        let (proposal, state) = (Proposal::read(packet)?, &mut self.catch_up);
+        let (zxid, last) = (proposal.zxid, state.newest.unwrap_or(host.pipeline.logged()));
+        if zxid <= state.database {
+            // An Apache leader begins to forward proposals before it reads its database's zxid.
+            return Ok(());
+        }
+        if proposal.repeats(last) {
+            self.on_repeated(host, &proposal);
+            return Ok(());
+        }
+        proposal.check_follows(last, self.epoch)?;
+        state.newest = Some(zxid);
+        state.held.push_back((zxid, proposal.txn.header.op, proposal.bytes.into()));
+        state.held_bytes += proposal.bytes.len();
+        if state.held_bytes > HELD_BYTES_MAX {
+            // The next connection continues from the database, once that is on disk.
+            return refuse(
+                "the disk takes the database more slowly than the leader sends what came since",
+            );
+        }
+        Learner::note_reconfig(host, &proposal)?;
+        if packet.kind != kind::PROPOSAL {
+            self.commit_history(host, zxid)?;
+            return Ok(Learner::activate(host, zxid, proposal.leader)?);
+        }
+        if matches!(self.phase, Phase::Offered) {
+            self.log_held(host);
+        }
+        Ok(())
+    }
+
+    /// A commit before UPTODATE.
+    pub(super) fn commit_history(&mut self, host: &mut Host<'_>, zxid: Zxid) -> PacketResult {
+        let state = &mut self.catch_up;
+        if zxid <= state.committed {
+            return Ok(());
+        }
+        if zxid <= host.pipeline.logged() && !host.pipeline.writes_received() {
+            state.committed = zxid;
+            host.pipeline.commit(zxid);
+            self.apply(host);
+            return Ok(());
+        }
+        let next = state.held.iter().map(|(zxid, ..)| *zxid).find(|zxid| *zxid > state.committed);
+        if next != Some(zxid) {
+            return refuse(format!("COMMIT of {zxid}, the next proposal is {next:?}"));
+        }
+        state.committed = zxid;
+        self.log_committed(host);
+        Ok(())
+    }
+
+    fn log_committed(&mut self, host: &mut Host<'_>) {
+        let state = &mut self.catch_up;
+        while !host.pipeline.writes_received()
+            && state.held.front().is_some_and(|(zxid, ..)| *zxid <= state.committed)
+            && let Some((zxid, op, txn)) = state.held.pop_front()
+        {
+            state.held_bytes -= txn.len();
+            host.pipeline.log_proposal(&mut host.cx, zxid, op, &txn);
+            host.pipeline.commit(zxid);
+        }
+        self.apply(host);
+    }
+
+    pub(super) fn on_new_leader(
+        &mut self,
+        host: &mut Host<'_>,
+        packet: &Packet<'_>,
+    ) -> PacketResult {
+        if packet.zxid != first_zxid(self.epoch) {
+            return refuse(format!("NEWLEADER of {}, not of {}", packet.zxid, self.epoch));
+        }
+        self.phase = Phase::Flushing;
+        let text = packet.data.filter(|data| data.len() > 1 && host.cx.config.reconfig_enabled);
+        match text.map(membership::parse) {
+            Some(Ok(members)) => {
+                self.catch_up.offered = Some(members.clone());
+                host.peers.members.propose(&mut host.cx, &mut host.peers.voting, members);
+            }
+            // Apache's servers also go on without it.
+            Some(Err(why)) => {
+                host.cx.log(Level::Error, format!("ensemble: offer_unreadable {why}"))
+            }
+            None => {}
+        }
+        self.enter_if_flushed(host);
+        Ok(())
+    }
+
+    /// After NEWLEADER: stores the epoch as the current one when the history is on disk.
+    pub(super) fn enter_if_flushed(&mut self, host: &mut Host<'_>) {
+        let is_flushed = host.pipeline.is_all_durable() && !host.pipeline.writes_received();
+        if matches!(self.phase, Phase::Flushing) && is_flushed {
+            self.phase = Phase::Entering;
+            host.save_epochs(host.peers.epochs.saved.accepted, self.epoch);
+        }
+    }
+
+    pub(super) fn on_entered(&mut self, host: &mut Host<'_>) {
+        self.phase = Phase::Offered;
+        self.ack_leader(host);
+        self.log_held(host);
+    }
+
+    /// Logs the proposals that are not committed yet.
+    fn log_held(&mut self, host: &mut Host<'_>) {
+        self.catch_up.held_bytes = 0;
+        for (zxid, op, txn) in std::mem::take(&mut self.catch_up.held) {
+            host.pipeline.log_proposal(&mut host.cx, zxid, op, &txn);
+            self.to_ack.extend((!self.observer).then_some(zxid));
+        }
+    }
+
+    pub(super) fn on_up_to_date(&mut self, host: &mut Host<'_>) -> PacketResult {
+        if let Some(members) = self.catch_up.offered.take() {
+            let changes_role = host.activate(members, None);
+            host.show_members();
+            if changes_role {
+                return refuse("its configuration changes this server's role or leader");
+            }
+        }
+        self.phase = Phase::Serving(None);
+        self.restart_timeout(host);
+        self.ack_leader(host);
+        host.peers.attempts.pause_ms = 0;
+        host.peers.voting.election.established(self.epoch);
+        // A quorum has the history, including what was in this log before.
+        host.pipeline.commit(self.catch_up.committed);
+        self.apply(host);
+        host.pipeline.on_caught_up();
+        host.pipeline.sessions_mut().collect_touches();
+        let (leader, epoch, zxid) = (self.leader, self.epoch, host.pipeline.applied());
+        host.cx.log(
+            Level::Info,
+            format!("ensemble: following leader={leader} epoch={epoch} zxid={zxid}"),
+        );
+        host.clients.begin_serving(&mut host.cx);
+        Ok(())
+    }
+}

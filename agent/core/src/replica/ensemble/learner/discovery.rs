@@ -1,0 +1,179 @@
+//! A learner connects to its leader, introduces itself, and promises the leader's epoch.
+
+use std::collections::VecDeque;
+
+use zk_wire::{Writer, Zxid};
+
+use super::catch_up::CatchUp;
+use super::requests::Requests;
+use super::{Learner, Phase};
+use crate::effect::Effect;
+use crate::ids::Port;
+use crate::members::Sid;
+use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, duplicate_id, leave, refuse};
+use crate::zab::epoch::first_zxid;
+use crate::zab::kin;
+use crate::zab::packet::{PROTOCOL, Packet, kind};
+
+/// Connections to a leader that are tried before the next election.
+const DIALS_MAX: u32 = 5;
+/// Pause between two of them, in ms.
+const DIAL_PAUSE_MS: i64 = 100;
+/// The longest pause before the first one, after leaders have hung up without sending anything, in ms.
+const HANGUP_PAUSE_MS_MAX: i64 = 3_200;
+/// The first and the longest pause after a leader has refused this server's id as a duplicate, in ms.
+const DUPLICATE_PAUSES_MS: (i64, i64) = (250, 10_000);
+
+#[derive(Debug)]
+pub(super) struct Dialing {
+    count: u32,
+    pub again_at_ms: Option<i64>,
+    /// A reconfig has named the leader, which may not know that yet.
+    designated: bool,
+}
+
+impl Learner {
+    pub fn new(host: &mut Host<'_>, leader: Sid, designated: bool) -> Learner {
+        let (now_ms, hangups) = (host.now_ms(), host.peers.attempts.hangups);
+        let pause_ms =
+            hangups.checked_sub(1).map(|n| (DIAL_PAUSE_MS << n.min(8)).min(HANGUP_PAUSE_MS_MAX));
+        Learner {
+            leader,
+            peer: host.peers.fresh_peer(),
+            observer: host.peers.members.is_observer(),
+            phase: Phase::Dialing,
+            epoch: -1,
+            leader_pings: false,
+            dialing: Dialing { count: 1, again_at_ms: pause_ms.map(|ms| now_ms + ms), designated },
+            due_ms: now_ms + host.peers.limits.init_ms,
+            extended: false,
+            catch_up: CatchUp::new(),
+            to_ack: VecDeque::new(),
+            requests: Requests::default(),
+        }
+    }
+
+    pub fn begin(&mut self, host: &mut Host<'_>) -> RoleResult {
+        if self.observer {
+            host.peers.voting.election.observe();
+        }
+        host.peers.close_quorum_port(&mut host.cx);
+        if self.dialing.again_at_ms.is_none() { self.dial(host) } else { Ok(()) }
+    }
+
+    pub(super) fn dial_again_if_due(&mut self, host: &mut Host<'_>) -> RoleResult {
+        if self.dialing.again_at_ms.take_if(|at_ms| host.now_ms() >= *at_ms).is_none() {
+            return Ok(());
+        }
+        self.dialing.count += 1;
+        self.peer = host.peers.fresh_peer();
+        self.dial(host)
+    }
+
+    fn dial(&self, host: &mut Host<'_>) -> RoleResult {
+        let member =
+            host.peers.known().both().find_map(|members| members.servers.get(&self.leader));
+        let Some(member) = member else { return leave("the leader is no member") };
+        host.cx.push(Effect::Dial {
+            peer: self.peer,
+            addresses: member.quorum.clone(),
+            port: Port::Quorum,
+        });
+        host.peers.inbox.insert(self.peer, Vec::new());
+        Ok(())
+    }
+
+    pub fn on_connected(&mut self, host: &mut Host<'_>) -> RoleResult {
+        if host.peers.is_impostor(&mut host.cx, self.peer, Some(self.leader)) {
+            host.peers.close(&mut host.cx, self.peer, None);
+            return self.on_leader_gone(host);
+        }
+        host.peers.certificates.forget(self.peer);
+        self.phase = Phase::Introduced;
+        self.restart_timeout(host);
+        let mut info = Vec::new();
+        info.put_long(host.peers.me);
+        info.put_int(PROTOCOL);
+        info.put_long(host.peers.known().committed.version);
+        kin::put(host.peers.id, &mut info);
+        let kind = if self.observer { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
+        host.cx.send_packet(
+            self.peer,
+            kind,
+            first_zxid(host.peers.epochs.saved.accepted),
+            Some(&info),
+        );
+        Ok(())
+    }
+
+    pub fn on_leader_gone(&mut self, host: &mut Host<'_>) -> RoleResult {
+        let hung_up = matches!(self.phase, Phase::Introduced);
+        let may_come = matches!(self.phase, Phase::Dialing) || (hung_up && self.dialing.designated);
+        if may_come && self.dialing.count < DIALS_MAX {
+            self.phase = Phase::Dialing;
+            self.dialing.again_at_ms = Some(host.now_ms() + DIAL_PAUSE_MS);
+            return Ok(());
+        }
+        // The leader refuses this server, or a proxy has lost its server. The next election would find
+        // the same leader at once, so the next attempt waits.
+        let hangups = &mut host.peers.attempts.hangups;
+        *hangups = hangups.saturating_add(u32::from(hung_up));
+        leave("the leader is gone")
+    }
+
+    /// LEADERINFO.
+    pub(super) fn on_epoch(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+        let (peers, now, leader) = (&mut *host.peers, host.cx.now, self.leader);
+        peers.attempts.hangups = 0;
+        let mark = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
+        if kin::promises(mark) & kin::TWIN != 0 {
+            let pause_ms =
+                peers.back_off(now, leader, DUPLICATE_PAUSES_MS.0, DUPLICATE_PAUSES_MS.1);
+            let why = format!("server {leader}, who leads, refuses this one");
+            return refuse(format!(
+                "{why}: {}; tried again in {pause_ms} ms",
+                duplicate_id(peers.me)
+            ));
+        }
+        peers.check_id(now, leader, kin::cluster(mark).unwrap_or_default())?;
+        let (epoch, have) = (packet.zxid.epoch(), peers.epochs.saved);
+        if epoch < have.accepted {
+            return refuse(format!("the leader's epoch {epoch} is below {}", have.accepted));
+        }
+        peers.check_epoch(now, leader, epoch)?;
+        (self.epoch, self.leader_pings) = (epoch, kin::promises(mark) & kin::PINGS != 0);
+        peers.kinds.meet(leader, self.leader_pings);
+        if epoch > have.accepted {
+            self.phase = Phase::Promising;
+            host.save_epochs(epoch, have.current);
+        } else {
+            // It was promised before, perhaps to another leader. With -1 this server is brought up, but
+            // does not count for the quorum.
+            self.promise(host, -1);
+        }
+        Ok(())
+    }
+
+    pub(super) fn promise(&mut self, host: &mut Host<'_>, current: i64) {
+        // A server that reports no zxid is sent the database, and does not count for the quorum.
+        let peers = &host.peers;
+        let trusted = peers.epochs.saved.current > 0 || peers.voting.election.is_trusted();
+        let counts = trusted && !peers.attempts.needs_database;
+        self.phase = Phase::Promised;
+        self.send_ack_epoch(
+            host,
+            if counts { host.pipeline.logged() } else { Zxid::NONE },
+            current,
+        );
+    }
+
+    pub(super) fn send_ack_epoch(&self, host: &mut Host<'_>, last: Zxid, current: i64) {
+        let current = i32::try_from(current).expect("an epoch has 32 bits").to_be_bytes();
+        host.cx.send_packet(self.peer, kind::ACKEPOCH, last, Some(&current));
+    }
+
+    /// Acknowledges NEWLEADER or UPTODATE.
+    pub(super) fn ack_leader(&self, host: &mut Host<'_>) {
+        host.cx.send_packet(self.peer, kind::ACK, first_zxid(self.epoch), None);
+    }
+}

@@ -1,0 +1,234 @@
+//! The learner: a follower or an observer. An observer is sent committed txns, and acknowledges none.
+//!
+//! Safety depends on the order of writes to the disk: the promise before ACKEPOCH; the history, then the
+//! epoch, before the acknowledgement of NEWLEADER; a txn before its ACK.
+
+mod proposal;
+mod discovery;
+mod catch_up;
+mod broadcast;
+mod requests;
+mod rollover;
+
+use std::collections::VecDeque;
+
+use zk_wire::Zxid;
+
+use super::host::{Host, PacketResult, RoleResult, Stop, leave, refuse};
+use super::peers::Limits;
+use super::route::Route;
+use crate::event::Event;
+use crate::ids::PeerId;
+use crate::members::Sid;
+use crate::zab::kin;
+use crate::zab::packet::{Packet, kind};
+use crate::zab::stream::Receiver;
+
+use rollover::Rollover;
+
+#[derive(Debug)]
+enum Phase {
+    Dialing,
+    /// It has sent its id.
+    Introduced,
+    /// It stores the new epoch as the accepted one.
+    Promising,
+    /// It has sent ACKEPOCH, and waits for DIFF, TRUNC or SNAP.
+    Promised,
+    /// It receives the database as of this zxid.
+    Receiving(Box<Receiver>, Zxid),
+    /// The shell truncates the log to this zxid, and loads the state again.
+    Truncating(Zxid),
+    /// It receives the txns that it lacks.
+    Syncing,
+    /// It has NEWLEADER, and waits until the history is on disk.
+    Flushing,
+    /// It stores the epoch as the current one.
+    Entering,
+    /// It has acknowledged NEWLEADER.
+    Offered,
+    /// It serves clients, perhaps while the leader begins its next epoch.
+    Serving(Option<Rollover>),
+}
+
+impl Phase {
+    /// Its name in the log.
+    fn name(&self) -> &'static str {
+        match self {
+            Phase::Dialing => "dialing",
+            Phase::Introduced => "discovery",
+            Phase::Promising => "promising",
+            Phase::Promised => "synchronisation",
+            Phase::Receiving(..) => "receiving the database",
+            Phase::Truncating(_) => "cutting the log",
+            Phase::Syncing => "receiving the history",
+            Phase::Flushing => "writing the history",
+            Phase::Entering => "entering the epoch",
+            Phase::Offered => "waiting to serve",
+            Phase::Serving(_) => "broadcast",
+        }
+    }
+
+    /// Whether the leader's next packets build on something that the disk has not finished.
+    fn waits_for_disk(&self) -> bool {
+        match self {
+            Phase::Promising | Phase::Truncating(_) => true,
+            Phase::Serving(Some(rollover)) => !matches!(rollover, Rollover::Promised(_)),
+            _ => false,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct Learner {
+    leader: Sid,
+    /// The connection to the leader.
+    peer: PeerId,
+    observer: bool,
+    phase: Phase,
+    /// The leader's epoch; -1 until it is known.
+    epoch: i64,
+    /// The leader is ours, and pings often.
+    leader_pings: bool,
+    dialing: discovery::Dialing,
+    /// When the leader must have sent something.
+    due_ms: i64,
+    /// `due_ms` was extended once because this process was stalled.
+    extended: bool,
+    catch_up: catch_up::CatchUp,
+    /// Logged proposals that are acknowledged when they are durable, oldest first.
+    to_ack: VecDeque<Zxid>,
+    requests: requests::Requests,
+}
+
+impl Learner {
+    pub fn peer(&self) -> PeerId {
+        self.peer
+    }
+
+    pub fn is_observer(&self) -> bool {
+        self.observer
+    }
+
+    pub fn serves(&self) -> bool {
+        matches!(self.phase, Phase::Serving(_))
+    }
+
+    pub fn is_idle(&self) -> bool {
+        !self.serves() || self.requests.is_empty()
+    }
+
+    pub fn deadline_ms(&self) -> i64 {
+        self.due_ms.min(self.dialing.again_at_ms.unwrap_or(i64::MAX))
+    }
+
+    /// Restarts the time for which the leader may be silent.
+    fn restart_timeout(&mut self, host: &Host<'_>) {
+        let Limits { init_ms, sync_ms, .. } = host.peers.limits;
+        let serving_ms = if self.leader_pings { sync_ms.min(kin::HUNG_MS) } else { sync_ms };
+        self.due_ms = host.now_ms() + if self.serves() { serving_ms } else { init_ms };
+    }
+
+    fn apply(&mut self, host: &mut Host<'_>) {
+        host.clients.apply_committed(
+            &mut host.cx,
+            host.pipeline,
+            &mut Route::Learner(self, host.peers),
+        );
+    }
+
+    /// Time has passed, or the disk has finished something.
+    pub fn on_progress(&mut self, host: &mut Host<'_>, event: &Event<'_>) -> RoleResult {
+        match event {
+            Event::Durable { .. } => self.on_durable(host),
+            Event::Tick => return self.on_tick(host),
+            Event::EpochsSaved { .. } => return self.on_epochs_saved(host),
+            Event::Reloaded { .. } => return self.on_truncated(host),
+            Event::SnapshotTaken { .. } => self.on_database_written(host),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn on_tick(&mut self, host: &mut Host<'_>) -> RoleResult {
+        let now_ms = host.now_ms();
+        if now_ms - self.due_ms > kin::LATE_MS && self.serves() && !self.extended {
+            // This process was stalled, not the leader: its packets are read next.
+            (self.extended, self.due_ms) = (true, now_ms + kin::LATE_MS);
+        }
+        if now_ms >= self.due_ms {
+            return leave(format!("the leader is silent in {}", self.phase.name()));
+        }
+        self.dial_again_if_due(host)
+    }
+
+    fn on_epochs_saved(&mut self, host: &mut Host<'_>) -> RoleResult {
+        match self.phase {
+            Phase::Promising => self.promise(host, host.peers.epochs.saved.current),
+            Phase::Serving(rollover) => self.on_rollover_saved(host, rollover),
+            Phase::Entering => {
+                self.on_entered(host);
+                return Ok(());
+            }
+            _ => return Ok(()),
+        }
+        self.take_packets(host)
+    }
+
+    /// Handles the bytes in the leader's inbox, as far as the phase allows.
+    pub fn take_packets(&mut self, host: &mut Host<'_>) -> RoleResult {
+        let Some(bytes) = host.peers.inbox.get_mut(&self.peer).map(std::mem::take) else {
+            return Ok(());
+        };
+        let mut used = 0;
+        while used < bytes.len() && !self.phase.waits_for_disk() {
+            match self.take_next(host, &bytes[used..]) {
+                Ok(Some(length)) => used += length,
+                Ok(None) => break,
+                Err(Stop::Close(why)) => {
+                    host.peers.close(&mut host.cx, self.peer, Some(&why));
+                    return self.on_leader_gone(host);
+                }
+                Err(Stop::Leave(leave)) => return Err(leave),
+            }
+        }
+        host.peers.keep_rest(self.peer, bytes, used);
+        Ok(())
+    }
+
+    /// Takes one packet or a part of the database, and returns its length; `None` if it is incomplete.
+    fn take_next(&mut self, host: &mut Host<'_>, bytes: &[u8]) -> Result<Option<usize>, Stop> {
+        if matches!(self.phase, Phase::Receiving(..)) {
+            self.restart_timeout(host);
+            return Ok(Some(self.on_database(host, bytes)?));
+        }
+        let Some((packet, length)) = Packet::cut(bytes)? else { return Ok(None) };
+        self.restart_timeout(host);
+        self.extended = false;
+        self.on_packet(host, &packet).map(|()| Some(length))
+    }
+
+    fn on_packet(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+        let is_syncing = matches!(
+            self.phase,
+            Phase::Syncing | Phase::Flushing | Phase::Entering | Phase::Offered
+        );
+        match (&self.phase, packet.kind) {
+            (Phase::Serving(_), _) => self.on_broadcast(host, packet),
+            (Phase::Introduced, kind::LEADERINFO) => self.on_epoch(host, packet),
+            (Phase::Promised, kind::DIFF | kind::TRUNC | kind::SNAP) => {
+                self.on_method(host, packet)
+            }
+            (_, kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE) if is_syncing => {
+                self.on_history(host, packet)
+            }
+            (_, kind::COMMIT | kind::COMMITANDACTIVATE) if is_syncing => {
+                self.on_commit(host, packet)
+            }
+            (Phase::Syncing, kind::NEWLEADER) => self.on_new_leader(host, packet),
+            (Phase::Offered, kind::UPTODATE) => self.on_up_to_date(host),
+            (_, kind::PING) => Ok(()),
+            (phase, kind) => refuse(format!("packet {kind} of the leader in {}", phase.name())),
+        }
+    }
+}

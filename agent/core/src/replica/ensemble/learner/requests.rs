@@ -1,0 +1,126 @@
+//! What a learner asks of its leader for its clients: writes, syncs, and whether a session is alive.
+
+use std::collections::VecDeque;
+
+use zk_wire::jute::Reader;
+use zk_wire::{Code, Id, Op, Writer, Zxid};
+
+use super::proposal::Proposal;
+use super::{Learner, Phase};
+use crate::ids::Client;
+use crate::pending::Request;
+use crate::replica::cx::Cx;
+use crate::replica::ensemble::host::{Host, PacketResult};
+use crate::replica::ensemble::route::Route;
+use crate::txn::{Body, TxnHeader};
+use crate::zab::packet::{self, Packet, kind};
+
+/// The requests that the leader has not answered, each kind oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Requests {
+    /// Writes with their sessions. The leader makes one txn of each, in this order.
+    writes: VecDeque<(i64, Request)>,
+    /// An Apache leader's errors without a zxid of their own, for the clients of all servers.
+    refusals: VecDeque<(TxnHeader, Code)>,
+    syncs: VecDeque<Client>,
+    revalidations: VecDeque<(i64, Client)>,
+}
+
+impl Requests {
+    pub fn is_empty(&self) -> bool {
+        self.writes.is_empty() && self.syncs.is_empty()
+    }
+}
+
+impl Learner {
+    pub fn forward(
+        &mut self,
+        cx: &mut Cx<'_>,
+        request: Request,
+        session: i64,
+        ids: &[Id],
+        body: &[u8],
+    ) {
+        let mut data = Vec::with_capacity(16 + body.len());
+        data.put_long(session);
+        data.put_int(request.xid);
+        data.put_int(request.op.0);
+        data.extend_from_slice(body);
+        cx.send_peer(self.peer, |out| packet::put_for(kind::REQUEST, Zxid::NONE, &data, ids, out));
+        match request.op {
+            Op::SYNC => self.requests.syncs.extend(request.client),
+            _ => self.requests.writes.push_back((session, request)),
+        }
+    }
+
+    /// The oldest forwarded write, if it has this session and xid.
+    pub fn take_forwarded(&mut self, session: i64, xid: i32) -> Option<Request> {
+        self.requests
+            .writes
+            .front()
+            .filter(|(of, request)| (*of, request.xid) == (session, xid))?;
+        self.requests.writes.pop_front().map(|(_, request)| request)
+    }
+
+    /// An Apache leader has proposed an error with the zxid of the txn before. It changes nothing and is
+    /// not logged, but the leader commits nothing more until it is acknowledged.
+    pub(super) fn on_repeated(&mut self, host: &mut Host<'_>, proposal: &Proposal<'_>) {
+        if let Body::Error(code) = proposal.txn.body {
+            self.requests.refusals.push_back((proposal.txn.header, code));
+        }
+        if matches!(self.phase, Phase::Offered | Phase::Serving(_)) && !self.observer {
+            match proposal.zxid {
+                zxid if zxid > host.pipeline.durable() => self.to_ack.push_back(zxid),
+                zxid => host.cx.send_packet(self.peer, kind::ACK, zxid, None),
+            }
+        }
+        host.clients.answer_refused(
+            &mut host.cx,
+            host.pipeline,
+            &mut Route::Learner(self, host.peers),
+        );
+    }
+
+    /// The next write of this server's clients that got such an error, once the txn before is applied.
+    pub fn next_refused(&mut self, applied: Zxid) -> Option<(Request, Zxid, Code)> {
+        loop {
+            let (header, code) =
+                *self.requests.refusals.front().filter(|(it, _)| it.zxid <= applied)?;
+            self.requests.refusals.pop_front();
+            if let Some(request) = self.take_forwarded(header.session, header.cxid) {
+                return Some((request, header.zxid, code));
+            }
+        }
+    }
+
+    pub(super) fn on_synced(&mut self, host: &mut Host<'_>) {
+        if let Some(client) = self.requests.syncs.pop_front() {
+            host.clients.on_sync_confirmed(&mut host.cx, host.pipeline, client);
+        }
+    }
+
+    pub fn revalidate(&mut self, cx: &mut Cx<'_>, client: Client, session: i64, timeout_ms: i32) {
+        self.requests.revalidations.push_back((session, client));
+        let mut data = Vec::new();
+        data.put_long(session);
+        data.put_int(timeout_ms);
+        cx.send_packet(self.peer, kind::REVALIDATE, Zxid::NONE, Some(&data));
+    }
+
+    pub(super) fn on_revalidated(
+        &mut self,
+        host: &mut Host<'_>,
+        packet: &Packet<'_>,
+    ) -> PacketResult {
+        let mut answer = Reader::new(packet.data.ok_or("a revalidation without an answer")?);
+        let (session, alive) =
+            (answer.long("REVALIDATE.session")?, answer.boolean("REVALIDATE.valid")?);
+        let waiting = &mut self.requests.revalidations;
+        let at = waiting.iter().position(|(asked, _)| *asked == session);
+        if let Some((_, client)) = at.and_then(|at| waiting.remove(at)) {
+            let up = &mut Route::Learner(self, host.peers);
+            host.clients.on_revalidated(&mut host.cx, host.pipeline, up, client, session, alive);
+        }
+        Ok(())
+    }
+}

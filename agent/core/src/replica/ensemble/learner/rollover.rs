@@ -1,0 +1,68 @@
+//! A serving learner follows its leader into the next epoch; see `leader/rollover.rs`.
+
+use super::{Learner, Phase};
+use crate::effect::Level;
+use crate::replica::ensemble::host::{Host, PacketResult, refuse};
+use crate::zab::packet::{Packet, kind};
+
+/// The step, with the next epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rollover {
+    /// The epoch is being stored as the accepted one.
+    Promising(i64),
+    Promised(i64),
+    /// NEWLEADER has arrived, and the log is not on disk yet.
+    Flushing(i64),
+    /// The epoch is being stored as the current one.
+    Entering(i64),
+}
+
+impl Learner {
+    /// LEADERINFO or NEWLEADER while the learner serves.
+    pub(super) fn on_next_epoch(
+        &mut self,
+        host: &mut Host<'_>,
+        packet: &Packet<'_>,
+    ) -> PacketResult {
+        let (epochs, epoch) = (host.peers.epochs.saved, packet.zxid.epoch());
+        match (packet.kind, &self.phase) {
+            (kind::LEADERINFO, Phase::Serving(None)) if epoch > epochs.accepted => {
+                self.phase = Phase::Serving(Some(Rollover::Promising(epoch)));
+                host.save_epochs(epoch, epochs.current);
+            }
+            (kind::NEWLEADER, Phase::Serving(step)) if *step == Some(Rollover::Promised(epoch)) => {
+                self.phase = Phase::Serving(Some(Rollover::Flushing(epoch)));
+                self.enter_next_if_flushed(host);
+            }
+            (kind, phase) => {
+                return refuse(format!("packet {kind} of {epoch} with {epochs:?} and {phase:?}"));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn enter_next_if_flushed(&mut self, host: &mut Host<'_>) {
+        if let Phase::Serving(Some(Rollover::Flushing(epoch))) = self.phase
+            && host.pipeline.is_all_durable()
+        {
+            self.phase = Phase::Serving(Some(Rollover::Entering(epoch)));
+            host.save_epochs(host.peers.epochs.saved.accepted, epoch);
+        }
+    }
+
+    pub(super) fn on_rollover_saved(&mut self, host: &mut Host<'_>, step: Option<Rollover>) {
+        match step {
+            Some(Rollover::Promising(epoch)) => {
+                self.phase = Phase::Serving(Some(Rollover::Promised(epoch)));
+                self.send_ack_epoch(host, host.pipeline.logged(), host.peers.epochs.saved.current);
+            }
+            Some(Rollover::Entering(epoch)) => {
+                (self.phase, self.epoch) = (Phase::Serving(None), epoch);
+                host.peers.voting.election.established(epoch);
+                self.ack_leader(host);
+                host.cx.log(Level::Info, format!("ensemble: following epoch={epoch}"));
+            }
+            step => unreachable!("epochs were saved with {step:?}"),
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! The ensemble: the election, leading and following. `docs/ZAB.md` describes the protocol.
+//!
+//! [`Peers`] holds what lasts from one role to the next. A leader or a learner owns the state of its
+//! role, and borrows everything else as a [`Host`]. It ends its role by returning [`host::Leave`].
+
+mod apache;
+mod certificates;
+mod voting;
+mod membership;
+pub mod peers;
+mod host;
+mod leader;
+mod learner;
+mod role;
+mod route;
+
+use crate::config::EnsembleConfig;
+use crate::event::Event;
+use crate::history::History;
+use crate::ids::Epochs;
+use crate::replica::clients::Clients;
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::Pipeline;
+use crate::time::Now;
+
+use host::Host;
+pub use leader::LeadingStatus;
+use peers::Peers;
+use role::Role;
+pub use route::Route;
+
+/// A server's role, for operators.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Standing {
+    /// It is not in an ensemble.
+    #[default]
+    Alone,
+    /// It serves no clients: it looks for a leader, or has not finished becoming a leader or a learner.
+    Apart,
+    /// It looks for a leader, and serves read-only clients meanwhile.
+    ReadOnly,
+    /// It leads and serves.
+    Leading(LeadingStatus),
+    /// It follows and serves.
+    Following,
+    /// It observes and serves.
+    Observing,
+}
+
+#[derive(Debug)]
+pub struct Ensemble {
+    role: Role,
+    peers: Peers,
+}
+
+impl Ensemble {
+    pub fn new(
+        config: &EnsembleConfig,
+        tick_ms: i32,
+        epochs: Epochs,
+        history: History,
+        pipeline: &mut Pipeline,
+        now: Now,
+    ) -> Ensemble {
+        let mut peers = Peers::new(config, tick_ms, epochs, history);
+        peers.members.on_loaded(pipeline, now);
+        Ensemble { role: Role::Flushing, peers }
+    }
+
+    /// Takes an event of the peers, the disk or the clock. A snapshot's result arrives here only if the
+    /// snapshot was a received database.
+    pub fn step(
+        &mut self,
+        cx: &mut Cx<'_>,
+        pipeline: &mut Pipeline,
+        clients: &mut Clients,
+        event: Event<'_>,
+    ) {
+        let host = &mut Host { cx: cx.reborrow(), peers: &mut self.peers, pipeline, clients };
+        let result = self.role.on_event(host, event);
+        self.role.leave_if_asked(host, result);
+    }
+
+    pub fn route(&mut self) -> Route<'_> {
+        match &mut self.role {
+            Role::Leading(leader) => Route::Leader(leader, &mut self.peers),
+            Role::Learning(learner) => Route::Learner(learner, &mut self.peers),
+            Role::Flushing | Role::Looking => Route::Looking,
+        }
+    }
+
+    pub fn deadline_ms(&self, pipeline: &Pipeline) -> i64 {
+        let role_ms = match &self.role {
+            Role::Flushing if self.peers.stopping => return i64::MAX,
+            Role::Flushing if role::is_flushed(&self.peers, pipeline) => return 0,
+            Role::Flushing | Role::Looking => i64::MAX,
+            Role::Leading(leader) => leader.deadline_ms(),
+            Role::Learning(learner) => learner.deadline_ms(),
+        };
+        role_ms.min(self.peers.voting.election.deadline_ms())
+    }
+
+    pub fn is_idle(&self, pipeline: &Pipeline) -> bool {
+        match &self.role {
+            Role::Leading(leader) => leader.is_idle(pipeline),
+            Role::Learning(learner) => learner.is_idle(),
+            Role::Flushing | Role::Looking => true,
+        }
+    }
+
+    /// The epoch that this server leads, once it is established.
+    pub fn leads(&self) -> Option<i64> {
+        match &self.role {
+            Role::Leading(leader) => leader.established(),
+            _ => None,
+        }
+    }
+
+    pub fn standing(&self, clients: &Clients) -> Standing {
+        match &self.role {
+            _ if clients.are_read_only() => Standing::ReadOnly,
+            _ if !clients.are_served() => Standing::Apart,
+            Role::Leading(leader) => Standing::Leading(leader.status(&self.peers)),
+            Role::Learning(learner) if learner.is_observer() => Standing::Observing,
+            Role::Learning(_) => Standing::Following,
+            Role::Flushing | Role::Looking => Standing::Apart,
+        }
+    }
+
+    pub fn history(&self) -> &History {
+        &self.peers.history
+    }
+}
+
+#[cfg(test)]
+impl Ensemble {
+    pub fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    pub fn peers_mut(&mut self) -> &mut Peers {
+        &mut self.peers
+    }
+}

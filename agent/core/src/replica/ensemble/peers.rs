@@ -1,0 +1,199 @@
+//! What a member knows of the ensemble in every role, and the connections of its quorum port.
+
+use std::collections::BTreeMap;
+
+use super::apache::{Kinds, Suspect};
+use super::certificates::Certificates;
+use super::membership::Membership;
+use super::voting::Voting;
+use crate::config::EnsembleConfig;
+use crate::effect::{Effect, Level};
+use crate::history::History;
+use crate::ids::{Cluster, Epochs, PeerId};
+use crate::members::{Electorate, Known, Sid};
+use crate::replica::cx::Cx;
+use crate::time::Now;
+use crate::zab::epoch;
+
+/// How long the votes of a server with another ensemble's data, or an impossible epoch, are ignored,
+/// in ms. It could win every election and then have no followers.
+const IGNORED_MS: i64 = 10_000;
+
+/// `tickTime`, `initLimit` and `syncLimit`, in ms.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    pub tick_ms: i64,
+    pub init_ms: i64,
+    pub sync_ms: i64,
+}
+
+/// The stored epochs. Neither ever falls, and `current` ≤ `accepted`.
+#[derive(Debug)]
+pub struct EpochFile {
+    pub saved: Epochs,
+    /// A write has not been reported yet.
+    pub saving: bool,
+    /// The newest epoch that a voter had promised when it connected to this server as its leader.
+    pub heard: i64,
+}
+
+impl EpochFile {
+    pub fn save(&mut self, cx: &mut Cx<'_>, accepted: i64, current: i64) {
+        assert!(accepted >= self.saved.accepted && current >= self.saved.current);
+        assert!(current <= accepted, "an epoch is entered that was not accepted");
+        self.saving = true;
+        cx.push(Effect::SaveEpochs { epochs: Epochs { accepted, current } });
+    }
+}
+
+/// What a server remembers of its failed attempts to follow a leader.
+#[derive(Debug, Default)]
+pub struct Attempts {
+    /// The last pause before a new attempt, in ms; 0 once the server has served.
+    pub pause_ms: i64,
+    /// Leaders in a row that closed the connection before they sent anything.
+    pub hangups: u32,
+    /// The leader whose database is being written.
+    pub sender: Option<Sid>,
+    /// The log could not be cut as a leader asked, so the next leader must send its database.
+    pub needs_database: bool,
+}
+
+#[derive(Debug)]
+pub struct Peers {
+    pub me: Sid,
+    pub limits: Limits,
+    pub members: Membership,
+    pub voting: Voting,
+    pub epochs: EpochFile,
+    pub attempts: Attempts,
+    pub kinds: Kinds,
+    pub certificates: Certificates,
+    /// The id of the ensemble whose data this server has.
+    pub id: Cluster,
+    /// The newest applied txns, for learners.
+    pub history: History,
+    /// The shell is loading the state from disk again.
+    pub reloading: bool,
+    /// The server is stopping, and begins nothing new.
+    pub stopping: bool,
+    /// The connections of the quorum port, with the bytes that are not handled yet.
+    pub inbox: BTreeMap<PeerId, Vec<u8>>,
+    /// Odd; the election port has the even numbers.
+    last_dialed: u64,
+}
+
+impl Peers {
+    pub fn new(config: &EnsembleConfig, tick_ms: i32, epochs: Epochs, history: History) -> Peers {
+        let tick_ms = i64::from(tick_ms.max(1));
+        let [init_ms, sync_ms] =
+            [config.init_ticks, config.sync_ticks].map(|n| tick_ms * i64::from(n));
+        Peers {
+            me: config.me,
+            limits: Limits { tick_ms, init_ms, sync_ms },
+            members: Membership::new(config),
+            voting: Voting::new(config),
+            epochs: EpochFile { saved: epochs, saving: false, heard: 0 },
+            attempts: Attempts::default(),
+            kinds: Kinds::default(),
+            certificates: Certificates::default(),
+            id: config.cluster,
+            history,
+            reloading: false,
+            stopping: false,
+            inbox: BTreeMap::new(),
+            last_dialed: 1,
+        }
+    }
+
+    pub fn known(&self) -> &Known {
+        self.members.known()
+    }
+
+    pub fn electorate(&self) -> Electorate<'_> {
+        self.known().electorate()
+    }
+
+    pub fn apache_member(&self) -> Option<Suspect> {
+        self.kinds.find_apache(self.me, self.known(), self.id.agreed)
+    }
+
+    /// A number for a connection to a leader.
+    pub fn fresh_peer(&mut self) -> PeerId {
+        self.last_dialed += 2;
+        PeerId(self.last_dialed)
+    }
+
+    /// Whether a connection's certificate forbids it to be server `sid`; without `sid`, any member.
+    pub fn is_impostor(&mut self, cx: &mut Cx<'_>, peer: PeerId, sid: Option<Sid>) -> bool {
+        self.certificates.rejects(cx, self.members.known(), peer, sid)
+    }
+
+    /// Closes a connection of either port, and logs the reason if there is one.
+    pub fn close(&mut self, cx: &mut Cx<'_>, peer: PeerId, why: Option<&str>) {
+        if let Some(why) = why {
+            cx.log(Level::Warn, format!("ensemble: closed peer={peer} reason={why:?}"));
+        }
+        cx.push(Effect::ClosePeer { peer });
+        self.forget(peer);
+    }
+
+    pub fn forget(&mut self, peer: PeerId) {
+        self.certificates.forget(peer);
+        self.voting.links.on_closed(peer);
+        self.inbox.remove(&peer);
+    }
+
+    pub fn close_quorum_port(&mut self, cx: &mut Cx<'_>) {
+        for peer in std::mem::take(&mut self.inbox).into_keys() {
+            cx.push(Effect::ClosePeer { peer });
+        }
+    }
+
+    /// Puts back the bytes that were taken from the inbox, without the `used` ones.
+    pub fn keep_rest(&mut self, peer: PeerId, mut bytes: Vec<u8>, used: usize) {
+        if let Some(rest) = self.inbox.get_mut(&peer) {
+            bytes.drain(..used);
+            *rest = bytes;
+        }
+    }
+
+    /// Avoids a leader for twice as long as the last time, within these bounds. Returns the pause.
+    pub fn back_off(&mut self, now: Now, leader: Sid, min_ms: i64, max_ms: i64) -> i64 {
+        self.attempts.pause_ms = (self.attempts.pause_ms * 2).clamp(min_ms, max_ms);
+        self.voting.ignore(leader, now.mono_ms + self.attempts.pause_ms);
+        self.attempts.pause_ms
+    }
+
+    /// Refuses a server that names an epoch which no elections can have reached.
+    pub fn check_epoch(&mut self, now: Now, sid: Sid, named: i64) -> Result<(), String> {
+        let known = self.epochs.saved.accepted.max(self.epochs.heard);
+        if epoch::is_credible(known, named) {
+            return Ok(());
+        }
+        self.voting.ignore(sid, now.mono_ms + IGNORED_MS);
+        Err(epoch::refusal(sid, named, known))
+    }
+
+    /// Refuses a server that has the data of another ensemble.
+    pub fn check_id(&mut self, now: Now, sid: Sid, theirs: Cluster) -> Result<(), String> {
+        if !self.id.clashes(theirs) {
+            return Ok(());
+        }
+        self.voting.ignore(sid, now.mono_ms + IGNORED_MS);
+        Err(format!(
+            "server {sid} has data of ensemble {:032x}, this server of {:032x}; give the one that is \
+             wrong its own dataDir, or an empty one",
+            theirs.id, self.id.id
+        ))
+    }
+
+    pub fn save_id(&mut self, cx: &mut Cx<'_>, cluster: Cluster) {
+        assert!(cluster.id != 0, "0 means that there is no id");
+        self.id = cluster;
+        if cluster.agreed {
+            cx.log(Level::Info, format!("ensemble: id={:032x}", cluster.id));
+        }
+        cx.push(Effect::SaveCluster { cluster });
+    }
+}

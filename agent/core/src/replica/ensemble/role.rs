@@ -1,0 +1,298 @@
+//! The roles of a member, and the changes between them.
+//!
+//! ```text
+//! Flushing --all on disk--> Looking --elected--> Leading or Learning --Leave--> Flushing
+//! ```
+
+use zk_wire::Zxid;
+
+use super::host::{Host, Leave, RoleResult, leave};
+use super::leader::Leader;
+use super::learner::Learner;
+use super::peers::Peers;
+use crate::bugs::{self, Bug};
+use crate::config::EmptyDisk;
+use crate::effect::{Effect, Level};
+use crate::event::Event;
+use crate::ids::{PeerId, Port};
+use crate::members::Sid;
+use crate::replica::pipeline::Pipeline;
+use crate::zab::election::Candidate;
+use crate::zab::notification;
+
+/// Connections of the quorum port that may wait for this server to lead.
+const WAITING_PEERS_MAX: usize = 64;
+/// Bytes that one of them may send meanwhile.
+const WAITING_BYTES_MAX: usize = 64 << 10;
+/// The first and the longest pause, in ms, before a database that could not be written is requested again.
+const NO_ROOM_PAUSES_MS: (i64, i64) = (1_000, 60_000);
+
+#[derive(Debug)]
+pub enum Role {
+    /// The server waits until everything that its vote will claim is on disk.
+    Flushing,
+    Looking,
+    Leading(Box<Leader>),
+    /// The server follows or observes.
+    Learning(Box<Learner>),
+}
+
+pub fn is_flushed(peers: &Peers, pipeline: &Pipeline) -> bool {
+    let writes_database = pipeline.writes_received() && !bugs::on(Bug::Zk3642);
+    pipeline.is_all_durable() && !peers.epochs.saving && !peers.reloading && !writes_database
+}
+
+impl Role {
+    pub fn on_event(&mut self, host: &mut Host<'_>, event: Event<'_>) -> RoleResult {
+        match event {
+            Event::PeerBytes { peer, bytes } => self.on_bytes(host, peer, bytes),
+            Event::PeerAccepted { peer, port } => {
+                self.on_accepted(host, peer, port);
+                Ok(())
+            }
+            Event::PeerConnected { peer } => self.on_connected(host, peer),
+            Event::PeerClosed { peer } => self.on_closed(host, peer),
+            Event::PeerProven { peer, subject, names } => {
+                host.peers.certificates.add(&host.cx, peer, subject, names);
+                Ok(())
+            }
+            Event::Stopping => {
+                host.peers.stopping = true;
+                if matches!(self, Role::Leading(_)) {
+                    host.cx.log(Level::Info, "ensemble: handing over");
+                }
+                Ok(())
+            }
+            Event::Stopped => leave("this server stops"),
+            Event::SnapshotFailed => Role::on_database_refused(host),
+            other => self.on_progress(host, other),
+        }
+    }
+
+    /// Time has passed, or the disk or the network has finished something.
+    fn on_progress(&mut self, host: &mut Host<'_>, mut event: Event<'_>) -> RoleResult {
+        match &mut event {
+            Event::EpochsSaved { epochs } => {
+                (host.peers.epochs.saved, host.peers.epochs.saving) = (*epochs, false);
+            }
+            Event::Reloaded { recovered } => {
+                host.peers.reloading = false;
+                host.install(*recovered.take().expect("a reload brings a state"));
+            }
+            Event::SnapshotTaken { .. } => host.peers.attempts.sender = None,
+            _ => {}
+        }
+        match (&mut *self, event) {
+            (Role::Leading(leader), event) => leader.on_progress(host, &event),
+            (Role::Learning(learner), event) => learner.on_progress(host, &event),
+            (Role::Flushing, Event::PeerDrained { .. } | Event::LogRead { .. }) => Ok(()),
+            (Role::Flushing, _) => self.elect_if_flushed(host),
+            (Role::Looking, Event::Tick) => {
+                let (now_ms, Peers { voting, members, .. }) = (host.now_ms(), &mut *host.peers);
+                let elected =
+                    voting.with_election(&mut host.cx, members.known(), |election, out| {
+                        election.on_time(now_ms, out);
+                    });
+                elected.map_or(Ok(()), |leader| self.enter(host, leader, false))
+            }
+            (Role::Looking, _) => Ok(()),
+        }
+    }
+
+    /// A received database could not be written. The state on disk is valid, and is loaded again.
+    fn on_database_refused(host: &mut Host<'_>) -> RoleResult {
+        // Each attempt costs the leader the whole database. A slow disk may refuse it after the
+        // connection has ended, so the sender is remembered outside the role.
+        if let Some(leader) = host.peers.attempts.sender.take() {
+            host.peers.back_off(host.cx.now, leader, NO_ROOM_PAUSES_MS.0, NO_ROOM_PAUSES_MS.1);
+        }
+        host.peers.reloading = true;
+        host.cx.push(Effect::Reload { cut: None });
+        leave("the database could not be written")
+    }
+
+    /// Leaves the role if `result` asks for it, and looks for a leader as soon as all is on disk.
+    pub fn leave_if_asked(&mut self, host: &mut Host<'_>, mut result: RoleResult) {
+        while let Err(Leave(why)) = result {
+            host.cx.log(Level::Warn, format!("ensemble: looking for a leader reason={why:?}"));
+            if let Role::Leading(leader) = std::mem::replace(self, Role::Flushing) {
+                leader.abandon_rollover(host.pipeline);
+            }
+            host.clients.stop_serving(&mut host.cx, host.pipeline);
+            host.peers.history.pin(None);
+            host.peers.close_quorum_port(&mut host.cx);
+            host.pipeline.end_sending();
+            result = self.elect_if_flushed(host);
+        }
+    }
+
+    fn elect_if_flushed(&mut self, host: &mut Host<'_>) -> RoleResult {
+        if host.peers.stopping || !is_flushed(host.peers, host.pipeline) {
+            return Ok(());
+        }
+        *self = Role::Looking;
+        host.peers.members.forget_lost_proposal(&mut host.cx, host.pipeline.logged());
+        host.clients.on_election_begun(&host.cx);
+        let (now_ms, candidate) = (host.now_ms(), candidate(host));
+        let Peers { me, voting, members, .. } = &mut *host.peers;
+        if let Some(leader) = voting.designated.take() {
+            voting.election.designate(leader, candidate.zxid);
+            return self.enter(host, leader, true);
+        }
+        let known = members.known();
+        let own = known.committed.is_voter(*me).then_some(candidate);
+        let elected = voting.with_election(&mut host.cx, known, |election, out| {
+            election.start(now_ms, own, &known.electorate(), out);
+        });
+        elected.map_or(Ok(()), |leader| self.enter(host, leader, false))
+    }
+
+    /// Begins to lead or to follow. `designated`: a reconfig has named the leader, without an election.
+    fn enter(&mut self, host: &mut Host<'_>, leader: Sid, designated: bool) -> RoleResult {
+        host.cx.log(Level::Info, format!("ensemble: elected leader={leader}"));
+        host.clients.on_election_ended(&mut host.cx, host.pipeline);
+        host.peers.voting.links.forget_votes();
+        let result;
+        if leader == host.peers.me {
+            let mut leader = Box::new(Leader::new(host));
+            result = leader.begin(host);
+            *self = Role::Leading(leader);
+        } else {
+            let mut learner = Box::new(Learner::new(host, leader, designated));
+            result = learner.begin(host);
+            *self = Role::Learning(learner);
+        }
+        result
+    }
+
+    fn on_notification(&mut self, host: &mut Host<'_>, from: Sid, payload: &[u8]) -> RoleResult {
+        let (now, cx, peers) = (host.cx.now, &mut host.cx, &mut *host.peers);
+        if peers.voting.ignores(now, from) {
+            return Ok(());
+        }
+        let heard = notification::decode(from, payload);
+        let checked = heard
+            .ok_or_else(|| format!("server {from} sent a malformed notification"))
+            .and_then(|heard| {
+                peers.check_epoch(now, from, heard.vote.epoch.max(heard.vote.zxid.epoch()))?;
+                Ok(heard)
+            });
+        let Ok(heard) = checked.map_err(|why| cx.log(Level::Warn, format!("election: {why}")))
+        else {
+            return Ok(());
+        };
+        let Peers { voting, members, .. } = peers;
+        match self {
+            Role::Flushing => return Ok(()),
+            Role::Looking => {
+                if members.adopt(cx, voting, host.pipeline, payload) {
+                    // The election begins again, with the new voters.
+                    *self = Role::Flushing;
+                    return self.elect_if_flushed(host);
+                }
+                if voting.ignores(now, heard.vote.leader) {
+                    return Ok(());
+                }
+            }
+            Role::Leading(_) | Role::Learning(_) => {}
+        }
+        let elected = voting.with_election(cx, members.known(), |election, out| {
+            election.on_heard(now.mono_ms, heard, &members.known().electorate(), out);
+        });
+        elected.map_or(Ok(()), |leader| self.enter(host, leader, false))
+    }
+
+    /// A connection that this server has dialed is established.
+    fn on_connected(&mut self, host: &mut Host<'_>, peer: PeerId) -> RoleResult {
+        if let Role::Learning(learner) = self
+            && learner.peer() == peer
+        {
+            return learner.on_connected(host);
+        }
+        let (cx, peers) = (&mut host.cx, &mut *host.peers);
+        let links = &peers.voting.links;
+        if links.has(peer) && peers.is_impostor(cx, peer, peers.voting.links.dialed(peer)) {
+            peers.close(cx, peer, None);
+            return Ok(());
+        }
+        peers.certificates.forget(peer);
+        peers
+            .voting
+            .with_links(cx, peers.members.known(), |links, out| links.on_connected(peer, out));
+        Ok(())
+    }
+
+    fn on_accepted(&mut self, host: &mut Host<'_>, peer: PeerId, port: Port) {
+        let (cx, peers) = (&mut host.cx, &mut *host.peers);
+        if peers.is_impostor(cx, peer, None) {
+            return peers.close(cx, peer, None);
+        }
+        match self {
+            _ if port == Port::Election => return peers.voting.links.on_accepted(peer),
+            Role::Leading(leader) => leader.add_learner(peers.limits, peer),
+            // A learner may connect before this server knows that it leads.
+            Role::Flushing | Role::Looking if peers.inbox.len() < WAITING_PEERS_MAX => {}
+            _ => return peers.close(cx, peer, None),
+        }
+        peers.inbox.insert(peer, Vec::new());
+    }
+
+    fn on_closed(&mut self, host: &mut Host<'_>, peer: PeerId) -> RoleResult {
+        let is_election = host.peers.voting.links.has(peer);
+        host.peers.forget(peer);
+        match self {
+            Role::Leading(leader) if !is_election => leader.on_learner_gone(host, peer),
+            Role::Learning(learner) if learner.peer() == peer => {
+                return learner.on_leader_gone(host);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn on_bytes(&mut self, host: &mut Host<'_>, peer: PeerId, bytes: &[u8]) -> RoleResult {
+        let Some(received) = host.peers.inbox.get_mut(&peer) else {
+            self.on_election_bytes(host, peer, bytes);
+            return Ok(());
+        };
+        received.extend_from_slice(bytes);
+        match self {
+            Role::Leading(leader) => return leader.on_bytes(host, peer),
+            Role::Learning(learner) => return learner.take_packets(host),
+            _ if received.len() <= WAITING_BYTES_MAX => {}
+            _ => host.peers.close(&mut host.cx, peer, Some("it sends before it is asked")),
+        }
+        Ok(())
+    }
+
+    fn on_election_bytes(&mut self, host: &mut Host<'_>, peer: PeerId, bytes: &[u8]) {
+        let (cx, peers) = (&mut host.cx, &mut *host.peers);
+        if peers.voting.links.has(peer) && peers.certificates.is_unchecked(peer) {
+            let Some(claimed) = peers.certificates.hold(peer, bytes) else { return };
+            if peers.is_impostor(cx, peer, claimed) {
+                return peers.close(cx, peer, None);
+            }
+            let held = peers.certificates.forget(peer);
+            return self.on_election_bytes(host, peer, &held);
+        }
+        let Peers { voting, members, .. } = peers;
+        let received = voting.with_links(cx, members.known(), |links, out| {
+            links.on_bytes(peer, bytes, out);
+        });
+        for (from, payload) in received {
+            let result = self.on_notification(host, from, &payload);
+            self.leave_if_asked(host, result);
+        }
+    }
+}
+
+/// What this server claims in an election.
+fn candidate(host: &Host<'_>) -> Candidate {
+    let (epochs, pipeline) = (host.peers.epochs.saved, &host.pipeline);
+    let zxid = if bugs::on(Bug::Zk2845) { pipeline.applied() } else { pipeline.logged() };
+    let epoch = if bugs::on(Bug::Zk1549) { epochs.accepted } else { epochs.current };
+    // If the first epoch was accepted and never entered, the log may hold only a part of a history.
+    let is_empty = epoch == 0 && (zxid == Zxid::ZERO || epochs.accepted > 0);
+    let settings = host.cx.config.ensemble.as_ref().filter(|_| is_empty);
+    Candidate { zxid, epoch, disk: settings.map_or(EmptyDisk::Votes, |it| it.empty_disk) }
+}

@@ -1,0 +1,125 @@
+//! Connects the election to the election port, and turns the actions of both into effects.
+
+use std::collections::BTreeMap;
+
+use crate::config::EnsembleConfig;
+use crate::effect::{Effect, Level};
+use crate::ids::Port;
+use crate::members::{Known, Members, Sid};
+use crate::replica::cx::Cx;
+use crate::time::Now;
+use crate::zab::election::{Election, ElectionAction, State, Vote};
+use crate::zab::links::{LinkAction, Links};
+use crate::zab::notification;
+
+#[derive(Debug)]
+pub struct Voting {
+    me: Sid,
+    pub election: Election,
+    pub links: Links,
+    /// The next leader, if a reconfig has named one. Then no election is held.
+    pub designated: Option<Sid>,
+    /// Servers whose votes are ignored and that get no vote, and until when.
+    ignored: BTreeMap<Sid, i64>,
+}
+
+/// A server's election address, as the initial message of that port names it.
+pub fn own_address(me: Sid, members: &Members) -> Option<String> {
+    let (host, port) = members.servers.get(&me)?.election.first()?;
+    Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
+}
+
+impl Voting {
+    pub fn new(config: &EnsembleConfig) -> Voting {
+        let me = config.me;
+        let links = Links::new(me, own_address(me, &config.members).unwrap_or_default());
+        let election = Election::new(me, config.settle_ms);
+        Voting { me, election, links, designated: None, ignored: BTreeMap::new() }
+    }
+
+    pub fn ignore(&mut self, sid: Sid, until_ms: i64) {
+        self.ignored.insert(sid, until_ms);
+    }
+
+    pub fn ignores(&mut self, now: Now, sid: Sid) -> bool {
+        self.ignored.retain(|_, until_ms| now.mono_ms < *until_ms);
+        self.ignored.contains_key(&sid)
+    }
+
+    /// Lets the election act. Returns the leader if it has ended.
+    pub fn with_election(
+        &mut self,
+        cx: &mut Cx<'_>,
+        known: &Known,
+        act: impl FnOnce(&mut Election, &mut Vec<ElectionAction>),
+    ) -> Option<Sid> {
+        let (me, mut actions, mut elected) = (self.me, Vec::new(), None);
+        act(&mut self.election, &mut actions);
+        for action in actions {
+            match action {
+                ElectionAction::To(sid, state, vote) => self.notify(cx, known, sid, state, vote),
+                ElectionAction::All(vote) => {
+                    for sid in known.voters().into_iter().filter(|sid| *sid != me) {
+                        self.notify(cx, known, sid, State::Looking, vote);
+                    }
+                }
+                ElectionAction::Waits => self.log_missing(cx, known),
+                ElectionAction::Redial => self.dial(cx, known, known.voters()),
+                ElectionAction::Settled(leader) => elected = Some(leader),
+            }
+        }
+        elected
+    }
+
+    fn log_missing(&self, cx: &mut Cx<'_>, known: &Known) {
+        let missing: Vec<Sid> = self.election.unheard(&known.electorate()).collect();
+        let line = format!(
+            "ensemble: waiting missing={missing:?} reason=\"this disk is empty: it may be a replaced \
+             one, so this server votes only when every voter has answered; start them, or create \
+             the file initialize in a new ensemble\""
+        );
+        cx.log(Level::Warn, line);
+    }
+
+    fn notify(&mut self, cx: &mut Cx<'_>, known: &Known, sid: Sid, state: State, vote: Vote) {
+        let mut payload = Vec::new();
+        notification::put(state, vote, &known.committed.text, &mut payload);
+        self.with_links(cx, known, |links, actions| links.send(sid, &payload, actions));
+    }
+
+    pub fn dial(&mut self, cx: &mut Cx<'_>, known: &Known, sids: impl IntoIterator<Item = Sid>) {
+        self.with_links(cx, known, |links, actions| {
+            sids.into_iter().for_each(|sid| links.dial(sid, Vec::new(), actions));
+        });
+    }
+
+    /// Lets the election port act. Returns the notifications that have arrived, with their senders.
+    pub fn with_links(
+        &mut self,
+        cx: &mut Cx<'_>,
+        known: &Known,
+        act: impl FnOnce(&mut Links, &mut Vec<LinkAction>),
+    ) -> Vec<(Sid, Vec<u8>)> {
+        let (mut actions, mut received) = (Vec::new(), Vec::new());
+        act(&mut self.links, &mut actions);
+        for action in actions {
+            match action {
+                LinkAction::Dial(peer, sid, named) => {
+                    let addresses =
+                        if named.is_empty() { known.election_places(sid) } else { named };
+                    cx.push(Effect::Dial { peer, addresses, port: Port::Election });
+                }
+                LinkAction::Send(peer, bytes) => {
+                    let bytes = cx.encode(|out| out.extend_from_slice(&bytes));
+                    cx.push(Effect::SendPeer { peer, bytes });
+                }
+                LinkAction::Close(peer) => cx.push(Effect::ClosePeer { peer }),
+                LinkAction::Fault(peer, why) => {
+                    cx.log(Level::Warn, format!("election: closed peer={peer} {why}"));
+                }
+                LinkAction::Heard(sid, payload) => received.push((sid, payload)),
+            }
+        }
+        received
+    }
+}

@@ -1,0 +1,275 @@
+//! Applies committed txns to the tree and the sessions, one at a time and in zxid order.
+
+use std::borrow::Cow;
+
+use zk_wire::multi::{encode_end, encode_error, encode_header};
+use zk_wire::{Code, Op, Writer, Zxid};
+
+use super::Pipeline;
+use super::sequencer::Duty;
+use crate::audit::Audit;
+use crate::bugs::{self, Bug};
+use crate::effect::{Effect, Level};
+use crate::load::replay;
+use crate::pending::{Pending, Request};
+use crate::replica::cx::Cx;
+use crate::tree::{DataTree, Warmer};
+use crate::txn::{Body, Txn, TxnHeader};
+
+/// Zxids between two digests that are kept for the command `hash`.
+const DIGEST_EVERY: i64 = 128;
+/// Digests that are kept.
+const DIGESTS_MAX: usize = 1024;
+
+/// What has happened to a znode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    Created,
+    Deleted,
+    DataChanged,
+}
+
+/// Is called right after each change of the tree.
+pub trait Watchers {
+    /// `acl` is the number of the znode's ACL list.
+    fn fire(
+        &mut self,
+        cx: &mut Cx<'_>,
+        tree: &DataTree,
+        zxid: Zxid,
+        what: Change,
+        path: &str,
+        acl: u32,
+    );
+}
+
+/// The bytes of the pending txns, lent out while the committed ones are applied. Meanwhile no txn can
+/// be made.
+pub struct Batch {
+    pub bytes: Vec<u8>,
+    through: Zxid,
+}
+
+impl Pipeline {
+    /// Begins to apply the txns that are committed and durable; `None` if no txn is pending.
+    pub fn begin_batch(&mut self) -> Option<Batch> {
+        if self.pending.is_empty() {
+            return None;
+        }
+        let through = self.applicable();
+        let mut warmer = Warmer::new(&self.tree);
+        self.pending.warm(through, &mut warmer);
+        warmer.finish();
+        Some(Batch { bytes: self.pending.take_bytes(), through })
+    }
+
+    fn applicable(&self) -> Zxid {
+        self.committed.min(if bugs::on(Bug::Zk4882) { self.logged } else { self.durable })
+    }
+
+    /// The batch's next txn, which must be applied now.
+    pub fn next_of(&mut self, batch: &Batch) -> Option<Pending> {
+        self.pending.pop_through(batch.through)
+    }
+
+    pub fn end_batch(&mut self, batch: Batch) {
+        self.pending.put_bytes(batch.bytes);
+    }
+
+    /// Applies a txn. Writes the body of its reply to `reply` and returns the reply's code.
+    pub fn apply(
+        &mut self,
+        cx: &mut Cx<'_>,
+        duty: Duty,
+        txn: &Txn<'_>,
+        request: &Request,
+        watchers: &mut impl Watchers,
+        reply: &mut Vec<u8>,
+    ) -> Code {
+        let (header, zxid) = (&txn.header, txn.header.zxid);
+        let code = Applier { pipeline: self, cx, duty, header, watchers, reply }.body(&txn.body);
+        if let Some(audited) = &request.audited {
+            cx.effects.audit(audited.lines(header.session, Some(&txn.body)));
+        }
+        self.tree.applied(zxid);
+        self.outstanding.settle(zxid);
+        if txn.digest.is_some_and(|digest| digest != self.tree.digest()) {
+            assert!(duty != Duty::Standalone, "the tree's digest after {zxid} is not the txn's");
+            if cx.config.digest_enabled {
+                self.on_mismatch(cx, duty, zxid);
+            }
+        }
+        // The digest of a fuzzy tree means nothing.
+        if zxid.0 % DIGEST_EVERY == 0 && cx.config.digest_enabled && duty != Duty::CatchesUp {
+            if self.digests.len() == DIGESTS_MAX {
+                self.digests.pop_front();
+            }
+            self.digests.push_back((zxid, self.tree.digest()));
+        }
+        code
+    }
+
+    /// This tree differs from the leader's. The server cannot know which one is right.
+    #[cold]
+    fn on_mismatch(&mut self, cx: &mut Cx<'_>, duty: Duty, zxid: Zxid) {
+        if duty != Duty::CatchesUp && !std::mem::replace(&mut self.mismatch_logged, true) {
+            let line =
+                format!("ensemble: digest_mismatch zxid={zxid}: this tree is not the leader's");
+            cx.log(Level::Error, line);
+        }
+    }
+}
+
+/// The application of one txn.
+struct Applier<'a, 'cx, W> {
+    pipeline: &'a mut Pipeline,
+    cx: &'a mut Cx<'cx>,
+    duty: Duty,
+    header: &'a TxnHeader,
+    watchers: &'a mut W,
+    reply: &'a mut Vec<u8>,
+}
+
+impl<W: Watchers> Applier<'_, '_, W> {
+    fn body(&mut self, body: &Body<'_>) -> Code {
+        let Pipeline { tree, sessions, closed_early, .. } = self.pipeline;
+        match body {
+            Body::CreateSession(timeout_ms) => {
+                let session = self.header.session;
+                sessions.add(session, *timeout_ms);
+                if closed_early.remove(&session) {
+                    sessions.find_mut(session).expect("it was added just now").closing = true;
+                }
+            }
+            Body::Error(code) => return *code,
+            _ if self.duty == Duty::CatchesUp => {
+                tree.replaying = true;
+                replay(tree, self.header, body);
+                tree.replaying = false;
+            }
+            Body::CloseSession(_) if keeps_ephemerals(self.duty) => {}
+            Body::CloseSession(paths) => self.close_session(paths.as_deref()),
+            Body::Multi(list) => return self.multi(list),
+            Body::Check(_) => {}
+            Body::Create(_) | Body::Delete(_) | Body::SetData(..) | Body::SetAcl(..) => {
+                if let Err(code) = self.change(self.header.op, body) {
+                    return self.skip(code);
+                }
+            }
+        }
+        Code::OK
+    }
+
+    /// The txn does not fit the tree. For our own txn that is a bug. For a leader's it means that the
+    /// trees differ: the txn is skipped, as in a replay and by Apache's learners, so that every reader
+    /// of the log gets the same tree.
+    #[cold]
+    fn skip(&mut self, code: Code) -> Code {
+        let zxid = self.header.zxid;
+        assert!(
+            self.duty.forwards(),
+            "txn {zxid} was valid when it was made, and now it is {code}"
+        );
+        self.pipeline.on_mismatch(self.cx, self.duty, zxid);
+        code
+    }
+
+    fn multi(&mut self, list: &[(Op, Body<'_>)]) -> Code {
+        let failed = has_failed(list);
+        for (op, body) in list {
+            match body {
+                Body::Error(code) => encode_error(self.reply, *code),
+                _ if failed => encode_error(self.reply, Code::OK),
+                Body::Check(_) => encode_header(self.reply, Op::CHECK.0, false, 0),
+                _ => {
+                    // Every create whose result has a stat is reported as create2.
+                    let has_stat = matches!(*op, Op::CREATE_CONTAINER | Op::CREATE_TTL);
+                    let start = self.reply.len();
+                    encode_header(
+                        self.reply,
+                        if has_stat { Op::CREATE2.0 } else { op.0 },
+                        false,
+                        0,
+                    );
+                    if let Err(code) = self.change(*op, body) {
+                        self.skip(code);
+                        self.reply.truncate(start);
+                        encode_error(self.reply, code);
+                    }
+                }
+            }
+        }
+        encode_end(self.reply);
+        // All other errors appear only in the body.
+        let moved = |(_, body): &(Op, Body<'_>)| matches!(body, Body::Error(Code::SESSION_MOVED));
+        if list.iter().any(moved) { Code::SESSION_MOVED } else { Code::OK }
+    }
+
+    fn change(&mut self, op: Op, body: &Body<'_>) -> Result<(), Code> {
+        let (tree, &TxnHeader { session, zxid, time_ms, .. }) =
+            (&mut self.pipeline.tree, self.header);
+        let (what, path, number) = match body {
+            Body::Create(txn) => {
+                let number = tree.create(txn, session, zxid, time_ms)?;
+                self.reply.put_string(&txn.path);
+                (Change::Created, &txn.path, number)
+            }
+            Body::SetData(path, data, version) => {
+                let number = tree.set_data(path, *data, *version, zxid, time_ms)?;
+                if op == Op::RECONFIG {
+                    self.reply.put_buffer(*data);
+                }
+                (Change::DataChanged, path, number)
+            }
+            Body::Delete(path) => return self.delete(path),
+            Body::SetAcl(path, acl, version) => {
+                let number = tree.set_acl(path, acl.bytes(), *version)?;
+                tree.stat(number).encode(self.reply);
+                return Ok(());
+            }
+            other => unreachable!("{other:?} is not a single change"),
+        };
+        if op != Op::CREATE {
+            tree.stat(number).encode(self.reply);
+        }
+        self.watchers.fire(self.cx, tree, zxid, what, path, tree.node(number).acl);
+        Ok(())
+    }
+
+    fn delete(&mut self, path: &str) -> Result<(), Code> {
+        let (tree, zxid) = (&mut self.pipeline.tree, self.header.zxid);
+        let acl = tree.delete(path, zxid)?;
+        self.watchers.fire(self.cx, tree, zxid, Change::Deleted, path, acl);
+        Ok(())
+    }
+
+    /// Deletes the session's ephemerals. `listed` are those that the txn names, if it has a list.
+    fn close_session(&mut self, listed: Option<&[Cow<'_, str>]>) {
+        for path in listed.unwrap_or(&[]) {
+            self.delete_ephemeral(path);
+        }
+        for path in self.pipeline.tree.ephemerals_of(self.header.session) {
+            if listed.is_some() {
+                self.skip(Code::NOT_EMPTY);
+            }
+            self.delete_ephemeral(&path);
+        }
+    }
+
+    fn delete_ephemeral(&mut self, path: &str) {
+        if let Err(code) = self.delete(path) {
+            self.skip(code);
+        }
+        if self.cx.config.audit {
+            self.cx.push(Effect::Audit(Box::new(Audit::ephemeral(self.header.session, path))));
+        }
+    }
+}
+
+fn has_failed(multi: &[(Op, Body<'_>)]) -> bool {
+    multi.iter().any(|(_, body)| matches!(body, Body::Error(_))) && !bugs::on(Bug::MultiInPart)
+}
+
+fn keeps_ephemerals(duty: Duty) -> bool {
+    bugs::on(Bug::Zk2355) && duty.forwards()
+}

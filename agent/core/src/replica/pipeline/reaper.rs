@@ -1,0 +1,62 @@
+//! Deletes empty containers and expired TTL znodes, at a limited rate.
+
+use std::collections::VecDeque;
+
+use zk_wire::Op;
+
+use super::Pipeline;
+use super::sequencer::Sequencer;
+use super::write::{Prepared, Write};
+use crate::replica::cx::Cx;
+use crate::request::prepare::is_due;
+use crate::time::Now;
+
+#[derive(Debug, Default)]
+pub(super) struct Reaper {
+    /// `None` before the first tick; the first scan is one interval after that.
+    next_scan_ms: Option<i64>,
+    next_delete_ms: i64,
+    /// Numbers and czxids of the znodes to delete. They are valid only for the tree that was scanned.
+    pub found: VecDeque<(u32, i64)>,
+}
+
+impl Reaper {
+    pub fn deadline_ms(&self, now: Now) -> i64 {
+        let scan_ms = self.next_scan_ms.unwrap_or(now.mono_ms);
+        if self.found.is_empty() { scan_ms } else { scan_ms.min(self.next_delete_ms) }
+    }
+}
+
+impl Pipeline {
+    pub fn reap(&mut self, cx: &mut Cx<'_>, sequencer: &mut dyn Sequencer) {
+        let (now_ms, interval_ms) = (cx.now.mono_ms, cx.config.container_check_ms.max(1));
+        if now_ms >= *self.reaper.next_scan_ms.get_or_insert(now_ms + interval_ms) {
+            let due = self.tree.reapable().filter(|number| self.is_reapable(cx, *number));
+            let found = due.map(|number| (number, self.tree.node(number).czxid)).collect();
+            let next_scan_ms = Some(now_ms + interval_ms);
+            self.reaper = Reaper { next_scan_ms, next_delete_ms: now_ms, found };
+        }
+        let pace_ms = 60_000 / i64::from(cx.config.container_per_minute_max.max(1));
+        while now_ms >= self.reaper.next_delete_ms {
+            let Some((number, czxid)) = self.reaper.found.pop_front() else { break };
+            self.reaper.next_delete_ms += pace_ms;
+            let node = self.tree.node(number);
+            // Since the scan the slot may have got another znode, or the znode a child.
+            if node.live && node.czxid == czxid && self.is_reapable(cx, number) {
+                let path = self.tree.path(number);
+                let write = Write::of_server(Op::DELETE_CONTAINER, 0, cx.now);
+                // A pending txn may keep the znode alive; then no txn is made.
+                let _kept = self.make(cx, sequencer, write, |preparer, out| {
+                    let reaped = preparer.reap(&path, out);
+                    reaped.map_or(Prepared::Nothing, |()| Prepared::Body { digest: true })
+                });
+            }
+        }
+    }
+
+    fn is_reapable(&self, cx: &Cx<'_>, number: u32) -> bool {
+        let node = self.tree.node(number);
+        let age_ms = cx.now.wall_ms - node.mtime_ms;
+        node.children == 0 && is_due(self.tree.kind(number), node.cversion, age_ms, cx.config)
+    }
+}

@@ -1,0 +1,205 @@
+//! When a snapshot is due, and where the running one goes: to the disk or to a learner.
+
+use zk_wire::Zxid;
+
+use super::Pipeline;
+use crate::config::Config;
+use crate::effect::{Effect, Level};
+use crate::hash::Rng;
+use crate::ids::PeerId;
+use crate::replica::cx::Cx;
+use crate::time::Now;
+
+/// Pause after a snapshot has failed, in ms.
+const RETRY_MS: i64 = 60_000;
+/// Bytes of the database that are handed to the network at once.
+const SLICE_BYTES: usize = 64 << 10;
+
+/// The running snapshot. One for the disk runs until the disk reports its result, which is later than
+/// its last piece.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Running {
+    None,
+    ToDisk,
+    /// A leader's database is written. It replaces the log and all other snapshots.
+    Received,
+    /// `disk_busy`: the disk has all pieces of the snapshot before, and has not reported yet.
+    ToLearner {
+        peer: PeerId,
+        disk_busy: bool,
+    },
+}
+
+#[derive(Debug)]
+pub(super) struct Snapshots {
+    running: Running,
+    /// The zxid of the last snapshot that was written.
+    last: Zxid,
+    /// Txns that were logged since the last snapshot began, and their bytes.
+    logged: (u64, u64),
+    /// The next snapshot is due above one of these numbers.
+    limits: (u64, u64),
+    /// After a failure no snapshot is due until this time.
+    retry_at_ms: Option<i64>,
+    rng: Rng,
+}
+
+impl Snapshots {
+    pub fn new(config: &Config, replayed: u64) -> Snapshots {
+        let mut rng = Rng::new(config.seed);
+        let (logged, limits) = ((replayed, 0), draw_limits(config, &mut rng));
+        Snapshots {
+            running: Running::None,
+            last: Zxid::NONE,
+            logged,
+            limits,
+            retry_at_ms: None,
+            rng,
+        }
+    }
+
+    pub fn count(&mut self, txn_bytes: usize) {
+        self.logged = (self.logged.0 + 1, self.logged.1 + txn_bytes as u64);
+    }
+
+    pub fn deadline_ms(&self) -> i64 {
+        self.retry_at_ms.unwrap_or(i64::MAX)
+    }
+
+    /// The disk has reported its snapshot. Returns whether that was a received database.
+    fn end_on_disk(&mut self) -> bool {
+        let next = match self.running {
+            Running::ToLearner { peer, .. } => Running::ToLearner { peer, disk_busy: false },
+            _ => Running::None,
+        };
+        std::mem::replace(&mut self.running, next) == Running::Received
+    }
+}
+
+/// Draws limits between half of the settings and all of them, so that servers do not take their
+/// snapshots at the same time.
+fn draw_limits(config: &Config, rng: &mut Rng) -> (u64, u64) {
+    let mut draw = |half: u64| if half == 0 { u64::MAX } else { half + rng.below(half) };
+    (draw(u64::from(config.snapshot_txns.max(2)) / 2), draw(config.snapshot_log_bytes / 2))
+}
+
+impl Pipeline {
+    pub fn is_snapshot_due(&self) -> bool {
+        let Snapshots { logged, limits, retry_at_ms, .. } = self.snapshots;
+        (logged.0 > limits.0 || logged.1 > limits.1) && retry_at_ms.is_none()
+    }
+
+    pub fn end_snapshot_pause(&mut self, now: Now) {
+        self.snapshots.retry_at_ms.take_if(|at_ms| now.mono_ms >= *at_ms);
+    }
+
+    /// Begins a snapshot of the applied state, unless one runs or nothing has changed.
+    pub fn begin_snapshot_if_idle(&mut self, cx: &mut Cx<'_>) {
+        if self.snapshots.running == Running::None && self.snapshots.last != self.applied() {
+            self.begin_snapshot(cx, Running::ToDisk);
+        }
+    }
+
+    /// Begins to write the leader's database, which was installed just now.
+    pub fn write_received(&mut self, cx: &mut Cx<'_>) {
+        self.consistent = false;
+        self.begin_snapshot(cx, Running::Received);
+    }
+
+    /// Whether a received database is not on disk yet.
+    pub fn writes_received(&self) -> bool {
+        self.snapshots.running == Running::Received
+    }
+
+    fn begin_snapshot(&mut self, cx: &mut Cx<'_>, running: Running) {
+        let snapshots = &mut self.snapshots;
+        (snapshots.running, snapshots.logged) = (running, (0, 0));
+        snapshots.limits = draw_limits(cx.config, &mut snapshots.rng);
+        let (zxid, replaces) = (self.tree.last_zxid(), running == Running::Received);
+        cx.push(Effect::SnapshotBegin { zxid, replaces });
+        self.tree.snapshot_begin(self.sessions.iter(), |piece| {
+            let piece = cx.encode(|out| out.extend_from_slice(piece));
+            cx.push(Effect::SnapshotBytes { piece, last: false });
+        });
+    }
+
+    /// Gives up the snapshot for the disk, because the state is about to be replaced.
+    pub fn abandon_snapshot(&mut self, cx: &mut Cx<'_>) {
+        if self.tree.snapshot_runs() {
+            self.tree.snapshot_abort();
+        }
+        if std::mem::replace(&mut self.snapshots.running, Running::None) != Running::None {
+            cx.push(Effect::SnapshotAbandon);
+        }
+    }
+
+    /// Whether a snapshot for the disk has more pieces.
+    pub fn has_snapshot_pieces(&self) -> bool {
+        self.tree.snapshot_runs() && self.database_receiver().is_none()
+    }
+
+    pub fn on_snapshot_slice(&mut self, cx: &mut Cx<'_>, bytes_max: usize) {
+        if !self.has_snapshot_pieces() {
+            return;
+        }
+        let mut last = false;
+        let piece = cx.encode(|out| last = self.tree.snapshot_slice(bytes_max, out));
+        cx.push(Effect::SnapshotBytes { piece, last: false });
+        if last {
+            let piece = cx.encode(|out| self.tree.snapshot_end(out));
+            cx.push(Effect::SnapshotBytes { piece, last: true });
+        }
+    }
+
+    /// Returns whether the snapshot was a received database.
+    pub fn on_snapshot_taken(&mut self, cx: &mut Cx<'_>, zxid: Zxid) -> bool {
+        self.snapshots.last = zxid;
+        cx.log(Level::Info, format!("snapshot: taken zxid={zxid}"));
+        self.snapshots.end_on_disk()
+    }
+
+    /// Returns whether the snapshot was a received database.
+    pub fn on_snapshot_failed(&mut self, now: Now) -> bool {
+        if self.has_snapshot_pieces() {
+            self.tree.snapshot_abort();
+        }
+        self.snapshots.retry_at_ms = Some(now.mono_ms + RETRY_MS);
+        self.snapshots.logged.0 = self.snapshots.limits.0 + 1;
+        self.snapshots.end_on_disk()
+    }
+
+    /// The learner to which the database is being sent.
+    pub fn database_receiver(&self) -> Option<PeerId> {
+        match self.snapshots.running {
+            Running::ToLearner { peer, .. } => Some(peer),
+            _ => None,
+        }
+    }
+
+    /// Begins to send the database to a learner. The tree's snapshot cursor must be free.
+    pub fn begin_sending(&mut self, cx: &mut Cx<'_>, peer: PeerId) {
+        let disk_busy = self.snapshots.running != Running::None;
+        self.snapshots.running = Running::ToLearner { peer, disk_busy };
+        let sessions: Vec<(i64, i32)> = self.sessions.iter().collect();
+        cx.send_peer(peer, |out| self.tree.wire_begin(&sessions, out));
+    }
+
+    /// Sends the next slice of the database. Returns whether it was the last one.
+    pub fn send_slice(&mut self, cx: &mut Cx<'_>, peer: PeerId) -> bool {
+        let mut last = false;
+        cx.send_peer(peer, |out| last = self.tree.wire_slice(SLICE_BYTES, out));
+        if last {
+            self.end_sending();
+        }
+        last
+    }
+
+    /// Stops sending the database, if it is being sent.
+    pub fn end_sending(&mut self) {
+        let Running::ToLearner { disk_busy, .. } = self.snapshots.running else { return };
+        self.snapshots.running = if disk_busy { Running::ToDisk } else { Running::None };
+        if self.tree.snapshot_runs() {
+            self.tree.snapshot_abort();
+        }
+    }
+}

@@ -1,0 +1,282 @@
+//! Turns a write into a txn: checks it, encodes it, logs it and queues it.
+//!
+//! Every txn that this server makes is made here, also those that no client has asked for.
+
+use zk_wire::header::RequestHeader;
+use zk_wire::jute::Reader;
+use zk_wire::multi::SubRequests;
+use zk_wire::request::{
+    CreateRequest, PathVersionRequest, ReconfigRequest, SetAclRequest, SetDataRequest,
+};
+use zk_wire::{Code, DecodeError, Id, Op, Writer};
+
+use super::Pipeline;
+use super::sequencer::{Duty, Sequencer};
+use crate::bugs::{self, Bug};
+use crate::effect::{Effect, Level};
+use crate::ids::PeerId;
+use crate::pending::Request;
+use crate::replica::cx::Cx;
+use crate::request::prepare::Preparer;
+use crate::session::table::Session;
+use crate::time::Now;
+use crate::txn::{TxnHeader, encode_digest};
+
+/// A write without its body.
+pub struct Write<'a> {
+    /// Its `client` is `None` for a write of a learner's client, or of the server itself.
+    pub request: Request,
+    pub session: i64,
+    pub ids: &'a [Id],
+    /// The error for creating an ephemeral, if the session may not have any.
+    pub no_ephemerals: Option<Code>,
+}
+
+impl Write<'static> {
+    /// A write that needs no identity.
+    pub fn new(request: Request, session: i64) -> Write<'static> {
+        Write { request, session, ids: &[], no_ephemerals: None }
+    }
+
+    pub(super) fn of_server(op: Op, session: i64, now: Now) -> Write<'static> {
+        Write::new(Request::new(None, RequestHeader { xid: 0, op }, now), session)
+    }
+}
+
+/// The result of preparing a write.
+pub(super) enum Prepared {
+    /// The txn's body is encoded; `digest` is false if no digest may follow it.
+    Body { digest: bool },
+    /// The write becomes an error txn.
+    Error(Code),
+    /// The write becomes no txn.
+    Nothing,
+}
+
+fn prepare(
+    preparer: &mut Preparer<'_>,
+    op: Op,
+    mut body: Reader<'_>,
+    out: &mut Vec<u8>,
+) -> Prepared {
+    let body = &mut body;
+    let result = match op {
+        Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER => {
+            CreateRequest::decode(body).map(|request| preparer.create(op, &request, out))
+        }
+        Op::CREATE_TTL => {
+            CreateRequest::decode_ttl(body).map(|request| preparer.create(op, &request, out))
+        }
+        Op::DELETE => {
+            PathVersionRequest::decode(body).map(|request| preparer.delete(&request, out))
+        }
+        Op::SET_DATA => {
+            SetDataRequest::decode(body).map(|request| preparer.set_data(&request, out))
+        }
+        Op::SET_ACL => SetAclRequest::decode(body).map(|request| preparer.set_acl(&request, out)),
+        Op::CLOSE_SESSION => return Prepared::Body { digest: preparer.close_session(out) },
+        Op::MULTI => match preparer.multi(SubRequests::new(body.clone()), out) {
+            // In Apache's server a malformed multi uses a zxid, unless the fault is a null list.
+            Err(DecodeError::Null { .. }) => return Prepared::Nothing,
+            decoded => Ok(decoded.unwrap_or(Err(Code::MARSHALLING_ERROR))),
+        },
+        other => unreachable!("{other:?} is not a write of a client"),
+    };
+    match result {
+        Ok(Ok(())) => Prepared::Body { digest: true },
+        Ok(Err(code)) => Prepared::Error(code),
+        Err(_) => Prepared::Nothing,
+    }
+}
+
+impl Pipeline {
+    /// Makes the txn of a client's write; an error txn if `refused` is set.
+    ///
+    /// # Errors
+    /// Returns the request if its body is malformed and its client is connected to this server. For a
+    /// learner's client an error txn is made instead, because the learner waits for exactly one txn.
+    pub fn write(
+        &mut self,
+        cx: &mut Cx<'_>,
+        sequencer: &mut dyn Sequencer,
+        write: Write<'_>,
+        body: Reader<'_>,
+        refused: Option<Code>,
+    ) -> Result<(), Request> {
+        let (op, session, forwarded) =
+            (write.request.op, write.session, write.request.client.is_none());
+        let refused = refused.or_else(|| sequencer.check_size(cx, body.rest().len()));
+        if op == Op::RECONFIG {
+            return self.reconfig(cx, sequencer, write, body, refused);
+        }
+        self.make(cx, sequencer, write, |preparer, out| {
+            match refused.map_or_else(|| prepare(preparer, op, body, out), Prepared::Error) {
+                Prepared::Nothing if forwarded => Prepared::Error(Code::MARSHALLING_ERROR),
+                prepared => prepared,
+            }
+        })?;
+        if op == Op::CLOSE_SESSION {
+            self.mark_closing(session);
+        }
+        Ok(())
+    }
+
+    fn reconfig(
+        &mut self,
+        cx: &mut Cx<'_>,
+        sequencer: &mut dyn Sequencer,
+        write: Write<'_>,
+        mut body: Reader<'_>,
+        refused: Option<Code>,
+    ) -> Result<(), Request> {
+        let planned = match ReconfigRequest::decode(&mut body) {
+            Err(_) if write.request.client.is_some() => return Err(write.request),
+            Err(_) => Err(Code::MARSHALLING_ERROR),
+            Ok(_) if !cx.config.reconfig_enabled => Err(Code::RECONFIG_DISABLED),
+            Ok(request) => refused.map_or_else(|| sequencer.plan_members(cx, &request), Err),
+        };
+        let (at, mut next) = (cx.effects.list.len(), None);
+        self.make(cx, sequencer, write, |preparer, out| {
+            match planned.and_then(|list| preparer.reconfig(list, out)) {
+                Ok(members) => next = Some(members),
+                Err(code) => return Prepared::Error(code),
+            }
+            Prepared::Body { digest: true }
+        })?;
+        if let Some(next) = next {
+            sequencer.on_reconfig(cx, next, at);
+        }
+        Ok(())
+    }
+
+    pub fn create_session(
+        &mut self,
+        cx: &mut Cx<'_>,
+        sequencer: &mut dyn Sequencer,
+        write: Write<'_>,
+        timeout_ms: i32,
+    ) {
+        let made = self.make(cx, sequencer, write, |_, out| {
+            out.put_int(timeout_ms);
+            Prepared::Body { digest: true }
+        });
+        made.expect("createSession always becomes a txn");
+    }
+
+    /// Closes a session for which no client waits.
+    pub fn close_session(&mut self, cx: &mut Cx<'_>, sequencer: &mut dyn Sequencer, session: i64) {
+        let write = Write::of_server(Op::CLOSE_SESSION, session, cx.now);
+        let closed = self.write(cx, sequencer, write, Reader::new(&[]), None);
+        closed.expect("closeSession always becomes a txn");
+    }
+
+    /// Closes the sessions that have timed out, and returns their number.
+    pub fn expire_sessions(&mut self, cx: &mut Cx<'_>, sequencer: &mut dyn Sequencer) -> usize {
+        let expired = self.sessions.expired();
+        for session in &expired {
+            cx.log(Level::Info, format!("session: expired session={session:#x}"));
+            self.close_session(cx, sequencer, *session);
+        }
+        expired.len()
+    }
+
+    /// From now on the session's writes are refused.
+    fn mark_closing(&mut self, session: i64) {
+        if let Some(session) = self.sessions.find_mut(session) {
+            session.closing = true;
+        } else if self.pending.opens_and_closes_session(session) {
+            self.closed_early.insert(session);
+        }
+    }
+
+    /// The error for a write of a session that has ended, or has moved to another server. `learner`
+    /// has forwarded the write. `may_be_local` is asked about a session that is unknown here.
+    pub fn session_error(
+        &mut self,
+        session: i64,
+        learner: Option<PeerId>,
+        may_be_local: impl FnOnce() -> bool,
+    ) -> Option<Code> {
+        let Some(found) = self.sessions.find_mut(session) else {
+            // A quorum of learners may have created the session before this server has applied that.
+            let known = may_be_local() || self.pending.opens_session(session);
+            return (!known).then_some(Code::SESSION_EXPIRED);
+        };
+        if refuses_writes(found) {
+            return Some(Code::SESSION_EXPIRED);
+        }
+        if learner.is_some() && found.learner.is_none() && found.owner.is_none() {
+            found.learner = learner;
+        }
+        (found.learner != learner).then_some(Code::SESSION_MOVED)
+    }
+
+    /// Makes a txn with the next zxid, logs it and proposes it. Returns the request if `body` prepares
+    /// nothing; then no zxid is used.
+    pub(super) fn make(
+        &mut self,
+        cx: &mut Cx<'_>,
+        sequencer: &mut dyn Sequencer,
+        write: Write<'_>,
+        body: impl FnOnce(&mut Preparer<'_>, &mut Vec<u8>) -> Prepared,
+    ) -> Result<(), Request> {
+        let Write { request, session, ids, no_ephemerals } = write;
+        let (duty, next_epoch) = (sequencer.duty(), sequencer.next_epoch());
+        assert!(
+            matches!(duty, Duty::Standalone | Duty::Leads),
+            "a server that {duty:?} makes a txn"
+        );
+        let last = next_epoch.map_or(self.logged, |first| self.logged.max(first));
+        let zxid = last.next().expect("a server does not live for 2^63 txns");
+        let (out, time_ms) = (&mut cx.effects.bytes, cx.now.wall_ms);
+        let start = out.len();
+        let header = TxnHeader { session, cxid: request.xid, zxid, time_ms, op: request.op };
+        header.encode(out);
+        let mut preparer = Preparer {
+            digest: self.outstanding.digest(&self.tree),
+            config: cx.config,
+            tree: &mut self.tree,
+            outstanding: &mut self.outstanding,
+            ids,
+            session,
+            zxid,
+            time_ms,
+            soft_quota: false,
+            no_ephemerals,
+            apache: sequencer.has_apache_member(),
+        };
+        let prepared = body(&mut preparer, out);
+        let (digest, soft_quota) = (preparer.digest, preparer.soft_quota);
+        match prepared {
+            Prepared::Nothing => {
+                out.truncate(start);
+                return Err(request);
+            }
+            Prepared::Error(code) => {
+                out.truncate(start);
+                TxnHeader { op: Op::ERROR, ..header }.encode(out);
+                out.put_int(code.0);
+            }
+            Prepared::Body { digest: wanted } => {
+                self.outstanding.set_digest(digest);
+                if wanted && cx.config.digest_enabled {
+                    encode_digest(out, digest);
+                }
+            }
+        }
+        let txn = start..out.len();
+        self.enqueue(zxid, request, &out[start..]);
+        if soft_quota {
+            cx.log(Level::Warn, "quota: a soft limit is exceeded");
+        }
+        if next_epoch.is_none() {
+            cx.push(Effect::Append { zxid, txn: txn.clone() });
+            sequencer.propose(cx, zxid, txn);
+        }
+        Ok(())
+    }
+}
+
+fn refuses_writes(session: &Session) -> bool {
+    session.closing && !bugs::on(Bug::Zk1208)
+}
