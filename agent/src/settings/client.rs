@@ -1,7 +1,7 @@
 //! Where clients connect, with TLS and without: `clientPort`, `secureClientPort` and their addresses, or this
 //! server's line in the list.
 //!
-//! A port without encryption is opened only where the settings ask for one.
+//! A port without encryption is opened only if the settings ask for one.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -16,7 +16,7 @@ const PORT: i64 = 2181;
 const PLAIN: Keys = Keys { port: "clientPort", address: "clientPortAddress" };
 const SECURE: Keys = Keys { port: "secureClientPort", address: "secureClientPortAddress" };
 
-/// The keys of one port.
+/// The setting keys of one port.
 #[derive(Clone, Copy, Debug)]
 struct Keys {
     port: &'static str,
@@ -26,26 +26,27 @@ struct Keys {
 /// Where clients connect.
 #[derive(Clone, Debug)]
 pub struct ClientPlace {
-    /// The main port: the one without TLS, if there is one. Everywhere while `unanswered` is there.
+    /// The main port: the one without TLS, if there is one. The wildcard address if `unanswered` is
+    /// set.
     pub address: SocketAddr,
-    /// What its clients speak.
+    /// Whether the main port uses TLS.
     pub kind: PortKind,
-    /// The host's name, when it has no answer here.
+    /// The host name, if it does not resolve here.
     pub unanswered: Option<String>,
-    /// A port for TLS alone, beside the main one.
+    /// An additional port for TLS only.
     pub secure: Option<SocketAddr>,
 }
 
-/// One port as a server's line in the list has it.
+/// One port as given in a server's line in the list.
 struct Listed<'a> {
     line: Option<&'a ServerLine>,
     place: Option<HostPort>,
 }
 
-/// Reads it. `own`: this server's line in an ensemble's list.
+/// Reads the client ports. `own` is this server's line in an ensemble's list.
 ///
 /// # Errors
-/// When no port is wanted, or the host can be none.
+/// If no port is configured, or the host name is invalid.
 pub fn place(
     values: &Values,
     source: &Source,
@@ -64,7 +65,7 @@ pub fn place(
     let secure_port = values.int(SECURE.port, secure_port, 0..=65535)? as u16;
     let wants_secure = secure_port != 0;
     let wants_plain = match values.has(PLAIN.port) {
-        // Without another port 0 stands for any free one.
+        // Port 0 means any free port, unless there is a TLS port.
         true => values.int(PLAIN.port, 0, 0..=65535)? != 0 || !wants_secure,
         false => default.is_some(),
     };
@@ -102,8 +103,8 @@ pub fn place(
     Ok(place)
 }
 
-/// Stores for TLS without a port that takes it have no effect. With a plain port that is any free one they
-/// surely mean something else.
+/// TLS stores have no effect without a TLS port. Together with `clientPort=0` they are refused: the
+/// operator must have meant a server with TLS only.
 fn check_stores(values: &Values, plain_port: u16) -> Result<(), Refusal> {
     for (key, _) in values.with_prefix("ssl.") {
         if key.starts_with("ssl.quorum.") {
@@ -118,14 +119,14 @@ fn check_stores(values: &Values, plain_port: u16) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Where a server's line says that clients with TLS connect.
+/// The address for TLS clients in this server's line.
 fn secure_place(list: &ServerList, own: Option<&ServerLine>) -> Option<HostPort> {
     let id = list.servers.iter().find(|(_, line)| own.is_some_and(|own| own == *line))?.0;
     let place = list.ensemble.servers.get(id)?.secure_client.as_ref()?;
     Some((place.host.clone(), place.port))
 }
 
-/// The address of a port; and the host's name, when it has no answer here.
+/// Returns the address of a port, and the host name if it does not resolve here.
 fn address(
     values: &Values,
     source: &Source,

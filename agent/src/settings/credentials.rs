@@ -1,5 +1,5 @@
-//! Secrets that the service manager hands over as files: a digest, which wins over what the settings say,
-//! and files for TLS, which stand in where the settings name none.
+//! Secrets that the service manager passes as files: a digest, which overrides the settings, and
+//! TLS files, which are used if the settings name none.
 
 use std::fs;
 use std::io::{Error, ErrorKind};
@@ -11,11 +11,11 @@ use crate::settings::given::{Origin, Refusal};
 /// Longest secret in bytes.
 const BYTES_MAX: u64 = 64 << 10;
 
-/// The credential `name` in the directory that systemd has made (`$CREDENTIALS_DIRECTORY`), without the
-/// line's end; `None` when there is none.
+/// Reads the credential `name` from systemd's `$CREDENTIALS_DIRECTORY`, without the final line
+/// break. Returns `None` if it does not exist.
 ///
 /// # Errors
-/// A refusal that never shows its content, when it is there and can't be read, is no text, or empty.
+/// If the file is unreadable, not UTF-8, or empty. The refusal never shows its content.
 pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Refusal> {
     let Some(path) = directory.map(|dir| dir.join(name)) else { return Ok(None) };
     let refuse = |reason: String| Refusal {
@@ -39,7 +39,7 @@ pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Refu
     }
     let bytes = fs::read(&path).map_err(unread)?;
     let text = String::from_utf8(bytes).map_err(|error| refuse(error.to_string()))?;
-    // Editors on Windows put a mark before the text.
+    // Editors on Windows add a byte order mark.
     let text = text.trim_start_matches('\u{feff}');
     match text.trim_end_matches(['\n', '\r']) {
         "" => Err(refuse("it is empty".to_owned())),
@@ -47,7 +47,7 @@ pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Refu
     }
 }
 
-/// The path of the credential `name`, for those that are read as files; `None` when there is none.
+/// The path of the credential `name`, if it exists.
 pub fn file(directory: Option<&Path>, name: &str) -> Option<PathBuf> {
     directory.map(|directory| directory.join(name)).filter(|path| path.exists())
 }

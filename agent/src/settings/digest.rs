@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use sha1::digest::Digest;
 use zk_core::config::PasswordDigest;
 
-/// The function for a name of Java's `MessageDigest`, in any case; `None` for a name we lack.
+/// The function for a name of Java's `MessageDigest`, in any case; `None` if it is not supported.
 pub fn by_name(name: &str) -> Option<PasswordDigest> {
     Some(match name.to_ascii_uppercase().as_str() {
         "SHA1" | "SHA-1" | "SHA" => of::<sha1::Sha1>,

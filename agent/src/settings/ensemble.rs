@@ -1,4 +1,4 @@
-//! Whether this is a server of an ensemble, and if so, of which and which one.
+//! Whether this server belongs to an ensemble, and if so, the members and its own id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -14,16 +14,16 @@ use crate::settings::servers::{HostPort, ServerLine, ServerList};
 use crate::settings::{EnsembleSettings, PeerSettings, hosts, own_id, paths};
 
 const INT_MAX: i64 = i32::MAX as i64;
-/// How long a better vote is waited for once a quorum agrees, in ms.
+/// How long to wait for a better vote once a quorum agrees, in ms.
 const SETTLE_MS: i64 = 25;
-/// This server's id where the settings are only checked, on a host that is not in the list.
+/// This server's id when the settings are only checked, on a host that is not in the list.
 pub const NOBODY: i64 = -1;
-/// What Debian and images for clouds write into /etc/hosts for the host's own name.
+/// The address that Debian and cloud images write into /etc/hosts for the host's own name.
 const OWN_NAME: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1));
-/// Longest `myid` that is looked at, in bytes.
+/// Bytes of `myid` that are read at most.
 const MYID_BYTES_MAX: usize = 64;
 
-/// What stands in the file about ensembles beside the list.
+/// The ensemble settings other than the server list.
 struct Keys {
     init_ticks: i64,
     sync_ticks: i64,
@@ -45,7 +45,7 @@ fn keys(values: &Values) -> Result<Keys, Refusal> {
         let remedy = "give participant or observer".into();
         return Err(values.refuse("peerType", "no such role", remedy));
     }
-    // 0 is no limit for a socket of Java.
+    // For a Java socket, 0 means no limit.
     let connect_timeout_ms = match values.int("cnxTimeout", 5000, 0..=INT_MAX)? {
         0 => INT_MAX,
         given => given,
@@ -68,14 +68,15 @@ fn keys(values: &Values) -> Result<Keys, Refusal> {
     })
 }
 
-/// Attempts to bind a port; 0 for no end of them. A negative number is the default, as in Apache's server.
+/// Attempts to bind a port; 0 for unlimited. A negative number means the default, as in Apache's
+/// server.
 fn bind_attempts(values: &Values) -> Result<i64, Refusal> {
     const DEFAULT: i64 = 3;
     let given = values.int("electionPortBindRetry", DEFAULT, i64::MIN..=INT_MAX)?;
     Ok(if given < 0 { DEFAULT } else { given })
 }
 
-/// Reads the server list, from the file itself or from the one it names.
+/// Reads the server list from the config file or from the dynamic file that it names.
 pub fn server_list(values: &Values, file: Option<&Path>) -> Result<ServerList, Refusal> {
     let mut list = ServerList::default();
     let prefixes = ["server.", "group", "weight"];
@@ -130,15 +131,15 @@ fn dynamic_list(values: &Values, path: &Path, list: &mut ServerList) -> Result<(
     Ok(())
 }
 
-/// The version that the name of a dynamic file ends in, in hexadecimal digits; 0 without.
+/// The version at the end of a dynamic file's name, in hexadecimal; 0 if there is none.
 fn version_of(path: &Path) -> i64 {
     let name = path.to_string_lossy();
     let digits = name.rsplit_once('.').map_or("", |(_, digits)| digits);
     i64::from_str_radix(digits, 16).map_or(0, |version| version.max(0))
 }
 
-/// The configuration that was proposed before this start, if it was written down. It counts beside
-/// a dynamic file only: who writes the list into the file itself begins anew.
+/// The configuration that was proposed before this start, if it was saved. It counts only together
+/// with a dynamic file: a list in the config file itself is a fresh start.
 fn proposed(values: &Values, file: Option<&Path>) -> Result<Option<Members>, Refusal> {
     let Some(file) = file.filter(|_| values.has("dynamicConfigFile")) else { return Ok(None) };
     let path = pending_file(file);
@@ -165,14 +166,14 @@ fn proposed(values: &Values, file: Option<&Path>) -> Result<Option<Members>, Ref
     })
 }
 
-/// Where a configuration stands that was proposed, beside the file of the settings.
+/// The file that stores a proposed configuration, next to the config file.
 pub fn pending_file(file: &Path) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
     name.push(".dynamic.next");
     PathBuf::from(name)
 }
 
-/// The file that a path means: from the working directory, or beside the settings.
+/// Resolves a path against the working directory, or else against the config file's directory.
 fn file_beside(file: Option<&Path>, path: &str) -> PathBuf {
     let parent = file.and_then(Path::parent).unwrap_or(Path::new(""));
     let utf8 = paths::as_utf8(path);
@@ -184,13 +185,13 @@ fn file_beside(file: Option<&Path>, path: &str) -> PathBuf {
 /// Where the settings and the data are.
 #[derive(Clone, Copy, Debug)]
 pub struct Place<'a> {
-    /// The file of the settings, if there is one.
+    /// The config file, if there is one.
     pub file: Option<&'a Path>,
     /// The data directory.
     pub data_dir: &'a Path,
 }
 
-/// The ensemble that the list makes; `None` for a server that stands alone. `own_addresses`: as in
+/// Builds the ensemble from the list; `None` for a standalone server. For `own_addresses` see
 /// [`crate::settings::Source`].
 pub fn ensemble(
     values: &Values,
@@ -219,7 +220,7 @@ pub fn ensemble(
     list.complete()?;
     let me = my_id(values, list, place.data_dir, own_addresses)?;
     warn(values, list, me);
-    // Away from the hosts of the list any line will do to judge the rest by.
+    // On a host that is not in the list, any line serves to check the remaining settings.
     let first = list.servers.first_key_value().expect("an ensemble has servers").0;
     let line = &list.servers[&me.unwrap_or(*first)];
     if me.is_some() && own_addresses.is_some() && !keys.listen_on_all {
@@ -233,7 +234,7 @@ pub fn ensemble(
             init_ticks: keys.init_ticks as u32,
             sync_ticks: keys.sync_ticks as u32,
             settle_ms: SETTLE_MS,
-            // What the data directory says comes with it.
+            // Filled in later from the data directory.
             cluster: Default::default(),
             fresh_cluster: 0,
             empty_disk: keys.empty_disk,
@@ -252,7 +253,7 @@ pub fn ensemble(
     }))
 }
 
-/// One line alone makes no ensemble. The other lines may be missing by mistake.
+/// A single server line is no ensemble, but the other lines may be missing by mistake.
 fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> Result<(), Refusal> {
     let Some((id, line)) = list.servers.first_key_value() else { return Ok(()) };
     let path = data_dir.join("myid");
@@ -274,7 +275,7 @@ fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> Resul
     Ok(())
 }
 
-/// One voter alone stands alone, unless it is told not to.
+/// A single voter is standalone unless `standaloneEnabled=false`.
 fn is_ensemble(values: &Values, list: &ServerList, keys: &Keys) -> Result<bool, Refusal> {
     let (voters, observers) = list.counts();
     let last = list.servers.values().next_back();
@@ -295,7 +296,7 @@ fn is_ensemble(values: &Values, list: &ServerList, keys: &Keys) -> Result<bool, 
     Ok(voters > 1 || (voters == 1 && !keys.standalone))
 }
 
-/// No two servers, and no two ports of one, may be in the same place.
+/// No address may be used twice, by two servers or by two ports of one server.
 fn check_places(list: &ServerList) -> Result<(), Refusal> {
     let mut taken: BTreeMap<&HostPort, i64> = BTreeMap::new();
     for (id, line) in &list.servers {
@@ -327,9 +328,9 @@ fn first_line(text: &[u8]) -> Result<String, &'static str> {
     Ok(String::from_utf8_lossy(text).lines().next().unwrap_or("").trim().to_owned())
 }
 
-/// Reads `myid` in the data directory, and looks whether the list has it. Without one, the list says
-/// it, if this host has an address of one server only. None when that is put off, for only the host
-/// itself can judge it.
+/// Reads `myid` in the data directory and checks that the list has this id. Without the file, the
+/// id is that of the only server with an address of this host. Returns `None` if the check is
+/// deferred because only the target host can make it.
 fn my_id(
     values: &Values,
     list: &ServerList,
@@ -384,15 +385,15 @@ fn my_id(
     Ok(Some(id))
 }
 
-/// Where a server's own name is a loopback address, the others look for it elsewhere: it would listen
-/// where nobody comes, and they would seem to be missing.
+/// If a server's own name resolves to a loopback address, it listens where the other servers cannot
+/// reach it, and they appear to be down.
 fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
     let own: Vec<&str> = line.member.election.iter().map(|(host, _)| host.as_str()).collect();
     let found: Vec<IpAddr> = own.iter().flat_map(|host| hosts::addresses(host)).collect();
     let Some(ip) = found.first().filter(|_| found.iter().all(IpAddr::is_loopback)) else { return };
     let elsewhere = |host: &str| {
         let found = hosts::addresses(host);
-        // A name that nobody here knows is no name of this host.
+        // A name that does not resolve here is not this host's.
         !found.iter().any(IpAddr::is_loopback) || (*ip == OWN_NAME && !found.contains(ip))
     };
     let mut others = list.servers.values().filter(|other| *other != line);
@@ -408,7 +409,7 @@ fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
     }
 }
 
-/// Largest request in bytes that Apache's servers take unless a Java property says otherwise.
+/// Largest request in bytes that Apache's servers accept unless a Java property raises it.
 const APACHES_REQUEST_BYTES: i64 = 0xf_ffff;
 
 fn warn(values: &Values, list: &ServerList, me: Option<i64>) {
@@ -444,8 +445,8 @@ fn warn(values: &Values, list: &ServerList, me: Option<i64>) {
     }
 }
 
-/// The port for clients is none of the ports for servers, and if the server's line says where
-/// clients connect, the file does not say otherwise.
+/// The client port must differ from the ports for servers, and must match the client address in
+/// this server's line, if the line has one.
 pub fn check_client_address(
     values: &Values,
     ensemble: &EnsembleSettings,

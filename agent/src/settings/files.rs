@@ -1,4 +1,4 @@
-//! Files of settings as entries with their lines.
+//! Reads config files as entries with their line numbers.
 
 use std::path::Path;
 use std::{fs, io};
@@ -6,7 +6,7 @@ use std::{fs, io};
 use crate::settings::given::{Origin, Refusal};
 use crate::settings::properties::{Entry, parse_properties};
 
-/// A file of settings above this size is something else.
+/// A larger file cannot be a config file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// A refusal of a file as a whole.
@@ -15,11 +15,10 @@ fn refuse_file(path: &Path, what: &str, reason: String, remedy: &str) -> Refusal
     Refusal { origin: Origin::WholeFile(path.to_owned()), given, reason, remedy, may_pass: false }
 }
 
-/// The text of a file without the mark that editors on Windows put before UTF-8. It is no part of a
-/// key or a number.
+/// Strips the UTF-8 byte order mark that editors on Windows add.
 ///
 /// # Errors
-/// That it is UTF-16, which Windows writes too: read byte by byte it would hold no known key.
+/// If the file is UTF-16, which Windows also writes. Read byte by byte it would hold no known key.
 pub fn without_mark(bytes: &[u8]) -> Result<&[u8], &'static str> {
     match bytes {
         [0xef, 0xbb, 0xbf, text @ ..] => Ok(text),
@@ -30,10 +29,10 @@ pub fn without_mark(bytes: &[u8]) -> Result<&[u8], &'static str> {
     }
 }
 
-/// What to do about UTF-16.
+/// The remedy for UTF-16.
 pub const SAVE_AS_UTF8: &str = "save it as UTF-8";
 
-/// Cuts the bytes of a file into entries; `what` names it in a refusal.
+/// Parses a file into entries; `what` names the file in a refusal.
 pub fn parse(path: &Path, what: &str, bytes: &[u8]) -> Result<Vec<Entry>, Refusal> {
     let text = without_mark(bytes);
     let bytes = text.map_err(|e| refuse_file(path, what, e.to_owned(), SAVE_AS_UTF8))?;
@@ -41,15 +40,15 @@ pub fn parse(path: &Path, what: &str, bytes: &[u8]) -> Result<Vec<Entry>, Refusa
     parse_properties(bytes).map_err(|e| refuse_file(path, what, e.to_string(), remedy))
 }
 
-/// Whether a file that cannot be read may be readable in a moment: a disk, a mount or a limit is in the
-/// way, and not what the operator has written.
+/// Whether a read error may be temporary: caused by a disk, a mount or a limit, not by the
+/// settings.
 pub fn may_pass(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidFilename, IsADirectory, NotADirectory, NotFound, PermissionDenied};
     let written = [NotFound, PermissionDenied, IsADirectory, NotADirectory, InvalidFilename];
     !written.contains(&error.kind())
 }
 
-/// Reads a file; `what` names it in a refusal.
+/// Reads a file; `what` names the file in a refusal.
 pub fn read_entries(path: &Path, what: &str) -> Result<Vec<Entry>, Refusal> {
     let refuse = |reason: String, remedy: &str| refuse_file(path, what, reason, remedy);
     let unread = |error: io::Error| Refusal {

@@ -1,4 +1,4 @@
-//! What was given for each key, where, and typed readings of it that refuse nonsense.
+//! The value and origin of each key, and typed getters that refuse invalid values.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ use crate::settings::meant;
 pub enum Origin {
     /// In a file, on this line.
     File(PathBuf, usize),
-    /// In a file, which lacks something.
+    /// In a file, without a line: something is missing from it.
     WholeFile(PathBuf),
     /// As `-Dname=value`.
     CommandLine,
@@ -38,7 +38,7 @@ impl fmt::Display for Origin {
 /// Why the settings can't be used: where, which key and value, what is wrong, what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// Where it stands.
+    /// Where the value was given.
     pub origin: Origin,
     /// The key and its value as given, `key=value`; only the key when it is missing.
     pub given: String,
@@ -46,7 +46,8 @@ pub struct Refusal {
     pub reason: String,
     /// What to do.
     pub remedy: String,
-    /// It may be gone a moment later without a change of the settings: a name that has no answer yet.
+    /// The error may go away without a change of the settings, such as a name that does not resolve
+    /// yet.
     pub may_pass: bool,
 }
 
@@ -61,11 +62,11 @@ impl std::error::Error for Refusal {}
 /// Something the operator should know, but no reason not to start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// Where it stands.
+    /// Where the value was given.
     pub origin: Origin,
     /// The key.
     pub key: String,
-    /// What to know about it.
+    /// The message.
     pub text: String,
 }
 
@@ -84,24 +85,24 @@ struct Given {
 /// All values, the last one of each key.
 #[derive(Debug, Default)]
 pub struct Values {
-    /// The file that most of them come from.
+    /// The main config file.
     file: Option<PathBuf>,
     given: BTreeMap<String, Given>,
-    /// What a file gave for a key that it gives again further down.
+    /// Values that a later line with the same key has replaced.
     replaced: Vec<(String, Given)>,
-    /// What only the host that the settings are for can judge.
+    /// Deferred refusals: only the target host can decide whether they apply.
     put_off: RefCell<Vec<Refusal>>,
     warnings: RefCell<Vec<Warning>>,
     asked: RefCell<BTreeSet<String>>,
 }
 
 impl Values {
-    /// None yet; `file` is where most of them will come from.
+    /// An empty set of values; `file` is the main config file.
     pub fn of(file: Option<PathBuf>) -> Values {
         Values { file, ..Values::default() }
     }
 
-    /// Sets a value; a later one wins, and [`Values::check_names`] names both.
+    /// Sets a value; the last one wins, and [`Values::check_names`] reports repeated keys.
     pub fn set(&mut self, key: &str, value: &str, origin: Origin) {
         let given = Given { value: value.to_owned(), origin };
         if let Some(before) = self.given.insert(key.to_owned(), given) {
@@ -191,7 +192,7 @@ impl Values {
         self.text(key).map_or(default, |text| text.eq_ignore_ascii_case("true"))
     }
 
-    /// A refusal of a key that is given; or missing, then of the whole file.
+    /// A refusal of a key. If the key is missing, the origin is the whole file.
     pub fn refuse(&self, key: &str, reason: &str, remedy: String) -> Refusal {
         let (given, origin) = match self.given.get(key) {
             Some(given) if is_secret(key) => (format!("{key}=..."), given.origin.clone()),
@@ -201,12 +202,12 @@ impl Values {
         Refusal { origin, given, reason: reason.to_owned(), remedy, may_pass: false }
     }
 
-    /// Goes on although something is wrong that only the host that the settings are for can judge.
+    /// Defers a refusal that only the target host can confirm, so that loading continues.
     pub fn put_off(&self, refusal: Refusal) {
         self.put_off.borrow_mut().push(refusal);
     }
 
-    /// What was put off so far, which is forgotten then.
+    /// Removes and returns the deferred refusals.
     pub fn take_put_off(&self) -> Vec<Refusal> {
         self.put_off.take()
     }
@@ -218,23 +219,23 @@ impl Values {
         }
     }
 
-    /// Adds a warning about something that may stand in another file.
+    /// Adds a warning about something that may be in another file.
     pub fn warn_at(&self, origin: Origin, key: &str, text: impl Into<String>) {
         let key = key.to_owned();
         self.warnings.borrow_mut().push(Warning { origin, key, text: text.into() });
     }
 
-    /// All warnings so far, which are forgotten then.
+    /// Removes and returns all warnings.
     pub fn take_warnings(&self) -> Vec<Warning> {
         self.warnings.take()
     }
 
-    /// The names that have been asked for.
+    /// The keys that have been read.
     pub fn asked(&self) -> BTreeSet<String> {
         self.asked.borrow().clone()
     }
 
-    /// Looks at every key: is it known, is its value of the right shape, does it have an effect.
+    /// Checks every key: whether it is known, has a value of the right type, and has an effect.
     pub fn check_names(&self) -> Result<(), Refusal> {
         self.check_repeated()?;
         for (name, given) in &self.given {
@@ -246,8 +247,8 @@ impl Values {
         Ok(())
     }
 
-    /// The last value of a key counts, as in Apache's server. Of two servers with one number none may
-    /// get lost: the ensemble would be another one.
+    /// The last value of a key counts, as in Apache's server. Two different servers with one number
+    /// are refused: dropping one would change the ensemble.
     fn check_repeated(&self) -> Result<(), Refusal> {
         for (key, before) in &self.replaced {
             let now = &self.given[key];
@@ -282,7 +283,7 @@ impl Values {
             Shape::Switch
                 if !is_true && !is_false && !value.is_empty() && meant::protects(name) =>
             {
-                // Off would let everybody in.
+                // Treating a typo as "off" would let every client in.
                 let remedy = "give true or false, and a comment a line of its own".into();
                 return Err(self.refuse(name, "neither true nor false", remedy));
             }
@@ -319,7 +320,7 @@ impl Values {
     }
 }
 
-/// Reads decimal digits, or hexadecimal ones after `0x` or `#` as Java's properties may have it.
+/// Reads decimal digits, or hexadecimal ones after `0x` or `#` as in Java's properties.
 fn whole_number(text: &str) -> Option<i64> {
     let (negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),

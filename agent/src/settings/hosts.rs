@@ -1,6 +1,6 @@
-//! Names and addresses of hosts: whether one can be any, and what the system's resolver answers.
+//! Host names and addresses: syntax check and lookup.
 //!
-//! Waits for the resolver. Of both kinds of address IPv4 is first, as Java has it.
+//! Blocks on the system's resolver. IPv4 addresses come first, as in Java.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
@@ -9,13 +9,13 @@ fn bare(host: &str) -> &str {
     host.trim_start_matches('[').trim_end_matches(']')
 }
 
-/// The character by which a text is no host's name or address, whatever a name server may answer.
+/// The first character that cannot occur in a host name or address.
 pub fn odd_character(host: &str) -> Option<char> {
-    // `_` is part of many containers' names, `%` before the interface of an address.
+    // `_` is part of many container names; `%` precedes the interface of an address.
     host.chars().find(|c| !(c.is_alphanumeric() || "-_.:%[]".contains(*c)))
 }
 
-/// The addresses of a host; none when nobody knows its name, or nobody answers now.
+/// The addresses of a host; empty if the name is unknown or the resolver does not answer.
 pub fn look_up(host: &str, port: u16) -> Vec<SocketAddr> {
     let found = (bare(host), port).to_socket_addrs().into_iter().flatten();
     ipv4_first(found.collect())
@@ -26,7 +26,7 @@ fn ipv4_first(mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     addresses
 }
 
-/// The same without a port, and IPv4 addresses as such.
+/// Like [`look_up`], without a port, and with IPv4-mapped addresses as IPv4.
 pub fn addresses(host: &str) -> Vec<IpAddr> {
     look_up(host, 0).into_iter().map(|address| address.ip().to_canonical()).collect()
 }

@@ -1,4 +1,5 @@
-//! Who a client is by its certificate: its subject, or an alternative name (`ssl.x509.clientCertId*`).
+//! The id that a client gets from its certificate: the subject, or an alternative name
+//! (`ssl.x509.clientCertId*`).
 
 use zk_secure::identity::{Alternative, ClientId, Kind};
 use zk_secure::pattern::Pattern;
@@ -14,7 +15,7 @@ const GROUP: &str = "ssl.x509.clientCertIdSanExtractMatcherGroupIndex";
 /// Reads the rule.
 ///
 /// # Errors
-/// When it is not understood: it decides who a client is.
+/// If the rule is invalid. It is never ignored, because it decides a client's identity.
 pub fn read(values: &Values) -> Result<ClientId, Refusal> {
     let by_name = match values.text(TYPE).unwrap_or("") {
         "" => false,

@@ -1,6 +1,6 @@
 //! Every key that Apache ZooKeeper's server reads, and what this server does with it.
 //!
-//! `docs/SETTINGS.md` says the same for people; a test compares the two.
+//! `docs/SETTINGS.md` lists the same keys; a test compares the two.
 
 /// How a value is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,18 +13,18 @@ pub enum Shape {
     Decimal,
     /// `true` or `false` in any case; anything else is refused, as Apache does.
     Flag,
-    /// A property: on for `true` in any case and off for anything else, as Apache has it.
+    /// A property: on for `true` in any case and off for anything else, as in Apache's server.
     Switch,
 }
 
-/// What becomes of a key.
+/// What this server does with a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// It does what it does in Apache's server.
     Honoured,
-    /// It has no effect here, for good; the reason is said in a warning.
+    /// It will never have an effect here; a warning gives the reason.
     Moot(&'static str),
-    /// It has no effect yet; the reason is said in a warning.
+    /// It has no effect yet; a warning gives the reason.
     Later(&'static str),
 }
 
@@ -35,7 +35,7 @@ pub struct Key {
     pub name: &'static str,
     /// How its value is written.
     pub shape: Shape,
-    /// What becomes of it.
+    /// What this server does with it.
     pub fate: Fate,
 }
 
@@ -73,7 +73,7 @@ const fn key(name: &'static str, shape: Shape, fate: Fate) -> Key {
     Key { name, shape, fate }
 }
 
-/// Keys whose name is complete here.
+/// Keys with a fixed name.
 pub const KEYS: &[Key] = &[
     key("dataDir", Text, Honoured),
     key("dataLogDir", Text, Honoured),
@@ -218,7 +218,7 @@ pub const KEYS: &[Key] = &[
     key("messageTracker.Enabled", Switch, Later(TRACKER)),
     key("messageTracker.BufferSize", Int, Later(TRACKER)),
     key("readonlymode.enabled", Switch, Honoured),
-    // Who may do what.
+    // Authentication and access control.
     key("DigestAuthenticationProvider.enabled", Switch, Honoured),
     key("DigestAuthenticationProvider.superDigest", Text, Honoured),
     key("DigestAuthenticationProvider.digestAlg", Text, Honoured),
@@ -331,7 +331,7 @@ const TLS_SUFFIXES: &[&str] = &[
     "tcnative.engine",
 ];
 
-/// What is known of a name; `None` for a name that Apache doesn't read.
+/// Looks up a key; `None` for a name that Apache doesn't read.
 pub fn find(name: &str) -> Option<Key> {
     if let Some(key) = KEYS.iter().find(|key| key.name == name) {
         return Some(*key);
@@ -356,12 +356,12 @@ pub fn find(name: &str) -> Option<Key> {
     if is_of_the_list(name) { text("server.N, group.G, weight.N", Honoured) } else { None }
 }
 
-/// Whether a key is one of the server list: members, groups, weights.
+/// Whether a key belongs to the server list: members, groups, weights.
 pub fn is_of_the_list(name: &str) -> bool {
     ["server.", "group", "weight"].iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// The known name that somebody may have meant who wrote `name`, which is no known one.
+/// The known key of which the unknown `name` is probably a misspelling.
 pub fn nearest(name: &str) -> Option<String> {
     let mut known: Vec<String> = KEYS.iter().map(|key| key.name.to_owned()).collect();
     for suffix in TLS_SUFFIXES {
@@ -371,12 +371,12 @@ pub fn nearest(name: &str) -> Option<String> {
     let wanted = name.to_ascii_lowercase();
     let near = known.into_iter().map(|key| (distance(&wanted, &key.to_ascii_lowercase()), key));
     let (distance, key) = near.min()?;
-    // Short names are near to anything; a third of the letters wrong is another word.
+    // A short name is close to many keys, so at most a quarter of the letters may differ.
     let allowed = (name.chars().count() / 4).min(2);
     (distance <= allowed).then_some(key)
 }
 
-/// Insertions, deletions, replacements and swaps of neighbours between two words.
+/// The edit distance of two words: insertions, deletions, replacements and swaps of neighbours.
 pub(super) fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     if a.len().abs_diff(b.len()) > 2 {

@@ -18,9 +18,10 @@ use crate::settings::{
 
 const ANY: i64 = i64::MAX;
 const INT_MAX: i64 = i32::MAX as i64;
-/// What a key takes whose sign Apache's server does not look at: 0 or less means off, or the least.
+/// The range of keys whose sign Apache's server does not check: 0 or less means off, or the
+/// minimum.
 const INTS: RangeInclusive<i64> = i64::MIN..=INT_MAX;
-/// Ms without a leader after which who asks for it is served read-only, at least.
+/// Minimum time without a leader before read-only clients are served, in ms.
 const READ_ONLY_AFTER_MS: i64 = 2000;
 
 /// Where settings come from.
@@ -32,13 +33,13 @@ pub struct Source {
     pub overrides: Vec<(String, String)>,
     /// Where data goes without a file and without `dataDir`.
     pub state_dir: Option<PathBuf>,
-    /// Where the service manager has put secrets, if it has.
+    /// The service manager's directory of credentials, if any.
     pub credentials: Option<PathBuf>,
-    /// The addresses of this host, by which a server without `myid` finds itself in the list; none for
-    /// whoever must not look names up.
+    /// Returns the addresses of this host, by which a server without `myid` finds itself in the
+    /// list. `None` if the caller must not look up names.
     pub own_addresses: Option<fn() -> Vec<IpAddr>>,
-    /// The settings are only looked at, and may be for another host: what that one alone can judge is a
-    /// warning.
+    /// The settings are only checked and may be for another host. Errors that only that host can
+    /// confirm become warnings.
     pub elsewhere: bool,
 }
 
@@ -48,7 +49,7 @@ pub fn load(source: &Source) -> Result<Settings, Refusal> {
     assemble(source, &values)
 }
 
-/// Reads and checks the bytes of a file as if they stood in `file`, which isn't looked at.
+/// Checks `bytes` as if they were the content of `file`, which is not read.
 pub fn load_bytes(file: &Path, bytes: &[u8]) -> Result<Settings, Refusal> {
     let source = Source { file: Some(file.to_owned()), ..Source::default() };
     let entries = parse(file, "config file", bytes)?;
@@ -99,7 +100,7 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
         false => None,
     };
     let core = Config {
-        // As in Apache's server, which knows the scheme where it has a port for TLS.
+        // As in Apache's server, the scheme exists only if there is a TLS port.
         x509: secure.is_some(),
         x509_any: secure.as_ref().is_some_and(|s| matches!(s.ids, ClientId::Alternative(_))),
         x509_super: values
@@ -173,8 +174,8 @@ fn client_limits(values: &Values, source: &Source) -> Result<ClientLimits, Refus
     })
 }
 
-/// The least still lets a ConnectRequest in. Java's largest number is how people write "no limit"; room for
-/// a header stays above it.
+/// The minimum still fits a ConnectRequest. People write Java's largest int for "no limit", so the
+/// value is capped to leave space for a header.
 fn request_bytes_max(values: &Values) -> Result<usize, Refusal> {
     let bytes = values.int("jute.maxbuffer", 0xf_ffff, 64..=INT_MAX)?;
     Ok(bytes.min(INT_MAX - 1024) as usize)
@@ -198,8 +199,8 @@ fn disk(values: &Values) -> Result<DiskSettings, Refusal> {
     })
 }
 
-/// Old snapshots and logs go unless the operator says `0`. Apache's default keeps all, and fills
-/// disks; the interval itself doesn't matter, because there is work only after a snapshot.
+/// Old snapshots and logs are purged unless the interval is `0`. Apache's default keeps all and
+/// fills disks. The length of the interval is ignored: purging runs after each snapshot.
 fn purge_wanted(values: &Values) -> Result<bool, Refusal> {
     const KEY: &str = "autopurge.purgeInterval";
     let Some(text) = values.text(KEY) else { return Ok(true) };
@@ -257,7 +258,7 @@ fn log_level(values: &Values) -> Result<log::LevelFilter, Refusal> {
     text.parse().map_err(|_| values.refuse(KEY, "no such level", remedy))
 }
 
-/// Whether the age of a request counts. That its connection is open always does here.
+/// Whether requests that are too old are dropped. Those of closed connections always are.
 fn stale_checks(values: &Values) -> bool {
     const DROP: &str = "request_throttle_drop_stale";
     let drop = values.flag(DROP, true);
@@ -317,7 +318,7 @@ fn core(
         throttled_op_wait_ms: values.int("throttled_op_wait_time", 0, INTS)?.max(0),
         throttle_drops_late: stale_checks(values),
         enforce_quota: values.flag("enforceQuota", false),
-        // Any other text than this leaves it on, as in Apache's servers.
+        // Any other value leaves it on, as in Apache's server.
         leader_serves: values.text("leaderServes") != Some("no"),
         reconfig_enabled: values.flag("reconfigEnabled", false),
         standalone_enabled: values.flag("standaloneEnabled", true),
@@ -337,7 +338,8 @@ fn core(
         epoch_txns_max: values.int("agent.epochTxnsMax", EPOCH_TXNS_MAX, 1..=EPOCH_TXNS_MAX)?
             as u32,
         ttl_znodes,
-        // Apache's server asks for extendedTypesEnabled too, and else deletes such znodes at its start.
+        // Apache's server also needs extendedTypesEnabled, or else deletes such znodes at its
+        // start.
         emulate_353_ttl: values.flag("emulate353TTLNodes", false),
         session_tag: ensemble.map_or(1, |ensemble| ensemble.core.me as u8),
         ensemble: ensemble.map(|ensemble| ensemble.core.clone()),
@@ -353,10 +355,10 @@ fn core(
     })
 }
 
-/// Txns of an epoch at most: its counter has 32 bits, and is not to be spent.
+/// Most txns in one epoch: the counter has 32 bits and must not run out.
 const EPOCH_TXNS_MAX: i64 = 0xff00_0000;
 
-/// How much of the log is sent instead of the database, in thousandths of that.
+/// How much log may be sent instead of the database, in thousandths of the database's size.
 fn log_share(values: &Values) -> Result<Option<u32>, Refusal> {
     const KEY: &str = "snapshotSizeFactor";
     const DEFAULT: f64 = 0.33;
@@ -368,7 +370,7 @@ fn log_share(values: &Values) -> Result<Option<u32>, Refusal> {
     Ok((share >= 0.0).then(|| ((share * 1000.0) as u32).max(u32::from(share > 0.0))))
 }
 
-/// Who may do what.
+/// Access control.
 fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal> {
     const DIGEST: &str = "DigestAuthenticationProvider";
     let skip_acl = values.text("skipACL") == Some("yes");
@@ -397,10 +399,10 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
     })
 }
 
-/// What is said of a class of Apache's that is not the ensemble's.
+/// The warning, if any, for an `authProvider` class other than the ensemble provider.
 fn class_remark(class: &str) -> Option<&'static str> {
     match class.rsplit('.').next().unwrap_or(class) {
-        // They are always there, as in Apache's server.
+        // These are always available, as in Apache's server.
         "DigestAuthenticationProvider"
         | "IPAuthenticationProvider"
         | "SASLAuthenticationProvider"
@@ -433,8 +435,8 @@ mod tests {
     use super::*;
     use crate::settings::keys::{Fate, KEYS};
 
-    /// Goal: whatever a file holds, it is read or refused.
-    /// Method: lines of known keys and nonsense, put together by chance.
+    /// Goal: whatever a file holds, it is read or refused. Method: lines of known keys and
+    /// nonsense, combined at random.
     #[test]
     fn no_file_panics() {
         let mut state = 3u64;
@@ -473,7 +475,7 @@ mod tests {
         assert_eq!(Config::default().log_sync_permille, share("0.33"));
     }
 
-    /// Goal: a key is called honoured if and only if something asks for it.
+    /// Goal: a key is marked as honoured if and only if the code reads it.
     #[test]
     fn every_honoured_key_is_read() {
         let given = [

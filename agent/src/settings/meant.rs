@@ -1,13 +1,14 @@
-//! Keys that no server reads, and that must not be passed over all the same: the operator surely meant
-//! the members of the ensemble, the place of the data, or the protection of the server.
+//! Unknown keys that are refused instead of ignored, because the operator clearly meant to set the
+//! members of the ensemble, the data directory, or access control.
 //!
-//! Pure. A key that is merely nearly a known one is `keys::nearest`'s.
+//! Pure. Simple misspellings of known keys are found by `keys::nearest`.
 
 use zk_wire::ensemble::{Rules, Server};
 
 use crate::settings::keys::{self, distance};
 
-/// Keys that decide on the place of the data or on access. The prefix `zookeeper.` takes their effect away.
+/// Keys that set the data's location or control access. With the prefix `zookeeper.` they have no
+/// effect.
 const DECISIVE: &[&str] = &[
     "dataDir",
     "dataLogDir",
@@ -18,20 +19,20 @@ const DECISIVE: &[&str] = &[
     "sessionRequireClientSASLAuth",
 ];
 
-/// What the lines of a list begin with, besides a number.
+/// The prefixes of the keys of the server list.
 const LIST: [&str; 3] = ["server", "group", "weight"];
 
 const FORM: &str = "write each server on a line of its own, such as server.1=zk1:2888:3888";
 
-/// Digits that ports for servers have at least.
+/// Fewest digits of a port for servers.
 const PORT_DIGITS_MIN: usize = 4;
 
-/// Whether a switch lets in everybody when it is off, so that it must not be off by a slip.
+/// Whether turning a switch off lets every client in, so that a typo must not turn it off.
 pub fn protects(name: &str) -> bool {
     ["enforce.auth.enabled", "sessionRequireClientSASLAuth"].contains(&name)
 }
 
-/// Why an unknown key can't be passed over, and the remedy.
+/// Returns why an unknown key must be refused, and the remedy.
 pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
     if let Some(rest) = name.strip_prefix("zookeeper.")
         && (DECISIVE.contains(&rest) || keys::is_of_the_list(rest))
@@ -46,7 +47,8 @@ pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
         };
         return Some((format!("no such key, but nearly {word}.N"), format!("write {example}")));
     }
-    // `zk1:2888:3888` alone on a line is a key as well, for a colon ends it. `12:30` is a time.
+    // `zk1:2888:3888` alone on a line parses as a key too, because a colon ends a key. `12:30` is a
+    // time.
     let ports = value.split(':').take(2).all(|port| port.len() >= PORT_DIGITS_MIN);
     let whole = if ports { format!("{name}:{value}") } else { String::new() };
     let servers = value.split([' ', '\t', ',', ';', '"']).any(names_a_server);

@@ -1,4 +1,4 @@
-//! What the operator wants: Apache's `zoo.cfg`, checked once, before anything else is touched.
+//! The settings: Apache's `zoo.cfg`, checked once, before anything else is touched.
 //!
 //! May read files and the environment; never writes, never opens a socket. A key either does what
 //! it does in Apache's server, or is named in a warning with the reason, or is refused with file,
@@ -47,7 +47,7 @@ pub use words::{Whitelist, Word};
 pub struct Settings {
     /// The file they came from, if any.
     pub file: Option<PathBuf>,
-    /// Whether the servers of an ensemble stand in it, and not in a dynamic file.
+    /// Whether the ensemble's servers are listed in `file` and not in a dynamic file.
     pub lists_servers: bool,
     /// Where snapshots are (`version-2` below it holds Apache's).
     pub data_dir: PathBuf,
@@ -55,21 +55,21 @@ pub struct Settings {
     pub log_dir: PathBuf,
     /// Where clients connect.
     pub client_address: SocketAddr,
-    /// What they speak there.
+    /// Whether that port uses TLS.
     pub client_kind: PortKind,
-    /// TLS for clients; `None` where no port takes it.
+    /// TLS for clients; `None` if no port accepts it.
     pub secure: Option<SecureSettings>,
-    /// SASL for clients; `None` where it is not known.
+    /// SASL for clients; `None` if it is not configured.
     pub sasl: Option<SaslSettings>,
-    /// The name of that host, where it has no answer and the settings are only looked at.
+    /// The host name of `client_address`, if it does not resolve and the settings are only checked.
     pub client_host: Option<String>,
-    /// The line of a server that stands alone and has one.
+    /// The server line of a standalone server, if it has one.
     pub lone_line: Option<String>,
     /// Length of the accept queue; `None` for the largest that the kernel has.
     pub backlog: Option<i32>,
-    /// What clients may cost.
+    /// Resource limits for clients.
     pub limits: ClientLimits,
-    /// What to do with the disk.
+    /// Syncing, purging and creating of directories.
     pub disk: DiskSettings,
     /// Connection throttle; off when its bucket has no tokens.
     pub throttle: ThrottleSettings,
@@ -77,31 +77,31 @@ pub struct Settings {
     pub whitelist: Whitelist,
     /// How much to log.
     pub log_level: log::LevelFilter,
-    /// How to reach and be reached by the other servers; `None` for a server that is alone.
+    /// How to reach and be reached by the other servers; `None` for a standalone server.
     pub peers: Option<PeerSettings>,
-    /// Everything the core is told. `seed` is still 0: chance isn't read from files.
+    /// The core's configuration. `seed` is still 0: it does not come from a file.
     pub core: Config,
-    /// What the operator should know.
+    /// Warnings for the operator.
     pub warnings: Vec<Warning>,
 }
 
-/// What the clients of a port speak.
+/// Whether a port uses TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PortKind {
     /// No TLS.
     Plain,
-    /// TLS alone.
+    /// TLS only.
     Secure,
     /// Each client chooses.
     Either,
 }
 
-/// A server's place in its ensemble.
+/// The settings of a member of an ensemble.
 #[derive(Clone, Debug)]
 pub struct EnsembleSettings {
-    /// What the core is told.
+    /// For the core.
     pub core: EnsembleConfig,
-    /// What the sockets are told.
+    /// For the connections to other servers.
     pub peers: PeerSettings,
     /// This server's line.
     pub line: ServerLine,
@@ -114,9 +114,9 @@ pub struct PeerSettings {
     pub election: Vec<(String, u16)>,
     /// Hosts and ports of this server for proposals.
     pub quorum: Vec<(String, u16)>,
-    /// Listen on all addresses of this machine and not only on those.
+    /// Listen on all addresses of this machine, not only on the listed ones.
     pub listen_on_all: bool,
-    /// Attempts to bind a port, a second apart; `None` for no end of them.
+    /// Attempts to bind a port, a second apart; `None` for unlimited.
     pub bind_attempts: Option<u32>,
     /// Time to connect, all addresses of a server together, in ms.
     pub connect_timeout_ms: i64,
@@ -128,7 +128,7 @@ pub struct PeerSettings {
     pub sasl: Option<QuorumSasl>,
 }
 
-/// What clients may cost.
+/// Resource limits for clients.
 #[derive(Clone, Debug)]
 pub struct ClientLimits {
     /// Connections from one address at most; 0 for no limit.
@@ -141,13 +141,13 @@ pub struct ClientLimits {
     pub request_bytes_max: usize,
     /// Size in bytes above which a request counts as large; `None` for never.
     pub large_request_bytes: Option<usize>,
-    /// Bytes of large requests that may be on their way at the same time.
+    /// Bytes of large requests that may be in flight at the same time.
     pub large_requests_bytes_max: usize,
     /// Whether the kernel probes silent connections.
     pub tcp_keepalive: bool,
 }
 
-/// What to do with the disk.
+/// Syncing, purging and creating of directories.
 #[derive(Clone, Debug)]
 pub struct DiskSettings {
     /// Whether txns are synced before they are acknowledged.
@@ -156,7 +156,7 @@ pub struct DiskSettings {
     pub sync_warning_ms: i64,
     /// Snapshots to keep; `None` for all.
     pub snapshots_kept: Option<u32>,
-    /// Whether missing directories are made.
+    /// Whether missing directories are created.
     pub create_directories: bool,
 }
 
@@ -184,7 +184,7 @@ pub struct ThrottleSettings {
 }
 
 impl fmt::Display for Settings {
-    /// The effective settings, one `key=value` a line, in the file's own words.
+    /// The effective settings, one `key=value` a line, in the syntax of zoo.cfg.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (core, limits, disk) = (&self.core, &self.limits, &self.disk);
         writeln!(f, "dataDir={}", self.data_dir.display())?;
@@ -300,7 +300,7 @@ fn write_ensemble(
     for line in peers.sasl.iter().flat_map(|sasl| &sasl.lines) {
         writeln!(f, "{line}")?;
     }
-    // One voter is an ensemble only then.
+    // A single voter is an ensemble only if this is false.
     writeln!(f, "standaloneEnabled={}", voters > 1)?;
     let lines = members.text.lines().filter(|line| !line.starts_with("version="));
     lines.into_iter().try_for_each(|line| writeln!(f, "{line}"))

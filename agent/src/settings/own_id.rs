@@ -1,19 +1,20 @@
-//! Which server of the list this is, by the addresses of its host: one file for all hosts.
+//! Finds this server in the list by the addresses of its host, so that all hosts can share one
+//! file.
 //!
-//! Only where there is no `myid`, and only when exactly one server's line has an address of this host.
-//! Apache's servers refuse to start then; this is ours.
+//! Used only without `myid`, and only if exactly one server's line has an address of this host.
+//! This is an extension: Apache's server refuses to start without `myid`.
 
 use std::net::IpAddr;
 
 use crate::settings::hosts;
 use crate::settings::servers::ServerList;
 
-/// Why a server's place in the list is not known.
+/// Why this server was not found in the list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotFound {
-    /// The reason, with all that was looked at; one line.
+    /// The reason, with all addresses that were compared; one line.
     pub why: String,
-    /// A name has no answer yet, or this host has no address yet.
+    /// A name does not resolve yet, or this host has no address yet.
     pub may_pass: bool,
 }
 
@@ -31,10 +32,10 @@ pub fn own_addresses() -> Vec<IpAddr> {
     own
 }
 
-/// The id and the address by which it was found. Waits for the system's resolver.
+/// Returns the id and the address that matched. Blocks on the system's resolver.
 ///
 /// # Errors
-/// Why none or more than one is on this host.
+/// If no server of the list, or more than one, is on this host.
 pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound> {
     let mut here: Vec<(i64, IpAddr)> = Vec::new();
     let mut unanswered = false;
@@ -75,9 +76,9 @@ fn texts<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
     all.join(", ")
 }
 
-/// A line with the unspecified address is how some write the own one.
+/// Some operators write the wildcard address in a server's own line.
 fn is_own(ip: IpAddr, own: &[IpAddr]) -> bool {
-    // All of 127.0.0.0/8 is this host, whatever its interfaces say.
+    // All of 127.0.0.0/8 is this host, whatever addresses its interfaces have.
     ip.is_unspecified() || ip.is_loopback() || own.contains(&ip)
 }
 

@@ -1,20 +1,19 @@
-//! Where data lies: `dataDir` and `dataLogDir` as paths.
+//! `dataDir` and `dataLogDir` as paths.
 //!
-//! Looks at directories, never makes one. A path that surely is another one than it says, such as one
-//! with a comment after it, would be a new directory beside the data: it is refused, unless data is
-//! there already.
+//! Reads directories, never creates one. A path with an obvious mistake, such as a comment after
+//! it, would start a new, empty directory. It is refused unless it already holds data.
 
 use std::path::{Path, PathBuf};
 
 use crate::settings::given::{Refusal, Values};
 
-/// What holds a database: Apache's files, and ours.
+/// The subdirectories that hold a database: Apache's and ours.
 const DATABASES: [&str; 2] = ["version-2", "zk-agent"];
 
 /// The directory that a key names; none when it isn't given or empty.
 ///
 /// # Errors
-/// When it can't be what was meant, or can be two directories.
+/// If the path has an obvious mistake, or if both its encodings name a directory with data.
 pub fn directory(values: &Values, key: &str) -> Result<Option<PathBuf>, Refusal> {
     let Some(text) = values.text(key).filter(|text| !text.is_empty()) else { return Ok(None) };
     let text = match as_utf8(text) {
@@ -33,7 +32,7 @@ pub fn directory(values: &Values, key: &str) -> Result<Option<PathBuf>, Refusal>
         },
     };
     if let Some((why, remedy)) = slip(&text) {
-        // An operator has put a server's number there, so the path is meant.
+        // A `myid` in the directory shows that the path is intended.
         if !has_data(&text) && !Path::new(&text).join("myid").exists() {
             let reason = format!("the directory would be {text:?}: {why}");
             return Err(values.refuse(key, &reason, remedy.to_owned()));
@@ -46,8 +45,8 @@ pub fn directory(values: &Values, key: &str) -> Result<Option<PathBuf>, Refusal>
     Ok(Some(PathBuf::from(text)))
 }
 
-/// A value of a properties file, which is read as ISO-8859-1, as the UTF-8 that editors write; none
-/// when it is plain or no UTF-8.
+/// Decodes a value that was read as ISO-8859-1 again as UTF-8, which editors write. Returns `None`
+/// if it is ASCII or not valid UTF-8.
 pub fn as_utf8(text: &str) -> Option<String> {
     if text.is_ascii() {
         return None;
@@ -60,7 +59,7 @@ fn has_data(path: &str) -> bool {
     DATABASES.iter().any(|name| Path::new(path).join(name).exists())
 }
 
-/// Why a path surely is not the one that was meant, and the remedy.
+/// Returns an obvious mistake in a path, and the remedy.
 pub fn slip(path: &str) -> Option<(&'static str, &'static str)> {
     const COMMENTS: [&str; 3] = [" #", " //", " ;"];
     const QUOTES: [char; 6] = ['"', '\'', '`', '\u{201c}', '\u{201d}', '\u{201e}'];

@@ -1,11 +1,11 @@
 //! The syntax of `zoo.cfg`: a Java properties file in ISO-8859-1, with the line of each key.
 //!
-//! Pure. Says what stands in the file, not what it means.
+//! Pure. Parses the file without interpreting it.
 
 pub use zk_wire::properties::{BadEscape, Entry};
 
-/// Reads a whole properties file. Keys and values are trimmed as Java's `trim` does it: everything
-/// up to the blank goes, at both ends.
+/// Reads a whole properties file. Keys and values are trimmed as Java's `trim` does it: all
+/// characters up to U+0020 are removed at both ends.
 pub fn parse_properties(bytes: &[u8]) -> Result<Vec<Entry>, BadEscape> {
     let text: String = bytes.iter().copied().map(char::from).collect();
     let mut entries = zk_wire::properties::parse(&text)?;

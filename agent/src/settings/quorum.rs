@@ -1,7 +1,8 @@
-//! TLS between servers: which way they connect, what they take, and whose certificate makes a member.
+//! TLS between servers: whether they dial with it, whether they accept it, and which certificates
+//! identify a member.
 //!
 //! `sslQuorum` and `portUnification` are switched on one after the other on all servers, so that an
-//! ensemble gets TLS without a stop, and off in the reverse order.
+//! ensemble gets TLS without downtime, and off in the reverse order.
 
 use zk_core::{PeerNames, is_named};
 use zk_secure::certificate::{hosts_named, printable};
@@ -12,7 +13,7 @@ use crate::settings::secure;
 use crate::settings::stores::{Fault, Opened, Stores, is_off};
 use crate::settings::{EnsembleSettings, PortKind, ensemble};
 
-/// What the names of the keys begin with.
+/// The prefix of the keys.
 pub const FAMILY: &str = "ssl.quorum.";
 const DIALS: &str = "sslQuorum";
 const TAKES_BOTH: &str = "portUnification";
@@ -23,13 +24,13 @@ const MEMBERS: &str = "ssl.quorum.members";
 pub struct QuorumTls {
     /// Whether this server dials the others by TLS.
     pub dials: bool,
-    /// What the servers speak that connect to this one.
+    /// Whether incoming connections from servers use TLS.
     pub accepts: PortKind,
     /// Certificates, and how they are used.
     pub stores: Stores,
-    /// Both ends, and when our certificate ends; none where the settings are only looked at.
+    /// Both ends, and the expiry of our certificate; `None` if the settings are only checked.
     pub opened: Option<(Ends, Option<i64>)>,
-    /// What becomes of a server whose certificate does not name its host.
+    /// How to treat a server whose certificate does not name its host.
     pub members: PeerNames,
 }
 
@@ -45,7 +46,7 @@ pub struct Ends {
 /// Reads the settings; `None` where there is no TLS between servers.
 ///
 /// # Errors
-/// When something is not understood, or what protects the ensemble cannot be honoured.
+/// If a value is invalid, or a setting that protects the ensemble cannot be honoured.
 pub fn read(
     values: &Values,
     ensemble: Option<&EnsembleSettings>,
@@ -77,7 +78,7 @@ pub fn read(
     let mut tls = QuorumTls { dials, accepts, stores, opened: None, members };
     let (ends, opened) = match open(&tls.stores) {
         Ok(opened) => opened,
-        // The files are those of another host, perhaps.
+        // The files may exist only on the target host.
         Err(fault) => {
             values.put_off(secure::refusal(values, fault));
             return Ok(Some(tls));
@@ -95,7 +96,7 @@ pub fn read(
     Ok(Some(tls))
 }
 
-/// Opens the stores of a server that dials and is dialled.
+/// Opens the stores for both outgoing and incoming connections.
 ///
 /// # Errors
 /// When they cannot be used.
@@ -109,7 +110,7 @@ pub fn open(stores: &Stores) -> Result<(Ends, Opened), Fault> {
     Ok((Ends { server, client }, opened))
 }
 
-/// How a rule is written in the settings.
+/// The value of `ssl.quorum.members` for a rule.
 pub fn word(members: PeerNames) -> &'static str {
     match members {
         PeerNames::Required => "true",
@@ -170,7 +171,7 @@ fn check_stores(values: &Values, stores: &Stores, members: PeerNames) -> Result<
     Ok(())
 }
 
-/// Whether the other servers will take our certificate for this server's.
+/// Warns if the other servers will not accept our certificate as this server's.
 fn check_own(values: &Values, opened: &Opened, members: PeerNames, ensemble: &EnsembleSettings) {
     const KEY: &str = "ssl.quorum.keyStore.location";
     let Some(own) = opened.own.as_ref().filter(|_| members != PeerNames::Ignored) else { return };

@@ -1,8 +1,9 @@
-//! SASL between servers (`quorum.auth.*`): which side proves who it is, and by which section of the JAAS file.
+//! SASL between servers (`quorum.auth.*`): which side authenticates, and with which section of the
+//! JAAS file.
 //!
-//! The three switches are set one after the other on all servers, so that an ensemble gets SASL without a
-//! stop, and removed in the reverse order. A section that cannot be used is refused: without it this server
-//! would be kept out, or others would be let in.
+//! The three switches are set one after the other on all servers, so that an ensemble gets SASL
+//! without downtime, and removed in the reverse order. A section that cannot be used is refused:
+//! without it this server would be kept out, or others would be let in.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,18 +23,18 @@ const INSISTS: &str = "quorum.auth.serverRequireSasl";
 const LEARNER: &str = "quorum.auth.learner.saslLoginContext";
 const SERVER: &str = "quorum.auth.server.saslLoginContext";
 const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
-/// In the name of the service this is replaced by the host of the server that is dialled.
+/// In the service name, this is replaced by the host of the dialled server.
 const ANY_HOST: &str = "_HOST";
 const DIGEST: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
 /// The settings of SASL between servers.
 #[derive(Clone, Debug)]
 pub struct QuorumSasl {
-    /// Whether this server proves who it is to those that it dials.
+    /// Whether this server authenticates to the servers that it dials.
     pub dials: bool,
-    /// Whether those that connect to it must do so.
+    /// Whether servers that connect to it must authenticate.
     pub insists: bool,
-    /// Users and keys; none where the settings are only looked at, and the files are elsewhere.
+    /// Users and keys; `None` if the settings are only checked and the files are on another host.
     pub logins: Option<Logins>,
     /// The configuration in force at the start, and the one that was proposed.
     pub members: (Members, Option<Members>),
@@ -43,21 +44,21 @@ pub struct QuorumSasl {
     pub file_line: String,
 }
 
-/// What both sides of a connection prove themselves by.
+/// The credentials for both directions.
 #[derive(Clone, Debug)]
 pub struct Logins {
-    /// What this server has for those that it dials.
+    /// For the servers that this one dials.
     pub own: Own,
-    /// How it judges those that connect to it.
+    /// For checking the servers that connect to this one.
     pub others: Others,
 }
 
-/// What a server proves itself by. Its `Debug` shows no password.
+/// The credentials of this server. `Debug` shows no password.
 #[derive(Clone)]
 pub enum Own {
     /// A user and a password.
     DigestMd5(String, String),
-    /// Tickets of Kerberos.
+    /// Kerberos tickets.
     Gssapi(Tickets),
 }
 
@@ -70,7 +71,7 @@ pub struct Tickets {
     service: String,
 }
 
-/// How other servers are judged.
+/// How other servers are authenticated.
 #[derive(Clone)]
 pub enum Others {
     /// By the passwords of these users.
@@ -98,7 +99,7 @@ impl fmt::Debug for Others {
 }
 
 impl Tickets {
-    /// Gets a ticket for the server on this host, as the server list has it.
+    /// Gets a ticket for the server on `host`, written as in the server list.
     pub fn to(&self, host: &str) -> Initiator {
         let service = service_on(&self.service, host);
         let (keytab, principal) = (self.keytab.as_deref(), self.principal.as_deref());
@@ -131,7 +132,8 @@ fn service_on(service: &str, host: &str) -> String {
 /// Reads the settings; `None` where there is no SASL between servers.
 ///
 /// # Errors
-/// When something is not understood or contradicts itself, or what protects the ensemble cannot be honoured.
+/// If a value is invalid or contradicts another, or a setting that protects the ensemble cannot be
+/// honoured.
 pub fn read(
     values: &Values,
     source: &Source,
@@ -181,7 +183,7 @@ pub fn read(
     Ok(Some(QuorumSasl { dials, insists, logins, members, lines: lines.to_vec(), file_line }))
 }
 
-/// The sections for both sides. `None` when the file cannot be read here, which is put off.
+/// The sections for both sides. `None` if the file cannot be read here; that refusal is deferred.
 fn sections(
     values: &Values,
     source: &Source,

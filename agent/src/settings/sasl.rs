@@ -1,7 +1,7 @@
 //! SASL for clients: their users or the keytab, the ids that they get, and the schemes that are enforced.
 //!
-//! The users stand in a JAAS file, as for Apache's server, or in a file of their own (`sasl.users`). Their
-//! passwords are in no message, no `Debug` and no list of settings.
+//! The users are in a JAAS file, as for Apache's server, or in a file of their own (`sasl.users`).
+//! Their passwords appear in no message, `Debug` output or list of settings.
 
 use std::fmt;
 use std::fs::File;
@@ -38,13 +38,13 @@ const SCHEMES: &str = "enforce.auth.schemes";
 /// The key that forbids MD5.
 pub const FIPS: &str = "fips-mode";
 
-/// The switch of SASL between servers. With it the JAAS file is of use without a section for clients.
+/// Enables SASL between servers. The JAAS file then needs no section for clients.
 pub const BETWEEN_SERVERS: &str = "quorum.auth.enableSasl";
 
-/// What only has an effect where clients can authenticate.
+/// Keys that have an effect only if clients can authenticate.
 const DETAILS: [&str; 7] =
     [SUPER_PASSWORD, SUPER_USER, ANYONE, ADMITS_FAILED, REMOVE_HOST, REMOVE_REALM, RULES];
-/// A larger file of users or of JAAS is something else.
+/// A larger file cannot be a JAAS file or a list of users.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const NAME_A_FILE: &str =
     "name a JAAS file with users, java.security.auth.login.config=/path, or sasl.users=/path";
@@ -52,20 +52,20 @@ const NAME_A_FILE: &str =
 /// How clients authenticate by SASL, for the shell. The core has the rules.
 #[derive(Clone, Debug)]
 pub struct SaslSettings {
-    /// How tokens are judged.
+    /// How tokens are verified.
     pub judge: Judge,
-    /// Makes ids of the names of users and principals.
+    /// Maps names of users and principals to ids.
     pub naming: Naming,
     /// The settings as `key=value`, without passwords.
     pub lines: Vec<String>,
 }
 
-/// How the tokens of clients are judged.
+/// How the tokens of clients are verified.
 #[derive(Clone)]
 pub enum Judge {
-    /// There are no users, and the scheme is only known in ACLs. Each client stays without an id.
+    /// There are no users: the scheme is valid in ACLs, but no client gets an id.
     NoUsers,
-    /// Not known here: the settings are those of another host, which has the files.
+    /// Unknown here: the settings and their files belong to another host.
     Elsewhere,
     /// By the passwords of these users.
     DigestMd5(Arc<Users>),
@@ -84,11 +84,11 @@ impl fmt::Debug for Judge {
     }
 }
 
-/// Reads the settings, and completes the configuration of the core with the rules of SASL and the schemes of
-/// which each client must have an identity.
+/// Reads the settings, and adds the SASL rules and the enforced schemes to the core's
+/// configuration.
 ///
 /// # Errors
-/// When something is not understood, or would let in clients that the operator wants to keep out.
+/// If a value is invalid, or would let in clients that the operator wants to keep out.
 pub fn read(
     values: &Values,
     source: &Source,
@@ -126,17 +126,17 @@ pub fn read(
     Ok((core, Some(SaslSettings { judge, naming, lines })))
 }
 
-/// A text of the file, which is read as ISO-8859-1, as the UTF-8 that editors write. An empty one is none.
+/// A value decoded as UTF-8 if possible (the file is read as ISO-8859-1). `None` if it is empty.
 pub fn text(values: &Values, key: &str) -> Option<String> {
     let text = values.text(key).filter(|text| !text.is_empty())?;
     Some(as_utf8(text).unwrap_or_else(|| text.to_owned()))
 }
 
-/// The rules for the core, and all settings of SASL as they can be shown.
+/// The rules for the core, and the SASL settings as printable lines.
 fn rules(values: &Values) -> (SaslConfig, Vec<String>) {
     let mut lines = Vec::new();
     for key in [JAAS, SECTION, USERS, ANYONE, RULES] {
-        // A backslash stands twice in a file of properties.
+        // A backslash is doubled in a properties file.
         let given = text(values, key).map(|text| format!("{key}={}", text.replace('\\', "\\\\")));
         lines.extend(given);
     }
@@ -211,16 +211,16 @@ pub fn jaas_file(values: &Values) -> Option<PathBuf> {
     text(values, JAAS).map(|text| jaas_path(&text))
 }
 
-/// The path in a value as Java takes it: a URL of a file, and one more `=` before it, which means that no
-/// other file counts.
+/// The path in a value as Java reads it: it may be a `file:` URL, and may begin with a second `=`,
+/// which means that no other file counts.
 fn jaas_path(value: &str) -> PathBuf {
     let path = value.strip_prefix('=').unwrap_or(value);
     let path = path.strip_prefix("file:").unwrap_or(path);
     PathBuf::from(path.strip_prefix("//").unwrap_or(path))
 }
 
-/// The text of a file: UTF-8, or else ISO-8859-1. `None` when it cannot be read, which is put off: the file
-/// may be on another host.
+/// The text of a file: UTF-8, or else ISO-8859-1. `None` if it cannot be read; that refusal is
+/// deferred, because the file may be on another host.
 pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<String>, Refusal> {
     let read = || -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
@@ -247,11 +247,11 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
     }))
 }
 
-/// A refusal of what stands in a file. `what` is the cause, and after a semicolon the remedy.
+/// A refusal of a file's content. `what` is the cause, followed by a semicolon and the remedy.
 fn fault(path: &Path, line: Option<usize>, given: &str, what: &str) -> Refusal {
     let path = path.to_owned();
     let origin = line.map_or(Origin::WholeFile(path.clone()), |line| Origin::File(path, line));
-    // A semicolon after a blank is one that is missing in the file.
+    // A semicolon after a space is part of the cause: it is the one missing in the file.
     let parts = what.split_once("; ").filter(|(cause, _)| !cause.ends_with(' '));
     let (reason, remedy) = parts.unwrap_or((what, "correct the line"));
     let (given, reason, remedy) = (given.to_owned(), reason.to_owned(), remedy.to_owned());
@@ -261,7 +261,7 @@ fn fault(path: &Path, line: Option<usize>, given: &str, what: &str) -> Refusal {
 /// Reads the text of a JAAS file.
 ///
 /// # Errors
-/// When it is none, with line and column.
+/// On a syntax error, with line and column.
 pub fn parse(source: &Source, path: &Path, text: &str) -> Result<jaas::File, Refusal> {
     let property = |name: &str| {
         let given = source.overrides.iter().find(|(key, _)| key == name);
@@ -358,8 +358,8 @@ fn naming(values: &Values, judge: &Judge) -> Result<Naming, Refusal> {
     })
 }
 
-/// The schemes of which each client must have an identity. A server that cannot ask for one of them does not
-/// start: it would let no client in.
+/// The schemes in which each client must have an identity. If one is not available the server does
+/// not start, because it would let no client in.
 fn enforced_schemes(values: &Values, core: &Config, sasl: bool) -> Result<Vec<String>, Refusal> {
     let (required, enforced) = (values.flag(REQUIRED, false), values.flag(ENFORCED, false));
     let schemes = values.text(SCHEMES).unwrap_or("").split(',').map(str::trim);

@@ -13,16 +13,16 @@ use crate::settings::stores::{Fault, Opened, Stores};
 /// The settings of TLS for clients.
 #[derive(Clone, Debug)]
 pub struct SecureSettings {
-    /// A port for TLS alone, beside the main one.
+    /// An additional port for TLS only.
     pub address: Option<SocketAddr>,
     /// Certificates, and how they are used.
     pub stores: Stores,
-    /// The server's end, made of the stores, and when our certificate ends, in seconds since 1970; none where
-    /// the settings are only looked at.
+    /// The TLS server built from the stores, and the expiry of our certificate in seconds since
+    /// 1970; `None` if the settings are only checked.
     pub opened: Option<(Server, Option<i64>)>,
-    /// What of a certificate is the id of its client.
+    /// Which part of a certificate is the client's id.
     pub ids: ClientId,
-    /// Handshakes at a time at most.
+    /// Most concurrent handshakes.
     pub handshakes_max: Option<usize>,
     /// Whether handshakes are refused while clients are not served.
     pub drops_early: bool,
@@ -31,7 +31,7 @@ pub struct SecureSettings {
 /// Reads the settings, when a port for TLS is wanted.
 ///
 /// # Errors
-/// When something is not understood, or a store cannot be used.
+/// If a value is invalid, or a store cannot be used.
 pub fn read(
     values: &Values,
     address: Option<SocketAddr>,
@@ -72,7 +72,7 @@ pub fn read(
             }
             settings.opened = Some((server, opened.own.map(|own| own.not_after)));
         }
-        // The files are those of another host, perhaps.
+        // The files may exist only on the target host.
         Err(fault) => values.put_off(refusal(values, fault)),
     }
     Ok(settings)
@@ -92,7 +92,7 @@ pub fn open(stores: &Stores) -> Result<(Server, Opened), Fault> {
     Ok((server, opened))
 }
 
-/// What a fault of the stores is for the settings.
+/// Converts an error of the stores into a refusal.
 pub fn refusal(values: &Values, fault: Fault) -> Refusal {
     let (reason, remedy) =
         fault.text.rsplit_once("; ").unwrap_or((&fault.text, "correct the file"));

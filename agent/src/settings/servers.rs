@@ -1,6 +1,6 @@
 //! The server list: `server.N`, `group.G`, `weight.N`, line by line.
 //!
-//! What a line means is `zk_wire::ensemble`'s; here stands where it was given.
+//! `zk_wire::ensemble` parses each line; this module adds where it was given.
 
 use std::collections::BTreeMap;
 
@@ -21,11 +21,11 @@ const RULES: Rules = Rules { standalone: false, several_addresses: true, secure_
 pub struct ServerLine {
     /// Its addresses and role.
     pub member: Member,
-    /// Where its clients connect, if the line says so; an empty host is any.
+    /// Where its clients connect, if the line has that; an empty host is any.
     pub client: Option<HostPort>,
     /// The line as given.
     pub given: String,
-    /// Where it stands.
+    /// Where the line was given.
     pub origin: Origin,
 }
 
@@ -53,7 +53,7 @@ impl ServerLine {
 pub struct ServerList {
     /// Each server by its id.
     pub servers: BTreeMap<i64, ServerLine>,
-    /// What all lines say.
+    /// The parsed configuration.
     pub ensemble: Ensemble,
 }
 
@@ -61,7 +61,7 @@ impl ServerList {
     /// Adds one key of the list.
     ///
     /// # Errors
-    /// What is wrong with it, or that its server is in the list already.
+    /// If the line is invalid, or its server is already in the list.
     pub fn add(&mut self, key: &str, value: &str, origin: Origin) -> Result<(), Refusal> {
         let given = format!("{key}={value}");
         let refuse = |reason: String, remedy: &str| {
@@ -101,7 +101,7 @@ impl ServerList {
         (voters, self.servers.len() - voters)
     }
 
-    /// Judges the list as a whole.
+    /// Validates the list as a whole.
     pub fn complete(&mut self) -> Result<(), Refusal> {
         let Err(error) = self.ensemble.complete(&RULES) else { return Ok(()) };
         let key = error.key.strip_prefix("server.").and_then(|id| id.parse().ok());

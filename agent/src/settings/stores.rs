@@ -54,7 +54,7 @@ pub struct Stores {
     pub protocols: Protocols,
     /// The cipher suites.
     pub ciphers: Ciphers,
-    /// Whether the other side has to show a certificate when it connects.
+    /// Whether the connecting side must present a certificate.
     pub clients: ClientCertificates,
     /// Whether the certificate of a client has to name the host that it connects from.
     pub checks_hosts: bool,
@@ -67,29 +67,29 @@ pub struct Fault {
     pub key: String,
     /// The file, the cause and the remedy.
     pub text: String,
-    /// It may be gone a moment later.
+    /// The error may be temporary.
     pub may_pass: bool,
 }
 
 /// What the files hold.
 #[derive(Debug)]
 pub struct Opened {
-    /// Everything that a server or client of TLS needs.
+    /// Everything that a TLS server or client needs.
     pub tls: Tls,
     /// Our own certificate.
     pub own: Option<Facts>,
-    /// What the operator should know about the files.
+    /// Warnings about the files.
     pub warnings: Vec<String>,
 }
 
-/// A file, and what differs in its metadata when it has changed.
+/// A file, and the metadata that shows whether it has changed.
 pub type Stamp = (PathBuf, Option<(u64, u64, u64, i64, i64)>);
 
 impl Stores {
     /// Reads what is given. Opens no store.
     ///
     /// # Errors
-    /// When a value is not understood, or cannot be honoured.
+    /// If a value is invalid or cannot be honoured.
     pub fn read(values: &Values, family: &'static str) -> Result<Stores, Refusal> {
         let key = |name: &str| format!("{family}{name}");
         refuse_what_is_missing(values, family)?;
@@ -104,7 +104,7 @@ impl Stores {
         let name =
             if values.has(&key("enabledProtocols")) { "enabledProtocols" } else { "protocol" };
         if let Some(text) = values.of_family(&key(name)) {
-            // Between servers Apache's name for the newest protocol stands for both.
+            // Between servers, `protocol=TLSv1.3` means both versions, as in Apache's server.
             let both = family != "ssl." && name == "protocol" && text.trim() == "TLSv1.3";
             let (given, warnings) = Protocols::parse(if both { "TLSv1.3,TLSv1.2" } else { text })
                 .map_err(|reason| refused(name, reason))?;
@@ -165,7 +165,7 @@ impl Stores {
         self.key.as_ref().map_or(String::new(), |file| file.path.display().to_string())
     }
 
-    /// Opens the stores. Costs up to a second.
+    /// Opens the stores. Takes up to a second.
     ///
     /// # Errors
     /// When one cannot be used.
@@ -240,8 +240,8 @@ impl Stores {
         Fault { key: format!("{}{name}", self.family), text, may_pass: false }
     }
 
-    /// Tells whether a file has changed since the last look. Follows links, which Kubernetes changes instead
-    /// of files.
+    /// Returns stamps that differ when a file has changed. Follows symbolic links, which Kubernetes
+    /// replaces instead of the files.
     pub fn stamps(&self) -> Vec<Stamp> {
         let mut paths: Vec<&Path> = self.revoked.iter().map(PathBuf::as_path).collect();
         for file in self.key.iter().chain(&self.trust) {
@@ -277,8 +277,8 @@ fn store(values: &Values, family: &str, name: &str) -> Option<StoreFile> {
     Some(StoreFile { path, password })
 }
 
-/// Revoked certificates come from a file alone: a server that asks others over the network for each client
-/// depends on them.
+/// Revoked certificates come only from a file: a lookup over the network for each client would make
+/// the server depend on other services.
 fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
     let (key, file) = (format!("{family}crl"), format!("{family}crlFile"));
     let given = values.of_family(&file).filter(|text| !text.is_empty()).map(PathBuf::from);
@@ -298,7 +298,7 @@ pub(super) fn is_off(values: &Values, key: &str) -> bool {
     values.of_family(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("false"))
 }
 
-/// What decides who is let in, and is not honoured here, must not be passed over.
+/// Refuses unsupported settings that control access, instead of ignoring them.
 fn refuse_what_is_missing(values: &Values, family: &str) -> Result<(), Refusal> {
     let key = |name: &str| format!("{family}{name}");
     let ocsp = key("ocsp");

@@ -70,8 +70,8 @@ pub struct Whitelist {
 }
 
 impl Whitelist {
-    /// Reads a comma list; `*` stands for all. `srvr` is always in. Returns the names that are no
-    /// words too.
+    /// Parses a comma-separated list; `*` means all, and `srvr` is always included. Also returns
+    /// the unknown names.
     pub fn parse(list: &str) -> (Whitelist, Vec<&str>) {
         let mut whitelist = Whitelist::default();
         let mut unknown = Vec::new();
@@ -85,7 +85,7 @@ impl Whitelist {
         (whitelist, unknown)
     }
 
-    /// Adds a word. The telnet bytes stay out.
+    /// Adds a word. The telnet bytes are never enabled.
     pub fn enable(&mut self, word: Word) {
         if word != Word::Telnet {
             self.bits |= 1 << word as u32;
