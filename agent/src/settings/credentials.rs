@@ -55,22 +55,21 @@ pub fn file(directory: Option<&Path>, name: &str) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::settings::test_dir::TestDir;
 
     #[test]
     fn a_credential_is_a_line() {
-        let dir = std::env::temp_dir().join(format!("zk-credentials-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
+        let TestDir(dir) = &TestDir::create();
         fs::write(dir.join("superdigest"), "super:abc=\n").unwrap();
         fs::write(dir.join("empty"), "\n").unwrap();
         fs::write(dir.join("binary"), b"\xff\xfe").unwrap();
-        let get = |name: &str| read(Some(&dir), name).map_err(|refusal| refusal.to_string());
+        let get = |name: &str| read(Some(dir), name).map_err(|refusal| refusal.to_string());
         assert_eq!(get("superdigest"), Ok(Some("super:abc=".to_owned())));
         assert_eq!(get("other"), Ok(None));
         assert_eq!(read(None, "superdigest"), Ok(None));
-        assert_eq!(file(Some(&dir), "binary"), Some(dir.join("binary")));
-        assert_eq!((file(Some(&dir), "other"), file(None, "binary")), (None, None));
+        assert_eq!(file(Some(dir), "binary"), Some(dir.join("binary")));
+        assert_eq!((file(Some(dir), "other"), file(None, "binary")), (None, None));
         assert!(get("empty").unwrap_err().contains("it is empty"));
         assert!(get("binary").unwrap_err().contains("LoadCredential="));
-        fs::remove_dir_all(&dir).unwrap();
     }
 }

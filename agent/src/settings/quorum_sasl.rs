@@ -300,46 +300,28 @@ fn kerberos(
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::path::PathBuf;
 
     use super::*;
+    use crate::settings::test_dir::TestDir;
     use crate::settings::{Settings, load};
 
     const SWITCHES: [&str; 3] = ["enableSasl", "learnerRequireSasl", "serverRequireSasl"];
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
-    /// A folder with files, which goes with the test.
-    struct Place(PathBuf);
-
-    impl Drop for Place {
-        fn drop(&mut self) {
-            let _ = fs::remove_dir_all(&self.0);
-        }
-    }
-
-    impl Place {
-        fn new(name: &str) -> Place {
-            let name = format!("zk-quorum-sasl-{name}-{}", std::process::id());
-            let place = std::env::temp_dir().join(name);
-            fs::create_dir_all(&place).unwrap();
-            fs::write(place.join("myid"), "1").unwrap();
-            Place(place)
-        }
-
-        /// Loads the settings of an ensemble, with these switches on and this JAAS file.
-        fn load(&self, on: &[&str], jaas: &str, more: &str) -> Result<Settings, String> {
-            let here = self.0.display();
-            fs::write(self.0.join("login.conf"), jaas).unwrap();
-            let on: String = on.iter().map(|name| format!("quorum.auth.{name}=true\n")).collect();
-            let text = format!(
-                "dataDir={here}\nclientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:2\n\
-                 server.2=b:1:2\n{on}{JAAS}={here}/login.conf\n{more}"
-            );
-            let file = self.0.join("zoo.cfg");
-            fs::write(&file, text).unwrap();
-            load(&Source { file: Some(file), ..Source::default() })
-                .map_err(|refusal| refusal.to_string().replace(&here.to_string(), "HERE"))
-        }
+    /// Loads the settings of an ensemble, with these switches on and this JAAS file.
+    fn load_in(dir: &TestDir, on: &[&str], jaas: &str, more: &str) -> Result<Settings, String> {
+        let here = dir.0.display();
+        fs::write(dir.0.join("myid"), "1").unwrap();
+        fs::write(dir.0.join("login.conf"), jaas).unwrap();
+        let on: String = on.iter().map(|name| format!("quorum.auth.{name}=true\n")).collect();
+        let text = format!(
+            "dataDir={here}\nclientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:2\n\
+             server.2=b:1:2\n{on}{JAAS}={here}/login.conf\n{more}"
+        );
+        let file = dir.0.join("zoo.cfg");
+        fs::write(&file, text).unwrap();
+        load(&Source { file: Some(file), ..Source::default() })
+            .map_err(|refusal| refusal.to_string().replace(&here.to_string(), "HERE"))
     }
 
     fn jaas(user: &str, password: &str) -> String {
@@ -351,21 +333,21 @@ mod tests {
 
     #[test]
     fn the_switches_are_read_and_no_password_is_shown() {
-        let place = Place::new("read");
+        let dir = TestDir::create();
         let jaas = jaas("zk", "hidden");
         for count in 0..=SWITCHES.len() {
-            let settings = place.load(&SWITCHES[..count], &jaas, "").unwrap();
+            let settings = load_in(&dir, &SWITCHES[..count], &jaas, "").unwrap();
             let sasl = settings.peers.as_ref().unwrap().sasl.as_ref();
             let is_on = sasl.map(|sasl| (sasl.dials, sasl.insists));
             assert_eq!(is_on, (count > 0).then_some((count > 1, count > 2)));
             let shown = format!("{settings}{settings:?}{:?}", settings.warnings);
             assert!(!shown.contains("hidden"), "{shown}");
-            let wanted = format!("\n{JAAS}={}/login.conf\n", place.0.display());
+            let wanted = format!("\n{JAAS}={}/login.conf\n", dir.0.display());
             assert_eq!(settings.to_string().contains(&wanted), count > 0, "{settings}");
             assert!(!shown.contains("no client can authenticate") || count == 0, "{shown}");
         }
         let logins = |jaas: &str| {
-            let settings = place.load(&SWITCHES, jaas, "").unwrap();
+            let settings = load_in(&dir, &SWITCHES, jaas, "").unwrap();
             settings.peers.unwrap().sasl.unwrap().logins.unwrap()
         };
         let known = logins(&jaas);
@@ -378,7 +360,7 @@ mod tests {
 
     #[test]
     fn what_would_keep_servers_out_or_let_them_in_is_refused() {
-        let place = Place::new("refused");
+        let dir = TestDir::create();
         let good = jaas("zk", "hidden");
         let kerberos = good.replace("DigestLoginModule", "Krb5LoginModule");
         let mixed = good.replacen("DigestLoginModule", "Krb5LoginModule", 1);
@@ -409,7 +391,7 @@ mod tests {
                 "it names no host; write zkquorum/_HOST",
             ),
         ] {
-            let refused = place.load(on, jaas, more).expect_err(refusal);
+            let refused = load_in(&dir, on, jaas, more).expect_err(refusal);
             assert!(refused.contains(refusal), "{refusal}: {refused}");
             assert!(!refused.contains("hidden"), "{refused}");
         }

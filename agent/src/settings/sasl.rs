@@ -400,36 +400,20 @@ mod tests {
     use std::fs;
 
     use super::*;
+    use crate::settings::test_dir::TestDir;
     use crate::settings::{Settings, load};
 
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
-    /// A folder with files, which goes with the test.
-    struct Place(PathBuf);
-
-    impl Drop for Place {
-        fn drop(&mut self) {
-            let _ = fs::remove_dir_all(&self.0);
-        }
-    }
-
-    impl Place {
-        fn new(name: &str) -> Place {
-            let place = std::env::temp_dir().join(format!("zk-sasl-{name}-{}", std::process::id()));
-            fs::create_dir_all(&place).unwrap();
-            Place(place)
-        }
-
-        /// Loads a file in which `jaas` stands for the setting of a JAAS file with this text.
-        fn load(&self, text: impl AsRef<[u8]>, lines: &str) -> Result<Settings, String> {
-            fs::write(self.0.join("login.conf"), text).unwrap();
-            let jaas = format!("{JAAS}={}/login.conf", self.0.display());
-            let lines = lines.replace("HERE", &self.0.to_string_lossy()).replace("jaas", &jaas);
-            let file = self.0.join("zoo.cfg");
-            fs::write(&file, format!("dataDir=/d\nclientPort=1\n{lines}\n")).unwrap();
-            load(&Source { file: Some(file), ..Source::default() })
-                .map_err(|refusal| refusal.to_string().replace(&*self.0.to_string_lossy(), "HERE"))
-        }
+    /// Loads a file in which `jaas` stands for the setting of a JAAS file with this text.
+    fn load_in(dir: &TestDir, text: impl AsRef<[u8]>, lines: &str) -> Result<Settings, String> {
+        fs::write(dir.0.join("login.conf"), text).unwrap();
+        let jaas = format!("{JAAS}={}/login.conf", dir.0.display());
+        let lines = lines.replace("HERE", &dir.0.to_string_lossy()).replace("jaas", &jaas);
+        let file = dir.0.join("zoo.cfg");
+        fs::write(&file, format!("dataDir=/d\nclientPort=1\n{lines}\n")).unwrap();
+        load(&Source { file: Some(file), ..Source::default() })
+            .map_err(|refusal| refusal.to_string().replace(&*dir.0.to_string_lossy(), "HERE"))
     }
 
     fn users(settings: &Settings) -> String {
@@ -442,13 +426,13 @@ mod tests {
     /// Goal: a file as editors write it is understood, and no password is ever shown.
     #[test]
     fn users_are_read_and_passwords_are_not_shown() {
-        let place = Place::new("users");
+        let dir = TestDir::create();
         let jaas = format!("\u{feff}Server {{\r\n {MODULE}\r\n user_bob=\"hidden1\";\r\n}};\r\n");
-        fs::write(place.0.join("users"), "\u{feff}# all\r\nann:hidden2\r\n").unwrap();
+        fs::write(dir.0.join("users"), "\u{feff}# all\r\nann:hidden2\r\n").unwrap();
         let lines = "jaas\nsasl.users=HERE/users\nsuperUser=ann\nsuperUser.7=bob\n\
                      SASLAuthenticationProvider.superPassword=hidden3\nletAnySaslUserDoX=all\n\
                      security.auth_to_local=RULE:[1:$1](a\\\\.b) DEFAULT\nallowSaslFailedClients=true";
-        let settings = place.load(&jaas, lines).unwrap();
+        let settings = load_in(&dir, &jaas, lines).unwrap();
         assert_eq!(users(&settings), r#"{"ann", "bob", "super"}"#);
         let sasl = SaslConfig {
             admits_failed: true,
@@ -459,16 +443,16 @@ mod tests {
         let shown = format!("{settings}{settings:?}{:?}", settings.warnings);
         assert!(shown.contains("security.auth_to_local=RULE:[1:$1](a\\\\.b) DEFAULT"), "{shown}");
         assert!(!shown.contains("hidden"), "{shown}");
-        let again = place.load(&jaas, &settings.to_string()).unwrap();
+        let again = load_in(&dir, &jaas, &settings.to_string()).unwrap();
         assert_eq!(users(&again), r#"{"ann", "bob"}"#, "what is shown can be read");
         let utf16: Vec<u8> = jaas.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let refusal = place.load(utf16, "jaas").unwrap_err();
+        let refusal = load_in(&dir, utf16, "jaas").unwrap_err();
         assert!(refusal.ends_with("the file is UTF-16; save it as UTF-8"), "{refusal}");
     }
 
     #[test]
     fn what_would_keep_clients_out_or_let_them_in_is_refused() {
-        let place = Place::new("refused");
+        let dir = TestDir::create();
         let server = format!("Server {{ {MODULE} user_a=\"hidden\"; }};");
         let kerberos = "Server { com.sun.security.auth.module.Krb5LoginModule required";
         for (text, lines, refusal) in [
@@ -515,18 +499,18 @@ mod tests {
                 "the scheme x509 is not available; give clients a port with TLS",
             ),
         ] {
-            let refused = place.load(text, lines).expect_err(lines);
+            let refused = load_in(&dir, text, lines).expect_err(lines);
             assert!(refused.contains(refusal), "{lines}: {refused}");
             assert!(!refused.contains("hidden"), "{refused}");
         }
-        let settings = place.load(&server, "jaas\nsessionRequireClientSASLAuth=true").unwrap();
+        let settings = load_in(&dir, &server, "jaas\nsessionRequireClientSASLAuth=true").unwrap();
         assert_eq!(settings.core.enforced_schemes, ["sasl"]);
     }
 
     #[test]
     fn without_users_the_rest_has_no_effect() {
-        let place = Place::new("none");
-        let settings = place.load("Client { };", "jaas\nsuperUser=bob").unwrap();
+        let dir = TestDir::create();
+        let settings = load_in(&dir, "Client { };", "jaas\nsuperUser=bob").unwrap();
         assert!(settings.sasl.is_none() && settings.core.sasl.is_none());
         let warned: Vec<String> = settings.warnings.iter().map(ToString::to_string).collect();
         let warned = warned.join("\n");

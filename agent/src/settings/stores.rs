@@ -324,11 +324,11 @@ fn refuse_what_is_missing(values: &Values, family: &str) -> Result<(), Refusal> 
 mod tests {
     use super::*;
     use crate::settings::given::Origin;
+    use crate::settings::test_dir::TestDir;
 
     #[test]
     fn credentials_stand_in_for_what_is_not_named() {
-        let dir = std::env::temp_dir().join(format!("zk-stores-{}", std::process::id()));
-        std::fs::create_dir_all(&dir).unwrap();
+        let TestDir(dir) = &TestDir::create();
         for name in ["tls-keystore", "tls-keystore-password", "tls-truststore"] {
             std::fs::write(dir.join(name), "x").unwrap();
         }
@@ -336,10 +336,10 @@ mod tests {
             let mut values = Values::default();
             given.iter().for_each(|(key, value)| values.set(key, value, Origin::CommandLine));
             let mut stores = Stores::read(&values, "ssl.").unwrap();
-            stores.take_credentials(Some(&dir));
+            stores.take_credentials(Some(dir));
             let key = stores.key.unwrap();
             let is_credential =
-                matches!(key.password, Password::File(path) if path.starts_with(&dir));
+                matches!(key.password, Password::File(path) if path.starts_with(dir));
             (key.path, is_credential, stores.trust.unwrap().path)
         };
         let (key, trust) = (dir.join("tls-keystore"), dir.join("tls-truststore"));
@@ -347,6 +347,5 @@ mod tests {
         let named = [("ssl.keyStore.location", "/k"), ("ssl.keyStore.password", "hidden")];
         assert_eq!(read(&named[..1]), (PathBuf::from("/k"), true, trust.clone()));
         assert_eq!(read(&named), (PathBuf::from("/k"), false, trust));
-        std::fs::remove_dir_all(&dir).unwrap();
     }
 }
