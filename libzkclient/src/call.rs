@@ -7,19 +7,18 @@ use zk_wire::Op;
 use crate::error::Result;
 use crate::session::WatchWish;
 
-/// What writes a record: buffer, path as the server knows it, chroot.
+/// Encodes a record. Arguments: the buffer, the path including the chroot, the chroot.
 pub trait Encode: FnOnce(&mut Vec<u8>, &str, &str) {}
 
 impl<E: FnOnce(&mut Vec<u8>, &str, &str)> Encode for E {}
 
-/// An operation with its arguments, for `Client::run` and `Client::start`. `E` writes the
-/// record: it gets the path as the server knows it, and the chroot.
+/// An operation with its arguments, for `Client::run` and `Client::start`. `E` encodes the record.
 pub struct Call<'a, R, E> {
     pub(crate) op: Op,
     pub(crate) path: Option<&'a str>,
-    /// Whether the server puts a number behind the path.
+    /// Whether the server appends a sequence number to the path.
     pub(crate) sequential: bool,
-    /// Whether the path stands outside any chroot.
+    /// Whether the path ignores the chroot.
     pub(crate) absolute: bool,
     pub(crate) encode: E,
     pub(crate) decode: fn(&[u8], &str) -> Result<R>,
@@ -28,7 +27,7 @@ pub struct Call<'a, R, E> {
     pub(crate) watches: bool,
 }
 
-/// A path behind the chroot: what the server knows.
+/// Prefixes a path with the chroot, for the server.
 pub fn join<'a>(chroot: &str, path: &'a str) -> Cow<'a, str> {
     match (chroot, path) {
         ("", path) => Cow::Borrowed(path),
@@ -37,7 +36,7 @@ pub fn join<'a>(chroot: &str, path: &'a str) -> Cow<'a, str> {
     }
 }
 
-/// A path without the chroot: what the user knows.
+/// Removes the chroot from a path, for the user.
 pub fn strip(chroot: &str, path: String) -> String {
     if chroot.is_empty() {
         return path;

@@ -1,5 +1,5 @@
-//! Every operation of the protocol: as a value that any of the ways to make a call takes, and as a
-//! blocking method of [`Client`]. Several operations in one stand in [`crate::multi`].
+//! Every operation of the protocol, as a [`Call`] value and as a blocking method of [`Client`].
+//! Transactions are in [`crate::multi`].
 
 use zk_wire::acl::Acl;
 use zk_wire::request::{
@@ -34,33 +34,33 @@ fn on_path<'a, R, E: Encode>(
     }
 }
 
-/// What a new znode is.
+/// The type of a new znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// Stays until deleted.
     Persistent,
-    /// Goes with the session.
+    /// Deleted when the session ends.
     Ephemeral,
-    /// Persistent, with a number behind the name.
+    /// Persistent, with a sequence number appended to the name.
     PersistentSequential,
-    /// Ephemeral, with a number behind the name.
+    /// Ephemeral, with a sequence number appended to the name.
     EphemeralSequential,
-    /// Goes when its last child is deleted.
+    /// Deleted after its last child is deleted.
     Container,
-    /// Goes when it was not set for so many ms and has no children.
+    /// Deleted after this many ms without a change, if it has no children.
     Ttl(i64),
-    /// The same, with a number behind the name.
+    /// Like `Ttl`, with a sequence number appended to the name.
     TtlSequential(i64),
 }
 
 impl Mode {
-    /// Whether the server puts a number behind the name.
+    /// Whether the server appends a sequence number to the name.
     pub fn is_sequential(self) -> bool {
         use Mode::{EphemeralSequential, PersistentSequential, TtlSequential};
         matches!(self, PersistentSequential | EphemeralSequential | TtlSequential(_))
     }
 
-    /// Operation, flags and TTL in ms as they travel.
+    /// Operation, flags and TTL in ms, as sent to the server.
     pub fn parts(self) -> (Op, i32, Option<i64>) {
         match self {
             Mode::Persistent => (Op::CREATE2, flags::PERSISTENT, None),
@@ -78,20 +78,20 @@ impl Mode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
 pub enum WatcherType {
-    /// Those left by `children`.
+    /// Set by `children`.
     Children = 1,
-    /// Those left by `get` and `exists`.
+    /// Set by `get` and `exists`.
     Data = 2,
     /// Any.
     Any = 3,
-    /// Those left by `add_watch` with [`AddWatchMode::Persistent`].
+    /// Set by `add_watch` with [`AddWatchMode::Persistent`].
     Persistent = 4,
-    /// Those left by `add_watch` with [`AddWatchMode::PersistentRecursive`].
+    /// Set by `add_watch` with [`AddWatchMode::PersistentRecursive`].
     PersistentRecursive = 5,
 }
 
 impl WatcherType {
-    /// The tables in which such watches stand.
+    /// The tables that hold such watches.
     pub fn tables(self) -> &'static [WatchKind] {
         use WatchKind::{Children, Data, Exist, Persistent, Recursive};
         match self {
@@ -104,7 +104,7 @@ impl WatcherType {
     }
 }
 
-/// What `add_watch` leaves.
+/// The kind of watch that `add_watch` sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
 pub enum AddWatchMode {
@@ -115,7 +115,7 @@ pub enum AddWatchMode {
 }
 
 impl AddWatchMode {
-    /// What such watches are called when they are removed.
+    /// The type by which such watches are removed.
     pub fn watcher_type(self) -> WatcherType {
         match self {
             AddWatchMode::Persistent => WatcherType::Persistent,
@@ -176,7 +176,7 @@ pub fn create<'a>(
     call
 }
 
-/// The oldest create, whose answer has no stat.
+/// The original create, whose reply has no stat.
 pub fn create1<'a>(
     path: &'a str,
     data: Option<&'a [u8]>,
@@ -212,7 +212,7 @@ pub fn get(path: &str, watch: bool) -> Call<'_, Data, impl Encode> {
     watching(on_path(Op::GET_DATA, path, encode, data), WatchWish::Data, watch)
 }
 
-/// getData of /zookeeper/config, which stands outside any chroot.
+/// getData of /zookeeper/config, which ignores the chroot.
 pub fn get_config(watch: bool) -> Call<'static, Data, impl Encode> {
     let mut call = get("/zookeeper/config", watch);
     call.absolute = true;
@@ -286,7 +286,7 @@ pub fn add_watch(path: &str, mode: AddWatchMode) -> Call<'_, (), impl Encode> {
     watching(on_path(Op::ADD_WATCH, path, encode, nothing), wish, true)
 }
 
-/// removeWatches, on the server alone; [`Client::remove_watches`] forgets the watchers too.
+/// removeWatches, on the server only; [`Client::remove_watches`] also removes the local watchers.
 pub fn remove_watches(path: &str, kind: WatcherType) -> Call<'_, (), impl Encode> {
     let number = kind as i32;
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, number);
@@ -342,7 +342,7 @@ pub fn reconfig<'a>(request: &'a ReconfigRequest<'a>) -> Call<'a, Data, impl Enc
 }
 
 impl Client {
-    /// Creates a znode with the open ACL; returns its path, which for sequential ones is longer.
+    /// Creates a znode with the open ACL; returns its path, including any sequence number.
     pub fn create(&self, path: &str, data: &[u8], mode: Mode) -> Result<(String, Stat)> {
         self.create_with(path, Some(data), &Acl::open(), mode)
     }
@@ -358,23 +358,23 @@ impl Client {
         self.run(create(path, data, acl, mode))
     }
 
-    /// Creates by the oldest operation, whose answer has no stat.
+    /// Creates a znode by the original operation, whose reply has no stat.
     pub fn create1(&self, path: &str, data: &[u8], mode: Mode) -> Result<String> {
         self.run(create1(path, Some(data), &Acl::open(), mode))
     }
 
-    /// Deletes a znode without children; `version` -1 takes any.
+    /// Deletes a znode without children; `version` -1 matches any.
     pub fn delete(&self, path: &str, version: i32) -> Result<()> {
         self.run(delete(path, version))
     }
 
-    /// The stat of a znode; the error is NONODE when there is none. `watch` leaves a watch of the
-    /// client's own watcher, also on a znode that is not there.
+    /// The stat of a znode, or NONODE. `watch` sets a watch for the client's default watcher, even
+    /// if the znode does not exist.
     pub fn exists(&self, path: &str, watch: bool) -> Result<Stat> {
         self.run(exists(path, watch))
     }
 
-    /// As `exists`, with a watcher that is told once.
+    /// Like `exists`, with a watcher that is called once.
     pub fn exists_w(&self, path: &str, watcher: Watcher) -> Result<Stat> {
         self.run_watching(exists(path, true), Some(watcher))
     }
@@ -384,7 +384,7 @@ impl Client {
         self.run(get(path, watch))
     }
 
-    /// As `get`, with a watcher that is told once.
+    /// Like `get`, with a watcher that is called once.
     pub fn get_w(&self, path: &str, watcher: Watcher) -> Result<Data> {
         self.run_watching(get(path, true), Some(watcher))
     }
@@ -394,7 +394,7 @@ impl Client {
         self.run(get_config(watch))
     }
 
-    /// Sets the data; `None` is null data, `version` -1 takes any.
+    /// Sets the data; `None` is null data, `version` -1 matches any.
     pub fn set(&self, path: &str, data: Option<&[u8]>, version: i32) -> Result<Stat> {
         self.run(set(path, data, version))
     }
@@ -404,7 +404,7 @@ impl Client {
         self.run(get_acl(path))
     }
 
-    /// Sets the ACL; `version` is that of the ACL, -1 takes any.
+    /// Sets the ACL; `version` is that of the ACL, -1 matches any.
     pub fn set_acl(&self, path: &str, acl: &[Acl], version: i32) -> Result<Stat> {
         self.run(set_acl(path, acl, version))
     }
@@ -414,7 +414,7 @@ impl Client {
         self.run(children(path, watch))
     }
 
-    /// As `children`, with a watcher that is told once.
+    /// Like `children`, with a watcher that is called once.
     pub fn children_w(&self, path: &str, watcher: Watcher) -> Result<Vec<String>> {
         self.run_watching(children(path, true), Some(watcher))
     }
@@ -424,24 +424,23 @@ impl Client {
         self.run(children2(path, watch))
     }
 
-    /// Waits until this server has everything that the leader had when the call came.
+    /// Waits until this server has everything that the leader had at the time of the call.
     pub fn sync(&self, path: &str) -> Result<()> {
         self.run(sync(path))
     }
 
-    /// Leaves a watch of the client's own watcher that stays.
+    /// Sets a persistent watch for the client's default watcher.
     pub fn add_watch(&self, path: &str, mode: AddWatchMode) -> Result<()> {
         self.run(add_watch(path, mode))
     }
 
-    /// Leaves a watch that stays, with a watcher of its own. A watcher that stands there already
-    /// stands there once.
+    /// Sets a persistent watch with its own watcher. Adding the same watcher twice has no effect.
     pub fn watch(&self, path: &str, mode: AddWatchMode, watcher: Watcher) -> Result<()> {
         self.run_watching(add_watch(path, mode), Some(watcher))
     }
 
-    /// Removes a watcher of a watch that stays. The server is told when it was the last on this
-    /// path. The error is NOWATCHER when it is not there.
+    /// Removes a watcher of a persistent watch, and the watch on the server if it was the last on
+    /// this path. Fails with NOWATCHER if the watcher is not registered.
     pub fn unwatch(&self, path: &str, mode: AddWatchMode, watcher: &Watcher) -> Result<()> {
         match self.forget(path, mode, watcher)? {
             None => Err(Error::Server(zk_wire::Code::NO_WATCHER)),
@@ -450,16 +449,17 @@ impl Client {
         }
     }
 
-    /// As `unwatch`, without waiting: the watcher is told nothing more, and the server learns of it
-    /// in time.
+    /// Like `unwatch`, without waiting: the watcher gets no more events, and the server is informed
+    /// in the background.
     pub(crate) fn unwatch_later(&self, path: &str, mode: AddWatchMode, watcher: &Watcher) {
         if let Ok(Some(true)) = self.forget(path, mode, watcher) {
-            // It fails when the session is over, and the watch with it.
+            // This fails only if the session has ended, which removes the watch too.
             let _ = self.start(remove_watches(path, mode.watcher_type()), |_| ());
         }
     }
 
-    /// Forgets a watcher: whether it was the last on this path, `None` when it was not there.
+    /// Removes a watcher. Returns whether it was the last on this path, or `None` if it was not
+    /// registered.
     fn forget(&self, path: &str, mode: AddWatchMode, watcher: &Watcher) -> Result<Option<bool>> {
         let kind = mode.watcher_type().tables()[0];
         let server_path = self.full(path, false)?.into_owned();
@@ -477,7 +477,7 @@ impl Client {
         self.forget_watches(path, kind)
     }
 
-    /// Forgets all watchers of a kind on a path, here alone: they are told nothing more.
+    /// Removes all watchers of a kind on a path, locally only: they get no more events.
     pub(crate) fn forget_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
         let server_path = self.full(path, false)?.into_owned();
         self.handle().change(|_, session| {

@@ -1,10 +1,10 @@
-//! Threads that run callbacks, so that a callback may call the library and hold up nobody's I/O.
+//! Threads that run callbacks, so that a callback may call the library without delaying any I/O.
 //!
 //! Each handle has a lane; the jobs of a lane run one at a time and in order. One thread serves all
 //! lanes. Where callbacks may block (the drop-in allows it, as Apache's client does), another
 //! thread is started when a lane has waited for a while: the callbacks of two handles may then wait
-//! for each other. While callbacks hold threads up one more stays for all other lanes; a thread
-//! ends when it finds another one without work.
+//! for each other. While callbacks block threads, one more thread stays for all other lanes. A
+//! thread without work ends if another one is already idle.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -16,7 +16,7 @@ use std::thread::JoinHandle;
 use crate::clock::now_ms;
 use crate::sync::{Condvar, Mutex, MutexGuard};
 
-/// What a lane runs.
+/// A unit of work on a lane.
 pub type Job = Box<dyn FnOnce() + Send>;
 
 /// Stack of a thread that runs callbacks, in bytes: what a pthread has by default, because C
@@ -27,19 +27,19 @@ const STACK_BYTES: usize = 8 << 20;
 /// between two such starts.
 const RELIEF_MS: u64 = 20;
 
-/// Most threads, whatever waits.
+/// Most callback threads.
 const THREADS_MAX: usize = 256;
 
 thread_local! {
     static LANE: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Whether this thread runs a callback just now.
+/// Whether this thread is running a callback.
 pub fn in_callback() -> bool {
     LANE.get() != 0
 }
 
-/// Runs callbacks in the caller's own thread, which then counts as one that runs callbacks.
+/// Runs callbacks in the caller's thread; [`in_callback`] is true meanwhile.
 pub fn inline(run: impl FnOnce()) {
     let before = LANE.replace(usize::MAX);
     run();
@@ -50,7 +50,7 @@ pub fn inline(run: impl FnOnce()) {
 pub struct Dispatch {
     state: Mutex<State>,
     wake: Condvar,
-    /// Lanes that have work or are at work.
+    /// Lanes with queued or running jobs.
     busy: AtomicUsize,
 }
 
@@ -60,8 +60,8 @@ struct State {
     threads: Vec<JoinHandle<()>>,
     running: usize,
     idle: usize,
-    /// Whether the newest thread has not begun yet: a busy machine takes its time for that, and
-    /// another thread would not be quicker.
+    /// Whether the newest thread has not begun to run yet. That takes a while on a busy machine,
+    /// and starting another would not help.
     starting: bool,
     /// When the newest thread was started or has begun, in ms.
     started_ms: u64,
@@ -69,7 +69,7 @@ struct State {
 }
 
 impl State {
-    /// Whether a lane waits because callbacks hold up every thread there is.
+    /// Whether a lane waits because callbacks block all threads.
     fn wants_relief(&self, now_ms: u64) -> bool {
         let Some((_, since_ms)) = self.ready.front() else { return false };
         let late = now_ms >= self.started_ms.max(*since_ms) + RELIEF_MS;
@@ -87,7 +87,7 @@ pub struct Lane {
 #[derive(Default)]
 struct Jobs {
     queue: VecDeque<Job>,
-    /// Whether the lane stands in `ready` or is being run.
+    /// Whether the lane is in `ready` or is being run.
     scheduled: bool,
 }
 
@@ -115,8 +115,8 @@ impl Dispatch {
         self.busy.load(Ordering::Relaxed) > 0
     }
 
-    /// Starts another thread when a lane has waited too long for one. To be called now and then
-    /// while the dispatcher is busy.
+    /// Starts another thread when a lane has waited too long for one. Call it periodically while
+    /// the dispatcher is busy.
     pub fn relieve(self: &Arc<Dispatch>) {
         let mut state = locked(&self.state);
         if state.wants_relief(now_ms()) {
@@ -135,7 +135,7 @@ impl Dispatch {
                 state.threads.retain(|thread| !thread.is_finished());
                 state.threads.push(thread);
             }
-            // The next relief tries again; what waits is not lost.
+            // The next `relieve` tries again; the jobs stay queued.
             Err(error) => log::error!("callbacks: no thread for them, trying again: {error}"),
         }
     }
@@ -178,7 +178,7 @@ impl Dispatch {
         }
     }
 
-    /// Ends the threads once nothing is due, and waits for that unless the caller is one of them.
+    /// Ends the threads once no job is left, and waits for that unless the caller is one of them.
     pub fn stop(&self) {
         let threads = {
             let mut state = locked(&self.state);
@@ -186,16 +186,16 @@ impl Dispatch {
             std::mem::take(&mut state.threads)
         };
         self.wake.notify_all();
-        // Callbacks of the last handle may end it: their thread ends by itself.
+        // A callback of the last handle may call this; its thread then ends by itself.
         for thread in threads.into_iter().filter(|_| !in_callback()) {
-            // A callback's panic was caught and told where it happened.
+            // A callback's panic was already caught and logged.
             let _ = thread.join();
         }
     }
 }
 
 impl Lane {
-    /// Adds a job behind those of this lane.
+    /// Appends a job to this lane.
     pub fn push(self: &Arc<Lane>, job: Job) {
         let mut jobs = locked(&self.jobs);
         jobs.queue.push_back(job);
@@ -215,7 +215,7 @@ impl Lane {
         LANE.get() == self.number
     }
 
-    /// Runs what is due. Returns whether more has come meanwhile.
+    /// Runs the queued jobs. Returns whether more have arrived meanwhile.
     fn run_once(&self) -> bool {
         let due = std::mem::take(&mut locked(&self.jobs).queue);
         LANE.set(self.number);
@@ -259,7 +259,7 @@ mod tests {
         assert_eq!(locked(&dispatch.state).running, 0);
     }
 
-    /// Turns the dispatcher until something comes.
+    /// Calls `relieve` until a message arrives.
     fn relieved<T>(dispatch: &Arc<Dispatch>, seen: &mpsc::Receiver<T>) -> T {
         loop {
             dispatch.relieve();
@@ -271,7 +271,8 @@ mod tests {
         }
     }
 
-    /// While one callback takes its time, those of all other handles need the relief only once.
+    /// While one callback blocks, the callbacks of all other handles wait for a new thread only
+    /// once.
     #[test]
     fn a_second_thread_stays_while_the_first_is_held_up() {
         let dispatch = Dispatch::new();
@@ -288,7 +289,7 @@ mod tests {
             other.push(Box::new(move || send.send(number).unwrap()));
             match number {
                 1 => assert_eq!(relieved(&dispatch, &seen), 1),
-                // Relief is over: without a thread that stays this would never come.
+                // No more `relieve`: this arrives only if the second thread has stayed.
                 number => assert_eq!(seen.recv_timeout(LIMIT).unwrap(), number),
             }
         }
@@ -303,14 +304,15 @@ mod tests {
         dispatch.stop();
     }
 
-    /// On a busy machine a new thread does not begin at once: another look starts no other.
+    /// On a busy machine a new thread does not begin at once: the next `relieve` must not start
+    /// another.
     #[test]
     fn a_thread_that_has_not_begun_is_waited_for() {
         let lane = Dispatch::new().lane();
         let ready = VecDeque::from([(lane, 0)]);
         let mut state = State { ready, running: 2, starting: true, ..State::default() };
         assert!(!state.wants_relief(RELIEF_MS * 100));
-        // It has begun and is held up as well.
+        // It has begun and is blocked too.
         state.starting = false;
         state.started_ms = RELIEF_MS * 100;
         assert!(!state.wants_relief(RELIEF_MS * 101 - 1));

@@ -1,8 +1,8 @@
-//! A client without threads, turned by the caller's own event loop.
+//! A client without threads, driven by the caller's own event loop.
 //!
-//! One descriptor is watched for reading, next to one deadline; [`Driver::process`] does what is
-//! due and runs the callbacks before it returns. Nothing in it blocks: names are looked up by a
-//! thread that ends with its answer.
+//! The caller watches one descriptor for reading, and one deadline. [`Driver::process`] does the
+//! pending work and runs the callbacks before it returns. It never blocks on DNS: names are looked
+//! up by a short-lived thread.
 
 use std::os::fd::RawFd;
 
@@ -18,8 +18,8 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// Opens a session that moves only in [`Driver::process`]. Its blocking calls are refused; the
-    /// forms with a completion may be used from any thread.
+    /// Opens a session that makes progress only in [`Driver::process`]. Its blocking calls are
+    /// refused; the forms with a completion may be used from any thread.
     pub fn open(settings: Settings) -> Result<Driver> {
         let reactor = Reactor::new().map_err(|error| Error::io("making the reactor", &error))?;
         let client = Client::on(settings, reactor.shared(), None, None)?;
@@ -31,13 +31,14 @@ impl Driver {
         &self.client
     }
 
-    /// The descriptor to watch for reading (an epoll descriptor); it stays the same and is the
-    /// driver's.
+    /// The descriptor to watch for reading (an epoll descriptor); it never changes and the driver
+    /// owns it.
     pub fn fd(&self) -> RawFd {
         self.reactor.fd()
     }
 
-    /// In how many ms `process` is due although the descriptor says nothing; `None` for never.
+    /// The ms after which `process` must be called even if the descriptor is not readable; `None`
+    /// for never.
     pub fn wait_ms(&mut self) -> Option<u64> {
         match self.reactor.deadline_ms() {
             u64::MAX => None,
@@ -45,8 +46,8 @@ impl Driver {
         }
     }
 
-    /// Does what is due and runs the callbacks of it in this thread. Waits at most `wait_ms` for
-    /// something to do; 0 to wait in a loop of the caller's instead.
+    /// Does the pending work and runs its callbacks in this thread. Waits at most `wait_ms` for
+    /// work; pass 0 if the caller's own loop waits.
     pub fn process(&mut self, wait_ms: u64) -> Result<()> {
         match self.reactor.turn(wait_ms) {
             Ok(_) => Ok(()),

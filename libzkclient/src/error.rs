@@ -1,11 +1,11 @@
 //! What can go wrong between a caller and a server.
 //!
-//! Each error has a number of ZooKeeper's ([`Error::code`]), so that programs which know Apache's
-//! client find what they expect, and a text that names the value and the remedy.
+//! Each error has a ZooKeeper error code ([`Error::code`]), as users of Apache's client expect, and
+//! a text that names the value and the remedy.
 
 use zk_wire::{Code, DecodeError};
 
-/// Shorthand of this library.
+/// The result type of this library.
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// Numbers that `zk_wire::Code` does not have, because no server sends them.
@@ -21,15 +21,15 @@ pub mod local {
 /// Why a call did not do what was asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
-    /// The server answered with an error number; the connection goes on.
+    /// The server answered with an error number; the connection stays open.
     Server(Code),
     /// The session has expired: its ephemerals and watches are gone.
     SessionExpired,
     /// The server refused an identity that was added; the session cannot be used any more.
     AuthFailed,
-    /// No session was made, and the reason is known: TLS or SASL has failed.
+    /// No session was established because TLS or SASL failed.
     NoSession {
-        /// What the error counts as: a timeout or a refused identity.
+        /// The error code: a timeout or a refused identity.
         code: Code,
         /// The server, the cause and the remedy.
         why: String,
@@ -60,7 +60,7 @@ pub enum Error {
         /// Its value.
         max: usize,
     },
-    /// An argument that no server needs to see.
+    /// An invalid argument, found without asking the server.
     BadArgument {
         /// Its name.
         name: &'static str,
@@ -71,23 +71,23 @@ pub enum Error {
     InCallback,
     /// A call in a process that was forked after the handle was opened.
     Forked,
-    /// A reply that is not a reply to what was asked; the connection is given up.
+    /// A reply that does not match the request; the connection is closed.
     Protocol(String),
-    /// A record in a reply does not decode; the connection is given up.
+    /// A record in a reply does not decode; the connection is closed.
     Decode(DecodeError),
-    /// Something of the operating system failed: a socket, a thread, the resolver.
+    /// A system call failed: for a socket, a thread or the resolver.
     Io {
         /// What was being done.
         doing: &'static str,
-        /// The operating system's words.
+        /// The operating system's message.
         why: String,
-        /// Its number for it, errno(3); 0 where it has none.
+        /// The errno(3); 0 if there is none.
         errno: i32,
     },
 }
 
 impl Error {
-    /// ZooKeeper's number for it; never `Code::OK`.
+    /// The ZooKeeper error code; never `Code::OK`.
     pub fn code(&self) -> Code {
         match self {
             Error::Server(code) => *code,
@@ -106,7 +106,7 @@ impl Error {
         }
     }
 
-    /// The server's own number, when the server has answered.
+    /// The server's error code, if the error is the server's reply.
     pub fn of_server(&self) -> Option<Code> {
         match self {
             Error::Server(code) => Some(*code),
@@ -115,7 +115,7 @@ impl Error {
     }
 
     /// Whether the request may have been executed although it failed: true for every loss, timeout
-    /// and close behind a request that was sent.
+    /// and close after the request was sent.
     pub fn maybe_executed(&self) -> bool {
         match self {
             Error::ConnectionLoss { maybe_executed }

@@ -1,15 +1,14 @@
-//! Which servers there are, and which one is tried next.
+//! The list of servers, and which one is tried next.
 //!
-//! A connection string is taken apart here, and a list of addresses is walked. When the list
-//! changes, clients move with the probabilities of Apache's client, so that each server ends with
-//! an equal share without everybody moving (ZOOKEEPER-1355). Resolves no names itself and has no
-//! chance of its own: addresses come in, and the seed of its choices too.
+//! Parses the connection string and walks the list of addresses. When the list changes, clients
+//! move with the probabilities of Apache's client, so that each server gets an equal share and few
+//! clients move (ZOOKEEPER-1355). The caller supplies the addresses and the random seed.
 
 use std::net::SocketAddr;
 
 use crate::error::{Error, Result};
 
-/// The port where none is given.
+/// The default port.
 pub const PORT: u16 = 2181;
 
 /// Most servers that a connection string may name, and most addresses that are kept.
@@ -25,7 +24,7 @@ pub struct HostPort {
 }
 
 impl HostPort {
-    /// The address, when the host is one; a name is `None`.
+    /// The address, or `None` if the host is a name.
     pub fn address(&self) -> Option<SocketAddr> {
         self.host.parse().ok().map(|ip| SocketAddr::new(ip, self.port))
     }
@@ -41,18 +40,18 @@ impl std::fmt::Display for HostPort {
     }
 }
 
-/// `host[:port][,host[:port]...][/chroot]`, taken apart.
+/// `host[:port][,host[:port]...][/chroot]`, parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectString {
     /// The servers, at least one.
     pub hosts: Vec<HostPort>,
-    /// The path that stands before every path of this client; empty without one.
+    /// The prefix of every path of this client; empty if there is none.
     pub chroot: String,
 }
 
 impl ConnectString {
-    /// Takes a connection string apart. An IPv6 address stands in brackets when a port follows, or
-    /// by itself without one. Errors name the part that is wrong.
+    /// Parses a connection string. An IPv6 address needs brackets if a port follows. Errors name
+    /// the part that is wrong.
     pub fn parse(text: &str) -> Result<ConnectString> {
         let bad = |why: String| Error::argument("servers", why);
         let (list, chroot) = match text.find('/') {
@@ -110,12 +109,12 @@ fn host_port(part: &str) -> std::result::Result<HostPort, String> {
     Ok(HostPort { host: host.to_owned(), port })
 }
 
-/// Small deterministic chance (splitmix64): the seed decides everything.
+/// A small deterministic random number generator (splitmix64).
 #[derive(Clone, Debug)]
 pub struct Chance(u64);
 
 impl Chance {
-    /// Chance from a seed.
+    /// A generator with this seed.
     pub fn new(seed: u64) -> Chance {
         Chance(seed)
     }
@@ -129,12 +128,12 @@ impl Chance {
         z ^ (z >> 31)
     }
 
-    /// A number from 0 up to but without `end`.
+    /// A number in `0..end`.
     pub fn below(&mut self, end: usize) -> usize {
         (self.draw() % end.max(1) as u64) as usize
     }
 
-    /// A number from 0 up to but without 1.
+    /// A number in `0.0..1.0`.
     pub fn fraction(&mut self) -> f64 {
         (self.draw() >> 11) as f64 / (1u64 << 53) as f64
     }
@@ -145,13 +144,13 @@ impl Chance {
 struct Moving {
     /// Servers that were in the list before the change, not tried yet.
     old: Vec<SocketAddr>,
-    /// Servers that the change brought, not tried yet.
+    /// Servers that the change added, not tried yet.
     new: Vec<SocketAddr>,
     /// Probability to try one of `new`.
     new_probability: f64,
 }
 
-/// The addresses, and the one whose turn it is.
+/// The addresses, and the position of the next one to try.
 #[derive(Clone, Debug)]
 pub struct HostList {
     addresses: Vec<SocketAddr>,
@@ -163,7 +162,7 @@ pub struct HostList {
 }
 
 impl HostList {
-    /// An empty list. With `shuffle` the order of each new list is by chance.
+    /// An empty list. With `shuffle` each new list is put in random order.
     pub fn new(seed: u64, shuffle: bool) -> HostList {
         HostList {
             addresses: Vec::new(),
@@ -179,13 +178,13 @@ impl HostList {
         &self.addresses
     }
 
-    /// The chance of this list, for waits that should not fall together.
+    /// The random number generator of this list, for jitter.
     pub fn chance(&mut self) -> &mut Chance {
         &mut self.chance
     }
 
-    /// Takes a new list. `current` is the server that is connected or being connected. Returns true
-    /// when the client has to leave it: because it is not in the list, or for the sake of balance.
+    /// Replaces the list. `current` is the server that is connected or being connected. Returns
+    /// true if the client must leave it, because it is not in the list or to balance the load.
     pub fn set(&mut self, mut list: Vec<SocketAddr>, current: Option<SocketAddr>) -> bool {
         let mut seen = std::collections::HashSet::new();
         list.retain(|address| seen.insert(*address));
@@ -210,7 +209,7 @@ impl HostList {
         let (before, after) = (before.len() as f64, self.addresses.len() as f64);
         let stays = self.addresses.contains(&current);
         let new_probability = if after > before {
-            // The list grew: so many move that the new servers get their share.
+            // The list grew: just enough clients move to give the new servers their share.
             if stays && self.chance.fraction() < before / after {
                 return false;
             }
@@ -227,8 +226,8 @@ impl HostList {
         true
     }
 
-    /// The next address to try, and whether with it a round over all of them begins anew. `None`
-    /// when there is no address.
+    /// The next address to try, and whether it begins a new round over all of them. `None` when
+    /// there is no address.
     pub fn take_next(&mut self) -> Option<(SocketAddr, bool)> {
         if let Some(moving) = &mut self.moving {
             let to_new = self.chance.fraction() <= moving.new_probability;
@@ -253,18 +252,18 @@ impl HostList {
         Some((address, around))
     }
 
-    /// Passes one address over.
+    /// Skips one address.
     pub fn skip(&mut self) {
         if !self.addresses.is_empty() {
             self.next = (self.next + 1) % self.addresses.len();
         }
     }
 
-    /// The connection stands: the next time the walk goes on behind it, a full round.
+    /// Records a successful connection: the next round begins after this address.
     pub fn connected(&mut self, address: SocketAddr) {
         self.moving = None;
         if let Some(at) = self.addresses.iter().position(|a| *a == address) {
-            // The server that was good stands last, so that a round tries every other one first.
+            // The server that worked goes last, so that a round tries all others first.
             self.addresses.rotate_left(at + 1);
         }
         self.next = 0;

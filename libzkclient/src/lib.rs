@@ -1,12 +1,32 @@
-//! The client library: speaks to any ZooKeeper-compatible server.
+//! A client for any ZooKeeper-compatible server.
 //!
-//! [`session`] is the protocol as a state machine without sockets or clocks. A [`handle::Handle`]
-//! puts a connection under it, a [`reactor::Reactor`] carries the bytes of many handles, turned by
-//! one thread of the library ([`worker`]) or by the caller's own loop ([`driver`]). [`Client`] is
-//! the API of Rust; the C API stands on the same handles, and
-//! so does `compat`, the drop-in for Apache's C client. This room knows nothing of the server.
+//! ```no_run
+//! use zkclient::{Client, Settings, calls::Mode};
 //!
-//! The order of the modules below is the floor plan: a module uses only those above it.
+//! let client = Client::connect(Settings { servers: "zk1:2181".into(), ..Settings::default() })?;
+//! client.create("/greeting", b"hello", Mode::Persistent)?;
+//! let (data, stat) = client.get("/greeting", false)?;
+//! # Ok::<(), zkclient::Error>(())
+//! ```
+//!
+//! [`Client`] is the Rust API. The C API (`ffi`) is built on it; the drop-in for Apache's C client
+//! (`compat`) uses [`handle`] directly. The path of a call from C to the socket and back:
+//!
+//! ```text
+//! caller -> ffi -----------> calls, client -> handle -> session -----> transport -> socket
+//!           checks, copies,  record, chroot   lock      xid, frame     the caller writes a lone
+//!           catches panics                                             call, the reactor the rest
+//!
+//! callback <- dispatch <- client <- session <----------- handle <- reactor <- socket
+//!             one lane    decodes   matches replies      reads     polls
+//!             per handle            first in, first out
+//! ```
+//!
+//! A blocking call skips `dispatch`: the reactor's thread wakes the caller. [`session`] is the
+//! protocol without sockets or clocks. One [`reactor`] serves many handles, on a thread of the
+//! library ([`worker`]) or in the caller's own loop ([`driver`]).
+//!
+//! A module uses only those declared above it.
 #![deny(unsafe_code)]
 
 pub mod error;

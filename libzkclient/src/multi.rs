@@ -1,4 +1,4 @@
-//! Several operations in one: `multi` does all or nothing, `multi_read` answers each by itself.
+//! Several operations in one request: `multi` is atomic, `multi_read` has a result for each read.
 
 use zk_wire::acl::Acl;
 use zk_wire::multi::{encode_end, encode_header};
@@ -21,14 +21,14 @@ pub enum Write<'a> {
         data: Option<&'a [u8]>,
         /// Its ACL.
         acl: &'a [Acl],
-        /// What it is.
+        /// Its type.
         mode: Mode,
     },
-    /// Delete a znode of this version; -1 takes any.
+    /// Delete a znode of this version; -1 matches any.
     Delete(&'a str, i32),
-    /// Set the data of a znode of this version; -1 takes any.
+    /// Set the data of a znode of this version; -1 matches any.
     Set(&'a str, Option<&'a [u8]>, i32),
-    /// Fail unless the znode exists in this version; -1 takes any.
+    /// Fail unless the znode exists in this version; -1 matches any.
     Check(&'a str, i32),
 }
 
@@ -41,7 +41,7 @@ pub enum Read<'a> {
     Children(&'a str),
 }
 
-/// What one operation gave.
+/// The result of one operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Created at this path; the stat is missing where the server sends none.
@@ -50,14 +50,14 @@ pub enum Outcome {
     Deleted,
     /// Set.
     Set(Stat),
-    /// The check held.
+    /// The check passed.
     Checked,
     /// Data and stat.
     Data(Option<Vec<u8>>, Stat),
     /// Names of the children, in no order.
     Children(Vec<String>),
-    /// Not done: OK for what stands before the operation that failed, RUNTIMEINCONSISTENCY for what
-    /// stands behind it, else the reason.
+    /// Not done. The code is OK before the operation that failed, the reason for that operation,
+    /// and RUNTIMEINCONSISTENCY after it.
     Failed(Code),
 }
 
@@ -102,7 +102,7 @@ impl Read<'_> {
     }
 }
 
-/// A call without a path of its own, whose outcomes lose the chroot.
+/// A call without a path of its own, which strips the chroot from its results.
 fn several<'a, E: Encode>(op: Op, encode: E) -> Call<'a, Vec<Outcome>, E> {
     Call {
         op,
@@ -161,13 +161,13 @@ pub fn check_reads(client: &Client, reads: &[Read<'_>]) -> Result<()> {
 }
 
 impl Client {
-    /// Does all operations or none. One of the outcomes says why when it was none.
+    /// Does all operations or none. On failure one of the outcomes has the reason.
     pub fn multi(&self, writes: &[Write<'_>]) -> Result<Vec<Outcome>> {
         check_writes(self, writes)?;
         self.run(multi(writes))
     }
 
-    /// Reads several znodes as they stand at one moment.
+    /// Reads several znodes at one point in time.
     pub fn multi_read(&self, reads: &[Read<'_>]) -> Result<Vec<Outcome>> {
         check_reads(self, reads)?;
         self.run(multi_read(reads))

@@ -1,8 +1,8 @@
-//! Carries the bytes of any number of handles: one poll, one set of timers.
+//! The I/O of any number of handles: one poll, one set of timers.
 //!
-//! A reactor is turned by a thread of its own ([`crate::worker`]) or by the caller's event loop
+//! A reactor is driven by a thread of its own ([`crate::worker`]) or by the caller's event loop
 //! ([`Reactor::turn`] with the pollable descriptor [`Reactor::fd`]). It knows handles only as
-//! [`Task`]s and never blocks but in its poll.
+//! [`Task`]s and blocks only in its poll.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -23,31 +23,31 @@ use crate::sync::{Mutex, MutexGuard};
 /// Bytes of the buffer that all handles read into, one after the other.
 const READ_BYTES: usize = 256 << 10;
 
-/// Events that are taken at once.
+/// Most events per poll.
 const EVENTS_MAX: usize = 1024;
 
 /// Token of the waker; those of handles begin above it.
 const WAKER: Token = Token(0);
 
-/// Why a task has its turn.
+/// Why a task is run.
 #[derive(Debug)]
 pub enum Why {
     /// It is new.
     Start,
-    /// Its connection may have bytes, or room for some.
+    /// Its connection may be readable or writable.
     Ready {
-        /// Bytes, or the end.
+        /// Readable, or at end of stream.
         readable: bool,
-        /// The end, or an error.
+        /// End of stream, or an error.
         closed: bool,
     },
-    /// The connection on which it asks another server `isro` has something.
+    /// Its `isro` probe of another server has an event.
     Probe,
-    /// Somebody has given it something to do.
+    /// Another thread has given it work.
     Dirty,
     /// Its deadline has come.
     Timer,
-    /// Names were looked up: the number of the look-up, and what came of it.
+    /// Names were looked up: the number of the look-up, and its result.
     Servers(u64, Vec<Server>),
     /// A slow step of SASL was done.
     Token(Box<Stepped>),
@@ -58,15 +58,15 @@ pub enum Why {
 pub struct Stepped {
     /// The number of the connection that it is for.
     pub connection: u64,
-    /// The exchange, to go on with.
+    /// The exchange, for the next step.
     pub exchange: Exchange,
-    /// Whether it was the server's null token that was answered.
+    /// Whether the step answered a null token of the server.
     pub was_null: bool,
     /// What the client does next.
     pub step: ClientStep,
 }
 
-/// What a turn may use.
+/// The resources that a task may use while it runs.
 pub struct Turn<'a> {
     /// For the connections of the task.
     pub registry: &'a Registry,
@@ -80,26 +80,26 @@ pub struct Turn<'a> {
 
 /// A handle, as the reactor sees it.
 pub trait Task: Send + Sync {
-    /// Remembers where the task stands in the reactor.
+    /// Records the task's slot in the reactor.
     fn placed(&self, slot: usize);
-    /// Does what is due. Returns when the next turn is due in ms, or `None` when the task is done
-    /// for good.
+    /// Does the pending work. Returns the time of the next turn in ms, or `None` when the task has
+    /// finished.
     fn turn(&self, turn: &mut Turn<'_>, why: Why) -> Option<u64>;
 }
 
-/// What others tell a reactor.
+/// Messages from other threads to a reactor.
 #[derive(Default)]
 struct Inbox {
     new: Vec<Arc<dyn Task>>,
     dirty: Vec<usize>,
-    /// What threads have found out for a task.
+    /// Results of helper threads, for tasks.
     answers: Vec<(usize, Arc<dyn Task>, Why)>,
     stop: bool,
-    /// The reactor is gone, and nobody reads this any more.
+    /// The reactor was dropped; the inbox is no longer read.
     is_over: bool,
 }
 
-/// The door to a reactor, for other threads.
+/// The interface of a reactor for other threads.
 pub struct Shared {
     waker: Waker,
     /// Whether a wake is under way, so that another would be wasted.
@@ -112,7 +112,7 @@ impl Shared {
         self.inbox.lock().expect("nothing panics while it holds the inbox")
     }
 
-    /// Wakes the reactor, once until it has looked.
+    /// Wakes the reactor, unless a wake is already pending.
     pub fn wake(&self) {
         if !self.woken.swap(true, Ordering::AcqRel) {
             // An eventfd refuses a write only when it is full, and then it is awake.
@@ -135,8 +135,8 @@ impl Shared {
         }
     }
 
-    /// Hands in what a thread has found out for the task at `slot`. The thread may outlive the reactor: then
-    /// the task is let go, which holds this inbox itself and would never be freed in it.
+    /// Passes a helper thread's result to the task at `slot`. If the reactor was dropped, the task
+    /// is dropped here: it holds this inbox, so storing it would make a reference cycle.
     pub fn answer(&self, slot: usize, task: Arc<dyn Task>, found: Why) {
         let mut inbox = self.inbox();
         if !inbox.is_over {
@@ -173,7 +173,7 @@ impl Drop for Reactor {
     fn drop(&mut self) {
         let left = Inbox { is_over: true, ..Inbox::default() };
         let left = std::mem::replace(&mut *self.shared.inbox(), left);
-        // A task that ends may look into the inbox: only now, when it is open again.
+        // Dropping a task may lock the inbox, so this comes after the lock is released.
         drop(left);
     }
 }
@@ -195,7 +195,7 @@ impl Reactor {
         })
     }
 
-    /// The door for other threads.
+    /// The interface for other threads.
     pub fn shared(&self) -> Arc<Shared> {
         self.shared.clone()
     }
@@ -205,7 +205,7 @@ impl Reactor {
         self.poll.as_raw_fd()
     }
 
-    /// When the next turn is due although nothing happens, in ms; `u64::MAX` for never.
+    /// When the next timer is due, in ms; `u64::MAX` for never.
     pub fn deadline_ms(&mut self) -> u64 {
         while let Some(Reverse((due_ms, slot))) = self.timers.peek() {
             if self.places[*slot].as_ref().is_some_and(|place| place.due_ms == *due_ms) {
@@ -216,8 +216,8 @@ impl Reactor {
         u64::MAX
     }
 
-    /// Waits for up to `wait_ms` (`u64::MAX`: without end), and gives whoever has something to do
-    /// its turn. Returns false when the reactor was told to stop.
+    /// Waits for up to `wait_ms` (`u64::MAX`: no limit), and runs every task that has work. Returns
+    /// false after [`Shared::stop`].
     pub fn turn(&mut self, wait_ms: u64) -> io::Result<bool> {
         let due_ms = self.deadline_ms();
         let wait_ms = match due_ms {
@@ -237,7 +237,8 @@ impl Reactor {
             self.give_turn(slot, if probe { Why::Probe } else { ready });
         }
         self.events = events;
-        // Bytes first, timers last: after a pause of this process what is there counts.
+        // Bytes first, timers last: after a pause of this process, bytes that have arrived prevent
+        // a timeout.
         let go_on = self.read_inbox();
         let now = now_ms();
         while self.deadline_ms() <= now {
@@ -262,7 +263,7 @@ impl Reactor {
             self.give_turn(slot, Why::Start);
         }
         for (slot, task, found) in inbox.answers {
-            // The handle may be gone, and its place another's.
+            // The handle may be gone, and its slot reused.
             if self.at(slot).is_some_and(|now| Arc::ptr_eq(&now, &task)) {
                 self.give_turn(slot, found);
             }
@@ -273,7 +274,7 @@ impl Reactor {
         !inbox.stop
     }
 
-    /// Mail that came without a wake.
+    /// Whether work was queued without a wake.
     fn has_mail(&self) -> bool {
         !self.shared.inbox().dirty.is_empty()
     }
@@ -293,8 +294,8 @@ impl Reactor {
         match task.turn(&mut turn, why) {
             Some(due_ms) => {
                 let place = self.places[slot].as_mut().expect("looked at above");
-                // A later deadline is noticed when the earlier one comes: an idle turn instead of
-                // an entry per request.
+                // A later deadline is found when the earlier one fires. That costs one idle turn
+                // instead of a timer entry per request.
                 if due_ms < place.due_ms || place.due_ms <= turn.now_ms {
                     place.due_ms = due_ms;
                     if due_ms != u64::MAX {
@@ -325,7 +326,7 @@ mod tests {
         }
     }
 
-    /// Goal: what a thread finds out when the reactor is gone, or just before, keeps no memory.
+    /// Goal: a result that arrives after the reactor is dropped, or just before, leaks no memory.
     #[test]
     fn late_answers_are_let_go() {
         let reactor = Reactor::new().unwrap();

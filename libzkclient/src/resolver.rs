@@ -1,24 +1,24 @@
-//! Names of servers become addresses, off the way of events.
+//! Resolves the names of servers, outside the reactor's thread.
 //!
-//! Addresses need no look-up. For names a thread is started that ends with its answer, because the
-//! operating system's resolver blocks for as long as it likes. A name that fails keeps the addresses
-//! that it had: a name server that is away for a moment does not mean that the servers are.
+//! Addresses need no look-up. Names are resolved by a short-lived thread, because the system's
+//! resolver may block for a long time. A name that fails keeps its previous addresses: a DNS outage
+//! does not mean that the servers are down.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 
 use crate::hosts::HostPort;
 
-/// A server of the list, and where it is.
+/// A server of the list, with its addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Server {
     /// The server as the user wrote it.
     pub host: HostPort,
-    /// What the last look-up that went well has found; empty before there was one.
+    /// The result of the last successful look-up; empty before the first.
     pub addresses: Vec<SocketAddr>,
 }
 
 impl Server {
-    /// A server whose name was not looked up yet. An address is its own.
+    /// A server whose name was not looked up yet. A literal address needs no look-up.
     pub fn new(host: HostPort) -> Server {
         let addresses = host.address().into_iter().collect();
         Server { host, addresses }
@@ -35,7 +35,8 @@ pub fn has_names(servers: &[Server]) -> bool {
     servers.iter().any(|server| server.host.address().is_none())
 }
 
-/// Looks all names up, one after the other. A name that fails keeps its addresses; the log has why.
+/// Looks all names up, one after the other. A name that fails keeps its addresses, and the error is
+/// logged.
 pub fn look_up(servers: &mut [Server]) {
     for Server { host, addresses } in servers {
         match (host.host.as_str(), host.port).to_socket_addrs() {
@@ -52,7 +53,7 @@ pub fn look_up(servers: &mut [Server]) {
 pub fn look_up_aside(mut servers: Vec<Server>, then: impl FnOnce(Vec<Server>) + Send + 'static) {
     let unchanged = servers.clone();
     let builder = std::thread::Builder::new().name("zkc-names".to_owned());
-    // The closure is lost when there is no thread for it, so it stands where both can take it.
+    // A failed spawn drops its closure, so `then` is shared with the error path.
     let then = std::sync::Arc::new(crate::sync::Mutex::new(Some(then)));
     let take = |slot: &crate::sync::Mutex<Option<_>>| slot.lock().ok().and_then(|mut s| s.take());
     let inside = then.clone();

@@ -1,7 +1,7 @@
-//! TLS and SASL: what users set, and what a handle makes of it for each connection.
+//! TLS and SASL: the user's settings, and the state for each connection.
 //!
-//! Files are read once, when a client is opened, so that what is wrong with them is an error of that
-//! call. Passwords and keys are never printed. The cryptography is `zk_secure`'s.
+//! Files are read once, when a client is opened, so that any problem with them is an error of that
+//! call. Passwords and keys are never printed. The cryptography is in `zk_secure`.
 
 use std::fmt;
 use std::io::Read;
@@ -53,7 +53,7 @@ impl fmt::Debug for Source {
     }
 }
 
-/// How a client speaks TLS.
+/// The TLS settings of a client.
 #[derive(Clone)]
 pub struct Tls {
     /// The certificates of the authorities that the servers' certificates come from, or those of the
@@ -63,18 +63,18 @@ pub struct Tls {
     pub ca_password: String,
     /// The client's own certificate with those of its issuers, for servers that ask for one.
     pub certificate: Option<Source>,
-    /// The private key in PEM, when it does not stand in `certificate`.
+    /// The private key in PEM, if it is not in `certificate`.
     pub key: Option<Source>,
     /// The password of the private key or of the store that holds it.
     pub password: String,
-    /// Whether the server's certificate must fit the name or address by which the list of servers
-    /// names it. Without this, everybody with a certificate of the same authority can pass for a
-    /// server.
+    /// Whether the server's certificate must match the server's name or address in the list of
+    /// servers. Without this check, any holder of a certificate of the same authority can
+    /// impersonate a server.
     pub checks_names: bool,
 }
 
 impl Tls {
-    /// TLS with servers whose certificates come from this authority. The client shows none.
+    /// TLS with servers whose certificates come from this authority. The client presents none.
     pub fn new(ca: impl Into<Source>) -> Tls {
         Tls {
             ca: ca.into(),
@@ -119,7 +119,7 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// Reads one store, whose parts may stand in several files of PEM. Its warnings are logged.
+/// Reads one store, whose parts may be in several PEM files. Its warnings are logged.
 fn load<T>(
     name: &'static str,
     sources: &[&Source],
@@ -141,7 +141,7 @@ fn load<T>(
         }
         bytes.push(b'\n');
     }
-    // The last line end is ours. Types other than PEM end where their content ends.
+    // Remove the last line break that was added above: binary stores allow no trailing byte.
     bytes.pop();
     let place =
         sources.iter().map(|source| format!("{source:?}")).collect::<Vec<_>>().join(" and ");
@@ -151,11 +151,11 @@ fn load<T>(
     Ok(loaded.value)
 }
 
-/// How a client proves by SASL who it is, on each connection before anything else is sent.
+/// How a client authenticates by SASL, on each connection before anything else is sent.
 #[derive(Clone)]
 pub enum Sasl {
     /// DIGEST-MD5: a name and a password that the server has in its JAAS file. The password is not
-    /// sent, but who reads along can try guesses at it: use TLS beside it.
+    /// sent, but an eavesdropper can guess it offline: use TLS as well.
     Digest {
         /// The user's name.
         user: String,
@@ -164,8 +164,8 @@ pub enum Sasl {
     },
     /// Kerberos, by the system's library and its `krb5.conf`.
     Kerberos {
-        /// The service's name, usually `zookeeper`; the server's name by which the list of servers
-        /// names it is added. With a `/` it is the whole principal of every server.
+        /// The service name, usually `zookeeper`; the server's name from the list of servers is
+        /// appended. If it contains a `/`, it is the whole principal of every server.
         service: String,
         /// The file with the client's keys; without one its tickets come from `kinit`.
         keytab: Option<PathBuf>,
@@ -242,7 +242,7 @@ impl Security {
         self.sasl.as_ref().map(|sasl| sasl.exchange(host))
     }
 
-    /// What the log and the user read when the server refuses the client's tokens.
+    /// The message for a server's refusal of the client's tokens.
     pub fn refusal(&self) -> String {
         match &self.sasl {
             Some(Mechanism::Digest { user, .. }) => {

@@ -1,6 +1,6 @@
-//! What a handle can be in, and what it tells its watchers.
+//! The states of a session, and the events for watchers.
 
-/// Where a session stands. The numbers are those of Apache's C client.
+/// The state of a session. The numbers are those of Apache's C client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(i32)]
 pub enum State {
@@ -10,18 +10,18 @@ pub enum State {
     Disconnected = 0,
     /// A connection is being made.
     Connecting = 1,
-    /// The connection stands, and the server has not said yet whether the session does.
+    /// Connected, but the server has not confirmed the session yet.
     Associating = 2,
-    /// The session stands: everything can be done.
+    /// The session is established.
     Connected = 3,
-    /// Connected to a server that has lost the others: it answers reads.
+    /// Connected to a server that has lost its quorum: it answers reads.
     ReadOnly = 5,
-    /// The server has ended the session: ephemerals and watches are gone. The end, unless the
-    /// session is to be made anew.
+    /// The server has ended the session: ephemerals and watches are gone. Final, unless `recreate`
+    /// is set.
     Expired = -112,
-    /// The server refused an identity. The end.
+    /// The server refused an identity. Final.
     AuthFailed = -113,
-    /// Closed by its user. The end.
+    /// Closed by its user. Final.
     Closed = -116,
 }
 
@@ -31,12 +31,12 @@ impl State {
         matches!(self, State::Connected | State::ReadOnly)
     }
 
-    /// Whether nothing can follow.
+    /// Whether no other state can follow.
     pub fn is_final(self) -> bool {
         matches!(self, State::Expired | State::AuthFailed | State::Closed)
     }
 
-    /// A word for logs.
+    /// The name for logs.
     pub fn name(self) -> &'static str {
         match self {
             State::NotConnected => "not connected",
@@ -65,13 +65,13 @@ pub enum WatchEvent {
     Node {
         /// What happened, see `zk_wire::watch::event`.
         kind: i32,
-        /// Where, without the chroot.
+        /// The path, without the chroot.
         path: String,
-        /// The zxid of the change; -1 when the server does not say, as for what a reconnected
-        /// client had missed.
+        /// The zxid of the change; -1 if the server sends none, as for events that were missed
+        /// while disconnected.
         zxid: i64,
     },
-    /// The session has changed its state: while it is not connected, nothing is told, and what
-    /// happens meanwhile comes after it is connected again.
+    /// The session's state has changed. No events arrive while it is disconnected; missed ones
+    /// arrive after it reconnects.
     Session(State),
 }

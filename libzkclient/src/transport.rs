@@ -1,7 +1,7 @@
-//! A connection to a server, as the reactor sees it: bytes that may be refused for the moment.
+//! A non-blocking connection to a server, for the reactor.
 //!
-//! The one place that knows whether TLS carries the bytes. Never blocks. An error that holds a text
-//! of ours ([`std::io::Error::get_ref`]) is one of TLS: it has a cause and a remedy for the user.
+//! The only module that knows whether the bytes go through TLS. An error with a text of this
+//! library ([`std::io::Error::get_ref`]) is a TLS error: it has a cause and a remedy for the user.
 
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use zk_secure::tls::Sealed;
 
-/// A connection that is being made or stands.
+/// A connection, established or in progress.
 #[derive(Debug)]
 pub struct Transport {
     stream: TcpStream,
@@ -24,30 +24,30 @@ impl Transport {
         Ok(Transport { stream: TcpStream::connect(address)?, sealed: sealed.map(Box::new) })
     }
 
-    /// Has the registry watch it; edge-triggered, both directions.
+    /// Registers the socket: edge-triggered, both directions.
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         registry.register(&mut self.stream, token, Interest::READABLE | Interest::WRITABLE)
     }
 
-    /// Ends the connection, with the farewell of TLS as far as the socket takes it at once.
+    /// Closes the connection, and sends TLS's close_notify if the socket accepts it at once.
     pub fn hang_up(mut self, registry: &Registry) {
         if let Some(sealed) = &mut self.sealed {
             sealed.end();
             let _ = sealed.flush(&mut self.stream);
         }
-        // It fails when it was never registered, which is as good.
+        // This fails only if the socket was never registered.
         let _ = registry.deregister(&mut self.stream);
     }
 
-    /// Whether the connection stands, the handshake of TLS included: `Ok(false)` while it is being
-    /// made, an error when it failed.
+    /// Whether the connection is established, including the TLS handshake: `Ok(false)` while in
+    /// progress, an error if it failed.
     pub fn connected(&mut self) -> io::Result<bool> {
         if let Some(error) = self.stream.take_error()? {
             return Err(error);
         }
         match self.stream.peer_addr() {
-            // Nobody listens on a port that the kernel may choose for clients: then it can choose
-            // just that port for this connection, which TCP connects to itself.
+            // If nothing listens on a port in the ephemeral range, the kernel can pick that same
+            // port as the source, and TCP connects the socket to itself.
             Ok(there) if self.stream.local_addr()? == there => {
                 Err(io::ErrorKind::ConnectionRefused.into())
             }
@@ -63,12 +63,12 @@ impl Transport {
         }
     }
 
-    /// Reads what is there. `WouldBlock` when nothing is; 0 at the end.
+    /// Reads the available bytes. Returns `WouldBlock` if there are none, and 0 at end of stream.
     pub fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
         if let Some(sealed) = &mut self.sealed {
             let read = sealed.read(&mut self.stream, to);
             if sealed.owed() > 0 {
-                // What the socket does not take now goes with the next write.
+                // The next write sends the rest.
                 let _ = sealed.flush(&mut self.stream);
             }
             return read;
@@ -81,8 +81,8 @@ impl Transport {
         }
     }
 
-    /// Whether the last read, which gave `count` bytes of `wanted`, has left nothing to read but,
-    /// perhaps, the end.
+    /// Whether the last read, which gave `count` bytes of `wanted`, has emptied the connection,
+    /// except perhaps for the end of stream.
     pub fn is_drained(&self, count: usize, wanted: usize) -> bool {
         match &self.sealed {
             None => count < wanted,
@@ -90,12 +90,12 @@ impl Transport {
         }
     }
 
-    /// Whether there is something to read that no event of the socket announces.
+    /// Whether TLS has buffered input for which the socket raises no event.
     pub fn has_more(&self) -> bool {
         self.sealed.as_ref().is_some_and(|sealed| sealed.has_more())
     }
 
-    /// Writes as much as goes. `WouldBlock` when nothing goes.
+    /// Writes as much as the socket accepts; `WouldBlock` if it accepts nothing.
     pub fn write(&mut self, from: &[u8]) -> io::Result<usize> {
         if let Some(sealed) = &mut self.sealed {
             return sealed.write(&mut self.stream, from);
@@ -108,7 +108,7 @@ impl Transport {
         }
     }
 
-    /// Writes what TLS has taken and the socket has not. An error is seen by the next read.
+    /// Writes the output that TLS has buffered. The next read reports any error.
     pub fn flush(&mut self) {
         if let Some(sealed) = self.sealed.as_mut().filter(|sealed| sealed.owed() > 0) {
             let _ = sealed.flush(&mut self.stream);
@@ -116,8 +116,7 @@ impl Transport {
     }
 }
 
-/// What a server does that speaks plain text: it takes the greeting of TLS for a frame that is too
-/// long.
+/// A plain-text server reads the TLS ClientHello as an oversized frame and closes.
 const NO_HANDSHAKE: &str = "the server closed the connection instead of answering by TLS; connect to \
                             its port for TLS (secureClientPort), or switch TLS off";
 
@@ -140,7 +139,7 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// Goes on with a socket that is connected: the handshake of TLS is over when this returns.
+    /// Wraps a connected socket, and completes the TLS handshake before it returns.
     pub fn new(mut socket: std::net::TcpStream, sealed: Option<Sealed>) -> io::Result<Stream> {
         let mut sealed = sealed.map(Box::new);
         if let Some(sealed) = &mut sealed
@@ -191,7 +190,7 @@ mod tests {
         Transport { stream: TcpStream::from_std(stream), sealed: None }
     }
 
-    /// The kernel chooses the port by chance when it comes to this; here it is chosen beforehand.
+    /// In real life the kernel picks this port at random; the test binds it beforehand.
     #[test]
     fn a_connection_to_itself_is_none() {
         let (family, kind) = (AddressFamily::Inet, SockType::Stream);

@@ -1,9 +1,9 @@
-//! Who wants to be told of what: the watches of one handle.
+//! The watches of one handle.
 //!
 //! Five tables as in every client: data, exists on a missing znode, children, persistent and
-//! persistent recursive. Paths are those of the server, with the chroot. What a watcher is, the
-//! caller decides: anything that can be cloned, compared and hashed. Ordered by path and by
-//! registration, so that the same calls give the same bytes.
+//! persistent recursive. Paths are those of the server, with the chroot. A watcher is any type that
+//! can be cloned, compared and hashed. Ordered by path and by registration, so that the same calls
+//! give the same bytes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
@@ -12,18 +12,18 @@ use std::hash::Hash;
 use zk_wire::request::SetWatchesRequest;
 use zk_wire::watch::event;
 
-/// The table that a watch stands in.
+/// The table that holds a watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum WatchKind {
-    /// Left by get, and by exists when the znode is there.
+    /// Set by get, and by exists if the znode exists.
     Data,
-    /// Left by exists when the znode is not there.
+    /// Set by exists if the znode does not exist.
     Exist,
-    /// Left by children.
+    /// Set by children.
     Children,
-    /// Stays; data and children of one znode.
+    /// Persistent; data and children of one znode.
     Persistent,
-    /// Stays; a znode and all below.
+    /// Persistent; a znode and all below.
     Recursive,
 }
 
@@ -35,10 +35,11 @@ const KINDS: [WatchKind; 5] = [
     WatchKind::Recursive,
 ];
 
-/// Bytes of paths in one setWatches, as Apache's Java client splits them: a server may take 1 MiB.
+/// Bytes of paths in one setWatches, as Apache's Java client splits them: a server may accept only
+/// 1 MiB.
 const SET_WATCHES_BYTES_MAX: usize = 128 << 10;
 
-/// Paths and who watches them, each list in the order of registration.
+/// Paths and their watchers, each list in the order of registration.
 type Table<W> = BTreeMap<String, Vec<W>>;
 
 /// All watches of a handle.
@@ -54,7 +55,7 @@ impl<W> Default for Watches<W> {
 }
 
 impl<W: Clone + Eq + Hash> Watches<W> {
-    /// Adds a watcher; the same one on the same path and kind stands there once.
+    /// Adds a watcher, unless it is already registered for this path and kind.
     pub fn add(&mut self, kind: WatchKind, path: &str, watcher: W) {
         let table = &mut self.tables[kind as usize];
         match table.get_mut(path) {
@@ -66,9 +67,8 @@ impl<W: Clone + Eq + Hash> Watches<W> {
         }
     }
 
-    /// Who is to be told of an event, each once, in the order children, exists, data (that of
-    /// Apache's C client), persistent, recursive from the root down. Those that fire once are gone
-    /// with it.
+    /// Returns the watchers of an event, each once, in the order children, exists, data (that of
+    /// Apache's C client), persistent, recursive from the root down. One-time watches are removed.
     pub fn fire(&mut self, kind: i32, path: &str) -> Vec<W> {
         let once: &[WatchKind] = match kind {
             event::CREATED | event::DATA_CHANGED => &[WatchKind::Exist, WatchKind::Data],
@@ -84,7 +84,7 @@ impl<W: Clone + Eq + Hash> Watches<W> {
         }
         told.add_all(self.tables[WatchKind::Persistent as usize].get(path));
         let recursive = &self.tables[WatchKind::Recursive as usize];
-        // Children of a znode are events of their own for who watches the subtree.
+        // A recursive watcher gets an event for each child instead.
         if kind != event::CHILDREN_CHANGED && !recursive.is_empty() {
             told.add_all(recursive.get("/"));
             for (at, _) in path.match_indices('/').skip(1) {
@@ -97,7 +97,7 @@ impl<W: Clone + Eq + Hash> Watches<W> {
         told.list
     }
 
-    /// Whether a watch of this kind is there; of this watcher, or with `None` of anyone.
+    /// Whether a watch of this kind exists: of this watcher, or with `None` of any.
     pub fn holds(&self, kind: WatchKind, path: &str, watcher: Option<&W>) -> bool {
         self.tables[kind as usize]
             .get(path)
@@ -118,7 +118,7 @@ impl<W: Clone + Eq + Hash> Watches<W> {
     }
 
     /// Every watcher once, in the order children, exists, data, persistent, recursive: the order in
-    /// which Apache's client tells them of the session.
+    /// which Apache's client notifies them of session events.
     pub fn everyone(&self) -> Vec<W> {
         let mut told = Distinct::default();
         for kind in [
@@ -150,8 +150,8 @@ impl<W: Clone + Eq + Hash> Watches<W> {
         self.tables = Default::default();
     }
 
-    /// The requests that leave all watches again on a new connection, in pieces that any server
-    /// takes, and whether each needs setWatches2: older servers know the first form only.
+    /// The requests that restore all watches on a new connection, in pieces that any server
+    /// accepts, and whether each needs setWatches2: older servers know the first form only.
     pub fn again(&self, relative_zxid: i64) -> Vec<(SetWatchesRequest<'_>, bool)> {
         let blank = || SetWatchesRequest {
             relative_zxid,

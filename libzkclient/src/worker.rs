@@ -1,7 +1,7 @@
-//! The threads of the library: one for the bytes of all handles, one for their callbacks.
+//! The threads of the library: one for the I/O of all handles, one for their callbacks.
 //!
-//! They start with the first handle of a process and end behind the last. A process that was
-//! forked has none of its parent's threads and starts its own.
+//! They start with the first handle of a process and end after the last. A process that was forked
+//! has none of its parent's threads and starts its own.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::reactor::{Reactor, Shared};
 use crate::sync::Mutex;
 
-/// How often the reactor looks whether callbacks hold something up, while any is running, in ms.
+/// How often the reactor checks for blocked callbacks while any is running, in ms.
 const RELIEF_MS: u64 = 2;
 
 thread_local! {
@@ -29,7 +29,7 @@ struct Running {
 
 static RUNNING: Mutex<Option<Running>> = Mutex::new(None);
 
-/// The right to use the threads; they end when the last is given back.
+/// A reference to the threads; they end when the last lease is dropped.
 pub struct Lease {
     /// The reactor.
     pub shared: Arc<Shared>,
@@ -43,7 +43,7 @@ impl Lease {
     pub fn take() -> Result<Lease> {
         let process = std::process::id();
         let mut running = RUNNING.lock().expect("nothing panics while it starts the threads");
-        // What a parent left in its child cannot be joined: it never was a thread of this process.
+        // After a fork the parent's threads do not exist here and cannot be joined.
         if running.as_ref().is_some_and(|running| running.process != process) {
             std::mem::forget(running.take());
         }
@@ -102,7 +102,7 @@ impl Drop for Lease {
         let Some(last) = last else { return };
         last.shared.stop();
         if !IS_REACTOR.get() && !in_callback() {
-            // A thread that has panicked has said so.
+            // A panic of the thread was already printed.
             let _ = last.thread.join();
         }
         last.dispatch.stop();

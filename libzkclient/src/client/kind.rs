@@ -1,7 +1,7 @@
-//! The client's part of a handle: where answers and events go.
+//! The Rust client's part of a handle: delivers replies and events.
 //!
-//! A thread that waits is woken by whoever turns the reactor; everything else is a callback and
-//! runs on the handle's lane, in the order in which it came.
+//! A waiting thread is woken by the thread that runs the reactor. Everything else is a callback and
+//! runs on the handle's lane, in order of arrival.
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
@@ -18,12 +18,12 @@ use crate::state::{State, WatchEvent};
 use crate::sync::{Condvar, Mutex, MutexGuard};
 use crate::worker::Lease;
 
-/// What came back: the verdict, and the record when it was good.
+/// A reply: the result code, and the record on success.
 #[derive(Clone, Copy, Debug)]
 pub struct Answer<'a> {
     /// The server's zxid when it answered.
     pub zxid: Zxid,
-    /// The verdict.
+    /// The result code.
     pub code: Code,
     /// The record.
     pub body: &'a [u8],
@@ -40,18 +40,18 @@ impl<'a> Answer<'a> {
 
 pub(super) type Then = Box<dyn for<'a> FnOnce(Result<Answer<'a>>) + Send>;
 
-/// Who waits for an answer.
+/// The receiver of a reply.
 pub enum Done {
     /// A thread.
     Wait(Arc<Wait>),
-    /// A function, to be called where callbacks are.
+    /// A function that is called as a callback.
     Then(Then),
 }
 
-/// An answer on its way to a thread: zxid, verdict and record.
+/// A reply for a waiting thread: zxid, result code and record.
 pub(super) type Waited = Result<(Zxid, Code, Vec<u8>)>;
 
-/// A place where a thread waits for its answer.
+/// The slot on which a thread waits for its reply.
 #[derive(Default)]
 pub struct Wait {
     answer: Mutex<Option<Waited>>,
@@ -75,7 +75,7 @@ impl Wait {
     }
 }
 
-/// Waits on a condition; `None` when the time is over.
+/// Waits on a condition; `None` on timeout.
 pub(super) fn wait<'a, T>(
     condition: &Condvar,
     guard: MutexGuard<'a, T>,
@@ -99,7 +99,7 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub struct ClientKind {
     pub(super) chroot: String,
     pub(super) watcher: Option<Watcher>,
-    /// Where callbacks run; without one they run in the thread that turns the reactor.
+    /// Where callbacks run; without one they run in the thread that runs the reactor.
     pub(super) lane: Option<Arc<Lane>>,
     pub(super) lease: Mutex<Option<Lease>>,
     pub(super) state: Mutex<State>,
@@ -129,7 +129,7 @@ impl ClientKind {
                 self.give_back();
             }
             Outcome::Closed { done: None } => self.give_back(),
-            // A waiting thread gives the lease back itself, so that it can wait for its end.
+            // A waiting thread returns the lease itself, so that it can join the library's threads.
             Outcome::Closed { done: Some(Done::Wait(wait)) } => {
                 wait.set(Ok((Zxid::ZERO, Code::OK, Vec::new())));
             }

@@ -1,9 +1,9 @@
-//! The API of Rust: a handle that any thread may use, with blocking calls and with completions.
+//! The Rust API: a handle that any thread may use, with blocking calls and with completions.
 //!
 //! Clones share one session; when the last one is dropped the session is closed in the background.
-//! Paths are checked and the chroot is put before them here; what a path means, the server says.
-//! Callbacks run one at a time and in order, on the library's thread for them; a blocking call
-//! inside one is refused, because it would hold up all others.
+//! This module checks paths and prefixes them with the chroot. Callbacks run one at a time and in
+//! order, on the library's callback thread. A blocking call inside a callback is refused, because
+//! it would hold up all others.
 
 mod kind;
 mod settings;
@@ -32,7 +32,7 @@ pub use kind::{Answer, ClientKind, Done, Wait};
 use kind::{Then, Waited, locked, wait};
 pub use settings::{Settings, Watcher};
 
-/// Longest wait for the server's goodbye when a session is closed, in ms.
+/// Longest wait for the server to confirm a close, in ms.
 pub const CLOSE_WAIT_MS: u64 = 3000;
 
 /// A session with a ZooKeeper-compatible ensemble.
@@ -52,7 +52,7 @@ struct ClientShared {
 pub struct WeakClient(Weak<ClientShared>);
 
 impl WeakClient {
-    /// Where the session stands; closed when the client is gone.
+    /// The session's state; `Closed` if the client was dropped.
     pub fn state(&self) -> State {
         let shared = self.0.upgrade();
         shared.map_or(State::Closed, |shared| shared.handle.with(|session| session.state()))
@@ -65,7 +65,7 @@ impl Client {
         WeakClient(Arc::downgrade(&self.shared))
     }
 
-    /// How long a call waits for its answer, in ms; 0 for as long as it takes.
+    /// How long a call waits for its answer, in ms; 0 for no limit.
     pub fn call_timeout_ms(&self) -> u64 {
         self.shared.call_timeout_ms
     }
@@ -117,21 +117,21 @@ impl Client {
         };
         let servers = hosts.into_iter().map(Server::new).collect();
         let handle = Handle::prepare(reactor, config, servers, false, security, kind);
-        // It is empty: the handle is new.
+        // Cannot fail: the handle is new.
         let _ = handle.kind.handle.set(Arc::downgrade(&handle));
         handle.begin();
         let (call_timeout_ms, process) = (settings.call_timeout_ms, std::process::id());
         Ok(Client { shared: Arc::new(ClientShared { handle, call_timeout_ms, process }) })
     }
 
-    /// Opens a session and waits until it stands, for at most the call timeout.
+    /// Opens a session and waits until it is connected, for at most the call timeout.
     pub fn connect(settings: Settings) -> Result<Client> {
         let client = Client::open(settings)?;
         client.wait_connected(client.shared.call_timeout_ms)?;
         Ok(client)
     }
 
-    /// Waits until the session stands, for at most so many ms; 0 for as long as it takes.
+    /// Waits until the session is connected, for at most `wait_ms`; 0 for no limit.
     pub fn wait_connected(&self, wait_ms: u64) -> Result<()> {
         self.may_block()?;
         let until = deadline(wait_ms);
@@ -140,7 +140,7 @@ impl Client {
         loop {
             match *state {
                 State::Connected | State::ReadOnly => return Ok(()),
-                // A session that is made anew goes on from there.
+                // With `recreate`, an expired session connects again.
                 State::Expired | State::AuthFailed | State::Closed => {
                     drop(state);
                     let usable = self.shared.handle.with(|session| session.usable());
@@ -159,7 +159,7 @@ impl Client {
         }
     }
 
-    /// The error with its reason, when there is no session and TLS or SASL is why.
+    /// Adds the reason to an error if TLS or SASL has prevented the session.
     fn explained(&self, error: Error) -> Error {
         match self.shared.handle.trouble() {
             Some(why) if !matches!(error, Error::Closing) => {
@@ -184,12 +184,12 @@ impl Client {
         }
     }
 
-    /// Where the session stands at this moment.
+    /// The session's current state.
     pub fn state(&self) -> State {
         self.shared.handle.with(|session| session.state())
     }
 
-    /// What a reattach needs, in this process or another.
+    /// The data needed to resume the session, in this process or another.
     pub fn identity(&self) -> Identity {
         self.shared.handle.with(|session| session.identity().clone())
     }
@@ -204,23 +204,23 @@ impl Client {
         self.shared.handle.with(|session| session.address())
     }
 
-    /// What was done so far.
+    /// The session's statistics.
     pub fn counters(&self) -> Counters {
         self.shared.handle.with(|session| session.counters())
     }
 
-    /// Calls without an answer.
+    /// The number of calls that wait for a reply.
     pub fn outstanding(&self) -> usize {
         self.shared.handle.with(|session| session.outstanding())
     }
 
-    /// The path that stands before every path of this client; empty without one.
+    /// The prefix of every path of this client; empty if there is none.
     pub fn chroot(&self) -> &str {
         &self.shared.handle.kind.chroot
     }
 
-    /// Takes another list of servers, without a chroot. The client moves with the probability that
-    /// balances the servers.
+    /// Replaces the list of servers; `servers` must have no chroot. The client moves to another
+    /// server with the probability that keeps the load balanced.
     pub fn set_servers(&self, servers: &str) -> Result<()> {
         self.same_process()?;
         let parsed = ConnectString::parse(servers)?;
@@ -231,8 +231,8 @@ impl Client {
         Ok(())
     }
 
-    /// The path as the server knows it. `what` is checked as it would be after a server has put a
-    /// number behind it when `sequential`.
+    /// Validates a path and prefixes it with the chroot. A `sequential` path is validated with a
+    /// number appended.
     pub(crate) fn full<'a>(&self, path: &'a str, sequential: bool) -> Result<Cow<'a, str>> {
         let checked = match sequential {
             true => zk_wire::path::check(&format!("{path}1")),
@@ -267,7 +267,7 @@ impl Client {
     }
 
     fn watcher_of(&self, watch: bool) -> Option<Watcher> {
-        // A watch that nobody looks at is left all the same, as the caller asked for.
+        // Without a default watcher the watch is still set, as the caller asked.
         watch.then(|| self.shared.handle.kind.watcher.clone().unwrap_or_else(nobody))
     }
 
@@ -277,7 +277,7 @@ impl Client {
         self.run_watching(call, watcher)
     }
 
-    /// Makes a call that leaves a watch with a watcher of its own, and waits for its answer.
+    /// Makes a call that sets a watch with its own watcher, and waits for its answer.
     pub fn run_watching<R, E: Encode>(
         &self,
         call: Call<'_, R, E>,
@@ -299,8 +299,8 @@ impl Client {
         decode(Answer { zxid, code, body: &body }.ok()?, self.chroot())
     }
 
-    /// Makes a call whose answer `then` gets, on the library's thread for callbacks. On an error
-    /// nothing was sent and `then` is not called; else it is called exactly once.
+    /// Starts a call and passes its result to `then`, on the library's callback thread. On an error
+    /// nothing was sent and `then` is not called; otherwise it is called exactly once.
     pub fn start<R: 'static, E: Encode>(
         &self,
         call: Call<'_, R, E>,
@@ -323,7 +323,7 @@ impl Client {
             0 => u64::MAX,
             ms => clock::now_ms().saturating_add(ms),
         };
-        // The chroot of a handle never changes, and without one there is nothing to keep.
+        // The chroot never changes, and copying an empty one allocates nothing.
         let chroot: Box<str> = self.chroot().into();
         let done = Done::Then(Box::new(move |answer: Result<Answer<'_>>| {
             then(answer.and_then(Answer::ok).and_then(|body| decode(body, &chroot)));
@@ -331,7 +331,7 @@ impl Client {
         self.submit(call, watcher, deadline_ms, done)
     }
 
-    /// Waits for what `submit` has sent off, and gives it up when the time is over.
+    /// Waits for the request that `submit` sends, and cancels it on timeout.
     fn wait_for(&self, waited_ms: u64, submit: impl FnOnce(Done) -> Result<Ticket>) -> Waited {
         self.may_block()?;
         let wait = Arc::new(Wait::default());
@@ -340,7 +340,7 @@ impl Client {
             return answer;
         }
         self.shared.handle.cancel(ticket);
-        // The answer was quicker, or the cancellation is.
+        // Either the reply or the cancellation arrives, whichever is first.
         match wait.take(None).expect("without a limit it waits until there is one") {
             Err(Error::Cancelled { maybe_executed }) => {
                 Err(Error::Timeout { waited_ms, maybe_executed })
@@ -349,15 +349,15 @@ impl Client {
         }
     }
 
-    /// Gives up a call that was started: its completion is called with `Error::Cancelled`, unless
-    /// the answer was quicker, which is what false says.
+    /// Cancels a started call: its completion is called with `Error::Cancelled`. Returns false if
+    /// the reply arrived first.
     pub fn cancel(&self, ticket: Ticket) -> Result<bool> {
         self.same_process()?;
         Ok(self.shared.handle.cancel(ticket))
     }
 
-    /// Sends any operation with any record, and waits for header and record of its answer,
-    /// whatever the header says. No chroot is applied.
+    /// Sends any operation with any record, and waits for header and record of its answer, whatever
+    /// its result code. No chroot is applied.
     pub fn raw(&self, op: Op, body: impl FnOnce(&mut Vec<u8>)) -> Result<(ReplyHeader, Vec<u8>)> {
         let answer = self.wait_for(self.shared.call_timeout_ms, |done| {
             let submitted = self.shared.handle.submit(op, body, Extra::default(), done);
@@ -367,7 +367,7 @@ impl Client {
     }
 
     /// Adds an identity for this session, for `digest` by `user:password`, and waits for the
-    /// server's answer. It is sent anew on every connection. A refusal ends the session.
+    /// server's answer. It is sent again on every connection. A refusal ends the session.
     pub fn auth(&self, scheme: &str, auth: &[u8]) -> Result<()> {
         self.may_block()?;
         let wait = Arc::new(Wait::default());
@@ -399,15 +399,15 @@ impl Client {
         added.map_err(|(error, _)| error)
     }
 
-    /// The watches of this client, to be looked at or changed without the server.
+    /// The underlying handle, for local access to the watches.
     pub(crate) fn handle(&self) -> &Arc<Handle<ClientKind>> {
         &self.shared.handle
     }
 
-    /// Ends the session: its ephemerals and watches go. Calls before it are answered first. Waits
-    /// until the server has confirmed it, at most three seconds, and until all callbacks are done;
-    /// inside a callback it does not wait. Every clone is closed with it; a second close is an
-    /// error.
+    /// Ends the session, which removes its ephemerals and watches. Earlier calls are answered
+    /// first. Waits until the server has confirmed the close, at most three seconds, and until all
+    /// callbacks are done; inside a callback it does not wait. All clones are closed too; a second
+    /// close is an error.
     pub fn close(&self) -> Result<()> {
         if let Err(error) = self.same_process() {
             self.shared.handle.disown();
@@ -438,7 +438,7 @@ impl Drop for ClientShared {
             self.handle.disown();
             return;
         }
-        // An error says that it is closed already.
+        // An error means that it is already closed.
         let _ = self.handle.change(|now, session| session.close(now, CLOSE_WAIT_MS, None));
     }
 }

@@ -1,4 +1,4 @@
-//! How a client behaves, and who is told of events.
+//! The settings of a client, and its watchers.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -7,25 +7,25 @@ use crate::security::{Sasl, Tls};
 use crate::session::{Config, Identity};
 use crate::state::WatchEvent;
 
-/// How a client behaves. Nothing in it is needed but the servers.
+/// The settings of a client. Only `servers` is required.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// `host[:port][,host[:port]...][/chroot]`.
     pub servers: String,
     /// The session timeout to ask for, in ms, at least 1. The server may grant another.
     pub session_timeout_ms: i32,
-    /// How long a call waits for its answer, in ms; 0 for as long as it takes.
+    /// How long a call waits for its answer, in ms; 0 for no limit.
     pub call_timeout_ms: u64,
-    /// The session to go on with; `Identity::new()` for a new one.
+    /// The session to resume; `Identity::new()` for a new one.
     pub identity: Identity,
-    /// Whether a server that has lost the others will do, for reads.
+    /// Whether to accept a read-only server, which has lost its quorum.
     pub read_only: bool,
-    /// Whether a session that has expired is made anew, with its watches and identities but
-    /// without its ephemerals. The watcher is told `Expired` and then `Connected`.
+    /// Whether an expired session is replaced by a new one, with its watches and identities but
+    /// without its ephemerals. The watcher gets `Expired` and then `Connected`.
     pub recreate: bool,
-    /// Whether the servers are tried in an order by chance.
+    /// Whether the servers are tried in random order.
     pub shuffle: bool,
-    /// Most calls without an answer.
+    /// Most calls that may wait for a reply.
     pub pending_max: usize,
     /// Most bytes of calls that are not sent yet.
     pub queued_bytes_max: usize,
@@ -33,8 +33,8 @@ pub struct Settings {
     pub tls: Option<Tls>,
     /// How the client authenticates by SASL; `None` when it does not.
     pub sasl: Option<Sasl>,
-    /// Who is told of the session's states, and of watches that are left without a watcher of
-    /// their own.
+    /// The default watcher: gets the session's states, and the events of watches that have no
+    /// watcher of their own.
     pub watcher: Option<Watcher>,
 }
 
@@ -58,12 +58,12 @@ impl Default for Settings {
     }
 }
 
-/// Who is told of events. Clones are the same watcher; two made of the same function are not.
+/// A callback for events. Clones are the same watcher; two made from the same function are not.
 #[derive(Clone)]
 pub struct Watcher(pub(super) Arc<dyn Fn(&WatchEvent) + Send + Sync>);
 
 impl Watcher {
-    /// A watcher that calls `told`, on the library's thread for callbacks.
+    /// A watcher that calls `callback`, on the library's callback thread.
     pub fn new(told: impl Fn(&WatchEvent) + Send + Sync + 'static) -> Watcher {
         Watcher(Arc::new(told))
     }

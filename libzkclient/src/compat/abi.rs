@@ -1,7 +1,7 @@
-//! The types of `include/zookeeper/`, as Rust sees them, and its numbers.
+//! The types and constants of `include/zookeeper/`, in Rust.
 //!
-//! Sizes and offsets are the ABI; the tests compare them with Apache's header. Enums of C are
-//! integers here: what comes in is any number.
+//! Sizes and offsets are the ABI; the tests compare them with Apache's header. C enums are integers
+//! here, because callers may pass any number.
 
 use std::ffi::{c_char, c_int, c_void};
 
@@ -80,7 +80,7 @@ impl From<zk_wire::Stat> for Stat {
 pub struct StringVector {
     /// Number of strings.
     pub count: i32,
-    /// The strings, libc's.
+    /// The strings, allocated by malloc.
     pub data: *mut *mut c_char,
 }
 
@@ -88,9 +88,9 @@ pub struct StringVector {
 #[repr(C)]
 #[derive(Debug)]
 pub struct Id {
-    /// How the identity was proven.
+    /// The authentication scheme.
     pub scheme: *mut c_char,
-    /// Whose it is.
+    /// The id within the scheme.
     pub id: *mut c_char,
 }
 
@@ -110,7 +110,7 @@ pub struct Acl {
 pub struct AclVector {
     /// Number of entries.
     pub count: i32,
-    /// The entries, libc's.
+    /// The entries, allocated by malloc.
     pub data: *mut Acl,
 }
 
@@ -215,7 +215,7 @@ const _: () = {
     assert!(size_of::<ZooOp>() == 72 && size_of::<ZooOpResult>() == 32);
 };
 
-/// Results that the library gives by itself.
+/// Result codes that the library itself produces.
 pub mod rc {
     use std::ffi::c_int;
 
@@ -255,19 +255,19 @@ pub mod rc {
 pub mod state {
     use std::ffi::c_int;
 
-    /// The session is gone for ever.
+    /// The session has expired. Final.
     pub const EXPIRED: c_int = -112;
-    /// An identity was refused; for ever.
+    /// An identity was refused. Final.
     pub const AUTH_FAILED: c_int = -113;
     /// Between two connections.
     pub const DISCONNECTED: c_int = 0;
-    /// A connection is being made; also what watchers are told when one is lost.
+    /// A connection is being made; watchers also get this state when one is lost.
     pub const CONNECTING: c_int = 1;
     /// The handshake is under way.
     pub const ASSOCIATING: c_int = 2;
     /// Connected.
     pub const CONNECTED: c_int = 3;
-    /// Connected with a server that takes no writes.
+    /// Connected to a read-only server.
     pub const READ_ONLY: c_int = 5;
     /// Before the first connection.
     pub const NOT_CONNECTED: c_int = 999;

@@ -14,19 +14,19 @@ use super::secure::{self, Callback, Parameters, PasswordSource};
 use super::zoo::{self, Zoo};
 use super::{errors, log, memory};
 
-/// A handle that can be asked, or what the call answers.
+/// Returns the handle if it is usable in this process, or else the error code.
 pub fn alive(zh: *const Zoo) -> Result<Arc<Zoo>, c_int> {
     let zoo = Zoo::enter(zh).ok_or(rc::BAD_ARGUMENTS)?;
     if zoo.is_foreign() { Err(rc::INVALID_STATE) } else { Ok(zoo) }
 }
 
-/// The result of a call that may fail on its way.
+/// Flattens a result into its code.
 pub fn code(result: Result<c_int, c_int>) -> c_int {
     result.unwrap_or_else(|rc| rc)
 }
 
 export! {
-    /// `zookeeper_init` and its sisters, for a library with or without threads.
+    /// `zookeeper_init` and its variants, for a library with or without threads.
     fn zkd_init(
         threaded: c_int,
         host: *const c_char,
@@ -70,7 +70,8 @@ export! {
         secure::make_callbacks(user, realm, password)
     }
 
-    /// The same with a password that a function of the program makes of the file's content.
+    /// Like the above, with a function of the program that derives the password from the file's
+    /// content.
     fn zoo_sasl_make_password_callbacks(
         user: *const c_char,
         realm: *const c_char,
@@ -95,7 +96,7 @@ export! {
         code(alive(zh).map(|zoo| if zoo.state() < 0 { rc::INVALID_STATE } else { rc::OK }))
     }
 
-    /// What takes the session over.
+    /// The id and password for resuming the session.
     fn zoo_client_id(zh: *const Zoo) -> *const ClientId [std::ptr::null()] {
         Zoo::enter(zh).map_or(std::ptr::null(), |zoo| zoo.client_id())
     }
@@ -105,12 +106,12 @@ export! {
         code(alive(zh).map(|zoo| zoo.core().with(|session| session.timeout_ms())))
     }
 
-    /// What watchers are given.
+    /// The context that is passed to watchers.
     fn zoo_get_context(zh: *const Zoo) -> *const c_void [std::ptr::null()] {
         Zoo::enter(zh).map_or(std::ptr::null(), |zoo| zoo.context().cast_const())
     }
 
-    /// Sets what watchers are given.
+    /// Sets the context that is passed to watchers.
     fn zoo_set_context(zh: *const Zoo, context: *mut c_void) -> () [()] {
         if let Some(zoo) = Zoo::enter(zh) {
             zoo.set_context(context);
@@ -139,7 +140,7 @@ export! {
         }
     }
 
-    /// Another list of servers.
+    /// Replaces the list of servers.
     fn zoo_set_servers(zh: *const Zoo, hosts: *const c_char) -> c_int [rc::SYSTEM_ERROR] {
         code(alive(zh).map(|zoo| match memory::text(hosts) {
             Some(hosts) => zoo.set_servers(hosts),
@@ -147,8 +148,8 @@ export! {
         }))
     }
 
-    /// How often names are looked up. They are looked up when a connection is lost, which is as
-    /// seldom as anybody asks for, so that only the arguments are checked.
+    /// Limits how often names are looked up. This library looks them up only after a lost
+    /// connection, so it only checks the arguments.
     fn zoo_set_servers_resolution_delay(zh: *const Zoo, delay_ms: c_int) -> c_int
         [rc::SYSTEM_ERROR]
     {
@@ -232,7 +233,7 @@ export! {
         if result == rc::NOTHING { rc::OK } else { result }
     }
 
-    /// Does what is due, in a library without threads.
+    /// Does the pending work, in a library without threads.
     fn zookeeper_process(zh: *const Zoo, events: c_int) -> c_int [rc::SYSTEM_ERROR] {
         let result = alive(zh).map(|zoo| zoo.turn().map_or(rc::INVALID_STATE, |turn| turn.2));
         match code(result) {
@@ -246,12 +247,12 @@ export! {
         errors::zerror(number)
     }
 
-    /// What is logged.
+    /// Sets the log level.
     fn zoo_set_debug_level(level: c_uint) -> () [()] {
         log::set_level(level);
     }
 
-    /// Where to.
+    /// Sets the log stream of the process.
     fn zoo_set_log_stream(stream: *mut libc::FILE) -> () [()] {
         log::set_stream(stream);
     }
@@ -273,7 +274,7 @@ export! {
         }
     }
 
-    /// A line of the program's, in the form of ours.
+    /// Logs a line of the program in the library's format.
     fn zkd_log(
         threaded: c_int,
         callback: Option<LogFn>,
@@ -288,7 +289,7 @@ export! {
     }
 }
 
-/// Writes an address as the system's functions do. False when there is no room.
+/// Writes an address as the system's functions do. Returns false if the buffer is too small.
 fn put_address(
     address: SocketAddr,
     to: *mut libc::sockaddr,

@@ -1,6 +1,6 @@
 //! The functions of `zookeeper.h` that answer with a completion.
 //!
-//! The result of a call says only whether the request is on its way; a completion that was taken is
+//! The return code only reports whether the request was accepted. If it was, the completion is
 //! called exactly once.
 
 use std::ffi::{c_char, c_int, c_void};
@@ -14,7 +14,7 @@ use super::request::{self, Create, Made, Removal, default_watcher, watcher};
 use super::zoo::Zoo;
 use crate::session::WatchWish;
 
-/// Sends what `make` makes, unless there is nobody to tell of its answer.
+/// Sends the request that `make` builds. A NULL completion is an error.
 fn call<F>(
     zh: *const Zoo,
     completion: Option<F>,
@@ -109,7 +109,7 @@ export! {
         })
     }
 
-    /// Looks whether a znode is there.
+    /// Checks whether a znode exists.
     fn zoo_aexists(
         zh: *const Zoo,
         path: *const c_char,
@@ -123,7 +123,7 @@ export! {
         })
     }
 
-    /// Looks whether a znode is there; leaves a watch.
+    /// Checks whether a znode exists; sets a watch.
     fn zoo_awexists(
         zh: *const Zoo,
         path: *const c_char,
@@ -152,7 +152,7 @@ export! {
         })
     }
 
-    /// Reads data; leaves a watch.
+    /// Reads data; sets a watch.
     fn zoo_awget(
         zh: *const Zoo,
         path: *const c_char,
@@ -181,7 +181,7 @@ export! {
         })
     }
 
-    /// Lists children; leaves a watch.
+    /// Lists children; sets a watch.
     fn zoo_awget_children(
         zh: *const Zoo,
         path: *const c_char,
@@ -210,7 +210,7 @@ export! {
         })
     }
 
-    /// Lists children, with the stat of their parent; leaves a watch.
+    /// Lists children, with the stat of their parent; sets a watch.
     fn zoo_awget_children2(
         zh: *const Zoo,
         path: *const c_char,
@@ -235,7 +235,7 @@ export! {
         call(zh, completion, data, Shape::Data, |zoo| request::config(default_watcher(zoo, watch)))
     }
 
-    /// Reads the configuration of the ensemble; leaves a watch.
+    /// Reads the configuration of the ensemble; sets a watch.
     fn zoo_awgetconfig(
         zh: *const Zoo,
         function: Option<WatcherFn>,
@@ -310,7 +310,7 @@ export! {
         })
     }
 
-    /// Carries operations out all or none.
+    /// Runs all operations or none.
     fn zoo_amulti(
         zh: *const Zoo,
         count: c_int,

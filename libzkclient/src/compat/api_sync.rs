@@ -1,6 +1,6 @@
 //! The functions of `zookeeper.h` that wait for the answer; in the library with threads only.
 //!
-//! What the caller gave is written when the result is `ZOK`, and left alone otherwise.
+//! Output arguments are written only if the result is `ZOK`.
 
 use std::ffi::{c_char, c_int, c_void};
 
@@ -14,7 +14,7 @@ use super::zoo::Zoo;
 use super::{memory, multi};
 use crate::session::WatchWish;
 
-/// Sends what `make` makes, waits, and hands the record to `take`.
+/// Sends the request that `make` builds, waits, and passes the reply's record to `take`.
 fn wait(
     zh: *const Zoo,
     make: impl FnOnce(&Zoo) -> Made,
@@ -46,7 +46,7 @@ fn create(zh: *const Zoo, create: &Create, buffer: (*mut c_char, c_int), stat: *
     )
 }
 
-/// Puts data and stat where the caller wants them.
+/// Copies data and stat to the caller's buffers.
 fn take_data(
     reader: &mut Reader<'_>,
     buffer: *mut c_char,
@@ -141,7 +141,7 @@ export! {
         create(zh, &wanted, (buffer, size), std::ptr::null_mut())
     }
 
-    /// Creates a znode; tells its stat.
+    /// Creates a znode; returns its stat.
     fn zoo_create2(
         zh: *const Zoo,
         path: *const c_char,
@@ -158,7 +158,7 @@ export! {
         create(zh, &wanted, (buffer, size), stat)
     }
 
-    /// Creates a znode, with a time to live; tells its stat.
+    /// Creates a znode, with a time to live; returns its stat.
     fn zoo_create2_ttl(
         zh: *const Zoo,
         path: *const c_char,
@@ -185,7 +185,7 @@ export! {
         wait(zh, |zoo| request::of_path_int(zoo, Op::DELETE, path, version), nothing)
     }
 
-    /// Looks whether a znode is there.
+    /// Checks whether a znode exists.
     fn zoo_exists(
         zh: *const Zoo,
         path: *const c_char,
@@ -258,7 +258,7 @@ export! {
         })
     }
 
-    /// Looks whether a znode is there; leaves a watch.
+    /// Checks whether a znode exists; sets a watch.
     fn zoo_wexists(
         zh: *const Zoo,
         path: *const c_char,
@@ -279,7 +279,7 @@ export! {
         )
     }
 
-    /// Reads data; leaves a watch.
+    /// Reads data; sets a watch.
     fn zoo_wget(
         zh: *const Zoo,
         path: *const c_char,
@@ -295,7 +295,7 @@ export! {
         })
     }
 
-    /// Reads the configuration of the ensemble; leaves a watch.
+    /// Reads the configuration of the ensemble; sets a watch.
     fn zoo_wgetconfig(
         zh: *const Zoo,
         function: Option<WatcherFn>,
@@ -307,7 +307,7 @@ export! {
         get(zh, buffer, length, stat, |_| request::config(watcher(function, context)))
     }
 
-    /// Lists children; leaves a watch.
+    /// Lists children; sets a watch.
     fn zoo_wget_children(
         zh: *const Zoo,
         path: *const c_char,
@@ -321,7 +321,7 @@ export! {
         })
     }
 
-    /// Lists children, with the stat of their parent; leaves a watch.
+    /// Lists children, with the stat of their parent; sets a watch.
     fn zoo_wget_children2(
         zh: *const Zoo,
         path: *const c_char,
@@ -336,7 +336,7 @@ export! {
         })
     }
 
-    /// Changes the ensemble; tells its new configuration.
+    /// Changes the ensemble; returns its new configuration.
     fn zoo_reconfig(
         zh: *const Zoo,
         joining: *const c_char,
@@ -363,7 +363,7 @@ export! {
         wait(zh, |zoo| request::set(zoo, path, (value, length), version), nothing)
     }
 
-    /// Writes data; tells the stat.
+    /// Writes data; returns the stat.
     fn zoo_set2(
         zh: *const Zoo,
         path: *const c_char,
@@ -418,7 +418,7 @@ export! {
         wait(zh, |zoo| request::set_acl(zoo, path, version, acl), nothing)
     }
 
-    /// Carries operations out all or none.
+    /// Runs all operations or none.
     fn zoo_multi(
         zh: *const Zoo,
         count: c_int,

@@ -1,7 +1,8 @@
-//! What a request leaves behind: how its caller is told, and what it does to the watches.
+//! The completion of a request: how its caller gets the result, and which watches it removes.
 //!
-//! A caller that waits is told on a [`Slot`] by whoever reads the socket; a completion becomes a
-//! [`Job`] and is called by [`deliver`], on the thread of callbacks or in the caller's own loop.
+//! A blocking caller gets the result in a [`Slot`], from the thread that reads the socket. A
+//! completion becomes a [`Job`] and is called by [`deliver`], on the callback thread or in the
+//! caller's own loop.
 
 use std::ffi::{CString, c_char, c_int, c_void};
 use std::hash::{Hash, Hasher};
@@ -25,7 +26,7 @@ pub struct Slot {
 }
 
 impl Slot {
-    /// Gives the answer: the result and the record behind it.
+    /// Stores the answer: the result code and the record.
     pub fn set(&self, rc: c_int, body: &[u8]) {
         let mut answer = self.answer.lock().unwrap_or_else(PoisonError::into_inner);
         *answer = Some((rc, body.to_vec()));
@@ -72,54 +73,54 @@ pub enum Shape {
 /// A completion with the pointer that it is given.
 #[derive(Debug)]
 pub struct Call {
-    /// Whom to call.
+    /// The function to call.
     pub shape: Shape,
-    /// The program's.
+    /// The program's user data.
     pub data: *const c_void,
 }
 
-// SAFETY: the pointer is the program's; the library only hands it on, on the thread of callbacks.
+// SAFETY: the program owns the pointer; the library only passes it back, on the callback thread.
 unsafe impl Send for Call {}
 
-/// How a caller is told.
+/// How a caller gets its result.
 #[derive(Debug)]
 pub enum Completion {
-    /// It waits.
+    /// The caller blocks.
     Sync(Arc<Slot>),
-    /// It is called.
+    /// The caller's completion is called.
     Call(Call),
 }
 
-/// Watches that an answer takes away.
+/// Watches that a successful reply removes.
 #[derive(Debug)]
 pub struct Unwatch {
     /// `ZooWatcherType`.
     pub kind: c_int,
     /// The server's path.
     pub path: String,
-    /// Whose; `None` for everybody's.
+    /// The watcher to remove; `None` for all.
     pub watcher: Option<Watcher>,
 }
 
-/// What a request leaves behind.
+/// What to do when a request completes.
 #[derive(Debug)]
 pub struct Done {
-    /// How the caller is told.
+    /// How the caller gets its result.
     pub completion: Completion,
-    /// What becomes of watches when the answer is good.
+    /// The watches to remove on success.
     pub unwatch: Option<Box<Unwatch>>,
 }
 
 /// A function with its context. The same function with the same context is the same watcher.
 #[derive(Clone, Copy, Debug)]
 pub struct Watcher {
-    /// Who is told.
+    /// The callback.
     pub function: WatcherFn,
-    /// What it is given.
+    /// Its context argument.
     pub context: *mut c_void,
 }
 
-// SAFETY: the context is the program's; the library only hands it on, on the thread of callbacks.
+// SAFETY: the program owns the context; the library only passes it back, on the callback thread.
 unsafe impl Send for Watcher {}
 
 impl PartialEq for Watcher {
@@ -137,16 +138,16 @@ impl Hash for Watcher {
     }
 }
 
-/// Something to be called.
+/// A pending callback.
 #[derive(Debug)]
 pub enum Job {
     /// A completion.
     Done {
-        /// Whom to call.
+        /// The function to call.
         call: Call,
         /// The result.
         rc: c_int,
-        /// The record of the reply; empty unless the result is `ZOK`, but for a multi.
+        /// The record of the reply; empty unless the result is `ZOK`, except for a multi.
         body: Vec<u8>,
     },
     /// Watchers.
@@ -157,7 +158,7 @@ pub enum Job {
         state: c_int,
         /// The program's path; empty for an event of the session.
         path: CString,
-        /// Who is told, in this order.
+        /// The watchers to call, in this order.
         watchers: Vec<Watcher>,
     },
 }
@@ -212,7 +213,7 @@ fn complete(chroot: &[u8], call: Call, rc: c_int, body: &[u8]) {
     }
 }
 
-/// Completions with vectors, which are released behind them.
+/// Completions with vectors, which are freed after the call.
 fn complete_vector(call: Call, rc: c_int, reader: &mut Reader<'_>) {
     let data = call.data;
     match call.shape {
@@ -260,7 +261,7 @@ pub fn data_stat<'a>(reader: &mut Reader<'a>) -> Option<(Option<&'a [u8]>, Stat)
     Some((reader.buffer("data").ok()?, memory::stat(reader)?))
 }
 
-/// A path in a reply, as the program knows it.
+/// Reads a path from a reply and strips the chroot.
 pub fn path(chroot: &[u8], reader: &mut Reader<'_>) -> Option<CString> {
     let path = reader.buffer("path").ok()?.unwrap_or(b"");
     CString::new(paths::strip(chroot, path)).ok()

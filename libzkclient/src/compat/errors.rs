@@ -55,6 +55,6 @@ pub fn zerror(code: c_int) -> *const c_char {
     if code <= 0 {
         return text(code).as_ptr();
     }
-    // SAFETY: strerror takes any number and answers with a string of libc's.
+    // SAFETY: strerror takes any number and returns a string that libc owns.
     unsafe { libc::strerror(code) }
 }

@@ -1,6 +1,6 @@
 //! The log: lines as Apache's client writes them, to a callback or to a stream of C's.
 //!
-//! Programs and tests match these lines, so their form is fixed; what is said is ours. No data of
+//! Programs and tests match these lines, so their format is fixed; the texts are ours. No data of
 //! znodes and no secret is ever logged.
 
 use std::ffi::{CString, c_char, c_int, c_uint};
@@ -22,7 +22,7 @@ pub const DEBUG: c_int = 4;
 /// Longest text of a line, in bytes.
 const TEXT_MAX: usize = 4096;
 
-/// What is logged. Programs read it in their macros, and may hold it in their own memory (a COPY
+/// The log level. Programs read it in their macros, and may hold it in their own memory (a COPY
 /// relocation), so it is reached by its name only.
 // SAFETY: the one object of this name in the library; C has it as a plain 4-byte enum.
 #[allow(non_upper_case_globals)]
@@ -70,7 +70,7 @@ pub fn stream() -> *mut libc::FILE {
     unsafe { stderr }
 }
 
-/// A line that waits until no lock is held: callbacks of the log may call the library.
+/// A line that is written once no lock is held, because a log callback may call the library.
 #[derive(Debug)]
 pub struct Line {
     /// See [`ERROR`] and the others.
@@ -79,11 +79,11 @@ pub struct Line {
     pub line: u32,
     /// The function, by its name in C where it has one.
     pub function: &'static str,
-    /// What is said.
+    /// The message.
     pub text: String,
 }
 
-/// Writes lines that have waited.
+/// Writes deferred lines.
 pub fn write_all(callback: Option<LogFn>, lines: Vec<Line>) {
     for line in lines {
         let text = line.text.as_bytes();
@@ -91,7 +91,7 @@ pub fn write_all(callback: Option<LogFn>, lines: Vec<Line>) {
     }
 }
 
-/// Writes a line, whatever the level allows.
+/// Writes a line, regardless of the log level.
 pub fn write(callback: Option<LogFn>, level: c_int, line: c_int, function: &[u8], text: &[u8]) {
     let text = &text[..text.len().min(TEXT_MAX)];
     let mut out = Vec::with_capacity(96 + function.len() + text.len());
@@ -112,7 +112,7 @@ fn write_stream(line: Vec<u8>) {
     if stream.is_null() {
         return;
     }
-    // SAFETY: the stream is open, which is the program's word; the bytes are ours.
+    // SAFETY: the program guarantees that the stream is open; the bytes are ours.
     unsafe { libc::fwrite(line.as_ptr().cast(), 1, line.len(), stream) };
     // SAFETY: as above.
     unsafe { libc::fflush(stream) };
@@ -152,7 +152,7 @@ fn prefix(out: &mut Vec<u8>, level: c_int, line: c_int, function: &[u8]) {
     let _ = write!(out, "@{line}: ");
 }
 
-/// What the library says of its host when a handle is made, one text a line.
+/// The lines about the host that are logged when a handle is created.
 pub fn environment() -> &'static [String] {
     static LINES: OnceLock<Vec<String>> = OnceLock::new();
     LINES.get_or_init(|| {

@@ -1,7 +1,7 @@
-//! The border between C's memory and ours: the only places where pointers of callers are followed.
+//! The boundary between C's memory and ours: the only functions that dereference callers' pointers.
 //!
-//! What goes out and is kept by the caller comes from libc's malloc, each string by itself, because
-//! programs release it with `free`. Null pointers are answered, never followed.
+//! Memory that the caller keeps comes from malloc, each string separately, because programs release
+//! it with `free`. Null pointers are never dereferenced.
 
 use std::ffi::{CStr, c_char, c_int};
 
@@ -14,7 +14,8 @@ pub fn text<'a>(at: *const c_char) -> Option<&'a [u8]> {
     if at.is_null() {
         return None;
     }
-    // SAFETY: not null, and the interface says that strings end with NUL and live during the call.
+    // SAFETY: not null, and the interface requires that strings end with NUL and live during the
+    // call.
     Some(unsafe { CStr::from_ptr(at) }.to_bytes())
 }
 
@@ -23,7 +24,7 @@ pub fn bytes<'a>(at: *const c_char, length: c_int) -> Option<&'a [u8]> {
     if at.is_null() || length < 0 {
         return None;
     }
-    // SAFETY: not null, and the interface says that so many bytes live there during the call.
+    // SAFETY: not null, and the interface requires `length` valid bytes during the call.
     Some(unsafe { std::slice::from_raw_parts(at.cast::<u8>(), length as usize) })
 }
 
@@ -32,21 +33,21 @@ pub fn array<'a, T>(at: *const T, count: c_int) -> Option<&'a [T]> {
     match count {
         0 => Some(&[]),
         count if at.is_null() || count < 0 => None,
-        // SAFETY: not null, and the interface says that so many elements live during the call.
+        // SAFETY: not null, and the interface requires `count` valid elements during the call.
         count => Some(unsafe { std::slice::from_raw_parts(at, count as usize) }),
     }
 }
 
-/// What a pointer of the caller points to; `None` for NULL.
+/// Reads through a pointer of the caller; `None` for NULL.
 pub fn get<T: Copy>(at: *const T) -> Option<T> {
-    // SAFETY: not null, and the interface says that a T lives there.
+    // SAFETY: not null, and the interface requires a valid T there.
     (!at.is_null()).then(|| unsafe { at.read() })
 }
 
-/// Writes where the caller wants it; NULL wants nothing.
+/// Writes through a pointer of the caller, unless it is NULL.
 pub fn put<T>(at: *mut T, value: T) {
     if !at.is_null() {
-        // SAFETY: not null, and the interface says that there is room for a T.
+        // SAFETY: not null, and the interface requires space for a T.
         unsafe { at.write(value) };
     }
 }
@@ -57,8 +58,8 @@ pub fn put_bytes(to: *mut c_char, size: c_int, from: &[u8]) -> usize {
         return 0;
     }
     let count = from.len().min(size as usize);
-    // SAFETY: not null, and the interface says that there is room for `size` bytes, of which no
-    // more are written; `from` is ours and does not overlap it.
+    // SAFETY: not null, and the interface requires space for `size` bytes, of which no more are
+    // written; `from` is ours and does not overlap it.
     unsafe { std::ptr::copy_nonoverlapping(from.as_ptr(), to.cast::<u8>(), count) };
     count
 }
@@ -91,8 +92,7 @@ fn zeroed<T>(count: usize) -> *mut T {
     unsafe { libc::calloc(count, size_of::<T>()) }.cast()
 }
 
-/// The vector of strings that stands next in a reply, in libc's memory. `None` when it does not
-/// decode or there is no memory.
+/// Decodes a vector of strings into libc's memory. `None` if it is malformed or memory runs out.
 pub fn string_vector(reader: &mut Reader<'_>) -> Option<StringVector> {
     let count = reader.count("strings").ok()?.unwrap_or(0);
     if count > reader.rest().len() / 4 {
@@ -123,7 +123,7 @@ pub fn free_strings(vector: &mut StringVector) {
     vector.data = std::ptr::null_mut();
 }
 
-/// The ACL that stands next in a reply, in libc's memory.
+/// Decodes an ACL into libc's memory.
 pub fn acl_vector(reader: &mut Reader<'_>) -> Option<AclVector> {
     let count = reader.count("acl").ok()?.unwrap_or(0);
     if count > reader.rest().len() / 12 {
@@ -161,9 +161,9 @@ pub fn free_acl(vector: &mut AclVector) {
     vector.data = std::ptr::null_mut();
 }
 
-/// Writes the caller's ACL as the protocol has it; NULL is an empty one, which servers refuse.
+/// Encodes the caller's ACL; NULL is an empty one, which servers refuse.
 pub fn encode_acl(acl: *const AclVector, out: &mut Vec<u8>) {
-    // SAFETY: not null when followed, and the interface says that an ACL lives there.
+    // SAFETY: `as_ref` checks for null, and the interface requires a valid ACL there.
     let vector = unsafe { acl.as_ref() };
     let entries = vector.and_then(|v| array(v.data.cast_const(), v.count)).unwrap_or(&[]);
     out.put_int(entries.len() as i32);
@@ -174,7 +174,7 @@ pub fn encode_acl(acl: *const AclVector, out: &mut Vec<u8>) {
     }
 }
 
-/// The stat that stands next in a reply.
+/// Decodes a stat.
 pub fn stat(reader: &mut Reader<'_>) -> Option<Stat> {
     zk_wire::Stat::decode(reader).ok().map(Stat::from)
 }

@@ -1,18 +1,17 @@
 //! The drop-in for Apache's C client: `libzookeeper_mt.so.2` and `libzookeeper_st.so.2`.
 //!
-//! Stands on the same handles as the other APIs of this library. What is Apache's here is what
-//! programs can see: names, layouts, the order of callbacks, what is written when. Its crashes and
-//! hangs are not copied; `docs/DROPIN.md` lists every difference. May follow pointers of callers,
-//! which are the word of the interface; panics end at the border.
+//! Uses the same handles as the other APIs of this library. Everything that programs can observe is
+//! as in Apache's client: names, layouts, the order of callbacks, when outputs are written. Its
+//! crashes and hangs are not copied; `docs/DROPIN.md` lists every difference. This module trusts
+//! callers' pointers as far as the interface requires; panics never unwind into C.
 //!
-//! The library with threads and the one without are the same code; `libzkclient/dropin` says which
-//! one it is when it makes a handle.
+//! The library with threads and the one without are the same code; `libzkclient/dropin` selects one
+//! when it creates a handle.
 #![allow(unsafe_code)]
-// The callers are C: there is nobody to whom `unsafe` would say something.
+// The callers are C programs, to which `unsafe` means nothing.
 #![allow(clippy::not_unsafe_ptr_arg_deref)]
 
-/// Defines functions with names of C. A panic in one of them ends there, with the value in brackets
-/// as its result.
+/// Defines exported C functions. After a panic they return the value in brackets.
 macro_rules! export {
     ($(
         $(#[$meta:meta])*

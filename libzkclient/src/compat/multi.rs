@@ -1,6 +1,6 @@
-//! Multi: operations into a request, and its answer into the caller's results.
+//! Multi: encodes the operations, and decodes the reply into the caller's results.
 //!
-//! The caller's buffers are written when the answer is told and not before, as the interface says.
+//! The caller's buffers are written only when the result is delivered, as the interface requires.
 
 use std::ffi::{c_char, c_int};
 use std::ptr::null_mut;
@@ -36,7 +36,7 @@ pub struct Multi {
     results: *mut ZooOpResult,
 }
 
-/// Writes the request behind `out`. The error is what the call answers.
+/// Appends the request to `out`. The error is the call's return code.
 pub fn encode(
     chroot: &[u8],
     ops: &[ZooOp],
@@ -95,14 +95,14 @@ pub fn is_sequential(mode: c_int) -> bool {
     matches!(mode, 2 | 3 | 6)
 }
 
-/// Writes the results; returns that of the whole.
+/// Writes the results; returns the code of the whole multi.
 pub fn finish(multi: &Multi, chroot: &[u8], rc: c_int, body: &[u8]) -> c_int {
     let filled = match rc {
         rc::OK => fill(multi, chroot, body),
         rc => Some(rc),
     };
     let filled = filled.unwrap_or(rc::MARSHALLING_ERROR);
-    // Without an answer, all of them share the fate of the whole.
+    // Without a valid reply, every operation gets the error of the whole multi.
     if rc != rc::OK || filled == rc::MARSHALLING_ERROR {
         for at in 0..multi.targets.len() {
             refuse(multi, at, filled);
@@ -116,7 +116,7 @@ fn refuse(multi: &Multi, at: usize, err: c_int) {
     memory::put(multi.results.wrapping_add(at), result);
 }
 
-/// The first error that says why, or `ZOK`; `None` when the answer does not decode.
+/// The error of the operation that failed, or `ZOK`; `None` when the answer does not decode.
 fn fill(multi: &Multi, chroot: &[u8], body: &[u8]) -> Option<c_int> {
     let mut reader = Reader::new(body);
     let mut first = rc::OK;

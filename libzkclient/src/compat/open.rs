@@ -1,4 +1,4 @@
-//! What a new handle is made of: settings, servers, and what it says of itself.
+//! The parts of a new handle: settings, servers, and its first log lines.
 
 use std::ffi::{c_int, c_void};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,8 +13,8 @@ use crate::resolver::{self, Server};
 use crate::security::Security;
 use crate::session::{Config, Identity};
 
-/// Most requests without an answer, and most bytes of those that are not sent: Apache's client has
-/// no bound and ends with its memory.
+/// Most outstanding requests, and most bytes of unsent ones. Apache's client has no bound and can
+/// run out of memory.
 const PENDING_MAX: usize = 16 << 20;
 const QUEUED_BYTES_MAX: usize = 1 << 30;
 
@@ -31,9 +31,9 @@ pub struct Settings<'a> {
     pub watcher: Option<WatcherFn>,
     /// The session timeout to ask for, in ms.
     pub timeout_ms: c_int,
-    /// A session to take over.
+    /// A session to resume.
     pub id: Option<ClientId>,
-    /// What watchers are given.
+    /// The context that is passed to watchers.
     pub context: *mut c_void,
     /// `ZOO_READONLY` and others.
     pub flags: c_int,
@@ -45,8 +45,8 @@ pub struct Settings<'a> {
     pub sasl: Option<Parameters>,
 }
 
-/// TLS and SASL. What is wrong with them is logged, and the error is an errno: Apache's library finds
-/// out when it connects.
+/// Opens TLS and SASL. A problem is logged and returned as an errno; Apache's library notices it
+/// only when it connects.
 pub fn security(settings: &Settings<'_>) -> Result<Security, c_int> {
     let tls = settings.tls.map(secure::tls).transpose();
     let sasl = settings.sasl.as_ref().map(secure::sasl).transpose();
@@ -86,7 +86,7 @@ pub fn config(settings: &Settings<'_>) -> Config {
     }
 }
 
-/// Servers as the core wants them, looked up; `None` when there are some and not one was found.
+/// Looks up the servers. Returns `None` if the list is not empty and no name resolves.
 pub fn look_up(servers: Vec<(String, u16)>) -> Option<Vec<Server>> {
     let hosts = servers.into_iter().map(|(host, port)| HostPort { host, port });
     let mut servers: Vec<Server> = hosts.map(Server::new).collect();
@@ -97,7 +97,7 @@ pub fn look_up(servers: Vec<(String, u16)>) -> Option<Vec<Server>> {
     (servers.is_empty() || found).then_some(servers)
 }
 
-/// What a new handle says of its host and of itself.
+/// Logs the host's environment and the settings of a new handle.
 pub fn say_hello(settings: &Settings<'_>, host: &[u8]) {
     if !log::enabled(log::INFO) {
         return;

@@ -1,10 +1,10 @@
 //! Paths and connection strings by the rules of Apache's C client, as bytes.
 //!
-//! They differ from those of the protocol: the client lets pass what its server refuses.
+//! They differ from those of the protocol: the client accepts some paths that its server refuses.
 
 use super::abi::rc;
 
-/// A path as the server knows it: behind the chroot, and checked. `sequential` lets it end with `/`.
+/// Prefixes a path with the chroot and validates it. `sequential` lets it end with `/`.
 pub fn full(chroot: &[u8], path: Option<&[u8]>, sequential: bool) -> Result<Vec<u8>, i32> {
     let path = path.ok_or(rc::BAD_ARGUMENTS)?;
     let mut full = Vec::with_capacity(chroot.len() + path.len() + 1);
@@ -25,7 +25,7 @@ pub fn full(chroot: &[u8], path: Option<&[u8]>, sequential: bool) -> Result<Vec<
     if valid { Ok(full) } else { Err(rc::BAD_ARGUMENTS) }
 }
 
-/// Whether the C client takes a path.
+/// Whether the C client accepts a path.
 pub fn is_valid(path: &[u8]) -> bool {
     let Some(rest) = path.strip_prefix(b"/") else { return false };
     let named = |part: &[u8]| !matches!(part, b"" | b"." | b"..");
@@ -33,7 +33,7 @@ pub fn is_valid(path: &[u8]) -> bool {
     rest.is_empty() || (rest.split(|byte| *byte == b'/').all(named) && rest.iter().all(clean))
 }
 
-/// A path of the server as the program knows it: without the chroot.
+/// Removes the chroot from a path of the server.
 pub fn strip<'a>(chroot: &[u8], path: &'a [u8]) -> &'a [u8] {
     match path.strip_prefix(chroot) {
         _ if chroot.is_empty() => path,
@@ -43,11 +43,11 @@ pub fn strip<'a>(chroot: &[u8], path: &'a [u8]) -> &'a [u8] {
     }
 }
 
-/// A connection string, taken apart: name and port of each server, and the chroot.
+/// A parsed connection string: name and port of each server, and the chroot.
 pub type Servers = (Vec<(String, u16)>, Vec<u8>);
 
-/// Takes `host:port[,host:port...][/chroot]` apart. The port stands behind the last colon and must
-/// be there; empty elements do not count.
+/// Parses `host:port[,host:port...][/chroot]`. The port follows the last colon and is required;
+/// empty elements are ignored.
 pub fn servers(text: &[u8]) -> Option<Servers> {
     if text.is_empty() {
         return None;

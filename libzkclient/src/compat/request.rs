@@ -1,7 +1,6 @@
-//! Arguments of C into requests, and requests on their way.
+//! Builds requests from C arguments, and sends them.
 //!
-//! Everything is checked and copied here, before a call returns; nothing is sent that is wrong by
-//! itself.
+//! All arguments are checked and copied before a call returns; an invalid request is never sent.
 
 use std::ffi::{c_char, c_int, c_void};
 use std::sync::Arc;
@@ -21,7 +20,7 @@ use crate::session::{Extra, WatchWish};
 /// Largest time to live, in ms: 40 bits of the znode's owner hold it.
 const TTL_MAX: i64 = 0xff_ffff_ffff;
 
-/// Where the ensemble keeps its configuration; no chroot goes before it.
+/// Where the ensemble keeps its configuration; the chroot does not apply.
 const CONFIG: &[u8] = b"/zookeeper/config";
 
 /// A request, ready to be sent.
@@ -32,7 +31,7 @@ pub struct Request {
     unwatch: Option<Box<Unwatch>>,
 }
 
-/// The outcome of making one; the error is what the call answers.
+/// A request, or the call's error code.
 pub type Made = Result<Request, c_int>;
 
 impl Request {
@@ -57,13 +56,14 @@ impl Request {
         thread_local! {
             static SLOT: Arc<Slot> = Arc::default();
         }
-        // A thread waits for one answer at a time; at its very end it has no slot any more.
+        // A thread waits for one answer at a time. While it exits, its slot may already be gone.
         let slot = SLOT.try_with(Arc::clone).unwrap_or_default();
         if let Err(rc) = self.send(zoo, Completion::Sync(slot.clone())) {
             return (rc, Vec::new());
         }
         if zoo.in_callback() {
-            // What callbacks send is held back until they end.
+            // Requests from callbacks are held back until the callbacks end, so flush before
+            // waiting.
             zoo.core().flush();
         }
         slot.wait()
@@ -119,7 +119,7 @@ pub fn default_watcher(zoo: &Zoo, watch: c_int) -> Option<Watcher> {
     (watch != 0).then(|| zoo.default_watcher())
 }
 
-/// What is created.
+/// The arguments of a create.
 pub struct Create {
     /// The path.
     pub path: *const c_char,
@@ -175,7 +175,7 @@ pub fn of_path_int(zoo: &Zoo, op: Op, path: *const c_char, number: c_int) -> Mad
     Ok(request)
 }
 
-/// A read that may leave a watch.
+/// A read that may set a watch.
 pub fn read(
     zoo: &Zoo,
     op: Op,
@@ -244,7 +244,7 @@ pub fn multi(
     Ok((Request::new(Op::MULTI, body), multi))
 }
 
-/// Which watches go: of one watcher (`all` is false), or of everybody.
+/// Which watches to remove: those of one watcher, or with `all` of every watcher.
 pub struct Removal {
     /// Of this path.
     pub path: *const c_char,
@@ -252,7 +252,7 @@ pub struct Removal {
     pub kind: c_int,
     /// Of this watcher.
     pub watcher: Option<Watcher>,
-    /// Whether the others go too.
+    /// Whether to remove all watchers.
     pub all: bool,
     /// Whether the server is not asked.
     pub local: bool,
@@ -270,7 +270,7 @@ pub fn remove(zoo: &Zoo, removal: &Removal) -> Result<Option<Request>, c_int> {
     let text = String::from_utf8_lossy(&path).into_owned();
     let watcher = removal.watcher.filter(|_| !removal.all);
     let unwatch = Unwatch { kind: removal.kind, path: text, watcher };
-    // Without a watcher it is the server that knows whether there is one.
+    // Without a watcher, only the server knows whether there is a watch.
     if watcher.is_some() && !zoo.has_watch(&unwatch) {
         return Err(rc::NO_WATCHER);
     }

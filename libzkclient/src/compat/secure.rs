@@ -1,8 +1,8 @@
-//! `zookeeper_init_ssl` and `zookeeper_init_sasl`: what they are given, as settings of the core.
+//! Converts the arguments of `zookeeper_init_ssl` and `zookeeper_init_sasl` into settings.
 //!
-//! Cyrus SASL is not needed: the types of its interface that Apache's header uses are written down
-//! here, and the mechanisms are our own. The program's callbacks are called once, in the thread that
-//! makes the handle, which keeps what they have said.
+//! Cyrus SASL is not needed: the types of its interface that Apache's header uses are declared
+//! here, and the mechanisms are our own. The program's callbacks are called once, in the thread
+//! that creates the handle, and their results are stored.
 
 use std::ffi::{c_char, c_int, c_uint, c_ulong, c_void};
 use std::io::Read;
@@ -28,7 +28,7 @@ const FAIL: c_int = -1;
 /// `SASL_BADPARAM`.
 const BAD_PARAMETER: c_int = -7;
 
-/// Most callbacks of an array without an end.
+/// Most callbacks that are read, in case the array has no terminator.
 const CALLBACKS_MAX: usize = 64;
 /// Longest password, and longest content of its file, in bytes (Apache's).
 const PASSWORD_BYTES_MAX: usize = 1023;
@@ -37,7 +37,7 @@ const PASSWORD_BYTES_MAX: usize = 1023;
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct Callback {
-    /// What it answers; 0 ends the array.
+    /// The `SASL_CB_*` id; 0 ends the array.
     pub id: c_ulong,
     /// The function, whose type depends on `id`.
     pub function: *const c_void,
@@ -63,7 +63,7 @@ pub struct Parameters {
     pub host: *const c_char,
     /// Mechanisms, with blanks or commas between them.
     pub mechanisms: *const c_char,
-    /// Who the client is.
+    /// The callbacks that supply the credentials.
     pub callbacks: *const Callback,
 }
 
@@ -81,7 +81,7 @@ pub struct PasswordSource {
     pub file: *const c_char,
     /// For the callback.
     pub context: *mut c_void,
-    /// Makes the password of the file's content; NULL when its first line is the password.
+    /// Derives the password from the file's content; NULL when its first line is the password.
     pub decrypt: Option<Decrypt>,
 }
 
@@ -143,7 +143,7 @@ fn find(callbacks: *const Callback, id: c_ulong) -> Option<Callback> {
 
 fn ask_text(callbacks: *const Callback, id: c_ulong) -> Option<String> {
     let one = find(callbacks, id)?;
-    // SAFETY: the interface of Cyrus SASL says that a callback of this id is of this type.
+    // SAFETY: the interface of Cyrus SASL defines this type for a callback of this id.
     let function: GetText = unsafe { std::mem::transmute(one.function) };
     let (mut text, mut length) = (std::ptr::null(), 0);
     if function(one.context, id as c_int, &mut text, &mut length) != OK {
@@ -168,7 +168,7 @@ fn ask_password(callbacks: *const Callback) -> Option<String> {
 }
 
 /// What [`make_callbacks`] allocates: `free` of the program releases all of it, because the array
-/// that the program knows stands first and everything else is in the same block.
+/// that the program knows comes first and everything else is in the same block.
 #[repr(C)]
 struct Block {
     callbacks: [Callback; 5],
@@ -297,7 +297,7 @@ fn ask_terminal() -> Option<Vec<u8>> {
     unsafe extern "C" {
         fn getpass(prompt: *const c_char) -> *mut c_char;
     }
-    // SAFETY: libc's; the prompt is a string, and the answer is copied before anybody calls again.
+    // SAFETY: libc's; the prompt is a string, and the answer is copied before the next call.
     let answer = unsafe { getpass(c"Password: ".as_ptr()) };
     memory::text(answer).map(<[u8]>::to_vec)
 }

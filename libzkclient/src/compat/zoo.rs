@@ -1,8 +1,8 @@
-//! `zhandle_t`: one handle of the core with what Apache's client keeps beside it.
+//! `zhandle_t`: a handle of this library, plus the state that Apache's API needs.
 //!
 //! With threads, the reactor and the callbacks of the process serve all handles; without them, each
-//! handle has a reactor of its own that the program turns. Nothing here is locked while the program
-//! is called.
+//! handle has a reactor of its own that the program drives. No lock is held while the program is
+//! called.
 
 use std::collections::VecDeque;
 use std::ffi::{CString, c_char, c_int, c_void};
@@ -24,24 +24,25 @@ use crate::sync::{Mutex, MutexGuard};
 use crate::watches::WatchKind;
 use crate::worker::Lease;
 
-/// Longest wait for the server's goodbye, in ms: Apache's 3000 to send it and 1500 for the answer.
+/// Longest wait for the server to confirm a close, in ms: Apache's 3000 to send it and 1500 for the
+/// answer.
 const CLOSE_WAIT_MS: u64 = 4500;
 
-/// How often this process is a fork: a handle of a parent is dead in its child.
+/// The number of forks that led to this process: a parent's handle is unusable in the child.
 static FORKS: AtomicU32 = AtomicU32::new(0);
 
 extern "C" fn forked() {
     FORKS.fetch_add(1, Ordering::Relaxed);
 }
 
-/// The watcher of who gave none.
+/// The default watcher if the program gives none.
 pub extern "C" fn nobody(_: *const Zoo, _: c_int, _: c_int, _: *const c_char, _: *mut c_void) {}
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Who carries the bytes and calls back.
+/// What runs the I/O and the callbacks.
 enum Engine {
     /// Threads of the library.
     Threads { lane: Arc<Lane>, _lease: Lease },
@@ -54,13 +55,13 @@ struct Loop {
     jobs: Mutex<VecDeque<Job>>,
     /// Whether callbacks are running further down on the stack.
     running: Arc<AtomicBool>,
-    /// Whether the last turn brought anything, and whether it lost the connection.
+    /// Whether the last turn produced callbacks, and whether it lost the connection.
     came: AtomicBool,
     lost: AtomicBool,
     ended: AtomicBool,
 }
 
-/// `clientid_t`, in a place that stays.
+/// `clientid_t`, at a stable address.
 #[repr(C)]
 #[derive(Default)]
 struct IdCell {
@@ -109,7 +110,7 @@ pub struct Zoo {
     context: AtomicPtr<c_void>,
     log: Mutex<Option<LogFn>>,
     closing: AtomicBool,
-    /// Who waits for the end of a close.
+    /// The caller that waits for the close to finish.
     end: Mutex<Option<Arc<Slot>>>,
     forks: u32,
 }
@@ -143,7 +144,7 @@ impl Zoo {
         });
         let port = zoo.port();
         let core = Handle::prepare(shared, open::config(settings), servers, true, security, port);
-        // A new cell takes its first value.
+        // Cannot fail: the cell is new.
         let _ = zoo.core.set(core.clone());
         core.begin();
         Ok(zoo)
@@ -164,14 +165,14 @@ impl Zoo {
         if at.is_null() {
             return None;
         }
-        // SAFETY: the pointer is from `zookeeper_init` and not closed, which is the interface's
-        // word; a close that comes meanwhile drops one count of two.
+        // SAFETY: the interface requires a pointer from `zookeeper_init` that is not closed; a
+        // concurrent close drops only one of the two counts.
         unsafe { Arc::increment_strong_count(at) };
         // SAFETY: the count above is the one that is taken here.
         Some(unsafe { Arc::from_raw(at) })
     }
 
-    /// Gives the program's count back.
+    /// Drops the program's reference.
     fn release(at: *const Zoo) {
         // SAFETY: the count is the one that `zookeeper_init` handed out, given back once: `closing`
         // lets only one close come here.
@@ -198,17 +199,17 @@ impl Zoo {
         *locked(&self.log) = log;
     }
 
-    /// The default watcher, with the context of now.
+    /// The default watcher, with the current context.
     pub fn default_watcher(&self) -> Watcher {
         Watcher { function: *locked(&self.watcher), context: self.context() }
     }
 
-    /// Another default watcher; returns the old one.
+    /// Replaces the default watcher; returns the old one.
     pub fn set_watcher(&self, watcher: WatcherFn) -> WatcherFn {
         std::mem::replace(&mut *locked(&self.watcher), watcher)
     }
 
-    /// What watchers are given.
+    /// The context that is passed to watchers.
     pub fn context(&self) -> *mut c_void {
         self.context.load(Ordering::Acquire)
     }
@@ -239,7 +240,7 @@ impl Zoo {
         }
     }
 
-    /// The session's id and password, in a place that stays as long as the handle.
+    /// The session's id and password, at an address that is valid as long as the handle.
     pub fn client_id(&self) -> *const ClientId {
         if !self.is_foreign() {
             let identity = self.core().with(|session| session.identity().clone());
@@ -251,7 +252,7 @@ impl Zoo {
         std::ptr::from_ref(&self.id).cast()
     }
 
-    /// Another list of servers.
+    /// Replaces the list of servers.
     pub fn set_servers(&self, text: &[u8]) -> c_int {
         if text.contains(&b'/') {
             return rc::BAD_ARGUMENTS;
@@ -290,7 +291,7 @@ impl Zoo {
         log::write_all(self.log(), vec![Line { level, line, function, text }]);
     }
 
-    /// Takes what the core has to tell: waiting callers are told at once, callbacks later.
+    /// Delivers outcomes: wakes blocking callers at once, and queues callbacks.
     fn deliver(self: &Arc<Zoo>, bytes: &[u8], outcomes: &mut Vec<Outcome<Done, Watcher>>) {
         let mut jobs = Vec::new();
         let mut closed = false;
@@ -380,7 +381,7 @@ impl Zoo {
         self.say(level, line!(), "check_events", text);
     }
 
-    /// Calls a completion without an answer of the server, behind what is due.
+    /// Queues a completion that needs no reply from the server.
     pub fn call_later(self: &Arc<Zoo>, shape: Shape, data: *const c_void) {
         let job = Job::Done { call: Call { shape, data }, rc: rc::OK, body: Vec::new() };
         match &self.engine {
@@ -412,7 +413,7 @@ impl Zoo {
                 drop(self);
                 slot.set(rc::OK, &[]);
             }
-            // It was closed in a callback: nobody waits, and the program's count is ours.
+            // Closed in a callback: no caller waits, so drop the program's reference here.
             None => Zoo::release(Arc::as_ptr(&self)),
         }
     }
@@ -448,16 +449,16 @@ impl Zoo {
         rc::OK
     }
 
-    /// Tells everybody who waits that it is over, and the server.
+    /// Fails all outstanding requests and closes the session.
     fn end_session(&self) {
         self.core().change(|now_ms, session| {
             session.abandon(&Error::Closing);
-            // Only one close comes here, so the session takes it.
+            // Cannot fail: only one close gets here.
             let _ = session.close(now_ms, CLOSE_WAIT_MS, None);
         });
     }
 
-    /// Ends a handle without threads; callbacks that are due are called first.
+    /// Ends a handle without threads; pending callbacks are called first.
     fn end_loop(&self) {
         let Engine::Loop(turn) = &self.engine else { return };
         self.end_session();
@@ -472,7 +473,7 @@ impl Zoo {
         Zoo::release(self);
     }
 
-    /// Calls what is due, in the program's loop.
+    /// Runs the pending callbacks, in the program's loop.
     fn drain(&self, turn: &Loop) {
         if turn.running.swap(true, Ordering::Relaxed) {
             return;
@@ -486,8 +487,8 @@ impl Zoo {
         self.core().flush();
     }
 
-    /// A round of a handle without threads: its descriptor, when the next round is due in ms, and
-    /// what came of this one. `None` for a handle with threads, whose rounds are not the program's.
+    /// Runs one round of a handle without threads. Returns its descriptor, the ms until the next
+    /// round, and the result code; `None` for a handle with threads.
     pub fn turn(&self) -> Option<(c_int, u64, c_int)> {
         let Engine::Loop(turn) = &self.engine else { return None };
         turn.came.store(false, Ordering::Relaxed);
@@ -497,7 +498,7 @@ impl Zoo {
         drop(reactor);
         self.drain(turn);
         if self.closing.load(Ordering::Acquire) && !turn.ended.load(Ordering::Relaxed) {
-            // A callback has closed the handle; what called it is the last user.
+            // A callback has closed the handle, so this call is its last user.
             self.end_loop();
             return Some((-1, 0, rc::OK));
         }

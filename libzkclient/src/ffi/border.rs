@@ -1,4 +1,4 @@
-//! What every function of the C API does first: catch panics, look at pointers.
+//! The entry checks of every function of the C API: catching panics, validating pointers.
 
 use std::ffi::{CStr, c_char, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -6,8 +6,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use super::codes::ZKC_SYSTEM_ERROR;
 use crate::error::{Error, Result};
 
-/// Runs the inside of a function. A panic is a bug of ours: it is told in the log and to the
-/// caller, and the program goes on.
+/// Runs the body of a function. A panic is a bug of the library: it is logged and returned as an
+/// error, and the program continues.
 pub(super) fn border(inside: impl FnOnce() -> i32) -> i32 {
     catch_unwind(AssertUnwindSafe(inside)).unwrap_or_else(|_| {
         log::error!("c api: a call has panicked; this is a bug of the library");
@@ -15,7 +15,7 @@ pub(super) fn border(inside: impl FnOnce() -> i32) -> i32 {
     })
 }
 
-/// A C string that must be there and be UTF-8.
+/// A C string that must be UTF-8 and not NULL.
 ///
 /// # Safety
 /// `text` is NULL or ends with a NUL and lives for `'a`.
@@ -65,10 +65,10 @@ pub(super) unsafe fn bytes<'a>(
     Ok(Some(unsafe { std::slice::from_raw_parts(data.cast(), length) }))
 }
 
-/// An array of `count` things; NULL only when there is none.
+/// An array of `count` elements; NULL only if `count` is 0.
 ///
 /// # Safety
-/// `list` is NULL or points to `count` initialised things that live for `'a`.
+/// `list` is NULL or points to `count` initialised elements that live for `'a`.
 pub(super) unsafe fn list<'a, T>(
     name: &'static str,
     list: *const T,
@@ -84,11 +84,11 @@ pub(super) unsafe fn list<'a, T>(
     Ok(unsafe { std::slice::from_raw_parts(list, count) })
 }
 
-/// A struct that begins with its own size, as older callers filled it: what they did not know is
-/// as in `default`.
+/// Reads a struct that begins with its own size. Members that an older caller does not have are
+/// taken from `default`.
 ///
 /// # Safety
-/// `given` is NULL or points to as many bytes as its first member says.
+/// `given` is NULL or points to as many bytes as its first member gives.
 pub(super) unsafe fn sized<T: Copy>(name: &'static str, given: *const T, default: T) -> Result<T> {
     if given.is_null() {
         return Ok(default);
@@ -109,15 +109,15 @@ pub(super) unsafe fn sized<T: Copy>(name: &'static str, given: *const T, default
     Ok(value)
 }
 
-/// Data of the caller's that is handed back in callbacks, and dropped once by the caller's own
-/// function when no callback can need it any more.
+/// User data that is passed to callbacks, and dropped once by the caller's own function when no
+/// callback can need it any more.
 pub(super) struct UserData {
     data: *mut c_void,
     drop: Option<unsafe extern "C" fn(*mut c_void)>,
 }
 
-// SAFETY: the header says that callbacks and the drop function run on another thread, and that the
-// data must bear that.
+// SAFETY: the header documents that callbacks and the drop function run on another thread, and that
+// the data must allow that.
 unsafe impl Send for UserData {}
 // SAFETY: as above; callbacks of one handle run one at a time.
 unsafe impl Sync for UserData {}

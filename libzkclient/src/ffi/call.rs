@@ -12,12 +12,13 @@ use crate::error::{Error, Result};
 use crate::session::Ticket;
 use crate::state::{State, WatchEvent};
 
-/// Gets the result of a call, exactly once. The result is borrowed. Runs where watchers run.
+/// Callback for the result of a call, called exactly once. The result is borrowed. Runs on the same
+/// thread as watchers.
 pub type zkc_completion_fn =
     Option<unsafe extern "C" fn(result: *const zkc_result_t, user_data: *mut c_void)>;
 
-/// How a call is made. NULL in its place: blocking, with the handle's time limit, without a watch.
-/// Fill it with `zkc_call_init` first.
+/// How a call is made. NULL means blocking, with the handle's time limit, without a watch. Fill it
+/// with `zkc_call_init` first.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct zkc_call_t {
@@ -25,18 +26,18 @@ pub struct zkc_call_t {
     pub size: usize,
     /// How long to wait for the answer, in ms; 0 for the handle's `call_timeout_ms`.
     pub timeout_ms: u64,
-    /// Who gets the result. NULL makes the call blocking.
+    /// Callback for the result. NULL makes the call blocking.
     pub completion: zkc_completion_fn,
     /// For the completion.
     pub user_data: *mut c_void,
-    /// Frees `user_data` behind the completion, or at once when the call returns an error: whatever
-    /// happens, it is called once.
+    /// Frees `user_data` after the completion, or at once if the call returns an error. Always
+    /// called exactly once.
     pub drop: zkc_drop_fn,
-    /// Leaves a watch with this watcher, where the call can: exists, get, children, add_watch.
+    /// Sets a watch with this watcher. Only for exists, get, children and add_watch.
     pub watcher: zkc_watcher_fn,
     /// For the watcher.
     pub watcher_data: *mut c_void,
-    /// Frees `watcher_data` when the watch is gone or was never left: whatever happens, it is called
+    /// Frees `watcher_data` when the watch is gone, or if it was never set. Always called exactly
     /// once.
     pub watcher_drop: zkc_drop_fn,
     /// Where the number of the call is written for `zkc_cancel`; may be NULL.
@@ -59,8 +60,8 @@ impl zkc_call_t {
     }
 }
 
-/// Fills a `zkc_call_t` with what NULL would mean. Give `sizeof(zkc_call_t)`, so that a library
-/// that is newer than the program writes no more than the program has.
+/// Fills a `zkc_call_t` with the defaults. Give `sizeof(zkc_call_t)`, so that a library that is
+/// newer than the program writes no more than the program has.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_call_init(call: *mut zkc_call_t, size: usize) -> i32 {
     // SAFETY: the header's promise.
@@ -76,7 +77,7 @@ pub(super) unsafe fn fill<T: Copy>(to: *mut T, size: usize, value: T) -> i32 {
         return super::codes::ZKC_BAD_ARGUMENTS;
     }
     let known = size.min(size_of::<T>());
-    // SAFETY: as promised by the caller; what a newer program has beyond is zeroed.
+    // SAFETY: as promised by the caller; the extra members of a newer program are zeroed.
     unsafe {
         std::ptr::write_bytes(to.cast::<u8>(), 0, size);
         std::ptr::copy_nonoverlapping((&raw const value).cast::<u8>(), to.cast::<u8>(), known);
@@ -85,7 +86,7 @@ pub(super) unsafe fn fill<T: Copy>(to: *mut T, size: usize, value: T) -> i32 {
     super::codes::ZKC_OK
 }
 
-/// A watcher of C's as one of ours.
+/// Wraps a C watcher.
 pub(super) fn watcher(
     told: unsafe extern "C" fn(*const zkc_event_t, *mut c_void),
     data: UserData,
@@ -110,10 +111,10 @@ pub(super) fn watcher(
     })
 }
 
-/// Makes a call as `how` says.
+/// Makes a call with the options in `how`.
 ///
 /// # Safety
-/// `how` and `out` are as the header says.
+/// `how` and `out` are as the header requires.
 pub(super) unsafe fn make<'a, R: 'static, E: Encode>(
     handle: *mut zkc_client_t,
     how: *const zkc_call_t,
@@ -128,7 +129,8 @@ pub(super) unsafe fn make<'a, R: 'static, E: Encode>(
         }
         // SAFETY: as promised by the caller.
         let made = unsafe { sized("call", how, zkc_call_t::blank()) }.and_then(|how| {
-            // Taken before anything can fail: what is the library's is dropped by it.
+            // Take ownership before anything can fail, so that the user data is dropped on errors
+            // too.
             let owned = Owned::of(&how);
             let entry = registry::get(handle)?;
             let call = call(&entry, how.watcher.is_some())?;
@@ -145,7 +147,7 @@ pub(super) unsafe fn make<'a, R: 'static, E: Encode>(
     })
 }
 
-/// What a caller has handed over with a call.
+/// The user data that a call takes ownership of.
 pub(super) struct Owned {
     pub(super) completion: UserData,
     watcher: UserData,
@@ -161,7 +163,7 @@ impl Owned {
 }
 
 /// # Safety
-/// The pointers in `how` are as the header says.
+/// The pointers in `how` are as the header requires.
 unsafe fn start_or_run<R: 'static, E: Encode>(
     entry: &Entry,
     how: &zkc_call_t,
@@ -191,7 +193,7 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
     let data = owned.completion;
     let Ticket(number) = client.start_with(call, watcher, timeout_ms, move |done| {
         let result = zkc_result_t::of(done, result);
-        // SAFETY: the caller's function, with the caller's data, which is dropped behind it.
+        // SAFETY: the caller's function, with the caller's data, which is dropped afterwards.
         unsafe { completion(&result, data.get()) };
     })?;
     if !how.ticket.is_null() {
@@ -201,8 +203,8 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
     Ok(None)
 }
 
-/// Gives a call up: its completion is called with `ZKC_OPERATION_TIMEOUT`, unless the answer was
-/// quicker, which `ZKC_NOTHING` says.
+/// Cancels a call: its completion is called with `ZKC_OPERATION_TIMEOUT`. Returns `ZKC_NOTHING` if
+/// the reply arrived first.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cancel(client: *mut zkc_client_t, ticket: u64) -> i32 {
     border(|| match registry::get(client).and_then(|entry| entry.client.cancel(Ticket(ticket))) {

@@ -1,4 +1,4 @@
-//! Opening, looking at, driving and closing handles.
+//! Opening, inspecting, driving and closing handles.
 
 use std::ffi::{c_char, c_void};
 use std::sync::Arc;
@@ -18,18 +18,18 @@ use crate::session::Identity;
 use crate::state::State;
 use crate::sync::Mutex;
 
-/// A server that has lost the others will do, for reads.
+/// Accept a read-only server, which has lost its quorum.
 pub const ZKC_OPEN_READ_ONLY: u32 = 1;
-/// A session that has expired is made anew, with its watches and identities but without its
-/// ephemerals; the watcher is told of both.
+/// Replace an expired session by a new one, with its watches and identities but without its
+/// ephemerals. The watcher gets both state changes.
 pub const ZKC_OPEN_RECREATE: u32 = 2;
-/// The servers are tried in the order in which they are written, not in one by chance.
+/// Try the servers in the order given, not in random order.
 pub const ZKC_OPEN_IN_ORDER: u32 = 4;
 /// The caller's own loop drives the handle: `zkc_fd`, `zkc_wait_ms`, `zkc_process`. No thread is
 /// started for it, and blocking calls are refused.
 pub const ZKC_OPEN_LOOP: u32 = 8;
-/// With TLS: the name in a server's certificate need not be the one in `servers`. Everybody with a
-/// certificate of the same authority can then pass for a server.
+/// With TLS: the name in a server's certificate need not be the one in `servers`. Any holder of a
+/// certificate of the same authority can then impersonate a server.
 pub const ZKC_OPEN_ANY_NAME: u32 = 16;
 
 /// How a handle behaves. Fill it with `zkc_options_init` first. Everything in it is copied.
@@ -40,22 +40,22 @@ pub struct zkc_options_t {
     pub size: usize,
     /// `host[:port][,host[:port]...][/chroot]`; NULL for `localhost:2181`.
     pub servers: *const c_char,
-    /// The session timeout to ask for, in ms; at least 1, usually 30000. The server may grant
+    /// The session timeout to ask for, in ms; at least 1, by default 30000. The server may grant
     /// another.
     pub session_timeout_ms: i32,
-    /// `ZKC_OPEN_*`, added.
+    /// `ZKC_OPEN_*`, combined with `|`.
     pub flags: u32,
-    /// How long a call waits for its answer, in ms; 0 for as long as it takes. Usually 30000.
+    /// How long a call waits for its answer, in ms; 0 for no limit. Default: 30000.
     pub call_timeout_ms: u64,
-    /// Most calls without an answer; more get `ZKC_THROTTLED`. 0 for the usual number (1048576).
+    /// Most calls that may wait for a reply; more get `ZKC_THROTTLED`. 0 for the default (1048576).
     pub pending_max: u64,
-    /// Most bytes of calls that are not sent yet. 0 for the usual number (256 MiB).
+    /// Most bytes of calls that are not sent yet. 0 for the default (256 MiB).
     pub queued_bytes_max: u64,
-    /// A session to go on with, from `zkc_session`; 0 for a new one.
+    /// A session to resume, from `zkc_session`; 0 for a new one.
     pub session_id: i64,
     /// Its password.
     pub session_password: [u8; 16],
-    /// Is told of the session's states; may be NULL.
+    /// Callback for changes of the session's state; may be NULL.
     pub watcher: zkc_watcher_fn,
     /// For the watcher.
     pub user_data: *mut c_void,
@@ -67,9 +67,9 @@ pub struct zkc_options_t {
     pub tls_ca: *const c_char,
     /// The client's own certificate and those of its issuers; NULL for none.
     pub tls_certificate: *const c_char,
-    /// The certificate's private key; NULL when it stands in `tls_certificate`.
+    /// The certificate's private key; NULL if it is in `tls_certificate`.
     pub tls_key: *const c_char,
-    /// The password of the private key, itself and not a file; NULL for none.
+    /// The password of the private key (not a file name); NULL for none.
     pub tls_password: *const c_char,
     /// The password of `tls_ca`, for PKCS#12 and JKS; NULL for none.
     pub tls_ca_password: *const c_char,
@@ -116,7 +116,7 @@ impl zkc_options_t {
     }
 }
 
-/// Fills a `zkc_options_t` with the usual values. Give `sizeof(zkc_options_t)`.
+/// Fills a `zkc_options_t` with the defaults. Give `sizeof(zkc_options_t)`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_options_init(options: *mut zkc_options_t, size: usize) -> i32 {
     // SAFETY: the header's promise.
@@ -124,7 +124,7 @@ pub unsafe extern "C" fn zkc_options_init(options: *mut zkc_options_t, size: usi
 }
 
 /// # Safety
-/// The pointers in `options` are as the header says.
+/// The pointers in `options` are as the header requires.
 unsafe fn settings(options: &zkc_options_t) -> Result<Settings> {
     const KNOWN: u32 = ZKC_OPEN_READ_ONLY
         | ZKC_OPEN_RECREATE
@@ -165,7 +165,7 @@ unsafe fn settings(options: &zkc_options_t) -> Result<Settings> {
 }
 
 /// # Safety
-/// As the header says.
+/// As the header requires.
 unsafe fn open(
     options: *const zkc_options_t,
     out: *mut *mut zkc_client_t,
@@ -177,7 +177,8 @@ unsafe fn open(
     }
     // SAFETY: as promised by the caller.
     let options = unsafe { sized("options", options, zkc_options_t::blank()) }?;
-    // Taken before anything else can fail: the library drops the data also when opening fails.
+    // Take ownership before anything else can fail: the library drops the data also when opening
+    // fails.
     let data = UserData::new(options.user_data, options.drop);
     if out.is_null() {
         return Err(Error::argument("out", "NULL"));
@@ -191,7 +192,7 @@ unsafe fn open(
         let client = behind.lock().ok().and_then(|client| client.clone());
         client.map_or(State::NotConnected, |client| client.state())
     };
-    // Without a watcher the data are kept all the same, until the handle is gone.
+    // Without a watcher the data is still kept until the handle is gone.
     settings.watcher = Some(match options.watcher {
         Some(told) => watcher(told, data, state),
         None => Watcher::new(move |_| {
@@ -233,8 +234,8 @@ fn code(result: Result<()>) -> i32 {
 }
 
 /// Opens a handle without waiting for a server: calls may be made at once. `options` may be NULL.
-/// Writes the handle to `out`, which must not be NULL; NULL on an error: `ZKC_BAD_ARGUMENTS` for
-/// options that are wrong, `ZKC_SYSTEM_ERROR` when threads or descriptors are missing.
+/// Writes the handle to `out`, which must not be NULL; on an error it writes NULL and returns
+/// `ZKC_BAD_ARGUMENTS` for invalid options, `ZKC_SYSTEM_ERROR` when threads or descriptors run out.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_open(
     options: *const zkc_options_t,
@@ -244,9 +245,9 @@ pub unsafe extern "C" fn zkc_open(
     border(|| code(unsafe { open(options, out, false) }))
 }
 
-/// As `zkc_open`, and waits until the session stands, for at most the call timeout:
-/// `ZKC_OPERATION_TIMEOUT` when it does not, `ZKC_SESSION_EXPIRED` when the one to go on with is
-/// over.
+/// Like `zkc_open`, and waits until the session is established, for at most the call timeout.
+/// Returns `ZKC_OPERATION_TIMEOUT` on timeout, and `ZKC_SESSION_EXPIRED` if the session to resume
+/// has expired.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_connect(
     options: *const zkc_options_t,
@@ -256,10 +257,10 @@ pub unsafe extern "C" fn zkc_connect(
     border(|| code(unsafe { open(options, out, true) }))
 }
 
-/// Ends the session and the handle: ephemerals and watches go. Calls before it are answered first;
-/// every completion has run when it returns, unless it is called in a callback, which it does not
-/// wait for. Waits at most three seconds for the server. A handle that is closed gives
-/// `ZKC_CLOSING`. In a forked child the parent's session goes on, and `ZKC_API_ERROR` says so.
+/// Ends the session and closes the handle, which removes ephemerals and watches. Earlier calls are
+/// answered first. Every completion has run when it returns, except inside a callback, where it
+/// does not wait. Waits at most three seconds for the server. Returns `ZKC_CLOSING` for a closed
+/// handle. In a forked child it returns `ZKC_API_ERROR` and leaves the parent's session open.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_close(client: *mut zkc_client_t) -> i32 {
     border(|| match registry::remove(client) {
@@ -271,7 +272,7 @@ pub unsafe extern "C" fn zkc_close(client: *mut zkc_client_t) -> i32 {
 fn close(entry: &Entry) -> Result<()> {
     let Some(driver) = &entry.driver else { return entry.client.close() };
     entry.client.start_close(|| ())?;
-    // Inside one of its callbacks the driver is at work, and does the rest itself.
+    // Inside a callback the driver is already running, and finishes the close itself.
     let Ok(mut driver) = driver.try_lock() else { return Ok(()) };
     while entry.client.state() != State::Closed {
         driver.process(crate::client::CLOSE_WAIT_MS)?;
@@ -295,14 +296,14 @@ pub unsafe extern "C" fn zkc_state(client: *const zkc_client_t) -> i32 {
     })
 }
 
-/// Waits until the session stands, for at most so many ms (0: as long as it takes).
+/// Waits until the session is established, for at most `wait_ms` (0: no limit).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_wait_connected(client: *mut zkc_client_t, wait_ms: u64) -> i32 {
     on(client, |entry| code(entry.client.wait_connected(wait_ms)))
 }
 
-/// The session: its id (0 before there is one), password and granted timeout in ms, for another
-/// handle to go on with. Each of the three may be NULL; `password` is 16 bytes.
+/// The session: its id (0 before there is one), password and granted timeout in ms, so that another
+/// handle can resume it. Each of the three may be NULL; `password` is 16 bytes.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_session(
     client: *const zkc_client_t,
@@ -351,8 +352,8 @@ pub unsafe extern "C" fn zkc_server(
     })
 }
 
-/// Takes another list of servers, without a chroot. The handle moves with the probability that
-/// balances the servers; the session goes on.
+/// Replaces the list of servers; `servers` must have no chroot. The session moves to another server
+/// with the probability that keeps the load balanced.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_set_servers(client: *mut zkc_client_t, servers: *const c_char) -> i32 {
     on(client, |entry| {
@@ -362,7 +363,7 @@ pub unsafe extern "C" fn zkc_set_servers(client: *mut zkc_client_t, servers: *co
     })
 }
 
-/// Calls without an answer.
+/// The number of calls that wait for a reply.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_outstanding(client: *const zkc_client_t) -> u64 {
     registry::get(client).map_or(0, |entry| entry.client.outstanding() as u64)
@@ -373,7 +374,7 @@ fn driven(client: *const zkc_client_t, then: impl FnOnce(&mut Driver) -> i32) ->
         None => ZKC_INVALID_STATE,
         Some(driver) => match driver.try_lock() {
             Ok(mut driver) => then(&mut driver),
-            // Inside one of its callbacks, or another thread is at it.
+            // Called inside a callback, or another thread is driving the handle.
             Err(_) => super::codes::ZKC_API_ERROR,
         },
     })
@@ -393,8 +394,8 @@ pub unsafe extern "C" fn zkc_fd(client: *const zkc_client_t, fd: *mut i32) -> i3
     })
 }
 
-/// With `ZKC_OPEN_LOOP`: in how many ms `zkc_process` is due although the descriptor says nothing;
-/// -1 for never. Ask again after every `zkc_process`.
+/// With `ZKC_OPEN_LOOP`: the ms after which `zkc_process` must be called even if the descriptor is
+/// not readable; -1 for never. Ask again after every `zkc_process`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_wait_ms(client: *mut zkc_client_t, wait_ms: *mut i64) -> i32 {
     driven(client, |driver| {
@@ -408,8 +409,8 @@ pub unsafe extern "C" fn zkc_wait_ms(client: *mut zkc_client_t, wait_ms: *mut i6
     })
 }
 
-/// With `ZKC_OPEN_LOOP`: does what is due and runs callbacks in this thread. Waits at most
-/// `wait_ms` for something to do; 0 when the caller's loop has waited. Not inside a callback.
+/// With `ZKC_OPEN_LOOP`: does the pending work and runs callbacks in this thread. Waits at most
+/// `wait_ms` for work; pass 0 if the caller's loop has waited. Not allowed inside a callback.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_process(client: *mut zkc_client_t, wait_ms: u64) -> i32 {
     driven(client, |driver| code(driver.process(wait_ms)))

@@ -1,12 +1,12 @@
-//! The numbers of the C API.
+//! The result codes of the C API.
 
 use std::ffi::{CStr, c_char};
 
-/// Done.
+/// Success.
 pub const ZKC_OK: i32 = 0;
 /// The operating system or the library itself failed.
 pub const ZKC_SYSTEM_ERROR: i32 = -1;
-/// A reply that was none; in a multi: behind the operation that failed.
+/// Invalid reply. In a multi: not executed, because an earlier operation failed.
 pub const ZKC_RUNTIME_INCONSISTENCY: i32 = -2;
 /// From a server only.
 pub const ZKC_DATA_INCONSISTENCY: i32 = -3;
@@ -20,7 +20,7 @@ pub const ZKC_UNIMPLEMENTED: i32 = -6;
 pub const ZKC_OPERATION_TIMEOUT: i32 = -7;
 /// An argument is NULL, too long, unknown or otherwise wrong.
 pub const ZKC_BAD_ARGUMENTS: i32 = -8;
-/// The handle cannot do this: it is driven by a loop, or is not.
+/// The call needs a handle opened with `ZKC_OPEN_LOOP`, or another logger is already set.
 pub const ZKC_INVALID_STATE: i32 = -9;
 /// No quorum of the new configuration is connected.
 pub const ZKC_NEW_CONFIG_NO_QUORUM: i32 = -13;
@@ -50,7 +50,7 @@ pub const ZKC_INVALID_ACL: i32 = -114;
 pub const ZKC_AUTH_FAILED: i32 = -115;
 /// The handle is closed, or was closed before the answer came.
 pub const ZKC_CLOSING: i32 = -116;
-/// There was nothing: a lock that is taken, a queue that is empty.
+/// The wait timed out (the lock is taken, the queue is empty), or there is nothing to return.
 pub const ZKC_NOTHING: i32 = -117;
 /// The session has moved to another connection.
 pub const ZKC_SESSION_MOVED: i32 = -118;
@@ -64,11 +64,11 @@ pub const ZKC_NO_WATCHER: i32 = -121;
 pub const ZKC_REQUEST_TIMEOUT: i32 = -122;
 /// Reconfiguration is disabled on the server.
 pub const ZKC_RECONFIG_DISABLED: i32 = -123;
-/// The server demands an authentication that was not made.
+/// The server requires authentication.
 pub const ZKC_REQUIRE_SASL_AUTH: i32 = -124;
 /// A quota would be exceeded.
 pub const ZKC_QUOTA_EXCEEDED: i32 = -125;
-/// Too much is under way: in the server, or in this handle (`pending_max`).
+/// Too many outstanding requests: in the server, or in this handle (`pending_max`).
 pub const ZKC_THROTTLED: i32 = -127;
 
 fn text(code: i32) -> &'static CStr {
@@ -111,7 +111,7 @@ fn text(code: i32) -> &'static CStr {
     }
 }
 
-/// Words for a code; never NULL, static. Any number may be given.
+/// The text for a code; static, never NULL. Any number may be given.
 #[unsafe(no_mangle)]
 pub extern "C" fn zkc_strerror(code: i32) -> *const c_char {
     text(code).as_ptr()

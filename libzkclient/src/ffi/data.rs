@@ -21,7 +21,7 @@ use super::types::{
 use crate::calls::{self, Mode};
 use crate::error::{Error, Result};
 
-/// A mode of C's as one of ours. The TTL belongs to two of them and to no other.
+/// Converts a C mode. The two TTL modes need a TTL; all others refuse one.
 pub(super) fn mode_of(mode: i32, ttl_ms: i64) -> Result<Mode> {
     let has_ttl = matches!(mode, ZKC_TTL | ZKC_TTL_SEQUENTIAL);
     if has_ttl != (ttl_ms > 0) || ttl_ms < 0 {
@@ -41,7 +41,7 @@ pub(super) fn mode_of(mode: i32, ttl_ms: i64) -> Result<Mode> {
 }
 
 /// Creates a znode. `data` NULL with a `length` of 0 is null data; `acl` NULL with a count of 0 is
-/// the open one. `ttl_ms` is 1 or more for `ZKC_TTL*` and 0 for every other mode. Result: path and
+/// the open ACL. `ttl_ms` is 1 or more for `ZKC_TTL*` and 0 for every other mode. Result: path and
 /// stat.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_create(
@@ -74,7 +74,7 @@ pub unsafe extern "C" fn zkc_create(
     }
 }
 
-/// Deletes a znode without children. `version` -1 takes any.
+/// Deletes a znode without children. `version` -1 matches any.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_delete(
     client: *mut zkc_client_t,
@@ -95,7 +95,7 @@ pub unsafe extern "C" fn zkc_delete(
     }
 }
 
-/// The stat of a znode; `ZKC_NO_NODE` when there is none, and a watch is left all the same.
+/// The stat of a znode, or `ZKC_NO_NODE`. A watch is set even if the znode does not exist.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_exists(
     client: *mut zkc_client_t,
@@ -135,7 +135,7 @@ pub unsafe extern "C" fn zkc_get(
     }
 }
 
-/// Sets the data of a znode; `version` -1 takes any. Result: the stat.
+/// Sets the data of a znode; `version` -1 matches any. Result: the stat.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_set(
     client: *mut zkc_client_t,
@@ -198,7 +198,7 @@ pub unsafe extern "C" fn zkc_get_acl(
     }
 }
 
-/// Sets the ACL; `version` is that of the ACL, -1 takes any. Result: the stat.
+/// Sets the ACL; `version` is that of the ACL, -1 matches any. Result: the stat.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_set_acl(
     client: *mut zkc_client_t,
@@ -226,8 +226,8 @@ pub unsafe extern "C" fn zkc_set_acl(
     }
 }
 
-/// Waits until the server has everything that the leader had when the call came: what is read next
-/// is no older than that.
+/// Waits until the server has everything that the leader had at the time of the call, so that later
+/// reads are no older than that.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_sync(
     client: *mut zkc_client_t,
@@ -292,7 +292,7 @@ pub unsafe extern "C" fn zkc_who_am_i(
     unsafe { make(client, call, out, |_, _| Ok(calls::who_am_i()), zkc_result_t::with_ids) }
 }
 
-/// The members of the ensemble, as data: `/zookeeper/config`, whatever the chroot.
+/// The members of the ensemble, as data: `/zookeeper/config`, ignoring the chroot.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_get_config(
     client: *mut zkc_client_t,
@@ -306,8 +306,8 @@ pub unsafe extern "C" fn zkc_get_config(
 }
 
 /// Changes the members: `joining` (`server.N=...` lines, separated by commas) and `leaving` (ids),
-/// or `members` as a whole; what is not meant is NULL. `version` is that of the configuration, -1
-/// takes any. Result: the new configuration as data.
+/// or `members` as a whole; unused arguments are NULL. `version` is that of the configuration, -1
+/// matches any. Result: the new configuration as data.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_reconfig(
     client: *mut zkc_client_t,
@@ -340,7 +340,7 @@ pub unsafe extern "C" fn zkc_reconfig(
     }
 }
 
-/// Adds an identity to the session, for `digest` by `user:password`; it is sent anew on every
+/// Adds an identity to the session, for `digest` by `user:password`; it is sent again on every
 /// connection. A refusal ends the session (`ZKC_AUTH_FAILED`).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_add_auth(
@@ -370,7 +370,7 @@ pub unsafe extern "C" fn zkc_add_auth(
 }
 
 /// # Safety
-/// As the header says.
+/// As the header requires.
 unsafe fn add_auth(
     client: *mut zkc_client_t,
     scheme: *const c_char,
@@ -396,7 +396,7 @@ unsafe fn add_auth(
     let data = owned.completion;
     entry.client.start_auth(scheme, auth, move |done| {
         let result = zkc_result_t::of(done, zkc_result_t::nothing);
-        // SAFETY: the caller's function, with the caller's data, which is dropped behind it.
+        // SAFETY: the caller's function, with the caller's data, which is dropped afterwards.
         unsafe { completion(&result, data.get()) };
     })?;
     Ok(None)

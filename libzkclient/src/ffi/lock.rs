@@ -1,7 +1,7 @@
 //! The recipes: locks, elections, queues, counters, barriers and caches.
 //!
 //! Everything here blocks, and is refused in a callback. `wait_ms` is how long to wait, in ms: -1
-//! for as long as it takes, 0 for not at all. `ZKC_NOTHING` says that the time was over.
+//! for no limit, 0 for not at all. `ZKC_NOTHING` means a timeout.
 
 use std::ffi::{c_char, c_void};
 use std::time::Duration;
@@ -18,15 +18,15 @@ use crate::recipes::{
     Lock, Queue, RwLock, Semaphore,
 };
 
-/// As far as the client can know, it is held.
+/// Held, as far as the client can know.
 pub const ZKC_HELD: i32 = 1;
-/// The connection is lost: it is held until the session expires, which may have happened.
+/// The connection is lost: held until the session expires, which may already have happened.
 pub const ZKC_SUSPECT: i32 = 2;
-/// It is lost.
+/// No longer held.
 pub const ZKC_LOST: i32 = 3;
 
-/// Something that is held: a lock, a permit, the leadership. Belongs to whoever acquired it, and is
-/// given back with `zkc_release`, or by the end of the session.
+/// A lock, permit or leadership that is held. The caller owns it. It is released by `zkc_release`,
+/// or by the end of the session.
 pub struct zkc_held_t(Kept);
 
 enum Kept {
@@ -34,17 +34,18 @@ enum Kept {
     Leader(Leader),
 }
 
-/// An item of a queue that was claimed. Given back with `zkc_claim_done` or `zkc_claim_drop`.
+/// An item of a queue that was claimed. Freed by `zkc_claim_done` or `zkc_claim_drop`.
 pub struct zkc_claim_t(Claimed);
 
 /// A copy of a subtree. Any thread may read it.
 pub struct zkc_cache_t(Cache);
 
-/// A double barrier: this one's place in it. Freed with `zkc_double_barrier_free`.
+/// A participant of a double barrier. Freed with `zkc_double_barrier_free`.
 pub struct zkc_double_barrier_t(DoubleBarrier);
 
-/// Is told of a change in a cache: `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED` with a path, or
-/// `ZKC_EVENT_SESSION` with "" when the whole subtree was read. Runs where watchers run.
+/// Callback for a change in a cache: `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED` with a path, or
+/// `ZKC_EVENT_SESSION` with "" when the whole subtree was read. Runs on the same thread as
+/// watchers.
 pub type zkc_cache_fn =
     Option<unsafe extern "C" fn(kind: i32, path: *const c_char, user_data: *mut c_void)>;
 
@@ -58,7 +59,7 @@ fn wait_of(wait_ms: i64) -> Result<Option<Duration>> {
     }
 }
 
-/// Runs a call that brings something or, in time, nothing.
+/// Runs a call that returns an object, or `None` on timeout.
 ///
 /// # Safety
 /// `out` can be written unless it is NULL.
@@ -116,7 +117,7 @@ pub unsafe extern "C" fn zkc_lock(
     }
 }
 
-/// Waits until no writer is before us; any number of readers hold the lock together.
+/// Waits for the shared lock; any number of readers hold it together. Earlier writers go first.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_read_lock(
     client: *mut zkc_client_t,
@@ -132,7 +133,7 @@ pub unsafe extern "C" fn zkc_read_lock(
     }
 }
 
-/// Waits until nobody is before us, reader or writer.
+/// Waits for the exclusive lock.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_write_lock(
     client: *mut zkc_client_t,
@@ -148,7 +149,7 @@ pub unsafe extern "C" fn zkc_write_lock(
     }
 }
 
-/// Waits for one of so many permits; all who use a path must give the same number, at least 1.
+/// Waits for one of `permits` permits; all users of a path must give the same number, at least 1.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_semaphore(
     client: *mut zkc_client_t,
@@ -166,7 +167,7 @@ pub unsafe extern "C" fn zkc_semaphore(
     }
 }
 
-/// Stands for election under a name, and waits until it is won.
+/// Becomes a candidate under a name, and waits until it leads.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_elect(
     client: *mut zkc_client_t,
@@ -187,7 +188,8 @@ pub unsafe extern "C" fn zkc_elect(
     }
 }
 
-/// Who leads: the name as data and the term as number; `ZKC_NOTHING` when nobody does.
+/// Returns the current leader: its name as data and its term as number. `ZKC_NOTHING` if there is
+/// none.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_leader(
     client: *mut zkc_client_t,
@@ -232,8 +234,8 @@ pub unsafe extern "C" fn zkc_held_state(held: *const zkc_held_t) -> i32 {
     })
 }
 
-/// Gives back what is held, and frees it, whatever the code. On an error it may be held until the
-/// session ends. `ZKC_BAD_ARGUMENTS` for NULL.
+/// Releases and frees `held`, whatever code it returns. After an error the lock may be held until
+/// the session ends. `ZKC_BAD_ARGUMENTS` for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_release(held: *mut zkc_held_t) -> i32 {
     border(|| {
@@ -266,7 +268,7 @@ pub unsafe extern "C" fn zkc_queue_put(
     })
 }
 
-/// Takes the first item: it is removed before it is handed out, as data. At most once.
+/// Removes the first item and returns it as data. Delivery is at most once.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_queue_take(
     client: *mut zkc_client_t,
@@ -283,7 +285,7 @@ pub unsafe extern "C" fn zkc_queue_take(
     }
 }
 
-/// Claims the first item that nobody has claimed: it is removed when it is done. At least once.
+/// Claims the first unclaimed item; `zkc_claim_done` removes it. Delivery is at least once.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_queue_claim(
     client: *mut zkc_client_t,
@@ -300,7 +302,7 @@ pub unsafe extern "C" fn zkc_queue_claim(
     }
 }
 
-/// The item, borrowed from the claim, and into `length` its bytes. NULL for NULL.
+/// Returns the item, borrowed from the claim, and writes its size to `length`. NULL for NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_claim_data(
     claim: *const zkc_claim_t,
@@ -322,8 +324,8 @@ pub unsafe extern "C" fn zkc_claim_token(claim: *const zkc_claim_t) -> i64 {
     unsafe { claim.as_ref() }.map_or(0, |claim| claim.0.token())
 }
 
-/// Removes the item and frees the claim, whatever the code. `ZKC_NO_NODE` says that the claim was
-/// lost with the session, and that somebody else has the item or had it.
+/// Removes the item and frees the claim, whatever code it returns. `ZKC_NO_NODE` means that the
+/// claim was lost with the session, and that another consumer has or had the item.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_claim_done(claim: *mut zkc_claim_t) -> i32 {
     border(|| {
@@ -336,7 +338,7 @@ pub unsafe extern "C" fn zkc_claim_done(claim: *mut zkc_claim_t) -> i32 {
     })
 }
 
-/// Gives the item back to the queue and frees the claim. NULL is nothing to give back.
+/// Returns the item to the queue and frees the claim. NULL is allowed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_claim_drop(claim: *mut zkc_claim_t) {
     border(|| {
@@ -369,7 +371,7 @@ pub unsafe extern "C" fn zkc_counter_add(
     })
 }
 
-/// Sets a barrier: everybody waits.
+/// Sets a barrier, so that `zkc_barrier_wait` blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_barrier_set(client: *mut zkc_client_t, path: *const c_char) -> i32 {
     plain(client, |client| {
@@ -378,7 +380,7 @@ pub unsafe extern "C" fn zkc_barrier_set(client: *mut zkc_client_t, path: *const
     })
 }
 
-/// Removes a barrier: everybody goes on.
+/// Removes a barrier, which releases all waiting clients.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_barrier_remove(client: *mut zkc_client_t, path: *const c_char) -> i32 {
     plain(client, |client| {
@@ -387,7 +389,7 @@ pub unsafe extern "C" fn zkc_barrier_remove(client: *mut zkc_client_t, path: *co
     })
 }
 
-/// Waits until a barrier is not there.
+/// Waits until a barrier is removed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_barrier_wait(
     client: *mut zkc_client_t,
@@ -437,7 +439,7 @@ pub unsafe extern "C" fn zkc_double_barrier_leave(
     })
 }
 
-/// Frees a place in a double barrier; it is left with the session at the latest. NULL is allowed.
+/// Frees a participant. If it has not left, it leaves when the session ends. NULL is allowed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_double_barrier_free(barrier: *mut zkc_double_barrier_t) {
     if !barrier.is_null() {
@@ -446,8 +448,8 @@ pub unsafe extern "C" fn zkc_double_barrier_free(barrier: *mut zkc_double_barrie
     }
 }
 
-/// Begins a copy of a subtree. `told` may be NULL; `drop` frees `user_data` when the cache is gone,
-/// or at once when this returns an error.
+/// Opens a cache of a subtree. `callback` may be NULL; `drop` frees `user_data` when the cache is
+/// gone, or at once when this returns an error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_open(
     client: *mut zkc_client_t,
@@ -495,8 +497,8 @@ pub unsafe extern "C" fn zkc_cache_wait(cache: *const zkc_cache_t, wait_ms: i64)
     })
 }
 
-/// A znode of the copy: data, stat, and the names of its children, sorted. `ZKC_NO_NODE` when it
-/// holds none at this path. Asks nobody.
+/// A znode of the copy: data, stat, and the names of its children, sorted. `ZKC_NO_NODE` if it has
+/// none at this path. Sends no request.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_get(
     cache: *const zkc_cache_t,
@@ -514,7 +516,7 @@ pub unsafe extern "C" fn zkc_cache_get(
     })
 }
 
-/// Frees a cache and removes its watch. NULL is nothing to free.
+/// Frees a cache and removes its watch. NULL is allowed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_free(cache: *mut zkc_cache_t) {
     border(|| {

@@ -1,4 +1,4 @@
-//! What the library has to say, for whoever wants to hear it.
+//! The log callback of the C API.
 
 use std::ffi::{CString, c_char, c_void};
 
@@ -9,18 +9,18 @@ use crate::sync::RwLock;
 
 /// Nothing.
 pub const ZKC_LOG_OFF: i32 = 0;
-/// What has failed and will not mend itself.
+/// Permanent failures.
 pub const ZKC_LOG_ERROR: i32 = 1;
-/// What has failed and is tried again.
+/// Failures that are retried.
 pub const ZKC_LOG_WARN: i32 = 2;
-/// What an operator would want to know.
+/// Events of interest to an operator.
 pub const ZKC_LOG_INFO: i32 = 3;
-/// What somebody who looks for a fault would want to know.
+/// Details for debugging.
 pub const ZKC_LOG_DEBUG: i32 = 4;
 
-/// Gets a line, without a line end: its level (`ZKC_LOG_*`), the part of the library that says it,
-/// and the words. Both texts are borrowed. Runs on any thread, and must not call the library. No
-/// data of znodes and no credentials are in it.
+/// Callback for a log line, without a line break: its level (`ZKC_LOG_*`), the library's module,
+/// and the text. Both strings are borrowed. Runs on any thread, and must not call the library.
+/// Lines contain no data of znodes and no credentials.
 pub type zkc_log_fn = Option<
     unsafe extern "C" fn(
         level: i32,
@@ -59,9 +59,9 @@ impl log::Log for Logger {
     fn flush(&self) {}
 }
 
-/// Says who hears the lines of all handles of this process up to a level, in the place of who heard
-/// them before; NULL for nobody. `drop` frees `user_data` when another takes its place, or at once
-/// when this fails. `ZKC_INVALID_STATE` in a program of Rust that has a logger of its own.
+/// Sets the log callback and level for all handles of this process, replacing the previous ones;
+/// NULL turns logging off. `drop` frees `user_data` when the callback is replaced, or at once if
+/// this call fails. Returns `ZKC_INVALID_STATE` in a Rust program that has its own logger.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_set_log(
     level: i32,
@@ -87,7 +87,7 @@ pub unsafe extern "C" fn zkc_set_log(
         log::set_max_level(if sink.is_some() { filter } else { log::LevelFilter::Off });
         let Ok(mut now) = LOGGER.sink.write() else { return ZKC_INVALID_STATE };
         let before = std::mem::replace(&mut *now, sink);
-        // The old data are freed without the lock: their function may be long.
+        // Free the old data without the lock: its drop function may be slow.
         std::mem::drop(now);
         std::mem::drop(before);
         ZKC_OK

@@ -1,11 +1,11 @@
-//! The C API: `zkc_*`, and nothing else, crosses here.
+//! The C API: the `zkc_*` functions.
 //!
-//! Integers come in and are checked, never Rust's enums; every pointer may be NULL and is looked at
-//! first; a panic is caught at the border and becomes `ZKC_SYSTEM_ERROR`. A client handle is a
-//! number in a pointer's clothes: it is looked up, never followed, so that a closed handle is an
-//! error and not a crash. `include/zkclient.h` is made from this room.
+//! Callers pass integers, which are checked, never Rust enums. Every pointer is checked for NULL. A
+//! panic is caught and becomes `ZKC_SYSTEM_ERROR`. A client handle is a number cast to a pointer:
+//! it is looked up, never dereferenced, so that a closed handle is an error and not a crash.
+//! `include/zkclient.h` is generated from this module.
 #![allow(unsafe_code)]
-// What a pointer must be stands in the words of the header, once for all functions.
+// The header states the requirements on pointers once for all functions.
 #![allow(clippy::missing_safety_doc)]
 
 mod border;

@@ -1,4 +1,4 @@
-//! Handles: numbers in pointers' clothes, looked up and never followed.
+//! Client handles: numbers cast to pointers, which are looked up and never dereferenced.
 
 use std::ffi::c_void;
 use std::sync::Arc;
@@ -9,17 +9,17 @@ use crate::driver::Driver;
 use crate::error::{Error, Result};
 use crate::sync::{Mutex, RwLock};
 
-/// A client. Made by `zkc_open` and `zkc_connect`, gone with `zkc_close`; a handle that is gone is
-/// refused wherever it is given. Any thread may use any handle at any time.
+/// A client, created by `zkc_open` or `zkc_connect` and freed by `zkc_close`. Every function
+/// refuses a closed handle. Any thread may use any handle at any time.
 pub struct zkc_client_t(());
 
-/// Bits of a handle that say which slot it is; the rest tells its occupants apart.
+/// Bits of a handle that hold the slot number; the rest is the slot's generation.
 const SLOT_BITS: u32 = 20;
 
-/// What a handle stands for.
+/// The client that a handle refers to.
 pub(super) struct Entry {
     pub(super) client: Client,
-    /// With a loop of the caller's.
+    /// Only with `ZKC_OPEN_LOOP`.
     pub(super) driver: Option<Mutex<Driver>>,
 }
 
@@ -39,17 +39,17 @@ static REGISTRY: AtomicPtr<Registry> = AtomicPtr::new(std::ptr::null_mut());
 /// The registry of this process, when it has one.
 fn current() -> Option<&'static Registry> {
     let now = REGISTRY.load(Ordering::Acquire);
-    // SAFETY: what was put there is never freed.
+    // SAFETY: a registry that was stored there is never freed.
     unsafe { now.as_ref() }
 }
 
-/// The registry of this process, made when there is none. That of a parent is left behind: its
-/// locks may be held by threads that are not here.
+/// The registry of this process, created on first use. After a fork the parent's is abandoned: its
+/// locks may be held by threads that do not exist in the child.
 fn own() -> &'static Registry {
     let process = std::process::id();
     loop {
         let now = REGISTRY.load(Ordering::Acquire);
-        // SAFETY: what was put there is never freed.
+        // SAFETY: a registry that was stored there is never freed.
         if let Some(registry) = unsafe { now.as_ref() }
             && registry.process == process
         {
@@ -59,7 +59,7 @@ fn own() -> &'static Registry {
         match REGISTRY.compare_exchange(now, new, Ordering::AcqRel, Ordering::Acquire) {
             // SAFETY: it was made just now and is never freed from here on.
             Ok(_) => return unsafe { &*new },
-            // SAFETY: it was made just now, and nobody else has seen it.
+            // SAFETY: it was made just now, and no other thread has seen it.
             Err(_) => drop(unsafe { Box::from_raw(new) }),
         }
     }
@@ -101,7 +101,7 @@ fn place(handle: *const zkc_client_t) -> Result<(&'static Registry, usize, usize
     Ok((registry, at, number >> SLOT_BITS))
 }
 
-/// What a handle stands for. NULL, a handle that is closed and one of another process are errors.
+/// Looks up a handle. NULL, a handle that is closed and one of another process are errors.
 pub(super) fn get(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
     let (registry, at, generation) = place(handle)?;
     let slots = registry.slots.read().expect(SOUND);
@@ -109,7 +109,7 @@ pub(super) fn get(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
     slot.and_then(|slot| slot.entry.clone()).ok_or(Error::Closing)
 }
 
-/// Takes a handle's entry away.
+/// Removes a handle and returns its entry.
 pub(super) fn remove(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
     let (registry, at, generation) = place(handle)?;
     let mut slots = registry.slots.write().expect(SOUND);

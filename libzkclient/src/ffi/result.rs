@@ -1,4 +1,4 @@
-//! Results: what a call has brought, behind accessors.
+//! The result of a call, and its accessors.
 
 use std::ffi::{CString, c_char, c_void};
 
@@ -10,9 +10,9 @@ use crate::calls::Data;
 use crate::error::{Error, Result};
 use crate::multi::Outcome;
 
-/// What a call has brought. From a blocking call it is the caller's, to be freed with
-/// `zkc_result_free`; in a completion it is borrowed and ends with it. Everything that an accessor
-/// returns lives as long as the result. Accessors take NULL, and then say nothing.
+/// The result of a call. After a blocking call the caller owns it and frees it with
+/// `zkc_result_free`; in a completion it is borrowed until the completion returns. Everything that
+/// an accessor returns lives as long as the result. Accessors accept NULL as an empty result.
 #[derive(Default)]
 pub struct zkc_result_t {
     code: i32,
@@ -107,7 +107,7 @@ impl zkc_result_t {
         zkc_result_t { acl: acl.collect(), ..zkc_result_t::default() }
     }
 
-    /// Several in one: the code is that of the first that failed.
+    /// A multi: the code is that of the first operation that failed.
     pub(super) fn with_outcomes(list: Vec<Outcome>) -> zkc_result_t {
         let items: Vec<_> = list.into_iter().map(zkc_result_t::with_outcome).collect();
         let failed = items.iter().find(|item| {
@@ -130,7 +130,7 @@ impl zkc_result_t {
         }
     }
 
-    /// Hands the result out, where the caller wants it, and returns its code.
+    /// Writes the result to `out`, unless that is NULL, and returns its code.
     ///
     /// # Safety
     /// `out` is NULL or can be written.
@@ -144,7 +144,7 @@ impl zkc_result_t {
     }
 }
 
-/// Looks at a result.
+/// Borrows a result.
 ///
 /// # Safety
 /// `result` is NULL or one of this library's that was not freed.
@@ -153,7 +153,7 @@ unsafe fn look<'a>(result: *const zkc_result_t) -> Option<&'a zkc_result_t> {
     unsafe { result.as_ref() }
 }
 
-/// Frees a result of a blocking call. NULL is nothing to free. Not for results in a completion.
+/// Frees a result of a blocking call. NULL is allowed. Not for results in a completion.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_free(result: *mut zkc_result_t) {
     if !result.is_null() {
@@ -169,7 +169,7 @@ pub unsafe extern "C" fn zkc_result_code(result: *const zkc_result_t) -> i32 {
     unsafe { look(result) }.map_or(super::codes::ZKC_BAD_ARGUMENTS, |result| result.code)
 }
 
-/// Words for what happened, with the values that matter; never NULL.
+/// A description of the result, with the relevant values; never NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_message(result: *const zkc_result_t) -> *const c_char {
     // SAFETY: the header's promise.
@@ -197,8 +197,8 @@ pub unsafe extern "C" fn zkc_result_path(result: *const zkc_result_t) -> *const 
     path.map_or(std::ptr::null(), |path| path.as_ptr())
 }
 
-/// The data, and into `length` (which may be NULL) how many bytes; no NUL stands behind them. NULL
-/// when there is none: null data or another call; empty data are not NULL.
+/// Returns the data, which is not NUL-terminated, and writes its size to `length` (which may be
+/// NULL). Returns NULL for null data or a call without data; empty data is not NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_data(
     result: *const zkc_result_t,
@@ -213,7 +213,7 @@ pub unsafe extern "C" fn zkc_result_data(
     data.map_or(std::ptr::null(), |data| data.as_ptr().cast())
 }
 
-/// The stat; NULL when the call brings none.
+/// The stat; NULL when the call returns none.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_stat(result: *const zkc_result_t) -> *const zkc_stat_t {
     // SAFETY: the header's promise.
@@ -229,7 +229,7 @@ pub unsafe extern "C" fn zkc_result_count(result: *const zkc_result_t) -> usize 
         .map_or(0, |result| result.strings.len().max(result.acl.len()).max(result.items.len()))
 }
 
-/// A string of a list: children, ephemerals. NULL behind the last.
+/// A string of a list: children, ephemerals. NULL past the end.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_string(
     result: *const zkc_result_t,
@@ -240,7 +240,7 @@ pub unsafe extern "C" fn zkc_result_string(
     text.map_or(std::ptr::null(), |text| text.as_ptr())
 }
 
-/// An entry of an ACL, or an identity (whose perms are 0). `ZKC_BAD_ARGUMENTS` behind the last.
+/// An entry of an ACL, or an identity (whose perms are 0). `ZKC_BAD_ARGUMENTS` past the end.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_acl(
     result: *const zkc_result_t,
@@ -268,7 +268,7 @@ pub unsafe extern "C" fn zkc_result_number(result: *const zkc_result_t) -> i64 {
     unsafe { look(result) }.map_or(0, |result| result.number)
 }
 
-/// The result of one operation of a multi, borrowed from the whole. NULL behind the last.
+/// The result of one operation of a multi, borrowed from the whole. NULL past the end.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_item(
     result: *const zkc_result_t,

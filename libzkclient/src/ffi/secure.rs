@@ -8,7 +8,7 @@ use crate::error::{Error, Result};
 use crate::security::{Sasl, Source, Tls};
 
 /// # Safety
-/// The pointers in `options` are as the header says.
+/// The pointers in `options` are as the header requires.
 pub(super) unsafe fn tls(options: &zkc_options_t) -> Result<Option<Tls>> {
     // SAFETY: as promised by the caller.
     let read = |name, text: *const c_char| unsafe { text_or_none(name, text) };
@@ -31,7 +31,7 @@ pub(super) unsafe fn tls(options: &zkc_options_t) -> Result<Option<Tls>> {
 }
 
 /// # Safety
-/// The pointers in `options` are as the header says.
+/// The pointers in `options` are as the header requires.
 pub(super) unsafe fn sasl(options: &zkc_options_t) -> Result<Option<Sasl>> {
     // SAFETY: as promised by the caller.
     let read = |name, text: *const c_char| unsafe { text_or_none(name, text) };

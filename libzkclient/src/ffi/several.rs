@@ -19,21 +19,21 @@ pub const ZKC_OP_CREATE: i32 = 1;
 pub const ZKC_OP_DELETE: i32 = 2;
 /// Sets: `path`, `data`, `length`, `version`.
 pub const ZKC_OP_SET: i32 = 5;
-/// Fails unless the znode is there in this version: `path`, `version`.
+/// Fails unless the znode exists with this version: `path`, `version`.
 pub const ZKC_OP_CHECK: i32 = 13;
 /// Data and stat, in `zkc_multi_read`: `path`.
 pub const ZKC_OP_GET: i32 = 4;
 /// Names of the children, in `zkc_multi_read`: `path`.
 pub const ZKC_OP_CHILDREN: i32 = 8;
 
-/// One operation. Set it to zero first; what an operation does not name is not looked at. Borrowed
-/// for the call only.
+/// One operation. Set it to zero first; members that an operation does not use are ignored.
+/// Borrowed for the call only.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct zkc_op_t {
     /// `ZKC_OP_*`.
     pub op: i32,
-    /// The version that the znode must have; -1 takes any.
+    /// The version that the znode must have; -1 matches any.
     pub version: i32,
     /// The znode.
     pub path: *const c_char,
@@ -41,7 +41,7 @@ pub struct zkc_op_t {
     pub data: *const c_void,
     /// Bytes of the data.
     pub length: usize,
-    /// The ACL; NULL with a count of 0 is the open one.
+    /// The ACL; NULL with a count of 0 is the open ACL.
     pub acl: *const zkc_acl_t,
     /// Entries of the ACL.
     pub acl_count: usize,
@@ -54,7 +54,7 @@ pub struct zkc_op_t {
 }
 
 /// # Safety
-/// The pointers in `op` are as the header says.
+/// The pointers in `op` are as the header requires.
 unsafe fn write_of<'a>(op: &zkc_op_t, acl: &'a [Acl]) -> Result<Write<'a>> {
     // SAFETY: as promised by the caller.
     let path = unsafe { text("op.path", op.path) }?;
@@ -73,7 +73,7 @@ unsafe fn write_of<'a>(op: &zkc_op_t, acl: &'a [Acl]) -> Result<Write<'a>> {
 
 /// Does all operations or none. The code is that of the operation that failed; each has a result of
 /// its own (`zkc_result_item`): `ZKC_OK` before the one that failed, `ZKC_RUNTIME_INCONSISTENCY`
-/// behind it.
+/// after it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_multi(
     client: *mut zkc_client_t,
@@ -107,7 +107,7 @@ pub unsafe extern "C" fn zkc_multi(
     }
 }
 
-/// Reads several znodes as they stand at one moment; each has a result of its own.
+/// Reads several znodes at one point in time; each has a result of its own.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_multi_read(
     client: *mut zkc_client_t,

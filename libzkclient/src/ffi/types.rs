@@ -27,7 +27,7 @@ pub struct zkc_stat_t {
     pub aversion: i32,
     /// Bytes of its data.
     pub data_length: i32,
-    /// The session it goes with; 0 for none.
+    /// The session that owns an ephemeral znode; otherwise 0.
     pub ephemeral_owner: i64,
     /// The zxid that changed its children last.
     pub pzxid: i64,
@@ -60,7 +60,7 @@ impl From<Stat> for zkc_stat_t {
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct zkc_acl_t {
-    /// `ZKC_PERM_*`, added.
+    /// `ZKC_PERM_*`, combined with `|`.
     pub perms: i32,
     /// `world`, `auth`, `digest`, `ip` or another scheme.
     pub scheme: *const c_char,
@@ -83,20 +83,20 @@ pub const ZKC_PERM_ALL: i32 = 31;
 
 /// Stays until deleted.
 pub const ZKC_PERSISTENT: i32 = 0;
-/// Goes with its session.
+/// Deleted when its session ends.
 pub const ZKC_EPHEMERAL: i32 = 1;
-/// Persistent, with a number behind the name.
+/// Persistent, with a sequence number appended to the name.
 pub const ZKC_PERSISTENT_SEQUENTIAL: i32 = 2;
-/// Ephemeral, with a number behind the name.
+/// Ephemeral, with a sequence number appended to the name.
 pub const ZKC_EPHEMERAL_SEQUENTIAL: i32 = 3;
-/// Goes when its last child is deleted.
+/// Deleted after its last child is deleted.
 pub const ZKC_CONTAINER: i32 = 4;
-/// Goes when it was not changed for its TTL and has no children.
+/// Deleted after its TTL has passed without a change, if it has no children.
 pub const ZKC_TTL: i32 = 5;
-/// The same, with a number behind the name.
+/// Like `ZKC_TTL`, with a sequence number appended to the name.
 pub const ZKC_TTL_SEQUENTIAL: i32 = 6;
 
-/// The session's state has changed; the other numbers are what happened to a znode.
+/// The session's state has changed; the other events concern a znode.
 pub const ZKC_EVENT_SESSION: i32 = -1;
 /// The znode was created.
 pub const ZKC_EVENT_CREATED: i32 = 1;
@@ -113,24 +113,24 @@ pub const ZKC_STATE_NOT_CONNECTED: i32 = 999;
 pub const ZKC_STATE_DISCONNECTED: i32 = 0;
 /// A connection is being made; in an event: the connection was lost.
 pub const ZKC_STATE_CONNECTING: i32 = 1;
-/// Connected, and the server has not said yet whether the session stands.
+/// Connected, but the server has not confirmed the session yet.
 pub const ZKC_STATE_ASSOCIATING: i32 = 2;
-/// The session stands.
+/// The session is established.
 pub const ZKC_STATE_CONNECTED: i32 = 3;
-/// The session stands on a server that answers reads only.
+/// The session is established on a read-only server.
 pub const ZKC_STATE_READ_ONLY: i32 = 5;
-/// The session is over. The end, unless `ZKC_OPEN_RECREATE` was given.
+/// The session has expired. Final, unless `ZKC_OPEN_RECREATE` was given.
 pub const ZKC_STATE_EXPIRED: i32 = -112;
-/// The server refused an identity. The end.
+/// The server refused an identity. Final.
 pub const ZKC_STATE_AUTH_FAILED: i32 = -113;
-/// Closed. The end.
+/// Closed. Final.
 pub const ZKC_STATE_CLOSED: i32 = -116;
 
-/// What happened. Borrowed: valid in the callback only.
+/// An event. Borrowed: valid in the callback only.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct zkc_event_t {
-    /// Bytes of this struct in the library that runs; later versions add members behind.
+    /// Bytes of this struct in the library that runs; later versions append members.
     pub size: usize,
     /// `ZKC_EVENT_*`.
     pub kind: i32,
@@ -138,23 +138,23 @@ pub struct zkc_event_t {
     pub state: i32,
     /// The znode, without the chroot; "" for an event of the session. Never NULL.
     pub path: *const c_char,
-    /// The zxid of the change; -1 when the server does not say.
+    /// The zxid of the change; -1 when the server sends none.
     pub zxid: i64,
 }
 
-/// Is told of events. Runs on the library's thread for callbacks, one callback of a handle at a
-/// time, or inside `zkc_process` for a handle that is driven by a loop. May call anything that does
-/// not block, `zkc_close` included.
+/// Callback for events. Runs on the library's callback thread, one callback of a handle at a time,
+/// or inside `zkc_process` for a handle that is driven by a loop. May call anything that does not
+/// block, `zkc_close` included.
 pub type zkc_watcher_fn =
     Option<unsafe extern "C" fn(event: *const zkc_event_t, user_data: *mut c_void)>;
 
 /// Frees user data when no callback can need it any more; called once, on any thread. May be NULL.
 pub type zkc_drop_fn = Option<unsafe extern "C" fn(user_data: *mut c_void)>;
 
-/// The ACL that an array says: the open one (`world:anyone` may do everything) when it is NULL.
+/// Converts a C array to an ACL. NULL means the open ACL (`world:anyone` may do everything).
 ///
 /// # Safety
-/// `acl` is NULL or points to `count` entries with strings that end.
+/// `acl` is NULL or points to `count` entries with NUL-terminated strings.
 pub(super) unsafe fn acl_of(acl: *const zkc_acl_t, count: usize) -> Result<Vec<Acl>> {
     if acl.is_null() && count == 0 {
         return Ok(Acl::open());

@@ -1,4 +1,4 @@
-//! Watches that stay, and removing watches.
+//! Persistent watches, and removing watches.
 
 use std::ffi::c_char;
 
@@ -14,9 +14,9 @@ pub const ZKC_WATCH_PERSISTENT: i32 = 0;
 /// Stays after it fired; a znode and everything below.
 pub const ZKC_WATCH_RECURSIVE: i32 = 1;
 
-/// Watches left by children.
+/// Watches set by `zkc_children`.
 pub const ZKC_WATCHES_CHILDREN: i32 = 1;
-/// Watches left by get and exists.
+/// Watches set by `zkc_get` and `zkc_exists`.
 pub const ZKC_WATCHES_DATA: i32 = 2;
 /// All watches.
 pub const ZKC_WATCHES_ANY: i32 = 3;
@@ -25,7 +25,7 @@ pub const ZKC_WATCHES_PERSISTENT: i32 = 4;
 /// Watches of `ZKC_WATCH_RECURSIVE`.
 pub const ZKC_WATCHES_RECURSIVE: i32 = 5;
 
-/// Leaves a watch that stays: `call` must name its watcher. Needs a server of 3.6 or later.
+/// Sets a persistent watch: `call` must name its watcher. Needs a server of 3.6 or later.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_add_watch(
     client: *mut zkc_client_t,
@@ -68,7 +68,7 @@ fn kind_of(kind: i32) -> Result<WatcherType> {
 }
 
 /// Removes all watches of a kind (`ZKC_WATCHES_*`) from a path, here and on the server. Their data
-/// is dropped; no watcher is told. `ZKC_NO_WATCHER` when there is none.
+/// is dropped; no watcher is called. `ZKC_NO_WATCHER` when there is none.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_remove_watches(
     client: *mut zkc_client_t,
@@ -85,7 +85,8 @@ pub unsafe extern "C" fn zkc_remove_watches(
             out,
             |entry, _| {
                 let (path, kind) = (text("path", path)?, kind_of(kind)?);
-                // Forgotten first: between the two nobody is told, which is what was asked for.
+                // Remove them locally first, so that no event is delivered while the request is in
+                // flight.
                 entry.client.forget_watches(path, kind)?;
                 Ok(calls::remove_watches(path, kind))
             },

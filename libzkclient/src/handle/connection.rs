@@ -1,4 +1,4 @@
-//! The connection under a handle: made, written to, given up, and authenticated.
+//! The connection of a handle: connecting, writing, closing and authenticating.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,12 +14,12 @@ use crate::session::Proof;
 use crate::state::State;
 use crate::transport::Transport;
 
-/// Reasons that are remembered, so that each is logged once. More are kept to the last one, and
-/// logged each time.
+/// Failure reasons that are remembered, so that each is logged once. Further ones replace the last
+/// and may be logged again.
 const TROUBLES_MAX: usize = 16;
 
 impl<K: Kind> Inner<K> {
-    /// Writes as much as goes. An error is seen by the next read.
+    /// Writes as much as the socket accepts. The next read reports any error.
     pub(super) fn write_out(&mut self) {
         let Some(transport) = &mut self.transport else { return };
         while !self.session.output().is_empty() {
@@ -49,8 +49,8 @@ impl<K: Kind> Inner<K> {
         self.session.on_disconnected(turn.now_ms);
     }
 
-    /// Keeps why there is no session. It is logged unless it was logged before, because attempts
-    /// follow each other quickly.
+    /// Records why there is no session. Each reason is logged only once, because attempts follow
+    /// each other quickly.
     pub(super) fn note(&mut self, why: String) {
         match self.troubles.iter().position(|known| *known == why) {
             Some(at) => drop(self.troubles.remove(at)),
@@ -107,7 +107,7 @@ impl<K: Kind> Inner<K> {
         self.probe = connected.ok().map(|transport| Probe { transport, address, asked: false });
     }
 
-    /// Goes on with the question `isro`; the answer is `rw`, `ro` or silence.
+    /// Continues the `isro` probe; the answer is `rw`, `ro` or nothing.
     pub(super) fn go_on_probing(&mut self, turn: &Turn<'_>) {
         let Some(probe) = &mut self.probe else { return };
         let mut answer = [0u8; 16];
@@ -117,7 +117,7 @@ impl<K: Kind> Inner<K> {
             Ok(true) => {
                 if !probe.asked {
                     probe.asked = true;
-                    // Four bytes go into an empty socket's buffer, or the connection is broken.
+                    // Four bytes fit into an empty socket buffer, unless the connection is broken.
                     let _ = probe.transport.write(b"isro");
                 }
                 match probe.transport.read(&mut answer) {
@@ -134,7 +134,7 @@ impl<K: Kind> Inner<K> {
         }
     }
 
-    /// Gives bytes of the server to the session; returns how many were used.
+    /// Passes received bytes to the session; returns how many it consumed.
     pub(super) fn take_bytes(&mut self, now_ms: u64, bytes: &[u8]) -> usize {
         let taken = self.session.on_bytes(now_ms, bytes);
         if self.session.is_unproven() {
@@ -145,7 +145,7 @@ impl<K: Kind> Inner<K> {
         taken
     }
 
-    /// A step of SASL was done: the session goes on with what came of it.
+    /// Passes the result of a SASL step to the session.
     pub(super) fn on_step(&mut self, now_ms: u64, stepped: Stepped) {
         let is_late = stepped.connection != self.connection || self.transport.is_none();
         if is_late || self.session.state() != State::Associating {
@@ -155,8 +155,8 @@ impl<K: Kind> Inner<K> {
         let proof = match stepped.step {
             ClientStep::Continue(token) => Proof::Token(token),
             ClientStep::Done => Proof::Done,
-            // The server lets the client in without knowing who it is, as Apache's server does it
-            // when it has no SASL. What the client may do there is the server's affair.
+            // The server admits the client without authentication, as Apache's server does when it
+            // has no SASL. The server decides what the client may do.
             ClientStep::Refused(why) if stepped.was_null => {
                 if !std::mem::replace(&mut self.is_unasked, true) {
                     self.news.push(format!("{}: going on without SASL: {why}", self.host));
@@ -173,8 +173,8 @@ impl<K: Kind> Inner<K> {
 }
 
 impl<K: Kind> Handle<K> {
-    /// Finds the answer to a token of the server: at once, or in a thread of its own that ends with
-    /// it, because Kerberos may ask another host.
+    /// Computes the response to a token of the server: at once, or for Kerberos in a short-lived
+    /// thread, because it may contact the KDC.
     pub(super) fn step(&self, turn: &Turn<'_>, inner: &mut Inner<K>, token: Option<Vec<u8>>) {
         let begun = inner.exchange.take().or_else(|| inner.security.exchange(&inner.host));
         let Some(mut exchange) = begun else { return };
@@ -196,7 +196,7 @@ impl<K: Kind> Handle<K> {
             shared.answer(slot, itself, Why::Token(Box::new(work())));
         });
         if let Err(error) = spawned {
-            // The session gives the connection up when its time is over, and tries again.
+            // The connection attempt times out, and the session tries again.
             log::error!("session: no thread for kerberos, trying again: {error}");
         }
     }

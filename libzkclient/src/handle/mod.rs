@@ -1,8 +1,8 @@
-//! One handle: a session, its connection, and the way from a caller's thread to the server.
+//! One handle: a session, its connection, and the path from a caller's thread to the server.
 //!
-//! A caller that finds nothing under way writes to the socket itself, which saves a lone call the
-//! wake of another thread; else the reactor writes what several callers have left. What comes back
-//! is given to the handle's [`Kind`] without any lock held.
+//! If no request is outstanding, the caller writes to the socket itself, which saves waking another
+//! thread. Otherwise the reactor writes the requests of several callers together. Replies are
+//! passed to the handle's [`Kind`] with no lock held.
 
 mod connection;
 
@@ -26,13 +26,13 @@ use crate::transport::Transport;
 
 /// Which API a handle serves.
 pub trait Kind: Send + Sync + Sized + 'static {
-    /// What waits for an answer.
+    /// The completion of a request.
     type Done: Send;
-    /// Who watches.
+    /// The receiver of watch events.
     type Watcher: Clone + Eq + Hash + Send;
 
-    /// Gives outcomes to whom they belong, in order; ranges in them mean `bytes`. Called by
-    /// whoever turns the reactor, one call at a time for a handle, no lock held.
+    /// Delivers outcomes in order; their ranges refer to `bytes`. Called by the thread that runs
+    /// the reactor, one call at a time for each handle, with no lock held.
     fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<Outcome<Self::Done, Self::Watcher>>);
 
     /// Logs why there is no session yet, once for each reason. Called as `deliver` is.
@@ -40,14 +40,14 @@ pub trait Kind: Send + Sync + Sized + 'static {
         log::warn!("session: {why}");
     }
 
-    /// Whether this thread is running a callback of this handle, behind which `Handle::flush` is
-    /// called: the requests of one callback's batch then leave together.
+    /// Whether this thread is running a callback of this handle. `Handle::flush` follows each batch
+    /// of callbacks, so their requests are sent together.
     fn holds_back(&self) -> bool {
         false
     }
 }
 
-/// A slot that no task stands in.
+/// The slot of a handle that is not on its reactor yet.
 const NOWHERE: usize = usize::MAX;
 
 struct Inner<K: Kind> {
@@ -59,27 +59,27 @@ struct Inner<K: Kind> {
     known: Vec<Server>,
     /// Whether the opener has just looked the names up, so that the next look-up is not needed.
     looked_up: bool,
-    /// The number of the latest look-up: the answer to an older one comes too late.
+    /// The number of the latest look-up; results of older ones are ignored.
     look_up: u64,
     transport: Option<Transport>,
     /// The name or address of the server that was dialled last, as the user wrote it.
     host: String,
-    /// The number of that connection: an answer for an older one comes too late.
+    /// The number of that connection; results for older ones are ignored.
     connection: u64,
     exchange: Option<Exchange>,
-    /// Why there is no session, as far as TLS or SASL is the reason; the last one stands last.
-    /// Emptied when the session stands.
+    /// TLS and SASL failures that have prevented a session, newest last. Cleared when the session
+    /// is established.
     troubles: Vec<String>,
-    /// What is to be logged when nothing is locked.
+    /// Messages to log once the lock is released.
     news: Vec<String>,
-    /// Whether the log has that a server does not want the client's identity.
+    /// Whether it was logged that a server does not use SASL.
     is_unasked: bool,
     /// Bytes of a frame that is not whole yet.
     tail: Vec<u8>,
     probe: Option<Probe>,
     /// Whether a turn was asked for and has not come yet.
     dirty: bool,
-    /// When the reactor comes by itself, in ms.
+    /// When the reactor's timer for this handle is due, in ms.
     due_ms: u64,
 }
 
@@ -100,8 +100,8 @@ pub struct Handle<K: Kind> {
 }
 
 impl<K: Kind> Handle<K> {
-    /// A handle for a reactor; `begin` puts it there. With `looked_up` the caller has looked the
-    /// names up already.
+    /// A handle for a reactor; `begin` adds it to the reactor. With `looked_up` the caller has
+    /// looked the names up already.
     pub fn prepare(
         shared: Arc<Shared>,
         config: Config,
@@ -147,7 +147,7 @@ impl<K: Kind> Handle<K> {
         self.inner.lock().expect("nothing panics while it holds a handle")
     }
 
-    /// Looks at the session.
+    /// Reads the session under the lock.
     pub fn with<R>(&self, look: impl FnOnce(&Session<K::Done, K::Watcher>) -> R) -> R {
         look(&self.inner().session)
     }
@@ -157,7 +157,7 @@ impl<K: Kind> Handle<K> {
         self.inner().troubles.last().cloned()
     }
 
-    /// Changes the session, and gives it a turn for what follows from that.
+    /// Changes the session, and schedules a turn to act on the change.
     pub fn change<R>(&self, change: impl FnOnce(u64, &mut Session<K::Done, K::Watcher>) -> R) -> R {
         let mut inner = self.inner();
         let result = change(now_ms(), &mut inner.session);
@@ -167,7 +167,7 @@ impl<K: Kind> Handle<K> {
 
     fn ask_for_turn(&self, inner: &mut Inner<K>, wake: bool) {
         let slot = self.slot.load(Ordering::Acquire);
-        // A handle without a slot has its first turn before it, which does everything.
+        // A handle without a slot is still waiting for its first turn, which does all pending work.
         if slot != NOWHERE && !std::mem::replace(&mut inner.dirty, true) {
             self.shared.dirty(slot, wake);
         }
@@ -188,7 +188,7 @@ impl<K: Kind> Handle<K> {
         let ticket = inner.session.submit(now_ms, op, body, extra, done)?;
         let connected = inner.session.state().is_connected();
         if self.kind.holds_back() {
-            // The batch's end flushes; the reactor comes by as well, should a callback block.
+            // The end of the batch flushes. The reactor flushes too, in case a callback blocks.
             if connected {
                 self.ask_for_turn(&mut inner, false);
             }
@@ -206,7 +206,7 @@ impl<K: Kind> Handle<K> {
         Ok(ticket)
     }
 
-    /// Writes what callbacks have left.
+    /// Writes the requests that callbacks have submitted.
     pub fn flush(&self) {
         let mut inner = self.inner();
         if inner.session.state().is_connected() {
@@ -214,16 +214,16 @@ impl<K: Kind> Handle<K> {
         }
     }
 
-    /// Gives a request up; see `Session::cancel`.
+    /// Cancels a request; see `Session::cancel`.
     pub fn cancel(&self, ticket: Ticket) -> bool {
         self.change(|_, session| session.cancel(ticket))
     }
 
-    /// Takes another list of servers. When the caller has looked the names up already, nothing that
-    /// is submitted later goes to a server that is left.
+    /// Replaces the list of servers. If the caller has already looked up the names, no later
+    /// request goes to a server that the client leaves.
     pub fn set_servers(&self, mut servers: Vec<Server>, looked_up: bool) {
         let mut inner = self.inner();
-        // A name that is in both lists and has no answer just now is where it was.
+        // A name in both lists that does not resolve now keeps its old addresses.
         for server in servers.iter_mut().filter(|server| server.addresses.is_empty()) {
             if let Some(same) = inner.servers.iter().find(|old| old.host == server.host) {
                 server.addresses.clone_from(&same.addresses);
@@ -231,19 +231,19 @@ impl<K: Kind> Handle<K> {
         }
         let known = looked_up || !resolver::has_names(&servers);
         inner.servers = servers;
-        // An answer that is on its way is that of the old list.
+        // A look-up in flight belongs to the old list.
         inner.look_up += 1;
         if known && inner.session.state() != State::NotConnected {
             inner.give_addresses(now_ms());
         } else {
-            // Before its first turn, or while that waits for an answer.
+            // Before the first turn, or while a look-up is in flight.
             inner.looked_up = known;
             inner.session.look_up_again();
         }
         self.ask_for_turn(&mut inner, true);
     }
 
-    /// Drops the socket without a word to the server: for the child of a fork, which must neither
+    /// Drops the socket without notifying the server: for the child of a fork, which must neither
     /// end the parent's session nor keep its connection alive.
     pub fn disown(&self) {
         // Another thread of the parent may have held the lock at the fork: then the socket stays.
@@ -255,8 +255,8 @@ impl<K: Kind> Handle<K> {
 }
 
 impl<K: Kind> Handle<K> {
-    /// Reads until nothing is left and hands everything to the kind. Nothing is locked while it
-    /// delivers: a callback may submit.
+    /// Reads until the socket is empty and delivers everything to the kind. No lock is held during
+    /// delivery, because a callback may submit.
     fn read(&self, turn: &mut Turn<'_>, closed: bool) {
         loop {
             let mut inner = self.inner();
@@ -310,7 +310,7 @@ impl<K: Kind> Handle<K> {
                     self.deliver(&tail, &mut outcomes);
                 }
             }
-            // What comes later is a new event.
+            // Later bytes trigger a new event.
             if is_last && !closed {
                 return;
             }
@@ -323,7 +323,8 @@ impl<K: Kind> Handle<K> {
         }
     }
 
-    /// Carries out wishes, writes, and delivers what has come of it, until nothing is left to do.
+    /// Carries out the session's requests, writes, and delivers outcomes, until nothing is left to
+    /// do.
     fn settle(&self, turn: &mut Turn<'_>) -> Option<u64> {
         loop {
             let mut inner = self.inner();
@@ -386,7 +387,8 @@ impl<K: Kind> Task for Handle<K> {
     }
 
     fn turn(&self, turn: &mut Turn<'_>, why: Why) -> Option<u64> {
-        // Another thread may have made the session leave: what is ready is of the old connection.
+        // Another thread may have made the session change servers: the readiness then refers to the
+        // old connection.
         if !matches!(why, Why::Start) {
             self.carry_out(turn, &mut self.inner());
         }
@@ -407,7 +409,7 @@ impl<K: Kind> Task for Handle<K> {
                         Some(Ok(false)) | None => {}
                     }
                 }
-                // While a connection is made its bytes are those of the handshake of TLS.
+                // While connecting, all bytes belong to the TLS handshake.
                 let stands = inner.session.state() != State::Connecting;
                 let has_more = inner.transport.as_ref().is_some_and(Transport::has_more);
                 drop(inner);

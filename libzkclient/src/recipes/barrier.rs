@@ -1,4 +1,5 @@
-//! Barriers: a gate that is opened, and a start and end that all pass together.
+//! Barriers: a gate that one client opens, and a double barrier that a group enters and leaves
+//! together.
 
 use std::time::Duration;
 
@@ -9,9 +10,9 @@ use crate::calls::Mode;
 use crate::client::Client;
 use crate::error::{Error, Result};
 
-/// A barrier: as long as its znode is there, everybody waits.
+/// A barrier: clients wait as long as its znode exists.
 ///
-/// The znode is persistent: a barrier that was set stays when its setter dies, until somebody
+/// The znode is persistent: if the client that set it dies, the barrier stays until another client
 /// removes it.
 #[derive(Clone, Debug)]
 pub struct Barrier {
@@ -25,7 +26,7 @@ impl Barrier {
         Barrier { client: client.clone(), path: path.to_owned() }
     }
 
-    /// Sets the barrier; one that is set stays so.
+    /// Sets the barrier; does nothing if it is already set.
     pub fn set(&self) -> Result<()> {
         let until = Until::new(Some(Duration::from_secs(30)));
         loop {
@@ -39,7 +40,7 @@ impl Barrier {
         }
     }
 
-    /// Removes it; everybody goes on.
+    /// Removes the barrier, which releases all waiting clients.
     pub fn remove(&self) -> Result<()> {
         let until = Until::new(Some(Duration::from_secs(30)));
         match until.insist(|| self.client.delete(&self.path, -1)) {
@@ -48,8 +49,8 @@ impl Barrier {
         }
     }
 
-    /// Waits until it is not there, for at most `wait` (`None`: as long as it takes). False when
-    /// the time was over.
+    /// Waits until the barrier is removed, for at most `wait` (`None`: no limit). Returns false on
+    /// timeout.
     pub fn wait(&self, wait: Option<Duration>) -> Result<bool> {
         let until = Until::new(wait);
         loop {
@@ -65,10 +66,10 @@ impl Barrier {
     }
 }
 
-/// A double barrier: so many enter together, and all who entered leave together.
+/// A double barrier: `count` participants enter together and leave together.
 ///
-/// Each stands there by an ephemeral znode: one that dies before enough have come must come again,
-/// and one that dies inside counts as having left. Use a new path for each round.
+/// Each participant has an ephemeral znode. One that dies before enough have entered must enter
+/// again; one that dies inside counts as having left. Use a new path for each round.
 #[derive(Debug)]
 pub struct DoubleBarrier {
     client: Client,
@@ -77,7 +78,7 @@ pub struct DoubleBarrier {
     own: String,
 }
 
-/// The znode that says that enough have come.
+/// The znode that signals that enough participants have entered.
 const READY: &str = "ready";
 
 impl DoubleBarrier {
@@ -95,7 +96,8 @@ impl DoubleBarrier {
         Ok(names.iter().filter(|name| *name != READY).count())
     }
 
-    /// Comes in, and waits until enough have; false when the time was over, and then it has left.
+    /// Enters, and waits until enough participants have. On timeout it leaves again and returns
+    /// false.
     pub fn enter(&self, wait: Option<Duration>) -> Result<bool> {
         let until = Until::new(wait);
         make_path(&self.client, &self.dir)?;
@@ -106,7 +108,7 @@ impl DoubleBarrier {
             Err(Error::Server(Code::NO_NODE)) => false,
             Err(error) => return Err(error),
         };
-        // The name is our own: a second create after a lost answer finds it there.
+        // The name is unique, so a retry after a lost reply finds our own znode.
         match until.insist(|| self.client.create(&self.own, b"", Mode::Ephemeral)) {
             Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => {}
             Err(error) => return Err(error),
@@ -125,7 +127,7 @@ impl DoubleBarrier {
                 self.go(until)?;
                 return Ok(false);
             }
-            // The word may be about the session.
+            // The event may be a change of the session's state.
             match until.insist(|| self.client.exists(&ready, false)) {
                 Ok(_) => return Ok(true),
                 Err(Error::Server(Code::NO_NODE)) => {}
@@ -141,14 +143,14 @@ impl DoubleBarrier {
         }
     }
 
-    /// Leaves, and waits until all have; false when the time was over.
+    /// Leaves, and waits until all participants have. Returns false on timeout.
     pub fn leave(&self, wait: Option<Duration>) -> Result<bool> {
         let until = Until::new(wait);
         self.go(until)?;
         loop {
             let (watcher, words) = bell();
             let names = match until.insist(|| self.client.children_w(&self.dir, watcher.clone())) {
-                // The last has left, and the container with it.
+                // The last participant has left, and the container was deleted.
                 Err(Error::Server(Code::NO_NODE)) => return Ok(true),
                 names => names?,
             };

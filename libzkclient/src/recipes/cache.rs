@@ -1,4 +1,4 @@
-//! A copy of a subtree in memory, kept by one persistent recursive watch.
+//! A copy of a subtree in memory, kept up to date by one persistent recursive watch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,12 +35,12 @@ pub enum CacheEvent {
 
 type Listener = Box<dyn Fn(&CacheEvent) + Send + Sync>;
 
-/// A copy of a subtree. Reading it costs nothing and asks nobody.
+/// A copy of a subtree. Reading it needs no request to the server.
 ///
-/// It is as old as the connection is slow; while the connection is lost it stands still
-/// ([`Cache::is_current`] says so), and afterwards the subtree is read anew. Changes of one znode
-/// are seen in their order, but not each of them. When the session expires for good the copy stays
-/// as it was. Dropping it removes the watch.
+/// The copy lags by the latency of the connection. While the connection is lost it is not updated
+/// ([`Cache::is_current`] is false), and afterwards the subtree is read again. Changes of one znode
+/// are seen in order, but some may be skipped. If the session expires and is not recreated, the
+/// copy stays as it was. Dropping the cache removes the watch.
 pub struct Cache {
     shared: Arc<Shared>,
     watcher: Watcher,
@@ -57,9 +57,9 @@ struct Shared {
 #[derive(Default)]
 struct Copy {
     nodes: BTreeMap<String, (Cached, u64)>,
-    /// Number of the reading of the whole subtree that is under way or was last.
+    /// The number of the current or last full read of the subtree.
     reading: u64,
-    /// Answers that this reading still waits for.
+    /// Replies that this read still waits for.
     missing: usize,
     current: bool,
     failed: Option<Error>,
@@ -71,7 +71,7 @@ impl Shared {
         self.state.lock().expect("nothing panics while it holds a cache")
     }
 
-    /// Reads the whole subtree anew. What is not found again is gone.
+    /// Reads the whole subtree again, and removes the znodes that are not found.
     fn read_all(self: &Arc<Shared>) {
         let reading = {
             let mut copy = self.copy();
@@ -83,8 +83,8 @@ impl Shared {
         self.read(self.root.clone(), reading, true);
     }
 
-    /// Reads one znode, and with `below` all beneath it. Answers come in the order of the requests,
-    /// and events between them in theirs: the last word about a znode is the newest.
+    /// Reads one znode, and with `below` its subtree. Replies and events arrive in order, so the
+    /// last message about a znode is the newest.
     fn read(self: &Arc<Shared>, path: String, reading: u64, below: bool) {
         self.copy().missing += usize::from(below);
         let (shared, place) = (self.clone(), path.clone());
@@ -113,9 +113,9 @@ impl Shared {
                 self.remove(path);
                 false
             }
-            // A subtree that may not be read is left out; the rest is there.
+            // A subtree without read permission is left out.
             Err(Error::Server(Code::NO_AUTH)) => true,
-            // The next connection reads everything anew.
+            // The next connection reads everything again.
             Err(Error::ConnectionLoss { .. } | Error::Timeout { .. }) => return,
             Err(error) => return self.fail(error),
         };
@@ -151,7 +151,7 @@ impl Shared {
             let mut copy = self.copy();
             let reading = copy.reading;
             match copy.nodes.get_mut(path) {
-                // The same data of the same znode are no news.
+                // Unchanged data of the same znode is not reported.
                 Some((known, seen))
                     if (known.stat.czxid, known.stat.mzxid)
                         == (cached.stat.czxid, cached.stat.mzxid) =>
@@ -178,7 +178,7 @@ impl Shared {
         }
     }
 
-    /// One answer of a reading is there; behind the last, what was not seen is gone.
+    /// Counts one reply of a full read. After the last, removes the znodes that were not seen.
     fn answered(&self, reading: u64) {
         let gone: Vec<String> = {
             let mut copy = self.copy();
@@ -223,13 +223,13 @@ impl Shared {
 }
 
 impl Cache {
-    /// A copy of the subtree at `path`, the znode itself included; it need not be there yet.
+    /// A copy of the subtree at `path`, the znode itself included; it need not exist yet.
     pub fn new(client: &Client, path: &str) -> Result<Cache> {
         Cache::with_listener(client, path, |_| ())
     }
 
-    /// As `new`, with a function that is told of every change, on the library's thread for
-    /// callbacks, in the order in which the copy changes.
+    /// Like `new`, with a listener that is called for every change, on the library's callback
+    /// thread, in the order in which the copy changes.
     pub fn with_listener(
         client: &Client,
         path: &str,
@@ -248,13 +248,13 @@ impl Cache {
                 shared.on_event(event);
             }
         });
-        // The watch stands before anything is read: no change falls between the two.
+        // The watch is set before the first read, so that no change is missed.
         client.watch(path, AddWatchMode::PersistentRecursive, watcher.clone())?;
         shared.read_all();
         Ok(Cache { shared, watcher })
     }
 
-    /// Waits until the whole subtree was read, for at most `wait`. False when the time was over.
+    /// Waits until the whole subtree was read, for at most `wait`. Returns false on timeout.
     pub fn wait_ready(&self, wait: Duration) -> Result<bool> {
         let end = Instant::now() + wait;
         let mut copy = self.shared.copy();
@@ -274,7 +274,7 @@ impl Cache {
         }
     }
 
-    /// Whether the copy follows the server: the subtree was read on this connection, which stands.
+    /// Whether the copy follows the server: the subtree was read on the current connection.
     pub fn is_current(&self) -> bool {
         self.shared.copy().current
     }
@@ -307,7 +307,7 @@ impl Cache {
         self.shared.copy().nodes.len()
     }
 
-    /// Whether there is none.
+    /// Whether the cache has no znode.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -1,4 +1,4 @@
-//! A number that many count up.
+//! A counter that many clients share.
 
 use zk_wire::Code;
 
@@ -7,11 +7,11 @@ use crate::calls::Mode;
 use crate::client::Client;
 use crate::error::{Error, Result};
 
-/// A counter in a znode, as decimal text: what other clients' counters read and write as well.
+/// A counter stored in a znode as decimal text, compatible with the counters of other clients.
 ///
-/// Each change is done on the value that was read and refused when somebody was quicker, so that
-/// none is lost. When the connection is lost with the answer, `add` fails with an error that says
-/// whether the change may have been made: a counter cannot tell its own change from another's.
+/// Each change is a compare-and-set on the version that was read, so that none is lost. If the
+/// connection is lost before the reply, `add` fails with an error that reports whether the change
+/// may have been made: a counter cannot distinguish its own change from another client's.
 #[derive(Clone, Debug)]
 pub struct Counter {
     client: Client,
@@ -59,7 +59,7 @@ impl Counter {
         }
     }
 
-    /// Sets the value to `new` if it is `old`; false when it is another.
+    /// Sets the value to `new` if it is `old`; returns false otherwise.
     pub fn compare_and_set(&self, old: i64, new: i64) -> Result<bool> {
         loop {
             let (value, version) = self.read()?;
@@ -72,7 +72,7 @@ impl Counter {
         }
     }
 
-    /// False when somebody was quicker.
+    /// Returns false if another client changed the value first.
     fn replace(&self, value: i64, version: i32) -> Result<bool> {
         let text = value.to_string();
         if version >= 0 {

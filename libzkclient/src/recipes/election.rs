@@ -9,11 +9,11 @@ use super::place::{Until, line};
 use crate::client::Client;
 use crate::error::{Error, Result};
 
-/// An election: at most one candidate leads, in the order of their coming.
+/// An election: at most one candidate leads, in order of arrival.
 ///
 /// A leader leads until it resigns, its session ends or its process dies; the next one then leads
 /// within the session timeout. A leader that was paused for longer may believe that it still leads:
-/// the term is the fencing token that tells the two apart.
+/// the term is the fencing token that distinguishes the two.
 #[derive(Clone, Debug)]
 pub struct Election {
     lock: Lock,
@@ -26,19 +26,19 @@ pub struct Election {
 pub struct Leader(Held);
 
 impl Election {
-    /// An election at a path, which is made when it is needed and vanishes by itself.
+    /// An election at a path, which is created when needed and deleted automatically.
     pub fn new(client: &Client, path: &str) -> Election {
         let (client, dir) = (client.clone(), path.to_owned());
         Election { lock: Lock::new(&client, path), client, dir }
     }
 
-    /// Stands for election under a name, and waits until it is won, for at most `wait`.
+    /// Becomes a candidate under `name`, and waits until it leads, for at most `wait`.
     pub fn campaign(&self, name: &[u8], wait: Option<Duration>) -> Result<Option<Leader>> {
         Ok(self.lock.acquire_as(name, wait)?.map(Leader))
     }
 
-    /// Name and term of who leads; `None` when nobody does. As old as the server that is asked:
-    /// call `sync` before it to be sure.
+    /// Returns the name and term of the current leader, if there is one. The connected server may
+    /// lag; call `sync` first for an up-to-date answer.
     pub fn leader(&self) -> Result<Option<(Vec<u8>, i64)>> {
         Ok(self.candidates(1)?.pop())
     }
@@ -67,7 +67,7 @@ impl Election {
 }
 
 impl Leader {
-    /// The term: larger for every later leader. Give it to whatever is led.
+    /// The term: larger for every later leader. Pass it to the resources that the leader controls.
     pub fn term(&self) -> i64 {
         self.0.token()
     }
@@ -77,7 +77,7 @@ impl Leader {
         self.0.holding()
     }
 
-    /// Resigns, and waits for that.
+    /// Resigns, and waits for the server's confirmation.
     pub fn resign(self) -> Result<()> {
         self.0.release()
     }

@@ -1,4 +1,4 @@
-//! Locks, locks for readers and writers, and semaphores: whoever comes first is served first.
+//! Locks, read-write locks and semaphores, all first come, first served.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,26 +11,26 @@ use crate::client::{Client, Watcher};
 use crate::error::{Error, Result};
 use crate::state::{State, WatchEvent};
 
-/// Whom a waiting place waits for.
+/// What a contender waits for.
 enum Turn {
-    /// Nobody: it is its turn.
+    /// Nothing: it may acquire.
     Mine,
-    /// The one with this name.
+    /// The contender with this name.
     Behind(String),
-    /// Any of those before it.
+    /// Any contender before it.
     BehindSome,
 }
 
 /// Whether something that was acquired is still held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holding {
-    /// It is, as far as a client can know: the server may have another view within the session
-    /// timeout. Only a fencing token makes sure.
+    /// Held, as far as the client can know. The server's view may differ within the session
+    /// timeout; only a fencing token is safe.
     Held,
-    /// The connection is lost: it is held until the session expires, which the client will not
-    /// notice. Stop what must not be done twice.
+    /// The connection is lost. The lock is held until the session expires, which the client will
+    /// not notice. Stop any work that must be exclusive.
     Suspect,
-    /// It is lost: the session has expired, or somebody has deleted the znode.
+    /// Lost: the session has expired, or another client has deleted the znode.
     Lost,
 }
 
@@ -54,19 +54,19 @@ impl Held {
         Ok(held)
     }
 
-    /// Notices when somebody deletes the znode; a change of its data only renews the watch.
+    /// Watches for the deletion of the znode; a change of its data only renews the watch.
     fn watch(&self) {
         let Some(place) = &self.place else { return };
         watch_own(self.client.clone(), place.path.clone(), self.gone.clone());
     }
 
-    /// A number that is larger for every later holder, of this lock and of any other of the same
-    /// ensemble: the czxid of the znode. Give it to the resource with each request.
+    /// The fencing token: the czxid of the znode, which is larger for every later holder of any
+    /// lock of the ensemble. Pass it to the resource with each request.
     pub fn token(&self) -> i64 {
         self.token
     }
 
-    /// The znode that stands for it.
+    /// The path of the holder's znode.
     pub fn path(&self) -> &str {
         self.place.as_ref().map_or("", |place| &place.path)
     }
@@ -82,7 +82,8 @@ impl Held {
         }
     }
 
-    /// Releases it and waits for that. On an error it may be held until the session ends.
+    /// Releases it and waits for the confirmation. After an error it may be held until the session
+    /// ends.
     pub fn release(mut self) -> Result<()> {
         match self.place.take() {
             Some(place) => place.leave(&self.client),
@@ -101,7 +102,7 @@ fn watch_own(client: Client, path: String, gone: Arc<AtomicBool>) {
         WatchEvent::Session(_) => {}
     });
     let call = crate::calls::exists(&path, true);
-    // It fails when the session is over, which `holding` sees by itself.
+    // This fails only if the session has ended, which `holding` detects.
     let _ = client.start_with(call, Some(watcher), 0, move |stat| {
         if matches!(stat, Err(Error::Server(Code::NO_NODE))) {
             gone.store(true, Ordering::Release);
@@ -117,7 +118,7 @@ impl Drop for Held {
     }
 }
 
-/// Stands in line until `turn` says that it is the place's turn.
+/// Joins the line and waits until `blocker` lets this contender acquire.
 fn stand(
     client: &Client,
     dir: &str,
@@ -165,7 +166,7 @@ fn wait_turn(
                 }
             }
             Turn::BehindSome => {
-                // The watch stands with the list: whoever leaves behind it is told.
+                // The watch is set together with this list, so any later departure triggers it.
                 let names = until.insist(|| client.children_w(dir, watcher.clone()))?;
                 if in_order(names) != line {
                     continue;
@@ -178,7 +179,7 @@ fn wait_turn(
     }
 }
 
-/// The place is gone although nobody has left it.
+/// The error for a contender whose znode has disappeared.
 fn lost(client: &Client, place: &Place) -> Error {
     match client.identity().id == place.session && !client.state().is_final() {
         true => Error::Server(Code::NO_NODE),
@@ -186,10 +187,10 @@ fn lost(client: &Client, place: &Place) -> Error {
     }
 }
 
-/// A lock: at most one holds it, first come first served, none is woken in vain.
+/// A lock: one holder at a time, first come, first served. A release wakes only the next waiter.
 ///
-/// The znode of a holder is ephemeral. When its process dies, the next one gets the lock after the
-/// session timeout; when its connection is lost, it holds the lock until the session expires. A
+/// The znode of a holder is ephemeral. When its process dies, the next waiter gets the lock after
+/// the session timeout; when its connection is lost, it holds the lock until the session expires. A
 /// holder that was paused for longer does not know that it has lost it: use the token.
 #[derive(Clone, Debug)]
 pub struct Lock {
@@ -198,19 +199,18 @@ pub struct Lock {
 }
 
 impl Lock {
-    /// A lock at a path, which is made when it is needed and vanishes by itself.
+    /// A lock at a path, which is created when needed and deleted automatically.
     pub fn new(client: &Client, path: &str) -> Lock {
         Lock { client: client.clone(), dir: path.to_owned() }
     }
 
-    /// Waits for the lock for at most `wait`; `None` waits for as long as it takes, and a wait of
-    /// zero takes it only when it is free. The result is `None` when the time was over. Not to be
-    /// called in a callback.
+    /// Waits for the lock for at most `wait`: `None` means no limit, and zero takes the lock only
+    /// if it is free. Returns `None` on timeout. Must not be called in a callback.
     pub fn acquire(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         self.acquire_as(b"", wait)
     }
 
-    /// As `acquire`, with data in the znode that tell others who holds it.
+    /// Like `acquire`, and stores `data` in the znode to identify the holder.
     pub fn acquire_as(&self, data: &[u8], wait: Option<Duration>) -> Result<Option<Held>> {
         stand(&self.client, &self.dir, "lock", data, wait, |line, at| match at {
             0 => Turn::Mine,
@@ -219,8 +219,8 @@ impl Lock {
     }
 }
 
-/// A lock for any number of readers or one writer, in the order of their coming: a writer that
-/// waits holds up readers that come behind it. Failures as for [`Lock`].
+/// A lock for any number of readers or one writer, in order of arrival: a waiting writer blocks
+/// later readers. Failures as for [`Lock`].
 #[derive(Clone, Debug)]
 pub struct RwLock {
     client: Client,
@@ -233,7 +233,7 @@ impl RwLock {
         RwLock { client: client.clone(), dir: path.to_owned() }
     }
 
-    /// Waits until no writer is before us; see [`Lock::acquire`].
+    /// Waits for the shared lock; see [`Lock::acquire`].
     pub fn read(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         stand(&self.client, &self.dir, "__READ__", b"", wait, |line, at| {
             match line[..at].iter().rev().find(|standing| standing.is("__WRIT__")) {
@@ -243,7 +243,7 @@ impl RwLock {
         })
     }
 
-    /// Waits until nobody is before us; see [`Lock::acquire`].
+    /// Waits for the exclusive lock; see [`Lock::acquire`].
     pub fn write(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         stand(&self.client, &self.dir, "__WRIT__", b"", wait, |line, at| match at {
             0 => Turn::Mine,
@@ -252,8 +252,8 @@ impl RwLock {
     }
 }
 
-/// A semaphore: at most so many hold it, first come first served. All who use it must give the same
-/// number. Failures as for [`Lock`]. Whoever waits is woken by each that leaves.
+/// A semaphore: at most `permits` holders, first come, first served. All users must give the same
+/// number. Failures as for [`Lock`]. Each release wakes all waiters.
 #[derive(Clone, Debug)]
 pub struct Semaphore {
     client: Client,

@@ -1,8 +1,8 @@
-//! A place in a line: an ephemeral sequential znode, found again after a lost answer.
+//! A contender for a lock: an ephemeral sequential znode, which is found again after a lost reply.
 //!
-//! The name is that of Curator's locks, `_c_<id>-<label>-<number>`, so that both may stand in one
-//! line. The id is drawn before the znode is created: when the connection is lost with the answer,
-//! the znode that may have been made is recognised by it.
+//! The name has the form of Curator's locks, `_c_<id>-<label>-<number>`, so that both libraries can
+//! share a lock. The id is chosen before the znode is created. If the connection is lost before the
+//! reply, the id identifies the znode that may have been created.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 /// How long a recipe waits between two attempts after a lost connection, in ms.
 const AGAIN_MS: u64 = 50;
 
-/// The end of a wait; `None` for a wait without end.
+/// The deadline of a wait; `None` for no limit.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Until(Option<Instant>);
 
@@ -29,7 +29,7 @@ impl Until {
         self.0.is_some_and(|end| Instant::now() >= end)
     }
 
-    /// Waits for a word; false when the time is over.
+    /// Waits for a notification; returns false on timeout.
     pub(super) fn wait(self, words: &Receiver<()>) -> bool {
         match self.0 {
             None => words.recv().is_ok(),
@@ -37,8 +37,7 @@ impl Until {
         }
     }
 
-    /// Makes a call again for as long as connections are lost. `call` must be one that may be
-    /// executed twice.
+    /// Retries a call after each lost connection, until the deadline. `call` must be idempotent.
     pub(super) fn insist<T>(self, mut call: impl FnMut() -> Result<T>) -> Result<T> {
         loop {
             match call() {
@@ -51,17 +50,18 @@ impl Until {
     }
 }
 
-/// A watcher that says something about anything, and where it is heard.
+/// A watcher that sends a notification for every event, and the receiver for it.
 pub(super) fn bell() -> (Watcher, Receiver<()>) {
     let (send, words): (Sender<()>, _) = channel();
     let watcher = Watcher::new(move |_| {
-        // Nobody listens once the wait is over.
+        // The receiver is gone once the wait is over.
         let _ = send.send(());
     });
     (watcher, words)
 }
 
-/// Makes a path and whatever stands above it, as containers where the server has them.
+/// Creates a path as a container, if the server has containers, and its ancestors as persistent
+/// znodes.
 pub(super) fn make_path(client: &Client, path: &str) -> Result<()> {
     let until = Until::new(Some(Duration::from_secs(30)));
     let make = |path: &str, mode| until.insist(|| client.create(path, b"", mode));
@@ -82,7 +82,7 @@ pub(super) fn make_path(client: &Client, path: &str) -> Result<()> {
     Ok(())
 }
 
-/// A name nobody else has, in the form of a UUID.
+/// A unique name in the form of a UUID.
 pub(super) fn id() -> String {
     let (a, b) = (crate::clock::seed(), crate::clock::seed());
     format!(
@@ -95,7 +95,7 @@ pub(super) fn id() -> String {
     )
 }
 
-/// One who stands in a line.
+/// The znode of any contender in a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Standing {
     pub(super) name: String,
@@ -115,7 +115,7 @@ impl Standing {
     }
 }
 
-/// The line below a path: who stands in it, first come first. Names without a number are others'.
+/// The contenders below a path, in order of arrival. Names without a number are ignored.
 pub(super) fn line(client: &Client, dir: &str) -> Result<Vec<Standing>> {
     let names = client.children(dir, false)?;
     Ok(in_order(names))
@@ -127,19 +127,19 @@ pub(super) fn in_order(names: Vec<String>) -> Vec<Standing> {
     line
 }
 
-/// A place of our own.
+/// This client's own znode in a line.
 #[derive(Clone, Debug)]
 pub(super) struct Place {
     pub(super) path: String,
     pub(super) name: String,
-    /// The czxid: larger for everyone who came later, in this line and any other.
+    /// The czxid: larger for every later contender, in this line and any other.
     pub(super) token: i64,
-    /// The session that it lives with.
+    /// The session that owns the znode.
     pub(super) session: i64,
 }
 
 impl Place {
-    /// Takes the last place of a line.
+    /// Joins the end of a line.
     pub(super) fn take(
         client: &Client,
         dir: &str,
@@ -162,7 +162,7 @@ impl Place {
                 }
                 Err(Error::Server(Code::NO_NODE)) => make_path(client, dir)?,
                 Err(error) => {
-                    // It may stand there all the same, and must not stay for the session's life.
+                    // The znode may exist anyway, and must not stay until the session ends.
                     if error.maybe_executed() {
                         Place::forget_later(client, dir, &id);
                     }
@@ -204,7 +204,7 @@ impl Place {
         }
     }
 
-    /// Leaves the line; a place that is gone already is left.
+    /// Leaves the line; succeeds if the znode is already gone.
     pub(super) fn leave(&self, client: &Client) -> Result<()> {
         let until = Until::new(Some(Duration::from_secs(30)));
         match until.insist(|| client.delete(&self.path, -1)) {
@@ -213,19 +213,19 @@ impl Place {
         }
     }
 
-    /// Leaves the line without waiting: the request waits for a connection if need be, and with the
-    /// session the place is gone in any case.
+    /// Leaves the line without waiting. The request is queued until there is a connection; the end
+    /// of the session removes the znode in any case.
     pub(super) fn leave_later(&self, client: &Client) {
         again_and_again(client.clone(), self.path.clone());
     }
 }
 
-/// Deletes as often as the connection is lost; each attempt begins in the answer to the last.
+/// Deletes a znode, and retries from the completion after each lost connection.
 fn again_and_again(client: Client, path: String) {
     let inside = client.clone();
     let behind = path.clone();
     let call = crate::calls::delete(&path, -1);
-    // It fails when the session is over, and the znode with it.
+    // This fails only if the session has ended, which removes the znode too.
     let _ = client.start_with(call, None, 0, move |done| {
         if let Err(Error::ConnectionLoss { .. }) = done {
             again_and_again(inside, behind);

@@ -10,14 +10,14 @@ use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::multi::{Outcome, Write};
 
-/// A queue of small items, kept in persistent znodes: they outlive everybody.
+/// A queue of small items, kept in persistent znodes, which outlive all sessions.
 ///
-/// `take` removes an item before it is handed out: it is delivered at most once, and lost when the
-/// taker dies before it is done, or when the connection is lost with the answer (the error says
-/// that). `claim` hands an item out and removes it when it is done: it is delivered at least once,
-/// again to somebody else when the claimer dies or its session expires; its token grows with every
-/// claim. Use one of the two ways for one queue. Items of equal priority leave in the order in
-/// which they came.
+/// `take` removes an item before it returns it. Delivery is at most once: the item is lost if the
+/// consumer dies before it is done, or if the connection is lost before the reply (the error
+/// reports that). `claim` returns an item and removes it when it is done. Delivery is at least
+/// once: another consumer gets the item if the claimer dies or its session expires; the token grows
+/// with every claim. Use only one of the two on a queue. Items of equal priority leave in order of
+/// arrival.
 #[derive(Clone, Debug)]
 pub struct Queue {
     client: Client,
@@ -27,17 +27,17 @@ pub struct Queue {
 /// Largest priority number; 0 leaves first.
 pub const PRIORITY_MAX: u16 = 999;
 
-/// Where claims stand, below the queue.
+/// The child of the queue that holds the claims.
 const CLAIMS: &str = "claims";
 
 impl Queue {
-    /// A queue at a path, which is made when it is needed.
+    /// A queue at a path, which is created when needed.
     pub fn new(client: &Client, path: &str) -> Queue {
         Queue { client: client.clone(), dir: path.to_owned() }
     }
 
-    /// Adds an item of the usual priority (100). When the connection is lost with the answer, the
-    /// error says that it may have been added; it is not added twice by itself.
+    /// Adds an item of the default priority (100). If the connection is lost before the reply, the
+    /// error reports that it may have been added; there is no automatic retry.
     pub fn put(&self, data: &[u8]) -> Result<()> {
         self.put_with(data, 100)
     }
@@ -88,8 +88,8 @@ impl Queue {
         Ok(self.len()? == 0)
     }
 
-    /// Takes the first item off the queue; waits for one for at most `wait` (`None`: as long as it
-    /// takes). At most once: see [`Queue`].
+    /// Takes the first item off the queue; waits for one for at most `wait` (`None`: no limit). At
+    /// most once: see [`Queue`].
     pub fn take(&self, wait: Option<Duration>) -> Result<Option<Vec<u8>>> {
         self.first(wait, |path| {
             let (data, stat) = match self.client.get(path, false) {
@@ -104,8 +104,8 @@ impl Queue {
         })
     }
 
-    /// Claims the first item that nobody has claimed; waits for one for at most `wait`. At least
-    /// once: see [`Queue`].
+    /// Claims the first unclaimed item; waits for one for at most `wait`. At least once: see
+    /// [`Queue`].
     pub fn claim(&self, wait: Option<Duration>) -> Result<Option<Claimed>> {
         let own = id();
         self.first(wait, |path| self.try_claim(path, &own))
@@ -121,7 +121,7 @@ impl Queue {
             acl: &acl,
             mode: Mode::Ephemeral,
         };
-        // The item is checked with it: a claim on what is done already would stay behind.
+        // The check prevents a stale claim on an item that is already done.
         let done = self.client.multi(&[Write::Check(path, -1), create()])?;
         match done[..] {
             [Outcome::Failed(_), Outcome::Failed(Code::NO_NODE)] => {
@@ -151,8 +151,8 @@ impl Queue {
         loop {
             let (watcher, words) = bell();
             let claims = format!("{}/{CLAIMS}", self.dir);
-            // Watched before the attempts: what changes behind them is told. A claim that ends
-            // frees its item.
+            // The watches are set before the attempts, so that no later change is missed. A claim
+            // that ends frees its item.
             match self.client.children_w(&claims, watcher.clone()) {
                 Ok(_) | Err(Error::Server(Code::NO_NODE)) => {}
                 Err(error) => return Err(error),
@@ -187,7 +187,7 @@ pub struct Claimed {
 }
 
 impl Claimed {
-    /// What was put.
+    /// The item's data.
     pub fn data(&self) -> &[u8] {
         &self.data
     }
@@ -197,11 +197,11 @@ impl Claimed {
         self.token
     }
 
-    /// Removes the item. An error of NONODE says that the claim was lost (the session had ended)
-    /// and that somebody else has the item or had it: what was done may be done twice.
+    /// Removes the item. NONODE means that the claim was lost because the session had ended, and
+    /// another consumer has or had the item: the work may be done twice.
     pub fn done(mut self) -> Result<()> {
         let Some(claim) = self.claim.take() else { return Ok(()) };
-        // The claim is deleted with it, so that a claim that was lost removes nothing.
+        // The claim is deleted in the same transaction, so that a lost claim removes nothing.
         let writes = [Write::Delete(&claim, -1), Write::Delete(&self.entry, -1)];
         for outcome in self.client.multi(&writes)? {
             match outcome {
@@ -217,7 +217,7 @@ impl Claimed {
 impl Drop for Claimed {
     fn drop(&mut self) {
         if let Some(claim) = self.claim.take() {
-            // It fails when the session is over, and the claim with it.
+            // This fails only if the session has ended, which removes the claim too.
             let _ = self.client.start(crate::calls::delete(&claim, -1), |_| ());
         }
     }

@@ -1,4 +1,5 @@
-//! Connecting, losing, moving and timing: everything about the connection but its bytes.
+//! Connecting, reconnecting, changing servers and timeouts: everything about the connection except
+//! its bytes.
 
 use std::hash::Hash;
 use std::net::SocketAddr;
@@ -11,18 +12,18 @@ use super::{Ask, Identity, Outcome, Session};
 use crate::error::Error;
 use crate::state::State;
 
-/// Longest wait behind a round over all servers, in ms; the wait is a sixtieth of the timeout, as
-/// in Apache's client.
+/// Longest wait after a round over all servers, in ms; the wait is a sixtieth of the timeout, as in
+/// Apache's client.
 const RETRY_MS_MAX: u64 = 1000;
 
 /// Shortest such wait, in ms: a tiny timeout must not make a busy loop.
 const RETRY_MS_MIN: u64 = 20;
 
-/// First and longest wait between two looks for a server that takes writes, in ms (Apache's).
+/// First and longest wait between two probes for a writable server, in ms (Apache's).
 const PROBE_MS: (u64, u64) = (200, 60_000);
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
-    /// Begins: asks for the addresses of the servers. Call it once.
+    /// Starts the session by asking for the addresses of the servers. Call it once.
     pub fn open(&mut self) {
         assert_eq!(self.state, State::NotConnected, "a session is opened once");
         self.ask_resolve();
@@ -35,9 +36,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// The names were looked up. Names that failed are simply missing; with none at all what is
-    /// known already stays. The session moves when its server is gone from the list, or when the
-    /// balance wants it.
+    /// Takes the result of a look-up. Names that failed are missing; an empty list keeps the known
+    /// addresses. The session moves if its server has left the list, or to balance the load.
     pub fn on_addresses(&mut self, now_ms: u64, addresses: Vec<SocketAddr>) {
         self.resolving = false;
         if self.state.is_final() {
@@ -60,13 +60,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Asks for the addresses once more: the user's list has changed.
     pub fn look_up_again(&mut self) {
-        // An answer that is on its way is that of the old list.
+        // A look-up in flight belongs to the old list.
         self.resolving = true;
         self.asks.push_back(Ask::Resolve);
     }
 
-    /// Goes to another server without a word to the watchers: the session goes on. What was sent
-    /// and has no answer fails.
+    /// Moves the session to another server without notifying the watchers. Requests that were sent
+    /// and have no reply fail.
     fn leave(&mut self, now_ms: u64, to: Option<SocketAddr>) {
         self.asks.push_back(Ask::HangUp);
         self.fail_sent(|maybe_executed| Error::ConnectionLoss { maybe_executed });
@@ -92,7 +92,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         match self.hosts.take_next() {
             Some((address, false)) => self.go(now_ms, address),
             other => {
-                // A round is over, or there is no address at all: wait, and look names up anew.
+                // A round is over, or there is no address at all: wait, and look the names up
+                // again.
                 self.planned = other.map(|(address, _)| address);
                 self.state = State::Disconnected;
                 self.retry_ms = now_ms + self.retry_wait_ms();
@@ -121,7 +122,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.hosts.skip();
     }
 
-    /// The connection that was asked for stands.
+    /// The requested connection is established.
     pub fn on_connected(&mut self, now_ms: u64) {
         if self.state != State::Connecting {
             return;
@@ -145,7 +146,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.stream_bytes += (self.out.len() - at) as u64;
     }
 
-    /// The session stands on this connection: identities, watches, then what has waited.
+    /// The session is established on this connection. Sends identities, watches, then the queued
+    /// requests.
     pub(super) fn established(&mut self, now_ms: u64, read_only: bool) {
         let address = self.address.expect("a connection has an address");
         self.hosts.connected(address);
@@ -180,7 +182,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Gives the connection up from this side.
+    /// Closes the connection from this side.
     pub(super) fn hang_up(&mut self, now_ms: u64, error: impl Fn(bool) -> Error) {
         self.address = None;
         self.asks.push_back(Ask::HangUp);
@@ -189,7 +191,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     fn lost(&mut self, now_ms: u64, error: impl Fn(bool) -> Error) {
         if self.closing.is_some() {
-            // The goodbye was sent, and the server has hung up: it is as good as its answer.
+            // closeSession was sent and the server has hung up, which counts as its reply.
             self.finish_close();
             return;
         }
@@ -199,20 +201,20 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.state = State::Disconnected;
         self.fail_sent(error);
         self.clear_connection();
-        // What the names mean may have changed with whatever ended the connection.
+        // The cause of the disconnection may also have changed the DNS records.
         self.ask_resolve();
         self.dial(now_ms);
     }
 
-    /// The server says that the session is over.
+    /// The server reports that the session has expired.
     pub(super) fn expired(&mut self, now_ms: u64) {
         if let Some(address) = self.address.take() {
-            // It answered, if not what was hoped for: a round over the servers begins behind it.
+            // The server did answer, so the next round begins after it.
             self.hosts.connected(address);
         }
         self.end(State::Expired, &Error::SessionExpired);
         if self.config.recreate && self.state == State::Expired {
-            // The watches stay: on the new session they tell what was missed since the last zxid.
+            // The watches stay: on the new session they report what was missed since the last zxid.
             let last_zxid = self.identity.last_zxid;
             self.identity = Identity { last_zxid, ..Identity::new() };
             self.rooted = false;
@@ -228,8 +230,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.end(State::AuthFailed, &Error::AuthFailed);
     }
 
-    /// The session cannot go on: everybody is told, and everything fails. One that was being closed
-    /// is closed with that.
+    /// Ends the session: notifies all watchers and fails all requests. Completes a pending close.
     fn end(&mut self, state: State, error: &Error) {
         self.address = None;
         self.asks.push_back(Ask::HangUp);
@@ -242,7 +243,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// A server was asked whether it takes writes.
+    /// Takes the result of a probe for a writable server.
     pub fn on_probed(&mut self, now_ms: u64, address: SocketAddr, writes: bool) {
         if self.state == State::ReadOnly && writes {
             self.leave(now_ms, Some(address));
@@ -256,7 +257,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// How long a server may say nothing, in ms: two thirds of the timeout, so that a third is left
+    /// How long a server may be silent, in ms: two thirds of the timeout, so that a third is left
     /// to find another one.
     fn silence_ms(&self) -> u64 {
         (self.timeout_ms as u64 * 2 / 3).max(1)
@@ -280,7 +281,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         own.min(call).min(self.close_ms)
     }
 
-    /// Does what is due.
+    /// Handles all timers that are due.
     pub fn on_timer(&mut self, now_ms: u64) {
         while let Some((at_ms, seq)) = self.deadlines.first().copied() {
             if at_ms > now_ms {
@@ -302,7 +303,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 self.ask_resolve();
                 match self.planned.take() {
                     Some(address) => self.go(now_ms, address),
-                    // Whatever the look-up brings, it dials or waits again.
+                    // The result of the look-up leads to a dial or to another wait.
                     None => self.state = State::Disconnected,
                 }
             }

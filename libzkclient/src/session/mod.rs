@@ -1,12 +1,12 @@
-//! One session as a state machine: bytes, addresses and time in; bytes, wishes and outcomes out.
+//! One session as a state machine: bytes, addresses and time in; bytes, actions and outcomes out.
 //!
-//! Knows no socket, clock, thread or resolver: a shell carries its bytes, does what [`Ask`] says
-//! and gives every [`Outcome`] to whom it belongs. Replies are matched first in, first out; a reply
-//! that breaks that order costs the connection. Each completion leaves exactly once, in an outcome
-//! or in the error of [`Session::submit`].
+//! Has no socket, clock, thread or resolver. The caller moves the bytes, carries out each [`Ask`]
+//! and delivers each [`Outcome`]. Replies are matched first in, first out; a reply out of order
+//! closes the connection. Each completion is returned exactly once, in an outcome or in the error
+//! of [`Session::submit`].
 //!
-//! `T` is what a shell wants back with the answer, `W` who watches. Time is milliseconds that only
-//! grow. The same calls give the same bytes and outcomes.
+//! `T` is the completion of a request, `W` a watcher. Time is monotonic milliseconds. The same
+//! calls give the same bytes and outcomes.
 
 mod connection;
 mod queue;
@@ -31,7 +31,7 @@ pub use proof::Proof;
 use queue::Pending;
 pub use receive::KEEPER_REFUSES;
 
-/// What a session is, apart from the connection that carries it: enough to go on with it elsewhere.
+/// The data needed to resume a session on another connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The id that the server gave; 0 before there is one.
@@ -43,7 +43,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// A session that is still to be made.
+    /// The identity of a session that does not exist yet.
     pub fn new() -> Identity {
         Identity { id: 0, password: vec![0; PASSWORD_BYTES], last_zxid: Zxid::ZERO }
     }
@@ -60,20 +60,20 @@ impl Default for Identity {
 pub struct Config {
     /// The session timeout to ask for, in ms; the server may grant another.
     pub timeout_ms: i32,
-    /// The session to go on with; `Identity::new()` for a new one.
+    /// The session to resume; `Identity::new()` for a new one.
     pub identity: Identity,
-    /// Whether a server that has lost the others will do.
+    /// Whether to accept a read-only server.
     pub read_only: bool,
-    /// Whether a session that has expired is made anew, with its watches and identities.
+    /// Whether an expired session is replaced by a new one, with its watches and identities.
     pub recreate: bool,
-    /// Whether requests that were never sent fail with the connection, as Apache's clients do it;
-    /// else they wait for the next one.
+    /// Whether requests that were never sent fail with the connection, as in Apache's clients; else
+    /// they wait for the next one.
     pub fail_unsent: bool,
-    /// Whether the servers are tried in an order by chance.
+    /// Whether the servers are tried in random order.
     pub shuffle: bool,
-    /// The seed of that chance.
+    /// The seed for that order.
     pub seed: u64,
-    /// Most requests without an answer.
+    /// Most requests that may wait for a reply.
     pub pending_max: usize,
     /// Most bytes of requests that are not sent yet.
     pub queued_bytes_max: usize,
@@ -107,7 +107,7 @@ impl Default for Config {
     }
 }
 
-/// What a session wants of its shell.
+/// An action that the session asks its caller to carry out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask {
     /// Connect to this address; the answer is `on_connected` or `on_disconnected`.
@@ -116,11 +116,11 @@ pub enum Ask {
     HangUp,
     /// Look the names of the servers up; the answer is `on_addresses`, with none when it failed.
     Resolve,
-    /// Ask this server on a connection of its own whether it takes writes (`isro`); the answer is
+    /// Ask this server on a separate connection whether it accepts writes (`isro`); the answer is
     /// `on_probed`.
     Probe(SocketAddr),
-    /// Find the client's answer to a token of SASL; the answer is `on_proof`. The first token of a
-    /// connection is empty, because the client begins; `None` is the server's null token.
+    /// Compute the client's response to a SASL token; the answer is `on_proof`. The first token of
+    /// a connection is empty, because the client begins; `None` is the server's null token.
     Token(Option<Vec<u8>>),
 }
 
@@ -129,55 +129,55 @@ pub enum Ask {
 pub enum Outcome<T, W> {
     /// The server has answered.
     Reply {
-        /// What came with the request.
+        /// The request's completion.
         done: T,
         /// The zxid in the header.
         zxid: Zxid,
-        /// The verdict; `Code::OK` or an error of the server's.
+        /// The result code: `Code::OK` or the server's error.
         code: Code,
-        /// Where the record stands in the bytes that were handed to `on_bytes` last.
+        /// The record's range in the bytes of the last `on_bytes`.
         body: Range<usize>,
     },
-    /// There is no answer and there will be none.
+    /// The request has failed without a reply.
     Failed {
-        /// What came with the request.
+        /// The request's completion.
         done: T,
         /// Why.
         error: Error,
     },
     /// A watched znode has changed.
     Event {
-        /// Who watches it, each once.
+        /// Its watchers, each once.
         watchers: Vec<W>,
         /// What happened.
         kind: i32,
         /// The state in the event: 3, or 5 from a read-only server.
         state: i32,
-        /// The zxid in the header; -1 when the server does not say.
+        /// The zxid in the header; -1 when the server sends none.
         zxid: i64,
-        /// Where, as the server names it.
+        /// The path, including the chroot.
         path: String,
     },
-    /// The session's state has changed in a way that watchers are told of.
+    /// A change of the session's state that is reported to watchers.
     State {
         /// The new state.
         state: State,
-        /// Everybody who watches anything; the shell's default watcher is not among them.
+        /// All registered watchers, without the caller's default watcher.
         watchers: Vec<W>,
     },
     /// The session is closed, and this is the last outcome.
     Closed {
-        /// What came with `close`, when that was called.
+        /// The completion that was passed to `close`.
         done: Option<T>,
     },
 }
 
-/// What belongs to a request beside its bytes.
+/// The options of a request.
 #[derive(Clone, Debug)]
 pub struct Extra<W> {
     /// When the caller gives up, in ms; `u64::MAX` for never.
     pub deadline_ms: u64,
-    /// A watch that stands once the server has said yes.
+    /// A watch to register when the request succeeds.
     pub watch: Option<Box<(WatchWish, String, W)>>,
 }
 
@@ -187,7 +187,7 @@ impl<W> Default for Extra<W> {
     }
 }
 
-/// Which watch a request leaves when it succeeds, or takes away.
+/// Which watch a request sets when it succeeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatchWish {
     /// get.
@@ -231,8 +231,8 @@ struct Auth<T> {
 pub struct Session<T, W> {
     config: Config,
     identity: Identity,
-    /// Whether `identity` comes from a server that takes writes: a read-only one gives ids that
-    /// only it knows.
+    /// Whether `identity` comes from a writable server. Ids from a read-only server are valid only
+    /// there.
     rooted: bool,
     state: State,
     timeout_ms: i32,
@@ -255,13 +255,13 @@ pub struct Session<T, W> {
     stream_bytes: u64,
     pending: VecDeque<Pending<T, W>>,
     waiting: VecDeque<Pending<T, W>>,
-    /// The frames of `waiting`, one behind the other.
+    /// The frames of `waiting`, concatenated.
     queued: Vec<u8>,
     auths: Vec<Auth<T>>,
     /// Indices into `auths`, in the order of the packets that have no answer.
     auth_pending: VecDeque<usize>,
     watches: Watches<W>,
-    /// When callers give up, in ms, and the numbers of their requests; only those without an answer.
+    /// The deadline in ms and the number of each request that still waits for a reply.
     deadlines: BTreeSet<(u64, u64)>,
     /// While SASL is under way: whether the server is a read-only one.
     proving: Option<bool>,
@@ -319,12 +319,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Who this is; what a reattach needs.
+    /// The data needed to resume the session.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// Where the session stands.
+    /// The session's state.
     pub fn state(&self) -> State {
         self.state
     }
@@ -339,17 +339,17 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.address
     }
 
-    /// The watches that stand.
+    /// The registered watches.
     pub fn watches(&self) -> &Watches<W> {
         &self.watches
     }
 
-    /// The watches that stand, to be changed by the shell alone.
+    /// The registered watches, for local changes.
     pub fn watches_mut(&mut self) -> &mut Watches<W> {
         &mut self.watches
     }
 
-    /// What was done so far.
+    /// The session's statistics.
     pub fn counters(&self) -> Counters {
         self.counters
     }
@@ -359,7 +359,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.pending.len() + self.waiting.len()
     }
 
-    /// The next wish.
+    /// The next action to carry out.
     pub fn next_ask(&mut self) -> Option<Ask> {
         self.asks.pop_front()
     }
@@ -369,8 +369,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         !self.outcomes.is_empty()
     }
 
-    /// Moves all outcomes behind those in `to`. Must come before the next `on_bytes`, because the
-    /// ranges in them mean the bytes of the last one.
+    /// Appends all outcomes to `to`. Must be called before the next `on_bytes`, because their
+    /// ranges refer to the bytes of the last one.
     pub fn take_outcomes(&mut self, to: &mut Vec<Outcome<T, W>>) {
         to.append(&mut self.outcomes);
     }
@@ -380,19 +380,19 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         &self.out[self.out_at..]
     }
 
-    /// So many bytes of the output have been sent.
+    /// Marks `count` bytes of the output as sent.
     pub fn sent(&mut self, count: usize) {
         self.out_at += count;
         assert!(self.out_at <= self.out.len(), "more bytes sent than there were");
         if self.out_at == self.out.len() {
             self.out.clear();
             self.out_at = 0;
-            // A burst must not cost its memory for the rest of the session.
+            // Release the memory of a burst.
             self.out.shrink_to(OUT_BYTES_KEPT);
         }
     }
 
-    /// Whether requests can still be submitted, and why not.
+    /// Fails if requests can no longer be submitted.
     pub fn usable(&self) -> Result<()> {
         if self.closing.is_some() {
             return Err(Error::Closing);
@@ -434,9 +434,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.auth_pending.push_back(at);
     }
 
-    /// Ends the session. Requests before it are still answered; when the server has said goodbye,
-    /// or does not within `wait_ms`, or there is no connection, whatever is left fails with
-    /// `Error::Closing` and [`Outcome::Closed`] is the last outcome. A second close gets an error.
+    /// Ends the session. Earlier requests are still answered. When the server has confirmed the
+    /// close, or `wait_ms` has passed, or there is no connection, the remaining requests fail with
+    /// `Error::Closing` and [`Outcome::Closed`] is the last outcome. A second close is an error.
     pub fn close(&mut self, now_ms: u64, wait_ms: u64, done: Option<T>) -> Result<()> {
         if self.closing.is_some() || self.state == State::Closed {
             return Err(Error::Closing);
@@ -452,7 +452,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         Ok(())
     }
 
-    /// Fails everything that has no answer yet, as Apache's C client does it before it closes.
+    /// Fails everything that has no answer yet, as Apache's C client does before it closes.
     pub fn abandon(&mut self, error: &Error) {
         self.fail_all(|_| error.clone());
     }

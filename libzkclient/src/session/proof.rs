@@ -1,7 +1,7 @@
 //! SASL on a connection: packets with tokens, before anything else is sent.
 //!
-//! The session exists by then, as with Apache's clients, but its user hears of it only when the
-//! server knows who it belongs to. Tokens are made outside ([`super::Ask::Token`]).
+//! As with Apache's clients, the session already exists then, but it is reported as connected only
+//! after authentication. The caller computes the tokens ([`super::Ask::Token`]).
 
 use std::hash::Hash;
 
@@ -12,14 +12,14 @@ use super::{Ask, Session};
 use crate::error::{Error, Result};
 use crate::state::State;
 
-/// What has come of a token.
+/// The result of processing a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Proof {
     /// The server gets this token, which may be empty.
     Token(Vec<u8>),
     /// The exchange is over. The session goes on.
     Done,
-    /// This side cannot go on: it has no ticket, or the server has not proved that it knows the
+    /// This side cannot continue: it has no ticket, or the server has not proved that it knows the
     /// password.
     Failed,
 }
@@ -46,7 +46,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 self.proven = true;
                 self.established(now_ms, read_only);
             }
-            // What has worked before fails for a reason that passes, as a KDC that is away.
+            // SASL has worked before, so the failure is probably temporary, such as an unreachable
+            // KDC.
             Proof::Failed if self.proven => {
                 self.hang_up(now_ms, |maybe_executed| Error::ConnectionLoss { maybe_executed });
             }

@@ -1,5 +1,5 @@
-//! Requests on their way: those that are sent and wait for a reply, and those that wait for a
-//! connection. Completions go out of here exactly once.
+//! Outstanding requests: sent and waiting for a reply, or waiting for a connection. Each completion
+//! is returned exactly once.
 
 use std::collections::BTreeSet;
 use std::hash::Hash;
@@ -15,33 +15,34 @@ use crate::error::Error;
 pub(super) struct Pending<T, W> {
     pub(super) xid: i32,
     pub(super) op: Op,
-    /// The ticket; 0 for what the session sends for itself.
+    /// The ticket; 0 for the session's internal requests.
     pub(super) seq: u64,
-    /// Where its frame begins in the stream of this connection; nothing while it waits for one.
+    /// The offset of its frame in this connection's stream; meaningless while it waits for a
+    /// connection.
     pub(super) at: u64,
     /// Bytes of its frame.
     pub(super) bytes: u32,
     pub(super) submitted_ms: u64,
     /// When the caller gives up, in ms; `u64::MAX` for never.
     pub(super) deadline_ms: u64,
-    /// `None` when nobody waits any more, or nobody ever did.
+    /// `None` for a request that was given up, and for an internal one.
     pub(super) done: Option<T>,
     pub(super) watch: Option<Box<(WatchWish, String, W)>>,
 }
 
-/// Takes the deadline of a request away that has its answer, or will get none.
+/// Removes the deadline of a finished request.
 pub(super) fn forget_deadline<T, W>(deadlines: &mut BTreeSet<(u64, u64)>, pending: &Pending<T, W>) {
     if pending.deadline_ms != u64::MAX {
         deadlines.remove(&(pending.deadline_ms, pending.seq));
     }
 }
 
-/// Whether this is the goodbye, which stands behind everything.
+/// Whether this is closeSession, which is always the last request.
 fn last<T, W>(pending: &Pending<T, W>) -> bool {
     pending.op == Op::CLOSE_SESSION
 }
 
-/// Appends a frame and returns its bytes.
+/// Appends a frame and returns its length.
 pub(super) fn append(
     out: &mut Vec<u8>,
     xid: i32,
@@ -118,7 +119,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         xid
     }
 
-    /// Sends what nobody but the session waits for. Only on a connection.
+    /// Sends an internal request of the session. Requires a connection.
     pub(super) fn send_internal(
         &mut self,
         now_ms: u64,
@@ -130,7 +131,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let bytes = append(&mut self.out, xid, op, body);
         self.stream_bytes += bytes as u64;
         self.sent_ms = now_ms;
-        // The answer to a ping is told by its xid.
+        // The reply to a ping is recognised by its xid.
         if xid != xid::PING {
             let bytes = u32::try_from(bytes).expect("a frame is below 2 GiB");
             self.pending.push_back(Pending {
@@ -147,7 +148,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// The connection stands: what has waited for it goes out.
+    /// Sends the requests that have waited for a connection.
     pub(super) fn send_waiting(&mut self, now_ms: u64) {
         if self.waiting.is_empty() {
             return;
@@ -162,7 +163,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.sent_ms = now_ms;
     }
 
-    /// The connection is gone: fails what was sent, and what was not as the settings say.
+    /// After a lost connection, fails the requests that were sent, and with `fail_unsent` the
+    /// others too.
     pub(super) fn fail_sent(&mut self, error: impl Fn(bool) -> Error) {
         let left = (self.out.len() - self.out_at) as u64;
         let written = self.stream_bytes - left;
@@ -170,7 +172,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let mut bytes = Vec::new();
         for mut pending in std::mem::take(&mut self.pending) {
             let sent = pending.at < written;
-            // What the session sent for itself is made anew on the next connection.
+            // Internal requests are created again on the next connection.
             let keep = !sent && !self.config.fail_unsent && pending.seq != 0;
             if keep && pending.done.is_some() {
                 let from = self.out_at + (pending.at - written) as usize;
@@ -184,7 +186,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if self.config.fail_unsent {
             self.fail_waiting(&error);
         } else if !unsent.is_empty() {
-            // They were submitted before whatever waits already.
+            // They were submitted before the requests that are already waiting.
             bytes.extend_from_slice(&self.queued);
             self.queued = bytes;
             unsent.into_iter().rev().for_each(|pending| self.waiting.push_front(pending));
@@ -202,7 +204,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Fails who waits for the answer to an identity that was sent; the identity is kept.
+    /// Fails the completions of identities that were sent; the identities are kept.
     pub(super) fn fail_auths(&mut self, error: &impl Fn(bool) -> Error) {
         let sent = std::mem::take(&mut self.auth_pending);
         for at in sent {
@@ -230,8 +232,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Gives a request up: its completion leaves with `Error::Cancelled`. What was not sent yet
-    /// never will be. False when the request has its answer already.
+    /// Cancels a request: its completion fails with `Error::Cancelled`. An unsent request is never
+    /// sent. Returns false if the request already has its reply.
     pub fn cancel(&mut self, ticket: Ticket) -> bool {
         self.give_up(ticket.0, |maybe_executed, _| Error::Cancelled { maybe_executed })
     }
@@ -247,8 +249,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.outcomes.push(Outcome::Failed { done, error });
             return true;
         }
-        // What the session sent for itself has no ticket and stands before all others, but for the
-        // close, which stands behind them.
+        // Internal requests have no ticket and come before all others, except for the close, which
+        // comes last.
         let begin = self.pending.partition_point(|pending| pending.seq < seq && !last(pending));
         let Some(at) =
             (begin < self.pending.len() && self.pending[begin].seq == seq).then_some(begin)
@@ -258,7 +260,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let pending = &mut self.pending[at];
         let Some(done) = pending.done.take() else { return false };
         forget_deadline(&mut self.deadlines, pending);
-        // A call that has failed leaves no watch behind, whatever its late answer says.
+        // A failed call registers no watch, even if its late reply is a success.
         pending.watch = None;
         let error = error(true, pending.submitted_ms);
         self.outcomes.push(Outcome::Failed { done, error });

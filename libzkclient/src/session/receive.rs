@@ -1,4 +1,4 @@
-//! Bytes of a server, and what they mean.
+//! Decodes and handles the bytes of a server.
 
 use std::hash::Hash;
 
@@ -18,16 +18,16 @@ use crate::state::State;
 pub const KEEPER_REFUSES: i32 = 42;
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
-    /// Takes whole frames from the front of `bytes` and returns how many bytes they were: the rest
-    /// is to be handed in again with what follows. Bytes that cannot be a server's cost the
-    /// connection. Take the outcomes before the next call: they mean places in `bytes`.
+    /// Consumes whole frames from the front of `bytes` and returns their total length; pass the
+    /// rest again with the following bytes. Malformed bytes close the connection. Take the outcomes
+    /// before the next call: their ranges refer to `bytes`.
     pub fn on_bytes(&mut self, now_ms: u64, bytes: &[u8]) -> usize {
         assert!(self.outcomes.is_empty(), "outcomes of earlier bytes were not taken");
         let mut at = 0;
         if !bytes.is_empty() {
             self.heard_ms = now_ms;
         }
-        // A connection that is given up leaves for another at once: its bytes end here.
+        // Stop when the connection is closed: the session dials another server at once.
         while self.state == State::Associating || self.state.is_connected() {
             let length = match frame::cut(&bytes[at..], self.config.reply_bytes_max) {
                 Cut::Wait { .. } => return at,
@@ -48,7 +48,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 self.distrust(now_ms, error);
             }
         }
-        // The connection is given up: what came behind means nothing.
+        // The connection is closed: discard the remaining bytes.
         bytes.len()
     }
 
@@ -127,7 +127,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             return Ok(());
         }
         if pending.seq == 0 && header.code != Code::OK {
-            // The watches could not be left again: going on would be silence where news is due.
+            // The watches could not be restored. Continuing would silently lose events.
             return Err(Error::Server(header.code));
         }
         if let Some(watch) = pending.watch {

@@ -1,4 +1,4 @@
-//! The session against a server that is written down line by line.
+//! The session against a scripted server.
 
 use super::*;
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
@@ -47,7 +47,7 @@ fn notify(kind: i32, path: &str) -> Vec<u8> {
     })
 }
 
-/// Takes the output apart: xid and operation of each frame.
+/// Parses the output: xid and operation of each frame.
 fn sent(session: &mut Test) -> Vec<(i32, Op)> {
     let bytes = session.output().to_vec();
     session.sent(bytes.len());
@@ -192,7 +192,7 @@ fn identities_watches_and_then_calls_on_every_connection() {
     get(&mut session, 1, "/a", 1);
     session.add_auth(1, "digest", b"u:p", Some(9)).unwrap();
     assert_eq!(sent(&mut session), [(1, Op::GET_DATA), (xid::AUTH, Op::AUTH)]);
-    // The answer to an identity does not wait for its turn.
+    // The reply to an auth request may overtake other replies.
     let bytes = [reply(xid::AUTH, 0, Code::OK), reply(1, 8, Code::OK)].concat();
     session.on_bytes(2, &bytes);
     let told = outcomes(&mut session);
@@ -330,8 +330,8 @@ fn deadlines_and_cancellations_end_a_call_once() {
     assert!(!session.cancel(second) && session.watches().is_empty());
 }
 
-/// Whatever becomes of a call, nothing of its time limit is left: a busy program would else hold
-/// half a minute of calls in memory.
+/// However a call ends, its deadline is removed: a busy program would otherwise keep half a minute
+/// of calls in memory.
 #[test]
 fn a_call_that_is_over_leaves_no_deadline() {
     let mut session = connected(Config::default());
@@ -392,7 +392,7 @@ fn bytes_that_make_no_sense_cost_the_connection() {
         let mut session = connected(Config::default());
         get(&mut session, 1, "/a", 1);
         sent(&mut session);
-        // What stands behind them is not taken for an answer on the next connection.
+        // The bytes after them are not taken for a reply on the next connection.
         let bytes = [bytes, response(0, false)].concat();
         assert_eq!(session.on_bytes(2, &bytes), bytes.len());
         let told = outcomes(&mut session);
@@ -513,7 +513,7 @@ fn sasl_comes_before_requests_on_each_connection() {
     outcomes(&mut session);
     session.on_proof(3001, Proof::Failed);
     assert_eq!(session.state(), State::Disconnected);
-    // An answer to a question of the old connection means nothing.
+    // A result for the old connection is ignored.
     session.on_proof(3002, Proof::Done);
     assert_eq!(session.state(), State::Disconnected);
 }
