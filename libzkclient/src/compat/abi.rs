@@ -5,10 +5,12 @@
 
 use std::ffi::{c_char, c_int, c_void};
 
-use super::zoo::Zoo;
+/// `zhandle_t` as C sees it: opaque. The address is that of a `zoo::Zoo`.
+#[repr(C)]
+pub struct ZHandle([u8; 0]);
 
 /// `watcher_fn`.
-pub type WatcherFn = extern "C" fn(*const Zoo, c_int, c_int, *const c_char, *mut c_void);
+pub type WatcherFn = extern "C" fn(*const ZHandle, c_int, c_int, *const c_char, *mut c_void);
 /// `log_callback_fn`.
 pub type LogFn = extern "C" fn(*const c_char);
 /// `void_completion_t`.

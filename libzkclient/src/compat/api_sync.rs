@@ -11,7 +11,7 @@ use super::api::{alive, code};
 use super::calls::{self, parsed};
 use super::request::{self, Create, Made, Removal, default_watcher, watcher};
 use super::zoo::Zoo;
-use super::{memory, multi};
+use super::{memory, multi, paths};
 use crate::session::WatchWish;
 
 /// Sends the request that `make` builds, waits, and passes the reply's record to `take`.
@@ -36,7 +36,7 @@ fn create(zh: *const Zoo, create: &Create, buffer: (*mut c_char, c_int), stat: *
         zh,
         |zoo| request::create(zoo, create),
         |zoo, reader| {
-            let path = calls::path(zoo.chroot(), reader)?;
+            let path = paths::decode(zoo.chroot(), reader)?;
             if create.stat {
                 memory::put(stat, memory::stat(reader)?);
             }

@@ -15,7 +15,6 @@ use super::abi::*;
 use super::memory;
 use super::multi::{self, Multi};
 use super::paths;
-use super::zoo::Zoo;
 use crate::sync::{Condvar, Mutex};
 
 /// Where a waiting caller finds its answer.
@@ -164,15 +163,15 @@ pub enum Job {
 }
 
 /// Calls the program.
-pub fn deliver(zoo: &Zoo, job: Job) {
+pub fn deliver(handle: *const ZHandle, chroot: &[u8], job: Job) {
     match job {
         Job::Event { kind, state, path, watchers } => {
             for watcher in watchers {
-                (watcher.function)(zoo, kind, state, path.as_ptr(), watcher.context);
+                (watcher.function)(handle, kind, state, path.as_ptr(), watcher.context);
             }
         }
         Job::Done { call, rc, body } => {
-            complete(zoo.chroot(), call, rc, &body);
+            complete(chroot, call, rc, &body);
         }
     }
 }
@@ -195,13 +194,14 @@ fn complete(chroot: &[u8], call: Call, rc: c_int, body: &[u8]) {
             Ok((None, stat)) => function(rc, null(), -1, &stat, data),
             Err(rc) => function(rc, null(), 0, null(), data),
         },
-        Shape::String(function) => match parsed(rc, || path(chroot, &mut reader)) {
+        Shape::String(function) => match parsed(rc, || paths::decode(chroot, &mut reader)) {
             Ok(path) => function(rc, path.as_ptr(), data),
             Err(rc) => function(rc, null(), data),
         },
         Shape::StringStat(function) => {
-            let both =
-                parsed(rc, || Some((path(chroot, &mut reader)?, memory::stat(&mut reader)?)));
+            let both = parsed(rc, || {
+                Some((paths::decode(chroot, &mut reader)?, memory::stat(&mut reader)?))
+            });
             match both {
                 Ok((path, stat)) => function(rc, path.as_ptr(), &stat, data),
                 Err(rc) => function(rc, null(), null(), data),
@@ -259,10 +259,4 @@ pub fn parsed<T>(rc: c_int, read: impl FnOnce() -> Option<T>) -> Result<T, c_int
 /// The record of getData.
 pub fn data_stat<'a>(reader: &mut Reader<'a>) -> Option<(Option<&'a [u8]>, Stat)> {
     Some((reader.buffer("data").ok()?, memory::stat(reader)?))
-}
-
-/// Reads a path from a reply and strips the chroot.
-pub fn path(chroot: &[u8], reader: &mut Reader<'_>) -> Option<CString> {
-    let path = reader.buffer("path").ok()?.unwrap_or(b"");
-    CString::new(paths::strip(chroot, path)).ok()
 }

@@ -8,7 +8,6 @@ use std::ptr::null_mut;
 use zk_wire::{Reader, Writer};
 
 use super::abi::*;
-use super::calls;
 use super::memory;
 use super::paths;
 
@@ -136,13 +135,13 @@ fn fill(multi: &Multi, chroot: &[u8], body: &[u8]) -> Option<c_int> {
             ZooOpResult { err: rc::OK, value: null_mut(), valuelen: 0, stat: null_mut() };
         match (kind, target) {
             (CREATE | CREATE_CONTAINER, Target::Path(buffer, size)) => {
-                let path = calls::path(chroot, &mut reader)?;
+                let path = paths::decode(chroot, &mut reader)?;
                 memory::put_text(*buffer, *size, path.as_bytes());
                 (result.value, result.valuelen) = (*buffer, *size);
             }
             // Servers answer a container as a create2.
             (15, Target::Path(buffer, size)) => {
-                let path = calls::path(chroot, &mut reader)?;
+                let path = paths::decode(chroot, &mut reader)?;
                 memory::stat(&mut reader)?;
                 memory::put_text(*buffer, *size, path.as_bytes());
                 (result.value, result.valuelen) = (*buffer, *size);

@@ -2,6 +2,10 @@
 //!
 //! They differ from those of the protocol: the client accepts some paths that its server refuses.
 
+use std::ffi::CString;
+
+use zk_wire::Reader;
+
 use super::abi::rc;
 
 /// Prefixes a path with the chroot and validates it. `sequential` lets it end with `/`.
@@ -41,6 +45,12 @@ pub fn strip<'a>(chroot: &[u8], path: &'a [u8]) -> &'a [u8] {
         Some(rest) if rest[0] == b'/' => rest,
         _ => path,
     }
+}
+
+/// Reads a path from a reply and strips the chroot.
+pub fn decode(chroot: &[u8], reader: &mut Reader<'_>) -> Option<CString> {
+    let path = reader.buffer("path").ok()?.unwrap_or(b"");
+    CString::new(strip(chroot, path)).ok()
 }
 
 /// A parsed connection string: name and port of each server, and the chroot.

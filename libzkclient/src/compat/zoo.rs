@@ -9,7 +9,7 @@ use std::ffi::{CString, c_char, c_int, c_void};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicPtr, AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, Once, OnceLock, PoisonError, Weak};
 
-use super::abi::{self, ClientId, LogFn, WatcherFn, rc};
+use super::abi::{self, ClientId, LogFn, WatcherFn, ZHandle, rc};
 use super::calls::{self, Call, Completion, Done, Job, Shape, Slot, Unwatch, Watcher};
 use super::log::{self, Line};
 use super::open::{self, Settings};
@@ -36,7 +36,7 @@ extern "C" fn forked() {
 }
 
 /// The default watcher if the program gives none.
-pub extern "C" fn nobody(_: *const Zoo, _: c_int, _: c_int, _: *const c_char, _: *mut c_void) {}
+pub extern "C" fn nobody(_: *const ZHandle, _: c_int, _: c_int, _: *const c_char, _: *mut c_void) {}
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -400,7 +400,7 @@ impl Zoo {
     /// Calls the program.
     fn run(&self, jobs: Vec<Job>) {
         for job in jobs {
-            calls::deliver(self, job);
+            calls::deliver(std::ptr::from_ref(self).cast(), &self.chroot, job);
         }
         self.core().flush();
     }
@@ -481,7 +481,7 @@ impl Zoo {
         loop {
             let job = locked(&turn.jobs).pop_front();
             let Some(job) = job else { break };
-            calls::deliver(self, job);
+            calls::deliver(std::ptr::from_ref(self).cast(), &self.chroot, job);
         }
         turn.running.store(false, Ordering::Relaxed);
         self.core().flush();

@@ -14,7 +14,6 @@ pub mod types;
 pub mod result;
 mod registry;
 pub mod client;
-mod secure;
 pub mod call;
 pub mod data;
 pub mod several;
