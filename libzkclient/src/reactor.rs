@@ -153,7 +153,7 @@ impl Shared {
     }
 }
 
-struct Place {
+struct Slot {
     task: Arc<dyn Task>,
     due_ms: u64,
 }
@@ -163,7 +163,7 @@ pub struct Reactor {
     poll: Poll,
     events: Events,
     shared: Arc<Shared>,
-    places: Vec<Option<Place>>,
+    slots: Vec<Option<Slot>>,
     free: Vec<usize>,
     timers: BinaryHeap<Reverse<(u64, usize)>>,
     buffer: Vec<u8>,
@@ -188,7 +188,7 @@ impl Reactor {
             poll,
             events: Events::with_capacity(EVENTS_MAX),
             shared: Arc::new(Shared { waker, woken, inbox }),
-            places: Vec::new(),
+            slots: Vec::new(),
             free: Vec::new(),
             timers: BinaryHeap::new(),
             buffer: vec![0; READ_BYTES],
@@ -208,7 +208,7 @@ impl Reactor {
     /// When the next timer is due, in ms; `u64::MAX` for never.
     pub fn deadline_ms(&mut self) -> u64 {
         while let Some(Reverse((due_ms, slot))) = self.timers.peek() {
-            if self.places[*slot].as_ref().is_some_and(|place| place.due_ms == *due_ms) {
+            if self.slots[*slot].as_ref().is_some_and(|entry| entry.due_ms == *due_ms) {
                 return *due_ms;
             }
             self.timers.pop();
@@ -254,12 +254,12 @@ impl Reactor {
         }
         let inbox = std::mem::take(&mut *self.shared.inbox());
         for task in inbox.new {
-            let slot = self.free.pop().unwrap_or(self.places.len());
-            if slot == self.places.len() {
-                self.places.push(None);
+            let slot = self.free.pop().unwrap_or(self.slots.len());
+            if slot == self.slots.len() {
+                self.slots.push(None);
             }
             task.placed(slot);
-            self.places[slot] = Some(Place { task, due_ms: u64::MAX });
+            self.slots[slot] = Some(Slot { task, due_ms: u64::MAX });
             self.give_turn(slot, Why::Start);
         }
         for (slot, task, found) in inbox.answers {
@@ -280,7 +280,7 @@ impl Reactor {
     }
 
     fn at(&self, slot: usize) -> Option<Arc<dyn Task>> {
-        self.places.get(slot)?.as_ref().map(|place| place.task.clone())
+        self.slots.get(slot)?.as_ref().map(|entry| entry.task.clone())
     }
 
     fn give_turn(&mut self, slot: usize, why: Why) {
@@ -293,18 +293,18 @@ impl Reactor {
         };
         match task.turn(&mut turn, why) {
             Some(due_ms) => {
-                let place = self.places[slot].as_mut().expect("looked at above");
+                let entry = self.slots[slot].as_mut().expect("looked at above");
                 // A later deadline is found when the earlier one fires. That costs one idle turn
                 // instead of a timer entry per request.
-                if due_ms < place.due_ms || place.due_ms <= turn.now_ms {
-                    place.due_ms = due_ms;
+                if due_ms < entry.due_ms || entry.due_ms <= turn.now_ms {
+                    entry.due_ms = due_ms;
                     if due_ms != u64::MAX {
                         self.timers.push(Reverse((due_ms, slot)));
                     }
                 }
             }
             None => {
-                self.places[slot] = None;
+                self.slots[slot] = None;
                 self.free.push(slot);
             }
         }

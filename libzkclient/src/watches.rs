@@ -76,25 +76,25 @@ impl<W: Clone + Eq + Hash> Watches<W> {
             event::DELETED => &[WatchKind::Children, WatchKind::Exist, WatchKind::Data],
             _ => return Vec::new(),
         };
-        let mut told = Distinct::default();
+        let mut watchers = Distinct::default();
         for kind in once {
             for watcher in self.tables[*kind as usize].remove(path).unwrap_or_default() {
-                told.add(watcher);
+                watchers.add(watcher);
             }
         }
-        told.add_all(self.tables[WatchKind::Persistent as usize].get(path));
+        watchers.add_all(self.tables[WatchKind::Persistent as usize].get(path));
         let recursive = &self.tables[WatchKind::Recursive as usize];
         // A recursive watcher gets an event for each child instead.
         if kind != event::CHILDREN_CHANGED && !recursive.is_empty() {
-            told.add_all(recursive.get("/"));
+            watchers.add_all(recursive.get("/"));
             for (at, _) in path.match_indices('/').skip(1) {
-                told.add_all(recursive.get(&path[..at]));
+                watchers.add_all(recursive.get(&path[..at]));
             }
             if path != "/" {
-                told.add_all(recursive.get(path));
+                watchers.add_all(recursive.get(path));
             }
         }
-        told.list
+        watchers.list
     }
 
     /// Whether a watch of this kind exists: of this watcher, or with `None` of any.
@@ -120,7 +120,7 @@ impl<W: Clone + Eq + Hash> Watches<W> {
     /// Every watcher once, in the order children, exists, data, persistent, recursive: the order in
     /// which Apache's client notifies them of session events.
     pub fn everyone(&self) -> Vec<W> {
-        let mut told = Distinct::default();
+        let mut watchers = Distinct::default();
         for kind in [
             WatchKind::Children,
             WatchKind::Exist,
@@ -129,10 +129,10 @@ impl<W: Clone + Eq + Hash> Watches<W> {
             WatchKind::Recursive,
         ] {
             for list in self.tables[kind as usize].values() {
-                told.add_all(Some(list));
+                watchers.add_all(Some(list));
             }
         }
-        told.list
+        watchers.list
     }
 
     /// Number of paths that are watched, a path in two tables counted twice.

@@ -268,7 +268,7 @@ impl Client {
 
     fn watcher_of(&self, watch: bool) -> Option<Watcher> {
         // Without a default watcher the watch is still set, as the caller asked.
-        watch.then(|| self.shared.handle.kind.watcher.clone().unwrap_or_else(nobody))
+        watch.then(|| self.shared.handle.kind.watcher.clone().unwrap_or_else(no_op_watcher))
     }
 
     /// Makes a call and waits for its answer.
@@ -453,7 +453,7 @@ fn deadline(wait_ms: u64) -> Option<Instant> {
     (wait_ms > 0).then(|| Instant::now() + Duration::from_millis(wait_ms))
 }
 
-fn nobody() -> Watcher {
-    static NOBODY: OnceLock<Watcher> = OnceLock::new();
-    NOBODY.get_or_init(|| Watcher::new(|_| ())).clone()
+fn no_op_watcher() -> Watcher {
+    static NO_OP: OnceLock<Watcher> = OnceLock::new();
+    NO_OP.get_or_init(|| Watcher::new(|_| ())).clone()
 }

@@ -64,18 +64,18 @@ pub struct Watcher(pub(super) Arc<dyn Fn(&WatchEvent) + Send + Sync>);
 
 impl Watcher {
     /// A watcher that calls `callback`, on the library's callback thread.
-    pub fn new(told: impl Fn(&WatchEvent) + Send + Sync + 'static) -> Watcher {
-        Watcher(Arc::new(told))
+    pub fn new(callback: impl Fn(&WatchEvent) + Send + Sync + 'static) -> Watcher {
+        Watcher(Arc::new(callback))
     }
 
-    fn place(&self) -> usize {
+    fn address(&self) -> usize {
         Arc::as_ptr(&self.0).cast::<()>() as usize
     }
 }
 
 impl PartialEq for Watcher {
     fn eq(&self, other: &Watcher) -> bool {
-        self.place() == other.place()
+        self.address() == other.address()
     }
 }
 
@@ -83,12 +83,12 @@ impl Eq for Watcher {}
 
 impl Hash for Watcher {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.place().hash(state);
+        self.address().hash(state);
     }
 }
 
 impl std::fmt::Debug for Watcher {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Watcher({:#x})", self.place())
+        write!(f, "Watcher({:#x})", self.address())
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::abi::*;
-use super::calls::{Call, Completion, Done, Shape};
+use super::completion::{Call, Completion, Done, Shape};
 use super::open::{IN_ORDER, Settings};
 use super::secure::{self, Callback, Parameters, PasswordSource};
 use super::zoo::{self, Zoo};
@@ -135,7 +135,7 @@ export! {
         }
         let address = zoo.core().with(|session| session.address());
         match (address, memory::get(length)) {
-            (Some(address), Some(room)) if put_address(address, to, room, length) => to,
+            (Some(address), Some(capacity)) if put_address(address, to, capacity, length) => to,
             _ => null_mut(),
         }
     }
@@ -293,7 +293,7 @@ export! {
 fn put_address(
     address: SocketAddr,
     to: *mut libc::sockaddr,
-    room: libc::socklen_t,
+    capacity: libc::socklen_t,
     length: *mut libc::socklen_t,
 ) -> bool {
     let port = address.port().to_be();
@@ -305,7 +305,7 @@ fn put_address(
                 sin_addr: libc::in_addr { s_addr: u32::from_ne_bytes(v4.ip().octets()) },
                 sin_zero: [0; 8],
             };
-            put_sized(value, to, room, length)
+            put_sized(value, to, capacity, length)
         }
         SocketAddr::V6(v6) => {
             let value = libc::sockaddr_in6 {
@@ -315,7 +315,7 @@ fn put_address(
                 sin6_addr: libc::in6_addr { s6_addr: v6.ip().octets() },
                 sin6_scope_id: v6.scope_id(),
             };
-            put_sized(value, to, room, length)
+            put_sized(value, to, capacity, length)
         }
     }
 }
@@ -323,11 +323,11 @@ fn put_address(
 fn put_sized<T>(
     value: T,
     to: *mut libc::sockaddr,
-    room: libc::socklen_t,
+    capacity: libc::socklen_t,
     length: *mut libc::socklen_t,
 ) -> bool {
     let size = size_of::<T>() as libc::socklen_t;
-    if to.is_null() || room < size {
+    if to.is_null() || capacity < size {
         return false;
     }
     memory::put(to.cast::<T>(), value);

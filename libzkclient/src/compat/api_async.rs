@@ -9,7 +9,7 @@ use zk_wire::Op;
 
 use super::abi::*;
 use super::api::{alive, code};
-use super::calls::Shape;
+use super::completion::Shape;
 use super::request::{self, Create, Made, Removal, default_watcher, watcher};
 use super::zoo::Zoo;
 use crate::session::WatchWish;

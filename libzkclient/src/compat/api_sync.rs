@@ -8,7 +8,7 @@ use zk_wire::{Op, Reader};
 
 use super::abi::*;
 use super::api::{alive, code};
-use super::calls::{self, parsed};
+use super::completion::{self, parsed};
 use super::request::{self, Create, Made, Removal, default_watcher, watcher};
 use super::zoo::Zoo;
 use super::{memory, multi, paths};
@@ -53,9 +53,9 @@ fn take_data(
     length: *mut c_int,
     stat: *mut Stat,
 ) -> Option<()> {
-    let (value, value_stat) = calls::data_stat(reader)?;
-    let room = memory::get(length).unwrap_or(0);
-    let count = value.map_or(-1, |value| memory::put_bytes(buffer, room, value) as c_int);
+    let (value, value_stat) = completion::data_stat(reader)?;
+    let capacity = memory::get(length).unwrap_or(0);
+    let count = value.map_or(-1, |value| memory::put_bytes(buffer, capacity, value) as c_int);
     memory::put(length, count);
     memory::put(stat, value_stat);
     Some(())

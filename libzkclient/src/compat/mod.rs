@@ -33,7 +33,7 @@ mod memory;
 pub mod log;
 mod paths;
 mod multi;
-mod calls;
+mod completion;
 pub mod secure;
 pub mod open;
 pub mod zoo;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use zk_wire::{Op, Writer};
 
 use super::abi::{AclVector, WatcherFn, ZooOp, ZooOpResult, rc};
-use super::calls::{Call, Completion, Done, Shape, Slot, Unwatch, Watcher};
+use super::completion::{Call, Completion, Done, Shape, Slot, Unwatch, Watcher};
 use super::log;
 use super::memory;
 use super::multi::{self, Multi, is_sequential};

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicPtr, AtomicU8, AtomicU32, O
 use std::sync::{Arc, Once, OnceLock, PoisonError, Weak};
 
 use super::abi::{self, ClientId, LogFn, WatcherFn, ZHandle, rc};
-use super::calls::{self, Call, Completion, Done, Job, Shape, Slot, Unwatch, Watcher};
+use super::completion::{self, Call, Completion, Done, Job, Shape, Slot, Unwatch, Watcher};
 use super::log::{self, Line};
 use super::open::{self, Settings};
 use super::paths;
@@ -400,7 +400,7 @@ impl Zoo {
     /// Calls the program.
     fn run(&self, jobs: Vec<Job>) {
         for job in jobs {
-            calls::deliver(std::ptr::from_ref(self).cast(), &self.chroot, job);
+            completion::deliver(std::ptr::from_ref(self).cast(), &self.chroot, job);
         }
         self.core().flush();
     }
@@ -481,7 +481,7 @@ impl Zoo {
         loop {
             let job = locked(&turn.jobs).pop_front();
             let Some(job) = job else { break };
-            calls::deliver(std::ptr::from_ref(self).cast(), &self.chroot, job);
+            completion::deliver(std::ptr::from_ref(self).cast(), &self.chroot, job);
         }
         turn.running.store(false, Ordering::Relaxed);
         self.core().flush();

@@ -88,7 +88,7 @@ pub(super) unsafe fn fill<T: Copy>(to: *mut T, size: usize, value: T) -> i32 {
 
 /// Wraps a C watcher.
 pub(super) fn watcher(
-    told: unsafe extern "C" fn(*const zkc_event_t, *mut c_void),
+    callback: unsafe extern "C" fn(*const zkc_event_t, *mut c_void),
     data: UserData,
     state: impl Fn() -> State + Send + Sync + 'static,
 ) -> Watcher {
@@ -107,7 +107,7 @@ pub(super) fn watcher(
             zxid,
         };
         // SAFETY: the caller's function, with the caller's data, which is not dropped yet.
-        unsafe { told(&event, data.get()) };
+        unsafe { callback(&event, data.get()) };
     })
 }
 
@@ -177,9 +177,9 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
         Some(_) if call.wish.is_none() => {
             return Err(Error::argument("call.watcher", "this call leaves no watch"));
         }
-        Some(told) => {
+        Some(callback) => {
             let session = client.clone().downgrade();
-            Some(watcher(told, owned.watcher, move || session.state()))
+            Some(watcher(callback, owned.watcher, move || session.state()))
         }
     };
     let timeout_ms = match how.timeout_ms {

@@ -242,14 +242,14 @@ unsafe fn open(
     let mut settings = unsafe { settings(&options) }?;
     // The watcher exists before the client that it asks for the state.
     let session: Arc<Mutex<Option<WeakClient>>> = Arc::default();
-    let behind = session.clone();
+    let session_ref = session.clone();
     let state = move || {
-        let client = behind.lock().ok().and_then(|client| client.clone());
+        let client = session_ref.lock().ok().and_then(|client| client.clone());
         client.map_or(State::NotConnected, |client| client.state())
     };
     // Without a watcher the data is still kept until the handle is gone.
     settings.watcher = Some(match options.watcher {
-        Some(told) => watcher(told, data, state),
+        Some(callback) => watcher(callback, data, state),
         None => Watcher::new(move |_| {
             let _kept = &data;
         }),

@@ -63,7 +63,7 @@ fn wait_of(wait_ms: i64) -> Result<Option<Duration>> {
 ///
 /// # Safety
 /// `out` can be written unless it is NULL.
-unsafe fn bring<T>(
+unsafe fn return_object<T>(
     client: *mut zkc_client_t,
     out: *mut *mut T,
     call: impl FnOnce(&Client) -> Result<Option<T>>,
@@ -111,7 +111,7 @@ pub unsafe extern "C" fn zkc_lock(
 ) -> i32 {
     // SAFETY: the header's promise.
     unsafe {
-        bring(client, out, |client| {
+        return_object(client, out, |client| {
             Lock::new(client, text("path", path)?).acquire(wait_of(wait_ms)?).map(lock)
         })
     }
@@ -127,7 +127,7 @@ pub unsafe extern "C" fn zkc_read_lock(
 ) -> i32 {
     // SAFETY: the header's promise.
     unsafe {
-        bring(client, out, |client| {
+        return_object(client, out, |client| {
             RwLock::new(client, text("path", path)?).read(wait_of(wait_ms)?).map(lock)
         })
     }
@@ -143,7 +143,7 @@ pub unsafe extern "C" fn zkc_write_lock(
 ) -> i32 {
     // SAFETY: the header's promise.
     unsafe {
-        bring(client, out, |client| {
+        return_object(client, out, |client| {
             RwLock::new(client, text("path", path)?).write(wait_of(wait_ms)?).map(lock)
         })
     }
@@ -160,7 +160,7 @@ pub unsafe extern "C" fn zkc_semaphore(
 ) -> i32 {
     // SAFETY: the header's promise.
     unsafe {
-        bring(client, out, |client| {
+        return_object(client, out, |client| {
             let semaphore = Semaphore::new(client, text("path", path)?, permits as usize)?;
             semaphore.acquire(wait_of(wait_ms)?).map(lock)
         })
@@ -179,7 +179,7 @@ pub unsafe extern "C" fn zkc_elect(
 ) -> i32 {
     // SAFETY: the header's promise.
     unsafe {
-        bring(client, out, |client| {
+        return_object(client, out, |client| {
             let name = bytes("name", name, length)?.unwrap_or_default();
             let election = Election::new(client, text("path", path)?);
             let leader = election.campaign(name, wait_of(wait_ms)?)?;
@@ -198,7 +198,7 @@ pub unsafe extern "C" fn zkc_leader(
 ) -> i32 {
     // SAFETY: the header's promise.
     unsafe {
-        bring(client, out, |client| {
+        return_object(client, out, |client| {
             let leader = Election::new(client, text("path", path)?).leader()?;
             Ok(leader.map(|(name, term)| zkc_result_t::with_bytes(name).and_number(term)))
         })
@@ -278,7 +278,7 @@ pub unsafe extern "C" fn zkc_queue_take(
 ) -> i32 {
     // SAFETY: the header's promise.
     unsafe {
-        bring(client, out, |client| {
+        return_object(client, out, |client| {
             let item = Queue::new(client, text("path", path)?).take(wait_of(wait_ms)?)?;
             Ok(item.map(zkc_result_t::with_bytes))
         })
@@ -295,7 +295,7 @@ pub unsafe extern "C" fn zkc_queue_claim(
 ) -> i32 {
     // SAFETY: the header's promise.
     unsafe {
-        bring(client, out, |client| {
+        return_object(client, out, |client| {
             let claimed = Queue::new(client, text("path", path)?).claim(wait_of(wait_ms)?)?;
             Ok(claimed.map(zkc_claim_t))
         })
@@ -415,7 +415,7 @@ pub unsafe extern "C" fn zkc_double_barrier_enter(
 ) -> i32 {
     // SAFETY: the header's promise.
     unsafe {
-        bring(client, out, |client| {
+        return_object(client, out, |client| {
             let barrier = DoubleBarrier::new(client, text("path", path)?, count as usize)?;
             let entered = barrier.enter(wait_of(wait_ms)?)?;
             Ok(entered.then_some(zkc_double_barrier_t(barrier)))
@@ -448,7 +448,7 @@ pub unsafe extern "C" fn zkc_double_barrier_free(barrier: *mut zkc_double_barrie
     }
 }
 
-/// Opens a cache of a subtree. `callback` may be NULL; `drop` frees `user_data` when the cache is
+/// Opens a cache of a subtree. `told` may be NULL; `drop` frees `user_data` when the cache is
 /// gone, or at once when this returns an error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_open(
@@ -462,10 +462,10 @@ pub unsafe extern "C" fn zkc_cache_open(
     // SAFETY: the header's promise.
     unsafe {
         let data = UserData::new(user_data, drop);
-        bring(client, out, |client| {
+        return_object(client, out, |client| {
             let path = text("path", path)?;
             let opened = Cache::with_listener(client, path, move |event| {
-                let Some(told) = told else { return };
+                let Some(callback) = told else { return };
                 let (kind, path) = match event {
                     CacheEvent::Changed(path, _) => (ZKC_EVENT_CHANGED, path.as_str()),
                     CacheEvent::Removed(path) => (ZKC_EVENT_DELETED, path.as_str()),
@@ -473,7 +473,7 @@ pub unsafe extern "C" fn zkc_cache_open(
                 };
                 let path = std::ffi::CString::new(path).unwrap_or_default();
                 // SAFETY: the caller's function, with the caller's data, which is not dropped yet.
-                told(kind, path.as_ptr(), data.get());
+                callback(kind, path.as_ptr(), data.get());
             });
             opened.map(|cache| Some(zkc_cache_t(cache)))
         })

@@ -31,7 +31,7 @@ pub type zkc_log_fn = Option<
 >;
 
 struct Sink {
-    told: unsafe extern "C" fn(i32, *const c_char, *const c_char, *mut c_void),
+    callback: unsafe extern "C" fn(i32, *const c_char, *const c_char, *mut c_void),
     data: UserData,
 }
 
@@ -53,7 +53,7 @@ impl log::Log for Logger {
         let line = CString::new(record.args().to_string()).unwrap_or_default();
         let level = (record.level() as i32).min(ZKC_LOG_DEBUG);
         // SAFETY: the caller's function, with the caller's data, which are kept while it is set.
-        unsafe { (sink.told)(level, part.as_ptr(), line.as_ptr(), sink.data.get()) };
+        unsafe { (sink.callback)(level, part.as_ptr(), line.as_ptr(), sink.data.get()) };
     }
 
     fn flush(&self) {}
@@ -83,7 +83,7 @@ pub unsafe extern "C" fn zkc_set_log(
         if !FIRST.get_or_init(|| log::set_logger(&LOGGER).is_ok()) {
             return ZKC_INVALID_STATE;
         }
-        let sink = told.map(|told| Sink { told, data });
+        let sink = told.map(|callback| Sink { callback, data });
         log::set_max_level(if sink.is_some() { filter } else { log::LevelFilter::Off });
         let Ok(mut now) = LOGGER.sink.write() else { return ZKC_INVALID_STATE };
         let before = std::mem::replace(&mut *now, sink);

@@ -88,7 +88,7 @@ pub(super) fn add(entry: Entry) -> Result<*mut zkc_client_t> {
     Ok(std::ptr::without_provenance_mut::<c_void>(number).cast())
 }
 
-fn place(handle: *const zkc_client_t) -> Result<(&'static Registry, usize, usize)> {
+fn locate(handle: *const zkc_client_t) -> Result<(&'static Registry, usize, usize)> {
     let number = handle.addr();
     if number == 0 {
         return Err(Error::argument("client", "NULL"));
@@ -103,7 +103,7 @@ fn place(handle: *const zkc_client_t) -> Result<(&'static Registry, usize, usize
 
 /// Looks up a handle. NULL, a handle that is closed and one of another process are errors.
 pub(super) fn get(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
-    let (registry, at, generation) = place(handle)?;
+    let (registry, at, generation) = locate(handle)?;
     let slots = registry.slots.read().expect(SOUND);
     let slot = slots.get(at).filter(|slot| slot.generation == generation);
     slot.and_then(|slot| slot.entry.clone()).ok_or(Error::Closing)
@@ -111,7 +111,7 @@ pub(super) fn get(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
 
 /// Removes a handle and returns its entry.
 pub(super) fn remove(handle: *const zkc_client_t) -> Result<Arc<Entry>> {
-    let (registry, at, generation) = place(handle)?;
+    let (registry, at, generation) = locate(handle)?;
     let mut slots = registry.slots.write().expect(SOUND);
     let slot = slots.get_mut(at).filter(|slot| slot.generation == generation);
     slot.and_then(|slot| slot.entry.take()).ok_or(Error::Closing)

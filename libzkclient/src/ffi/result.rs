@@ -148,7 +148,7 @@ impl zkc_result_t {
 ///
 /// # Safety
 /// `result` is NULL or one of this library's that was not freed.
-unsafe fn look<'a>(result: *const zkc_result_t) -> Option<&'a zkc_result_t> {
+unsafe fn borrow<'a>(result: *const zkc_result_t) -> Option<&'a zkc_result_t> {
     // SAFETY: as promised by the caller.
     unsafe { result.as_ref() }
 }
@@ -166,14 +166,14 @@ pub unsafe extern "C" fn zkc_result_free(result: *mut zkc_result_t) {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_code(result: *const zkc_result_t) -> i32 {
     // SAFETY: the header's promise.
-    unsafe { look(result) }.map_or(super::codes::ZKC_BAD_ARGUMENTS, |result| result.code)
+    unsafe { borrow(result) }.map_or(super::codes::ZKC_BAD_ARGUMENTS, |result| result.code)
 }
 
 /// A description of the result, with the relevant values; never NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_message(result: *const zkc_result_t) -> *const c_char {
     // SAFETY: the header's promise.
-    match unsafe { look(result) } {
+    match unsafe { borrow(result) } {
         Some(result) => match &result.message {
             Some(message) => message.as_ptr(),
             None => zkc_strerror(result.code),
@@ -186,14 +186,14 @@ pub unsafe extern "C" fn zkc_result_message(result: *const zkc_result_t) -> *con
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_maybe_executed(result: *const zkc_result_t) -> i32 {
     // SAFETY: the header's promise.
-    unsafe { look(result) }.map_or(0, |result| i32::from(result.maybe_executed))
+    unsafe { borrow(result) }.map_or(0, |result| i32::from(result.maybe_executed))
 }
 
 /// The path that was created; NULL when nothing was.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_path(result: *const zkc_result_t) -> *const c_char {
     // SAFETY: the header's promise.
-    let path = unsafe { look(result) }.and_then(|result| result.path.as_ref());
+    let path = unsafe { borrow(result) }.and_then(|result| result.path.as_ref());
     path.map_or(std::ptr::null(), |path| path.as_ptr())
 }
 
@@ -205,7 +205,7 @@ pub unsafe extern "C" fn zkc_result_data(
     length: *mut usize,
 ) -> *const c_void {
     // SAFETY: the header's promise.
-    let data = unsafe { look(result) }.and_then(|result| result.data.as_ref());
+    let data = unsafe { borrow(result) }.and_then(|result| result.data.as_ref());
     if !length.is_null() {
         // SAFETY: not NULL, and the header's promise.
         unsafe { length.write(data.map_or(0, Vec::len)) };
@@ -217,7 +217,7 @@ pub unsafe extern "C" fn zkc_result_data(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_stat(result: *const zkc_result_t) -> *const zkc_stat_t {
     // SAFETY: the header's promise.
-    let stat = unsafe { look(result) }.and_then(|result| result.stat.as_ref());
+    let stat = unsafe { borrow(result) }.and_then(|result| result.stat.as_ref());
     stat.map_or(std::ptr::null(), std::ptr::from_ref)
 }
 
@@ -225,7 +225,7 @@ pub unsafe extern "C" fn zkc_result_stat(result: *const zkc_result_t) -> *const 
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_count(result: *const zkc_result_t) -> usize {
     // SAFETY: the header's promise.
-    unsafe { look(result) }
+    unsafe { borrow(result) }
         .map_or(0, |result| result.strings.len().max(result.acl.len()).max(result.items.len()))
 }
 
@@ -236,7 +236,7 @@ pub unsafe extern "C" fn zkc_result_string(
     index: usize,
 ) -> *const c_char {
     // SAFETY: the header's promise.
-    let text = unsafe { look(result) }.and_then(|result| result.strings.get(index));
+    let text = unsafe { borrow(result) }.and_then(|result| result.strings.get(index));
     text.map_or(std::ptr::null(), |text| text.as_ptr())
 }
 
@@ -248,7 +248,7 @@ pub unsafe extern "C" fn zkc_result_acl(
     out: *mut super::types::zkc_acl_t,
 ) -> i32 {
     // SAFETY: the header's promise.
-    let entry = unsafe { look(result) }.and_then(|result| result.acl.get(index));
+    let entry = unsafe { borrow(result) }.and_then(|result| result.acl.get(index));
     match entry {
         Some((perms, scheme, id)) if !out.is_null() => {
             let entry =
@@ -265,7 +265,7 @@ pub unsafe extern "C" fn zkc_result_acl(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_number(result: *const zkc_result_t) -> i64 {
     // SAFETY: the header's promise.
-    unsafe { look(result) }.map_or(0, |result| result.number)
+    unsafe { borrow(result) }.map_or(0, |result| result.number)
 }
 
 /// The result of one operation of a multi, borrowed from the whole. NULL past the end.
@@ -275,6 +275,6 @@ pub unsafe extern "C" fn zkc_result_item(
     index: usize,
 ) -> *const zkc_result_t {
     // SAFETY: the header's promise.
-    let item = unsafe { look(result) }.and_then(|result| result.items.get(index));
+    let item = unsafe { borrow(result) }.and_then(|result| result.items.get(index));
     item.map_or(std::ptr::null(), std::ptr::from_ref)
 }

@@ -16,7 +16,7 @@ use crate::transport::Transport;
 
 /// Failure reasons that are remembered, so that each is logged once. Further ones replace the last
 /// and may be logged again.
-const TROUBLES_MAX: usize = 16;
+const FAILURES_MAX: usize = 16;
 
 impl<K: Kind> Inner<K> {
     /// Writes as much as the socket accepts. The next read reports any error.
@@ -52,14 +52,14 @@ impl<K: Kind> Inner<K> {
     /// Records why there is no session. Each reason is logged only once, because attempts follow
     /// each other quickly.
     pub(super) fn note(&mut self, why: String) {
-        match self.troubles.iter().position(|known| *known == why) {
-            Some(at) => drop(self.troubles.remove(at)),
-            None => self.news.push(why.clone()),
+        match self.failures.iter().position(|known| *known == why) {
+            Some(at) => drop(self.failures.remove(at)),
+            None => self.to_log.push(why.clone()),
         }
-        if self.troubles.len() >= TROUBLES_MAX {
-            self.troubles.pop();
+        if self.failures.len() >= FAILURES_MAX {
+            self.failures.pop();
         }
-        self.troubles.push(why);
+        self.failures.push(why);
     }
 
     /// Gives the addresses of the servers to the session.
@@ -139,8 +139,8 @@ impl<K: Kind> Inner<K> {
         let taken = self.session.on_bytes(now_ms, bytes);
         if self.session.is_unproven() {
             self.note(format!("{}: {}", self.host, self.security.refusal()));
-        } else if self.session.state().is_connected() && !self.troubles.is_empty() {
-            self.troubles = Vec::new();
+        } else if self.session.state().is_connected() && !self.failures.is_empty() {
+            self.failures = Vec::new();
         }
         taken
     }
@@ -158,8 +158,8 @@ impl<K: Kind> Inner<K> {
             // The server admits the client without authentication, as Apache's server does when it
             // has no SASL. The server decides what the client may do.
             ClientStep::Refused(why) if stepped.was_null => {
-                if !std::mem::replace(&mut self.is_unasked, true) {
-                    self.news.push(format!("{}: going on without SASL: {why}", self.host));
+                if !std::mem::replace(&mut self.logged_no_sasl, true) {
+                    self.to_log.push(format!("{}: going on without SASL: {why}", self.host));
                 }
                 Proof::Done
             }

@@ -48,7 +48,7 @@ pub trait Kind: Send + Sync + Sized + 'static {
 }
 
 /// The slot of a handle that is not on its reactor yet.
-const NOWHERE: usize = usize::MAX;
+const NO_SLOT: usize = usize::MAX;
 
 struct Inner<K: Kind> {
     session: Session<K::Done, K::Watcher>,
@@ -69,11 +69,11 @@ struct Inner<K: Kind> {
     exchange: Option<Exchange>,
     /// TLS and SASL failures that have prevented a session, newest last. Cleared when the session
     /// is established.
-    troubles: Vec<String>,
+    failures: Vec<String>,
     /// Messages to log once the lock is released.
-    news: Vec<String>,
+    to_log: Vec<String>,
     /// Whether it was logged that a server does not use SASL.
-    is_unasked: bool,
+    logged_no_sasl: bool,
     /// Bytes of a frame that is not whole yet.
     tail: Vec<u8>,
     probe: Option<Probe>,
@@ -121,9 +121,9 @@ impl<K: Kind> Handle<K> {
             host: String::new(),
             connection: 0,
             exchange: None,
-            troubles: Vec::new(),
-            news: Vec::new(),
-            is_unasked: false,
+            failures: Vec::new(),
+            to_log: Vec::new(),
+            logged_no_sasl: false,
             tail: Vec::new(),
             probe: None,
             dirty: false,
@@ -133,7 +133,7 @@ impl<K: Kind> Handle<K> {
             kind,
             inner: Mutex::new(inner),
             shared,
-            slot: AtomicUsize::new(NOWHERE),
+            slot: AtomicUsize::new(NO_SLOT),
             itself: itself.clone(),
         })
     }
@@ -154,7 +154,7 @@ impl<K: Kind> Handle<K> {
 
     /// Why there is no session, when TLS or SASL is the reason.
     pub fn trouble(&self) -> Option<String> {
-        self.inner().troubles.last().cloned()
+        self.inner().failures.last().cloned()
     }
 
     /// Changes the session, and schedules a turn to act on the change.
@@ -168,7 +168,7 @@ impl<K: Kind> Handle<K> {
     fn ask_for_turn(&self, inner: &mut Inner<K>, wake: bool) {
         let slot = self.slot.load(Ordering::Acquire);
         // A handle without a slot is still waiting for its first turn, which does all pending work.
-        if slot != NOWHERE && !std::mem::replace(&mut inner.dirty, true) {
+        if slot != NO_SLOT && !std::mem::replace(&mut inner.dirty, true) {
             self.shared.dirty(slot, wake);
         }
     }
@@ -331,10 +331,10 @@ impl<K: Kind> Handle<K> {
             inner.dirty = false;
             self.carry_out(turn, &mut inner);
             inner.write_out();
-            let news = std::mem::take(&mut inner.news);
+            let to_log = std::mem::take(&mut inner.to_log);
             let mut outcomes = Vec::new();
             inner.session.take_outcomes(&mut outcomes);
-            if outcomes.is_empty() && news.is_empty() {
+            if outcomes.is_empty() && to_log.is_empty() {
                 let closed = inner.session.state() == State::Closed;
                 if closed {
                     inner.hang_up(turn);
@@ -345,7 +345,7 @@ impl<K: Kind> Handle<K> {
                 return Some(inner.due_ms);
             }
             drop(inner);
-            news.iter().for_each(|why| self.kind.note(why));
+            to_log.iter().for_each(|why| self.kind.note(why));
             self.deliver(&[], &mut outcomes);
         }
     }
@@ -410,10 +410,10 @@ impl<K: Kind> Task for Handle<K> {
                     }
                 }
                 // While connecting, all bytes belong to the TLS handshake.
-                let stands = inner.session.state() != State::Connecting;
+                let is_connected = inner.session.state() != State::Connecting;
                 let has_more = inner.transport.as_ref().is_some_and(Transport::has_more);
                 drop(inner);
-                if stands && (readable || has_more) {
+                if is_connected && (readable || has_more) {
                     self.read(turn, closed);
                 }
             }

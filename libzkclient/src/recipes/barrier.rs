@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::place::{Until, bell, make_path};
+use super::contender::{Deadline, make_path, notifier};
 use crate::calls::Mode;
 use crate::client::Client;
 use crate::error::{Error, Result};
@@ -28,9 +28,9 @@ impl Barrier {
 
     /// Sets the barrier; does nothing if it is already set.
     pub fn set(&self) -> Result<()> {
-        let until = Until::new(Some(Duration::from_secs(30)));
+        let deadline = Deadline::new(Some(Duration::from_secs(30)));
         loop {
-            match until.insist(|| self.client.create(&self.path, b"", Mode::Persistent)) {
+            match deadline.retry(|| self.client.create(&self.path, b"", Mode::Persistent)) {
                 Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => return Ok(()),
                 Err(Error::Server(Code::NO_NODE)) => {
                     make_path(&self.client, zk_wire::path::parent(&self.path).unwrap_or_default())?;
@@ -42,8 +42,8 @@ impl Barrier {
 
     /// Removes the barrier, which releases all waiting clients.
     pub fn remove(&self) -> Result<()> {
-        let until = Until::new(Some(Duration::from_secs(30)));
-        match until.insist(|| self.client.delete(&self.path, -1)) {
+        let deadline = Deadline::new(Some(Duration::from_secs(30)));
+        match deadline.retry(|| self.client.delete(&self.path, -1)) {
             Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -52,14 +52,14 @@ impl Barrier {
     /// Waits until the barrier is removed, for at most `wait` (`None`: no limit). Returns false on
     /// timeout.
     pub fn wait(&self, wait: Option<Duration>) -> Result<bool> {
-        let until = Until::new(wait);
+        let deadline = Deadline::new(wait);
         loop {
-            let (watcher, words) = bell();
-            match until.insist(|| self.client.exists_w(&self.path, watcher.clone())) {
+            let (watcher, events) = notifier();
+            match deadline.retry(|| self.client.exists_w(&self.path, watcher.clone())) {
                 Err(Error::Server(Code::NO_NODE)) => return Ok(true),
                 result => drop(result?),
             }
-            if !until.wait(&words) {
+            if !deadline.wait(&events) {
                 return Ok(false);
             }
         }
@@ -87,48 +87,48 @@ impl DoubleBarrier {
         if count == 0 {
             return Err(Error::argument("count", "0; give 1 or more"));
         }
-        let own = format!("{path}/{}", super::place::id());
+        let own = format!("{path}/{}", super::contender::id());
         Ok(DoubleBarrier { client: client.clone(), dir: path.to_owned(), count, own })
     }
 
-    fn inside(&self, until: Until) -> Result<usize> {
-        let names = until.insist(|| self.client.children(&self.dir, false))?;
+    fn inside(&self, deadline: Deadline) -> Result<usize> {
+        let names = deadline.retry(|| self.client.children(&self.dir, false))?;
         Ok(names.iter().filter(|name| *name != READY).count())
     }
 
     /// Enters, and waits until enough participants have. On timeout it leaves again and returns
     /// false.
     pub fn enter(&self, wait: Option<Duration>) -> Result<bool> {
-        let until = Until::new(wait);
+        let deadline = Deadline::new(wait);
         make_path(&self.client, &self.dir)?;
         let ready = format!("{}/{READY}", self.dir);
-        let (watcher, words) = bell();
-        let open = match until.insist(|| self.client.exists_w(&ready, watcher.clone())) {
+        let (watcher, events) = notifier();
+        let open = match deadline.retry(|| self.client.exists_w(&ready, watcher.clone())) {
             Ok(_) => true,
             Err(Error::Server(Code::NO_NODE)) => false,
             Err(error) => return Err(error),
         };
         // The name is unique, so a retry after a lost reply finds our own znode.
-        match until.insist(|| self.client.create(&self.own, b"", Mode::Ephemeral)) {
+        match deadline.retry(|| self.client.create(&self.own, b"", Mode::Ephemeral)) {
             Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => {}
             Err(error) => return Err(error),
         }
         if open {
             return Ok(true);
         }
-        if self.inside(until)? >= self.count {
-            match until.insist(|| self.client.create(&ready, b"", Mode::Ephemeral)) {
+        if self.inside(deadline)? >= self.count {
+            match deadline.retry(|| self.client.create(&ready, b"", Mode::Ephemeral)) {
                 Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => return Ok(true),
                 Err(error) => return Err(error),
             }
         }
         loop {
-            if !until.wait(&words) {
-                self.go(until)?;
+            if !deadline.wait(&events) {
+                self.go(deadline)?;
                 return Ok(false);
             }
             // The event may be a change of the session's state.
-            match until.insist(|| self.client.exists(&ready, false)) {
+            match deadline.retry(|| self.client.exists(&ready, false)) {
                 Ok(_) => return Ok(true),
                 Err(Error::Server(Code::NO_NODE)) => {}
                 Err(error) => return Err(error),
@@ -136,8 +136,8 @@ impl DoubleBarrier {
         }
     }
 
-    fn go(&self, until: Until) -> Result<()> {
-        match until.insist(|| self.client.delete(&self.own, -1)) {
+    fn go(&self, deadline: Deadline) -> Result<()> {
+        match deadline.retry(|| self.client.delete(&self.own, -1)) {
             Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -145,11 +145,12 @@ impl DoubleBarrier {
 
     /// Leaves, and waits until all participants have. Returns false on timeout.
     pub fn leave(&self, wait: Option<Duration>) -> Result<bool> {
-        let until = Until::new(wait);
-        self.go(until)?;
+        let deadline = Deadline::new(wait);
+        self.go(deadline)?;
         loop {
-            let (watcher, words) = bell();
-            let names = match until.insist(|| self.client.children_w(&self.dir, watcher.clone())) {
+            let (watcher, events) = notifier();
+            let names = match deadline.retry(|| self.client.children_w(&self.dir, watcher.clone()))
+            {
                 // The last participant has left, and the container was deleted.
                 Err(Error::Server(Code::NO_NODE)) => return Ok(true),
                 names => names?,
@@ -157,7 +158,7 @@ impl DoubleBarrier {
             if names.iter().all(|name| name == READY) {
                 return Ok(true);
             }
-            if !until.wait(&words) {
+            if !deadline.wait(&events) {
                 return Ok(false);
             }
         }

@@ -87,9 +87,9 @@ impl Shared {
     /// last message about a znode is the newest.
     fn read(self: &Arc<Shared>, path: String, reading: u64, below: bool) {
         self.copy().missing += usize::from(below);
-        let (shared, place) = (self.clone(), path.clone());
+        let (shared, own_path) = (self.clone(), path.clone());
         let started = self.client.start_with(calls::get(&path, false), None, 0, move |data| {
-            shared.on_data(&place, data, reading, below);
+            shared.on_data(&own_path, data, reading, below);
         });
         if let Err(error) = started {
             self.fail(error);
@@ -125,12 +125,12 @@ impl Shared {
         if !found {
             return self.answered(reading);
         }
-        let (shared, place) = (self.clone(), path.to_owned());
+        let (shared, own_path) = (self.clone(), path.to_owned());
         let call = calls::children(path, false);
         let started = self.client.start_with(call, None, 0, move |names| {
             match names {
                 Ok(names) if shared.copy().reading == reading => {
-                    let base = if place == "/" { "" } else { place.as_str() };
+                    let base = if own_path == "/" { "" } else { own_path.as_str() };
                     for name in names {
                         shared.read(format!("{base}/{name}"), reading, true);
                     }
@@ -204,11 +204,11 @@ impl Shared {
         self.ready.notify_all();
     }
 
-    fn on_event(self: &Arc<Shared>, told: &WatchEvent) {
+    fn on_event(self: &Arc<Shared>, change: &WatchEvent) {
         if self.copy().closed {
             return;
         }
-        match told {
+        match change {
             WatchEvent::Session(State::Connected | State::ReadOnly) => self.read_all(),
             WatchEvent::Session(State::Expired) => self.fail(Error::SessionExpired),
             WatchEvent::Session(State::AuthFailed) => self.fail(Error::AuthFailed),
@@ -242,9 +242,9 @@ impl Cache {
             ready: Condvar::new(),
             listener: Box::new(listener),
         });
-        let told = Arc::downgrade(&shared);
+        let weak = Arc::downgrade(&shared);
         let watcher = Watcher::new(move |event| {
-            if let Some(shared) = told.upgrade() {
+            if let Some(shared) = weak.upgrade() {
                 shared.on_event(event);
             }
         });

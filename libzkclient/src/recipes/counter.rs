@@ -2,7 +2,7 @@
 
 use zk_wire::Code;
 
-use super::place::make_path;
+use super::contender::make_path;
 use crate::calls::Mode;
 use crate::client::Client;
 use crate::error::{Error, Result};

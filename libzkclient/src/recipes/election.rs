@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
+use super::contender::{Deadline, line};
 use super::lock::{Held, Holding, Lock};
-use super::place::{Until, line};
 use crate::client::Client;
 use crate::error::{Error, Result};
 
@@ -45,18 +45,18 @@ impl Election {
 
     /// Name and term of the first candidates, the leader first.
     pub fn candidates(&self, max: usize) -> Result<Vec<(Vec<u8>, i64)>> {
-        let until = Until::new(Some(Duration::from_secs(30)));
-        let line = match until.insist(|| line(&self.client, &self.dir)) {
+        let deadline = Deadline::new(Some(Duration::from_secs(30)));
+        let line = match deadline.retry(|| line(&self.client, &self.dir)) {
             Err(Error::Server(Code::NO_NODE)) => return Ok(Vec::new()),
             line => line?,
         };
         let mut found = Vec::new();
-        for standing in line {
+        for contender in line {
             if found.len() == max {
                 break;
             }
-            let path = format!("{}/{}", self.dir, standing.name);
-            match until.insist(|| self.client.get(&path, false)) {
+            let path = format!("{}/{}", self.dir, contender.name);
+            match deadline.retry(|| self.client.get(&path, false)) {
                 Ok((name, stat)) => found.push((name.unwrap_or_default(), stat.czxid)),
                 Err(Error::Server(Code::NO_NODE)) => {}
                 Err(error) => return Err(error),

@@ -6,19 +6,19 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::place::{Place, Standing, Until, bell, in_order, line};
+use super::contender::{Contender, Deadline, OwnNode, in_order, line, notifier};
 use crate::client::{Client, Watcher};
 use crate::error::{Error, Result};
 use crate::state::{State, WatchEvent};
 
 /// What a contender waits for.
-enum Turn {
+enum Blocker {
     /// Nothing: it may acquire.
-    Mine,
+    Nothing,
     /// The contender with this name.
-    Behind(String),
+    One(String),
     /// Any contender before it.
-    BehindSome,
+    AnyEarlier,
 }
 
 /// Whether something that was acquired is still held.
@@ -39,25 +39,25 @@ pub enum Holding {
 #[derive(Debug)]
 pub struct Held {
     client: Client,
-    place: Option<Place>,
+    node: Option<OwnNode>,
     token: i64,
     session: i64,
     gone: Arc<AtomicBool>,
 }
 
 impl Held {
-    fn new(client: &Client, place: Place) -> Result<Held> {
+    fn new(client: &Client, node: OwnNode) -> Result<Held> {
         let gone = Arc::new(AtomicBool::new(false));
-        let (token, session) = (place.token, place.session);
-        let held = Held { client: client.clone(), token, session, gone, place: Some(place) };
+        let (token, session) = (node.token, node.session);
+        let held = Held { client: client.clone(), token, session, gone, node: Some(node) };
         held.watch();
         Ok(held)
     }
 
     /// Watches for the deletion of the znode; a change of its data only renews the watch.
     fn watch(&self) {
-        let Some(place) = &self.place else { return };
-        watch_own(self.client.clone(), place.path.clone(), self.gone.clone());
+        let Some(node) = &self.node else { return };
+        watch_own(self.client.clone(), node.path.clone(), self.gone.clone());
     }
 
     /// The fencing token: the czxid of the znode, which is larger for every later holder of any
@@ -68,7 +68,7 @@ impl Held {
 
     /// The path of the holder's znode.
     pub fn path(&self) -> &str {
-        self.place.as_ref().map_or("", |place| &place.path)
+        self.node.as_ref().map_or("", |node| &node.path)
     }
 
     /// Whether it is still held.
@@ -85,20 +85,20 @@ impl Held {
     /// Releases it and waits for the confirmation. After an error it may be held until the session
     /// ends.
     pub fn release(mut self) -> Result<()> {
-        match self.place.take() {
-            Some(place) => place.leave(&self.client),
+        match self.node.take() {
+            Some(node) => node.leave(&self.client),
             None => Ok(()),
         }
     }
 }
 
 fn watch_own(client: Client, path: String, gone: Arc<AtomicBool>) {
-    let (again, place, told) = (client.clone(), path.clone(), gone.clone());
+    let (again, node, deleted) = (client.clone(), path.clone(), gone.clone());
     let watcher = Watcher::new(move |event| match event {
         WatchEvent::Node { kind, .. } if *kind == zk_wire::watch::event::DELETED => {
-            told.store(true, Ordering::Release);
+            deleted.store(true, Ordering::Release);
         }
-        WatchEvent::Node { .. } => watch_own(again.clone(), place.clone(), told.clone()),
+        WatchEvent::Node { .. } => watch_own(again.clone(), node.clone(), deleted.clone()),
         WatchEvent::Session(_) => {}
     });
     let call = crate::calls::exists(&path, true);
@@ -112,31 +112,31 @@ fn watch_own(client: Client, path: String, gone: Arc<AtomicBool>) {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        if let Some(place) = self.place.take() {
-            place.leave_later(&self.client);
+        if let Some(node) = self.node.take() {
+            node.leave_later(&self.client);
         }
     }
 }
 
 /// Joins the line and waits until `blocker` lets this contender acquire.
-fn stand(
+fn acquire_in_line(
     client: &Client,
     dir: &str,
     label: &str,
     data: &[u8],
     wait: Option<Duration>,
-    turn: impl Fn(&[Standing], usize) -> Turn,
+    blocker: impl Fn(&[Contender], usize) -> Blocker,
 ) -> Result<Option<Held>> {
-    let until = Until::new(wait);
-    let place = Place::take(client, dir, label, data, until)?;
-    match wait_turn(client, dir, &place, until, turn) {
-        Ok(true) => Held::new(client, place).map(Some),
+    let deadline = Deadline::new(wait);
+    let node = OwnNode::take(client, dir, label, data, deadline)?;
+    match wait_turn(client, dir, &node, deadline, blocker) {
+        Ok(true) => Held::new(client, node).map(Some),
         Ok(false) => {
-            place.leave(client)?;
+            node.leave(client)?;
             Ok(None)
         }
         Err(error) => {
-            place.leave_later(client);
+            node.leave_later(client);
             Err(error)
         }
     }
@@ -145,43 +145,43 @@ fn stand(
 fn wait_turn(
     client: &Client,
     dir: &str,
-    place: &Place,
-    until: Until,
-    turn: impl Fn(&[Standing], usize) -> Turn,
+    node: &OwnNode,
+    deadline: Deadline,
+    blocker: impl Fn(&[Contender], usize) -> Blocker,
 ) -> Result<bool> {
     loop {
-        let line = until.insist(|| line(client, dir))?;
-        let Some(at) = line.iter().position(|standing| standing.name == place.name) else {
-            return Err(lost(client, place));
+        let line = deadline.retry(|| line(client, dir))?;
+        let Some(at) = line.iter().position(|contender| contender.name == node.name) else {
+            return Err(lost(client, node));
         };
-        let (watcher, words) = bell();
-        match turn(&line, at) {
-            Turn::Mine => return Ok(true),
-            _ if until.is_over() => return Ok(false),
-            Turn::Behind(name) => {
+        let (watcher, events) = notifier();
+        match blocker(&line, at) {
+            Blocker::Nothing => return Ok(true),
+            _ if deadline.is_over() => return Ok(false),
+            Blocker::One(name) => {
                 let path = format!("{dir}/{name}");
-                match until.insist(|| client.exists_w(&path, watcher.clone())) {
+                match deadline.retry(|| client.exists_w(&path, watcher.clone())) {
                     Err(Error::Server(Code::NO_NODE)) => continue,
                     result => drop(result?),
                 }
             }
-            Turn::BehindSome => {
+            Blocker::AnyEarlier => {
                 // The watch is set together with this list, so any later departure triggers it.
-                let names = until.insist(|| client.children_w(dir, watcher.clone()))?;
+                let names = deadline.retry(|| client.children_w(dir, watcher.clone()))?;
                 if in_order(names) != line {
                     continue;
                 }
             }
         }
-        if !until.wait(&words) {
+        if !deadline.wait(&events) {
             return Ok(false);
         }
     }
 }
 
 /// The error for a contender whose znode has disappeared.
-fn lost(client: &Client, place: &Place) -> Error {
-    match client.identity().id == place.session && !client.state().is_final() {
+fn lost(client: &Client, node: &OwnNode) -> Error {
+    match client.identity().id == node.session && !client.state().is_final() {
         true => Error::Server(Code::NO_NODE),
         false => Error::SessionExpired,
     }
@@ -212,9 +212,9 @@ impl Lock {
 
     /// Like `acquire`, and stores `data` in the znode to identify the holder.
     pub fn acquire_as(&self, data: &[u8], wait: Option<Duration>) -> Result<Option<Held>> {
-        stand(&self.client, &self.dir, "lock", data, wait, |line, at| match at {
-            0 => Turn::Mine,
-            at => Turn::Behind(line[at - 1].name.clone()),
+        acquire_in_line(&self.client, &self.dir, "lock", data, wait, |line, at| match at {
+            0 => Blocker::Nothing,
+            at => Blocker::One(line[at - 1].name.clone()),
         })
     }
 }
@@ -235,19 +235,19 @@ impl RwLock {
 
     /// Waits for the shared lock; see [`Lock::acquire`].
     pub fn read(&self, wait: Option<Duration>) -> Result<Option<Held>> {
-        stand(&self.client, &self.dir, "__READ__", b"", wait, |line, at| {
-            match line[..at].iter().rev().find(|standing| standing.is("__WRIT__")) {
-                None => Turn::Mine,
-                Some(writer) => Turn::Behind(writer.name.clone()),
+        acquire_in_line(&self.client, &self.dir, "__READ__", b"", wait, |line, at| {
+            match line[..at].iter().rev().find(|contender| contender.is("__WRIT__")) {
+                None => Blocker::Nothing,
+                Some(writer) => Blocker::One(writer.name.clone()),
             }
         })
     }
 
     /// Waits for the exclusive lock; see [`Lock::acquire`].
     pub fn write(&self, wait: Option<Duration>) -> Result<Option<Held>> {
-        stand(&self.client, &self.dir, "__WRIT__", b"", wait, |line, at| match at {
-            0 => Turn::Mine,
-            at => Turn::Behind(line[at - 1].name.clone()),
+        acquire_in_line(&self.client, &self.dir, "__WRIT__", b"", wait, |line, at| match at {
+            0 => Blocker::Nothing,
+            at => Blocker::One(line[at - 1].name.clone()),
         })
     }
 }
@@ -273,9 +273,9 @@ impl Semaphore {
     /// Waits for a permit; see [`Lock::acquire`].
     pub fn acquire(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         let permits = self.permits;
-        stand(&self.client, &self.dir, "lease", b"", wait, |_, at| match at < permits {
-            true => Turn::Mine,
-            false => Turn::BehindSome,
+        acquire_in_line(&self.client, &self.dir, "lease", b"", wait, |_, at| match at < permits {
+            true => Blocker::Nothing,
+            false => Blocker::AnyEarlier,
         })
     }
 }

@@ -7,7 +7,7 @@
 //! refuses smaller ones, is safe even from a holder that was paused for longer than its session
 //! timeout and does not know that it has lost.
 
-mod place;
+mod contender;
 mod lock;
 mod election;
 mod queue;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use zk_wire::{Acl, Code};
 
-use super::place::{Until, bell, id, make_path};
+use super::contender::{Deadline, id, make_path, notifier};
 use crate::calls::Mode;
 use crate::client::Client;
 use crate::error::{Error, Result};
@@ -147,9 +147,9 @@ impl Queue {
         wait: Option<Duration>,
         attempt: impl Fn(&str) -> Result<Option<T>>,
     ) -> Result<Option<T>> {
-        let until = Until::new(wait);
+        let deadline = Deadline::new(wait);
         loop {
-            let (watcher, words) = bell();
+            let (watcher, events) = notifier();
             let claims = format!("{}/{CLAIMS}", self.dir);
             // The watches are set before the attempts, so that no later change is missed. A claim
             // that ends frees its item.
@@ -169,7 +169,7 @@ impl Queue {
                     return Ok(Some(found));
                 }
             }
-            if until.is_over() || !until.wait(&words) {
+            if deadline.is_over() || !deadline.wait(&events) {
                 return Ok(None);
             }
         }

@@ -131,7 +131,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.heard_ms = now_ms;
         self.sent_ms = now_ms;
         self.proving = None;
-        let session_id = if self.rooted { self.identity.id } else { 0 };
+        let session_id = if self.has_global_id { self.identity.id } else { 0 };
         let at = frame::begin(&mut self.out);
         ConnectRequest {
             protocol_version: 0,
@@ -167,10 +167,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
         self.watches = watches;
         self.send_waiting(now_ms);
-        self.tell(self.state);
+        self.notify(self.state);
     }
 
-    pub(super) fn tell(&mut self, state: State) {
+    pub(super) fn notify(&mut self, state: State) {
         let watchers = self.watches.everyone();
         self.outcomes.push(Outcome::State { state, watchers });
     }
@@ -196,7 +196,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             return;
         }
         if self.state.is_connected() {
-            self.tell(State::Connecting);
+            self.notify(State::Connecting);
         }
         self.state = State::Disconnected;
         self.fail_sent(error);
@@ -217,7 +217,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             // The watches stay: on the new session they report what was missed since the last zxid.
             let last_zxid = self.identity.last_zxid;
             self.identity = Identity { last_zxid, ..Identity::new() };
-            self.rooted = false;
+            self.has_global_id = false;
             self.timeout_ms = self.config.timeout_ms.max(1);
             self.state = State::Disconnected;
             self.dial(now_ms);
@@ -235,7 +235,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.address = None;
         self.asks.push_back(Ask::HangUp);
         self.state = state;
-        self.tell(state);
+        self.notify(state);
         self.fail_all(|_| error.clone());
         self.clear_connection();
         if self.closing.is_some() {

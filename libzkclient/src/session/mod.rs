@@ -233,7 +233,7 @@ pub struct Session<T, W> {
     identity: Identity,
     /// Whether `identity` comes from a writable server. Ids from a read-only server are valid only
     /// there.
-    rooted: bool,
+    has_global_id: bool,
     state: State,
     timeout_ms: i32,
     hosts: HostList,
@@ -279,10 +279,10 @@ pub struct Session<T, W> {
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// A session that knows no server yet: give it some with `on_addresses`.
     pub fn new(config: Config) -> Session<T, W> {
-        let rooted = config.identity.id != 0;
+        let has_global_id = config.identity.id != 0;
         Session {
             identity: config.identity.clone(),
-            rooted,
+            has_global_id,
             state: State::NotConnected,
             timeout_ms: config.timeout_ms.max(1),
             hosts: HostList::new(config.seed, config.shuffle),

@@ -67,7 +67,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         extra: Extra<W>,
         done: T,
     ) -> Result<Ticket, (Error, T)> {
-        if let Err(error) = self.usable().and_then(|()| self.room()) {
+        if let Err(error) = self.usable().and_then(|()| self.check_limits()) {
             return Err((error, done));
         }
         let connected = self.state.is_connected();
@@ -101,7 +101,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         Ok(Ticket(seq))
     }
 
-    fn room(&self) -> Result<(), Error> {
+    fn check_limits(&self) -> Result<(), Error> {
         if self.outstanding() >= self.config.pending_max {
             return Err(Error::Busy { limit: "pending_max", max: self.config.pending_max });
         }

@@ -64,7 +64,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if response.protocol_version == KEEPER_REFUSES {
             return Err(Error::Protocol("it has no leader and refuses sessions".to_owned()));
         }
-        let other = self.rooted && response.session_id != self.identity.id;
+        let other = self.has_global_id && response.session_id != self.identity.id;
         if response.timeout_ms <= 0 || response.session_id == 0 || other {
             self.expired(now_ms);
             return Ok(());
@@ -76,7 +76,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.identity.id = response.session_id;
         self.identity.password = response.password;
         self.timeout_ms = response.timeout_ms;
-        self.rooted |= !read_only;
+        self.has_global_id |= !read_only;
         match self.config.sasl {
             true => self.prove(read_only),
             false => self.established(now_ms, read_only),
