@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use zk_agent::settings::keys::{Fate, KEYS};
+use zk_agent::settings::keys::{KEYS, Support};
 use zk_agent::settings::{Settings, Source, Word, load};
 
 /// A file that is gone at the end of the test.
@@ -313,10 +313,10 @@ fn the_page_names_every_key() {
     for key in KEYS {
         let row = page.lines().find(|line| line.starts_with(&format!("| `{}` |", key.name)));
         let row = row.unwrap_or_else(|| panic!("docs/SETTINGS.md lacks {}", key.name));
-        let wanted = match key.fate {
-            Fate::Honoured => "| honoured |".to_owned(),
-            Fate::Moot(reason) => format!("| no effect: {reason} |"),
-            Fate::Later(reason) => format!("| later: {reason} |"),
+        let wanted = match key.support {
+            Support::Honoured => "| honoured |".to_owned(),
+            Support::NoEffect(reason) => format!("| no effect: {reason} |"),
+            Support::Later(reason) => format!("| later: {reason} |"),
         };
         assert!(row.contains(&wanted), "docs/SETTINGS.md says of {}: {row}", key.name);
     }

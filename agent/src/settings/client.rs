@@ -25,14 +25,14 @@ struct Keys {
 
 /// Where clients connect.
 #[derive(Clone, Debug)]
-pub struct ClientPlace {
+pub struct ClientPorts {
     /// The main port: the one without TLS, if there is one. The wildcard address if `unanswered` is
     /// set.
     pub address: SocketAddr,
     /// Whether the main port uses TLS.
     pub kind: PortKind,
     /// The host name, if it does not resolve here.
-    pub unanswered: Option<String>,
+    pub unresolved: Option<String>,
     /// An additional port for TLS only.
     pub secure: Option<SocketAddr>,
 }
@@ -47,12 +47,12 @@ struct Listed<'a> {
 ///
 /// # Errors
 /// If no port is configured, or the host name is invalid.
-pub fn place(
+pub fn ports(
     values: &Values,
     source: &Source,
     list: &ServerList,
     own: Option<&ServerLine>,
-) -> Result<ClientPlace, Refusal> {
+) -> Result<ClientPorts, Refusal> {
     let line = own.or(list.servers.values().find(|line| line.client.is_some()));
     let plain = Listed { line, place: line.and_then(|line| line.client.clone()) };
     let secure = Listed { line: own, place: secure_place(list, own) };
@@ -79,12 +79,12 @@ pub fn place(
     }
     let unified = values.flag("client.portUnification", false);
     if !wants_plain {
-        let (address, unanswered) = address(values, source, SECURE, &secure, secure_port)?;
-        return Ok(ClientPlace { address, unanswered, kind: PortKind::Secure, secure: None });
+        let (address, unresolved) = address(values, source, SECURE, &secure, secure_port)?;
+        return Ok(ClientPorts { address, unresolved, kind: PortKind::Secure, secure: None });
     }
     let port = values.int(PLAIN.port, default.unwrap_or(0), 0..=65535)? as u16;
-    let (main, unanswered) = address(values, source, PLAIN, &plain, port)?;
-    let mut place = ClientPlace { address: main, unanswered, kind: PortKind::Plain, secure: None };
+    let (main, unresolved) = address(values, source, PLAIN, &plain, port)?;
+    let mut place = ClientPorts { address: main, unresolved, kind: PortKind::Plain, secure: None };
     if unified {
         place.kind = PortKind::Either;
     }
@@ -156,7 +156,7 @@ fn address(
         Some(line) => line.refuse(&reason, remedy),
         None => values.refuse(keys.address, &reason, remedy.to_owned()),
     };
-    values.put_off(Refusal { may_pass: true, ..refusal });
+    values.defer(Refusal { may_pass: true, ..refusal });
     let everywhere = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port);
     Ok((everywhere, Some(host.to_owned())))
 }

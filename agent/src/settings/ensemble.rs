@@ -17,7 +17,7 @@ const INT_MAX: i64 = i32::MAX as i64;
 /// How long to wait for a better vote once a quorum agrees, in ms.
 const SETTLE_MS: i64 = 25;
 /// This server's id when the settings are only checked, on a host that is not in the list.
-pub const NOBODY: i64 = -1;
+pub const UNKNOWN_ID: i64 = -1;
 /// The address that Debian and cloud images write into /etc/hosts for the host's own name.
 const OWN_NAME: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1));
 /// Bytes of `myid` that are read at most.
@@ -108,7 +108,7 @@ fn dynamic_list(values: &Values, path: &Path, list: &mut ServerList) -> Result<(
             remedy: remedy.to_owned(),
             may_pass: false,
         };
-        let known = keys::is_of_the_list(&entry.key);
+        let known = keys::is_server_list_key(&entry.key);
         if entry.key == "version" {
             let remedy = "leave it out; the end of the file's name says it";
             return Err(refuse("a dynamic file has no version", remedy));
@@ -184,7 +184,7 @@ fn file_beside(file: Option<&Path>, path: &str) -> PathBuf {
 
 /// Where the settings and the data are.
 #[derive(Clone, Copy, Debug)]
-pub struct Place<'a> {
+pub struct Locations<'a> {
     /// The config file, if there is one.
     pub file: Option<&'a Path>,
     /// The data directory.
@@ -195,7 +195,7 @@ pub struct Place<'a> {
 /// [`crate::settings::Source`].
 pub fn ensemble(
     values: &Values,
-    place: Place<'_>,
+    place: Locations<'_>,
     list: &mut ServerList,
     own_addresses: Option<fn() -> Vec<IpAddr>>,
 ) -> Result<Option<EnsembleSettings>, Refusal> {
@@ -228,7 +228,7 @@ pub fn ensemble(
     }
     Ok(Some(EnsembleSettings {
         core: EnsembleConfig {
-            me: me.unwrap_or(NOBODY),
+            me: me.unwrap_or(UNKNOWN_ID),
             members: Members::of(&list.ensemble),
             proposed: proposed(values, place.file)?,
             init_ticks: keys.init_ticks as u32,
@@ -355,14 +355,14 @@ fn my_id(
                     id
                 }
                 Err(own_id::NotFound { why, may_pass }) => {
-                    values.put_off(Refusal { may_pass, ..refuse("myid", why, REMEDY) });
+                    values.defer(Refusal { may_pass, ..refuse("myid", why, REMEDY) });
                     return Ok(None);
                 }
             }
         }
         (Err(error), _) => {
             let may_pass = files::may_pass(&error);
-            values.put_off(Refusal { may_pass, ..refuse("myid", error.to_string(), REMEDY) });
+            values.defer(Refusal { may_pass, ..refuse("myid", error.to_string(), REMEDY) });
             return Ok(None);
         }
         (Ok(text), _) => {

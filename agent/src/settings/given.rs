@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use zk_wire::properties::is_secret;
 
-use crate::settings::keys::{self, Fate, Shape};
+use crate::settings::keys::{self, Support, ValueType};
 use crate::settings::meant;
 
 /// Where a value was given.
@@ -91,7 +91,7 @@ pub struct Values {
     /// Values that a later line with the same key has replaced.
     replaced: Vec<(String, Given)>,
     /// Deferred refusals: only the target host can decide whether they apply.
-    put_off: RefCell<Vec<Refusal>>,
+    deferred: RefCell<Vec<Refusal>>,
     warnings: RefCell<Vec<Warning>>,
     asked: RefCell<BTreeSet<String>>,
 }
@@ -132,14 +132,14 @@ impl Values {
 
     /// The value of a key. An empty one counts as given.
     pub fn text(&self, key: &str) -> Option<&str> {
-        assert!(keys::find(key).is_some_and(|known| known.fate == Fate::Honoured), "{key}");
+        assert!(keys::find(key).is_some_and(|known| known.support == Support::Honoured), "{key}");
         self.asked.borrow_mut().insert(key.to_owned());
         self.given.get(key).map(|given| given.value.as_str())
     }
 
     /// The value of a key that belongs to a family, such as `ssl.*`.
     pub fn of_family(&self, key: &str) -> Option<&str> {
-        assert!(keys::find(key).is_some_and(|known| known.fate == Fate::Honoured), "{key}");
+        assert!(keys::find(key).is_some_and(|known| known.support == Support::Honoured), "{key}");
         self.given.get(key).map(|given| given.value.as_str())
     }
 
@@ -203,13 +203,13 @@ impl Values {
     }
 
     /// Defers a refusal that only the target host can confirm, so that loading continues.
-    pub fn put_off(&self, refusal: Refusal) {
-        self.put_off.borrow_mut().push(refusal);
+    pub fn defer(&self, refusal: Refusal) {
+        self.deferred.borrow_mut().push(refusal);
     }
 
     /// Removes and returns the deferred refusals.
-    pub fn take_put_off(&self) -> Vec<Refusal> {
-        self.put_off.take()
+    pub fn take_deferred(&self) -> Vec<Refusal> {
+        self.deferred.take()
     }
 
     /// Adds a warning about a key.
@@ -256,7 +256,7 @@ impl Values {
                 (Origin::File(a, line), Origin::File(b, _)) if a == b => format!("line {line}"),
                 (other, _) => other.to_string(),
             };
-            if keys::is_of_the_list(key) && before.value != now.value {
+            if keys::is_server_list_key(key) && before.value != now.value {
                 let reason = format!("{key} is given twice, on {place} as {}", before.value);
                 let remedy = "give each server, group and weight a number of its own".to_owned();
                 return Err(self.refuse(key, &reason, remedy));
@@ -269,33 +269,37 @@ impl Values {
     fn check_known(&self, name: &str, value: &str, key: keys::Key) -> Result<(), Refusal> {
         let is_true = value.eq_ignore_ascii_case("true");
         let is_false = value.eq_ignore_ascii_case("false");
-        match key.shape {
-            Shape::Int if whole_number(value).is_none() => {
+        match key.value_type {
+            ValueType::Int if whole_number(value).is_none() => {
                 return Err(self.refuse(name, "not a whole number", "give digits only".into()));
             }
-            Shape::Decimal if value.parse::<f64>().is_err() => {
+            ValueType::Decimal if value.parse::<f64>().is_err() => {
                 return Err(self.refuse(name, "not a number", "give one such as 0.33".into()));
             }
-            Shape::Flag if !is_true && !is_false => {
+            ValueType::Flag if !is_true && !is_false => {
                 let remedy = "give true or false".into();
                 return Err(self.refuse(name, "neither true nor false", remedy));
             }
-            Shape::Switch
+            ValueType::Switch
                 if !is_true && !is_false && !value.is_empty() && meant::protects(name) =>
             {
                 // Treating a typo as "off" would let every client in.
                 let remedy = "give true or false, and a comment a line of its own".into();
                 return Err(self.refuse(name, "neither true nor false", remedy));
             }
-            Shape::Switch if !is_true && !is_false => {
+            ValueType::Switch if !is_true && !is_false => {
                 self.warn(name, "only true switches it on, so it is off");
             }
             _ => {}
         }
-        let off = matches!(key.shape, Shape::Flag | Shape::Switch) && !is_true;
-        match key.fate {
-            Fate::Later(reason) if !off => self.warn(name, format!("has no effect yet: {reason}")),
-            Fate::Moot(reason) if !off => self.warn(name, format!("has no effect: {reason}")),
+        let off = matches!(key.value_type, ValueType::Flag | ValueType::Switch) && !is_true;
+        match key.support {
+            Support::Later(reason) if !off => {
+                self.warn(name, format!("has no effect yet: {reason}"))
+            }
+            Support::NoEffect(reason) if !off => {
+                self.warn(name, format!("has no effect: {reason}"))
+            }
             _ => {}
         }
         Ok(())

@@ -4,7 +4,7 @@
 
 /// How a value is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
+pub enum ValueType {
     /// Anything.
     Text,
     /// A whole number.
@@ -19,11 +19,11 @@ pub enum Shape {
 
 /// What this server does with a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum Support {
     /// It does what it does in Apache's server.
     Honoured,
     /// It will never have an effect here; a warning gives the reason.
-    Moot(&'static str),
+    NoEffect(&'static str),
     /// It has no effect yet; a warning gives the reason.
     Later(&'static str),
 }
@@ -34,13 +34,13 @@ pub struct Key {
     /// Its name in the file; the Java property is `zookeeper.` and this name, or just this name.
     pub name: &'static str,
     /// How its value is written.
-    pub shape: Shape,
+    pub value_type: ValueType,
     /// What this server does with it.
-    pub fate: Fate,
+    pub support: Support,
 }
 
-use Fate::{Honoured, Later, Moot};
-use Shape::{Decimal, Flag, Int, Switch, Text};
+use Support::{Honoured, Later, NoEffect};
+use ValueType::{Decimal, Flag, Int, Switch, Text};
 
 const JVM: &str = "a matter of the Java virtual machine";
 const THREADS: &str = "one thread serves all clients; there are no pools to size";
@@ -69,8 +69,8 @@ const SEGMENTS: &str =
 const SEGMENTS_END: &str = "a log segment ends at 64 MiB at the latest, and is reused afterwards";
 const TEST_ONLY: &str = "meant for Apache's own tests";
 
-const fn key(name: &'static str, shape: Shape, fate: Fate) -> Key {
-    Key { name, shape, fate }
+const fn key(name: &'static str, value_type: ValueType, support: Support) -> Key {
+    Key { name, value_type, support }
 }
 
 /// Keys with a fixed name.
@@ -90,23 +90,23 @@ pub const KEYS: &[Key] = &[
     key("clientPortListenBacklog", Int, Honoured),
     key("maxCnxns", Int, Honoured),
     key("globalOutstandingLimit", Int, Honoured),
-    key("preAllocSize", Int, Moot(SEGMENTS)),
+    key("preAllocSize", Int, NoEffect(SEGMENTS)),
     key("snapCount", Int, Honoured),
     key("snapSizeLimitInKb", Int, Honoured),
-    key("txnLogSizeLimitInKb", Int, Moot(SEGMENTS_END)),
-    key("commitLogCount", Int, Moot(HISTORY)),
+    key("txnLogSizeLimitInKb", Int, NoEffect(SEGMENTS_END)),
+    key("commitLogCount", Int, NoEffect(HISTORY)),
     key("snapshotSizeFactor", Decimal, Honoured),
     key("fsync.warningthresholdms", Int, Honoured),
     key("forceSync", Text, Honoured),
-    key("flushDelay", Int, Moot(GROUP_COMMIT)),
-    key("maxWriteQueuePollTime", Int, Moot(GROUP_COMMIT)),
-    key("maxBatchSize", Int, Moot(GROUP_COMMIT)),
-    key("maxResponseCacheSize", Int, Moot(CACHE)),
-    key("maxGetChildrenResponseCacheSize", Int, Moot(CACHE)),
+    key("flushDelay", Int, NoEffect(GROUP_COMMIT)),
+    key("maxWriteQueuePollTime", Int, NoEffect(GROUP_COMMIT)),
+    key("maxBatchSize", Int, NoEffect(GROUP_COMMIT)),
+    key("maxResponseCacheSize", Int, NoEffect(CACHE)),
+    key("maxGetChildrenResponseCacheSize", Int, NoEffect(CACHE)),
     key("autopurge.snapRetainCount", Int, Honoured),
     key("autopurge.purgeInterval", Text, Honoured),
-    key("syncEnabled", Flag, Moot(OBSERVER_LOG)),
-    key("observer.syncEnabled", Switch, Moot(OBSERVER_LOG)),
+    key("syncEnabled", Flag, NoEffect(OBSERVER_LOG)),
+    key("observer.syncEnabled", Switch, NoEffect(OBSERVER_LOG)),
     key("extendedTypesEnabled", Switch, Honoured),
     key("emulate353TTLNodes", Switch, Honoured),
     key("znode.container.checkIntervalMs", Int, Honoured),
@@ -114,25 +114,31 @@ pub const KEYS: &[Key] = &[
     key("znode.container.maxNeverUsedIntervalMs", Int, Honoured),
     key("digest.enabled", Switch, Honoured),
     key("closeSessionTxn.enabled", Switch, Honoured),
-    key("serializeLastProcessedZxid.enabled", Switch, Moot("our snapshots always hold their zxid")),
-    key("snapshot.compression.method", Text, Moot("our snapshots have a format of their own")),
+    key(
+        "serializeLastProcessedZxid.enabled",
+        Switch,
+        NoEffect("our snapshots always hold their zxid"),
+    ),
+    key("snapshot.compression.method", Text, NoEffect("our snapshots have a format of their own")),
     key(
         "snapshot.trust.empty",
         Switch,
-        Moot("logs without a snapshot are read if they begin at the first txn, else state is lost"),
+        NoEffect(
+            "logs without a snapshot are read if they begin at the first txn, else state is lost",
+        ),
     ),
     key("datadir.autocreate", Switch, Honoured),
     key("db.autocreate", Switch, Honoured),
     key("enforceQuota", Switch, Honoured),
     key("enableEagerACLCheck", Switch, Later("permissions are checked by the leader")),
-    key("watchManagerName", Text, Moot(WATCHES)),
-    key("watcherCleanThreadsNum", Int, Moot(WATCHES)),
-    key("watcherCleanThreshold", Int, Moot(WATCHES)),
-    key("watcherCleanIntervalInSeconds", Int, Moot(WATCHES)),
-    key("maxInProcessingDeadWatchers", Int, Moot(WATCHES)),
-    key("bitHashCacheSize", Int, Moot(WATCHES)),
-    key("serverCnxnFactory", Text, Moot(JVM)),
-    key("clientCnxnSocket", Text, Moot(JVM)),
+    key("watchManagerName", Text, NoEffect(WATCHES)),
+    key("watcherCleanThreadsNum", Int, NoEffect(WATCHES)),
+    key("watcherCleanThreshold", Int, NoEffect(WATCHES)),
+    key("watcherCleanIntervalInSeconds", Int, NoEffect(WATCHES)),
+    key("maxInProcessingDeadWatchers", Int, NoEffect(WATCHES)),
+    key("bitHashCacheSize", Int, NoEffect(WATCHES)),
+    key("serverCnxnFactory", Text, NoEffect(JVM)),
+    key("clientCnxnSocket", Text, NoEffect(JVM)),
     key("largeRequestMaxBytes", Int, Honoured),
     key("largeRequestThreshold", Int, Honoured),
     key("connection_throttle_tokens", Int, Honoured),
@@ -147,15 +153,15 @@ pub const KEYS: &[Key] = &[
     key("connection_throttle_local_session_weight", Int, Honoured),
     key("connection_throttle_renew_session_weight", Int, Honoured),
     key("request_throttle_max_requests", Int, Honoured),
-    key("request_throttle_stall_time", Int, Moot(STALLS)),
+    key("request_throttle_stall_time", Int, NoEffect(STALLS)),
     key("request_throttle_drop_stale", Switch, Honoured),
     key("request_stale_latency_check", Switch, Honoured),
     key("request_stale_connection_check", Switch, Honoured),
-    key("request_throttler.shutdownTimeout", Int, Moot(STALLS_STOPPING)),
+    key("request_throttler.shutdownTimeout", Int, NoEffect(STALLS_STOPPING)),
     key("throttled_op_wait_time", Int, Honoured),
     key("clientTcpKeepAlive", Switch, Honoured),
     key("audit.enable", Switch, Honoured),
-    key("audit.impl.class", Text, Moot(JVM)),
+    key("audit.impl.class", Text, NoEffect(JVM)),
     key("4lw.commands.whitelist", Text, Honoured),
     key("pathStats.enabled", Switch, Later(METRICS)),
     key("pathStats.slotCapacity", Int, Later(METRICS)),
@@ -165,13 +171,13 @@ pub const KEYS: &[Key] = &[
     key("pathStats.initialDelay", Int, Later(METRICS)),
     key("pathStats.delay", Int, Later(METRICS)),
     key("pathStats.topPathMax", Int, Later(METRICS)),
-    key("intBufferStartingSizeBytes", Int, Moot(JVM)),
-    key("jvm.pause.monitor", Flag, Moot(JVM)),
-    key("jvm.pause.sleep.time.ms", Int, Moot(JVM)),
-    key("jvm.pause.info-threshold.ms", Int, Moot(JVM)),
-    key("jvm.pause.warn-threshold.ms", Int, Moot(JVM)),
-    key("jmx.log4j.disable", Switch, Moot(JVM)),
-    key("jmx.log4j.mbean", Text, Moot(JVM)),
+    key("intBufferStartingSizeBytes", Int, NoEffect(JVM)),
+    key("jvm.pause.monitor", Flag, NoEffect(JVM)),
+    key("jvm.pause.sleep.time.ms", Int, NoEffect(JVM)),
+    key("jvm.pause.info-threshold.ms", Int, NoEffect(JVM)),
+    key("jvm.pause.warn-threshold.ms", Int, NoEffect(JVM)),
+    key("jmx.log4j.disable", Switch, NoEffect(JVM)),
+    key("jmx.log4j.mbean", Text, NoEffect(JVM)),
     key("agent.logLevel", Text, Honoured),
     key("agent.epochTxnsMax", Int, Honoured),
     // Ensembles.
@@ -180,41 +186,41 @@ pub const KEYS: &[Key] = &[
     key("reconfigEnabled", Flag, Honoured),
     key("peerType", Text, Honoured),
     key("electionAlg", Int, Honoured),
-    key("electionPort", Int, Moot("the server list says it")),
+    key("electionPort", Int, NoEffect("the server list says it")),
     key("leaderServes", Text, Honoured),
-    key("connectToLearnerMasterLimit", Int, Moot("a learner gives its leader initLimit ticks")),
-    key("leader.maxTimeToWaitForEpoch", Int, Moot("a leader waits initLimit ticks")),
+    key("connectToLearnerMasterLimit", Int, NoEffect("a learner gives its leader initLimit ticks")),
+    key("leader.maxTimeToWaitForEpoch", Int, NoEffect("a leader waits initLimit ticks")),
     key("cnxTimeout", Int, Honoured),
-    key("quorumCnxnTimeoutMs", Int, Moot("who connects and is silent is closed after 10 s")),
+    key("quorumCnxnTimeoutMs", Int, NoEffect("who connects and is silent is closed after 10 s")),
     key("electionPortBindRetry", Int, Honoured),
     key("tcpKeepAlive", Switch, Honoured),
-    key("leader.nodelay", Switch, Moot(NODELAY)),
-    key("follower.nodelay", Switch, Moot(NODELAY)),
-    key("fastleader.minNotificationInterval", Int, Moot(INTERVALS)),
-    key("fastleader.maxNotificationInterval", Int, Moot(INTERVALS)),
-    key("observer.reconnectDelayMs", Int, Moot(INTERVALS)),
-    key("observer.election.DelayMs", Int, Moot(INTERVALS)),
+    key("leader.nodelay", Switch, NoEffect(NODELAY)),
+    key("follower.nodelay", Switch, NoEffect(NODELAY)),
+    key("fastleader.minNotificationInterval", Int, NoEffect(INTERVALS)),
+    key("fastleader.maxNotificationInterval", Int, NoEffect(INTERVALS)),
+    key("observer.reconnectDelayMs", Int, NoEffect(INTERVALS)),
+    key("observer.election.DelayMs", Int, NoEffect(INTERVALS)),
     key("observerMasterPort", Int, Later(OBSERVER_MASTER)),
     key("observerMaster.sizeLimit", Int, Later(OBSERVER_MASTER)),
     key("quorumListenOnAllIPs", Flag, Honoured),
     key("multiAddress.enabled", Flag, Honoured),
-    key("multiAddress.reachabilityCheckEnabled", Flag, Moot(ADDRESSES)),
-    key("multiAddress.reachabilityCheckTimeoutMs", Int, Moot(ADDRESSES)),
+    key("multiAddress.reachabilityCheckEnabled", Flag, NoEffect(ADDRESSES)),
+    key("multiAddress.reachabilityCheckTimeoutMs", Int, NoEffect(ADDRESSES)),
     key("localSessionsEnabled", Flag, Honoured),
     key("localSessionsUpgradingEnabled", Flag, Honoured),
     key("oraclePath", Text, Honoured),
-    key("quorum.cnxn.threads.size", Int, Moot(THREADS)),
-    key("leader.maxConcurrentSnapSyncs", Int, Moot(ONE_SNAPSHOT)),
-    key("leader.maxConcurrentDiffSyncs", Int, Moot(HISTORY)),
-    key("leader.maxConcurrentSnapshots", Int, Moot(ONE_SNAPSHOT)),
+    key("quorum.cnxn.threads.size", Int, NoEffect(THREADS)),
+    key("leader.maxConcurrentSnapSyncs", Int, NoEffect(ONE_SNAPSHOT)),
+    key("leader.maxConcurrentDiffSyncs", Int, NoEffect(HISTORY)),
+    key("leader.maxConcurrentSnapshots", Int, NoEffect(ONE_SNAPSHOT)),
     key("leader.ackLoggingFrequency", Int, Later(METRICS)),
-    key("leaderConnectDelayDuringRetryMs", Int, Moot(INTERVALS)),
-    key("learner.asyncSending", Switch, Moot(THREADS)),
-    key("learner.closeSocketAsync", Switch, Moot(THREADS)),
-    key("leader.closeSocketAsync", Switch, Moot(THREADS)),
-    key("forward_learner_requests_to_commit_processor_disabled", Switch, Moot(THREADS)),
-    key("follower.skipLearnerRequestToNextProcessor", Switch, Moot(THREADS)),
-    key("forceSnapshotSync", Switch, Moot(TEST_ONLY)),
+    key("leaderConnectDelayDuringRetryMs", Int, NoEffect(INTERVALS)),
+    key("learner.asyncSending", Switch, NoEffect(THREADS)),
+    key("learner.closeSocketAsync", Switch, NoEffect(THREADS)),
+    key("leader.closeSocketAsync", Switch, NoEffect(THREADS)),
+    key("forward_learner_requests_to_commit_processor_disabled", Switch, NoEffect(THREADS)),
+    key("follower.skipLearnerRequestToNextProcessor", Switch, NoEffect(THREADS)),
+    key("forceSnapshotSync", Switch, NoEffect(TEST_ONLY)),
     key("messageTracker.Enabled", Switch, Later(TRACKER)),
     key("messageTracker.BufferSize", Int, Later(TRACKER)),
     key("readonlymode.enabled", Switch, Honoured),
@@ -235,21 +241,21 @@ pub const KEYS: &[Key] = &[
     key("skipACL", Text, Honoured),
     key("sasl.serverconfig", Text, Honoured),
     key("sasl.users", Text, Honoured),
-    key("sasl.client", Switch, Moot("a setting of clients")),
+    key("sasl.client", Switch, NoEffect("a setting of clients")),
     key("kerberos.removeHostFromPrincipal", Switch, Honoured),
     key("kerberos.removeRealmFromPrincipal", Switch, Honoured),
-    key("kerberos.canonicalizeHostNames", Switch, Moot(HOST_NAMES)),
-    key("kerberos.minReLoginTimeMs", Int, Moot(TICKETS)),
+    key("kerberos.canonicalizeHostNames", Switch, NoEffect(HOST_NAMES)),
+    key("kerberos.minReLoginTimeMs", Int, NoEffect(TICKETS)),
     key("security.auth_to_local", Text, Honoured),
     key(
         "requireKerberosConfig",
         Switch,
-        Moot("a section with Kerberos is always tried at the start"),
+        NoEffect("a section with Kerberos is always tried at the start"),
     ),
-    key("kinit", Text, Moot(TICKETS)),
+    key("kinit", Text, NoEffect(TICKETS)),
     key("java.security.auth.login.config", Text, Honoured),
-    key("jaasLoginRenew", Int, Moot(TICKETS)),
-    key("java.security.krb5.conf", Text, Moot(KRB5_CONF)),
+    key("jaasLoginRenew", Int, NoEffect(TICKETS)),
+    key("java.security.krb5.conf", Text, NoEffect(KRB5_CONF)),
     key("quorum.auth.enableSasl", Flag, Honoured),
     key("quorum.auth.learnerRequireSasl", Flag, Honoured),
     key("quorum.auth.serverRequireSasl", Flag, Honoured),
@@ -259,20 +265,20 @@ pub const KEYS: &[Key] = &[
     key("fips-mode", Switch, Honoured),
     // Experimental, for tests, for Java's threads.
     key("jute.maxbuffer", Int, Honoured),
-    key("jute.maxbuffer.extrasize", Int, Moot("records on disk are bounded by their segment")),
-    key("test.allowDiscontinuousProposals", Switch, Moot(TEST_ONLY)),
-    key("testingonly.initialZxid", Int, Moot(TEST_ONLY)),
-    key("controllerPort", Int, Moot(TEST_ONLY)),
-    key("nio.numSelectorThreads", Int, Moot(THREADS)),
-    key("nio.numWorkerThreads", Int, Moot(THREADS)),
-    key("nio.directBufferBytes", Int, Moot(JVM)),
-    key("nio.shutdownTimeout", Int, Moot(THREADS)),
+    key("jute.maxbuffer.extrasize", Int, NoEffect("records on disk are bounded by their segment")),
+    key("test.allowDiscontinuousProposals", Switch, NoEffect(TEST_ONLY)),
+    key("testingonly.initialZxid", Int, NoEffect(TEST_ONLY)),
+    key("controllerPort", Int, NoEffect(TEST_ONLY)),
+    key("nio.numSelectorThreads", Int, NoEffect(THREADS)),
+    key("nio.numWorkerThreads", Int, NoEffect(THREADS)),
+    key("nio.directBufferBytes", Int, NoEffect(JVM)),
+    key("nio.shutdownTimeout", Int, NoEffect(THREADS)),
     key("nio.sessionlessCnxnTimeout", Int, Honoured),
-    key("commitProcessor.numWorkerThreads", Int, Moot(THREADS)),
-    key("commitProcessor.maxReadBatchSize", Int, Moot(THREADS)),
-    key("commitProcessor.maxCommitBatchSize", Int, Moot(THREADS)),
-    key("commitProcessor.shutdownTimeout", Int, Moot(THREADS)),
-    key("netty.advancedFlowControl.enabled", Switch, Moot(JVM)),
+    key("commitProcessor.numWorkerThreads", Int, NoEffect(THREADS)),
+    key("commitProcessor.maxReadBatchSize", Int, NoEffect(THREADS)),
+    key("commitProcessor.maxCommitBatchSize", Int, NoEffect(THREADS)),
+    key("commitProcessor.shutdownTimeout", Int, NoEffect(THREADS)),
+    key("netty.advancedFlowControl.enabled", Switch, NoEffect(JVM)),
     key("netty.server.outstandingHandshake.limit", Int, Honoured),
     key("netty.server.earlyDropSecureConnectionHandshakes", Switch, Honoured),
     // AdminServer.
@@ -292,18 +298,18 @@ pub const KEYS: &[Key] = &[
     // TLS between client and server and between servers.
     key("sslQuorum", Flag, Honoured),
     key("portUnification", Flag, Honoured),
-    key("sslQuorumReloadCertFiles", Flag, Moot(CERTIFICATES)),
+    key("sslQuorumReloadCertFiles", Flag, NoEffect(CERTIFICATES)),
     key("ssl.quorum.members", Text, Honoured),
     key("client.portUnification", Switch, Honoured),
-    key("client.certReload", Switch, Moot(CERTIFICATES)),
-    key("client.secure", Switch, Moot("a setting of clients")),
+    key("client.certReload", Switch, NoEffect(CERTIFICATES)),
+    key("client.secure", Switch, NoEffect("a setting of clients")),
     key("ssl.authProvider", Text, Honoured),
     key("ssl.x509.clientCertIdType", Text, Honoured),
     key("ssl.x509.clientCertIdSanMatchType", Int, Honoured),
     key("ssl.x509.clientCertIdSanMatchRegex", Text, Honoured),
     key("ssl.x509.clientCertIdSanExtractRegex", Text, Honoured),
     key("ssl.x509.clientCertIdSanExtractMatcherGroupIndex", Int, Honoured),
-    key("ssl.sslProvider", Text, Moot(JVM)),
+    key("ssl.sslProvider", Text, NoEffect(JVM)),
 ];
 
 /// Suffixes below `ssl.` and `ssl.quorum.`.
@@ -336,7 +342,7 @@ pub fn find(name: &str) -> Option<Key> {
     if let Some(key) = KEYS.iter().find(|key| key.name == name) {
         return Some(*key);
     }
-    let text = |name, fate| Some(key(name, Text, fate));
+    let text = |name, support| Some(key(name, Text, support));
     let tls = |suffix: &str| TLS_SUFFIXES.contains(&suffix);
     if name.strip_prefix("ssl.quorum.").is_some_and(tls) {
         return text("ssl.quorum.*", Honoured);
@@ -353,11 +359,11 @@ pub fn find(name: &str) -> Option<Key> {
     if name.starts_with("authProvider.") {
         return text("authProvider.*", Honoured);
     }
-    if is_of_the_list(name) { text("server.N, group.G, weight.N", Honoured) } else { None }
+    if is_server_list_key(name) { text("server.N, group.G, weight.N", Honoured) } else { None }
 }
 
 /// Whether a key belongs to the server list: members, groups, weights.
-pub fn is_of_the_list(name: &str) -> bool {
+pub fn is_server_list_key(name: &str) -> bool {
     ["server.", "group", "weight"].iter().any(|prefix| name.starts_with(prefix))
 }
 
@@ -412,12 +418,12 @@ mod tests {
 
     #[test]
     fn families_are_known() {
-        assert!(matches!(find("metricsProvider.httpPort").unwrap().fate, Later(_)));
+        assert!(matches!(find("metricsProvider.httpPort").unwrap().support, Later(_)));
         for name in ["server.1", "group.1", "authProvider.sasl", "ssl.keyStore.location", "dataDir"]
             .into_iter()
             .chain(["ssl.quorum.clientAuth", "ssl.quorum.members"])
         {
-            assert_eq!(find(name).unwrap().fate, Honoured, "{name}");
+            assert_eq!(find(name).unwrap().support, Honoured, "{name}");
         }
         for name in ["ssl.nope", "datadir", "foo", ""] {
             assert!(find(name).is_none(), "{name}");

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use zk_core::{Config, LocalSessions};
 use zk_secure::identity::ClientId;
 
-use crate::settings::ensemble::{Place, check_client_address, ensemble, server_list};
+use crate::settings::ensemble::{Locations, check_client_address, ensemble, server_list};
 use crate::settings::files::{parse, read_entries};
 use crate::settings::given::{Origin, Refusal, Values};
 use crate::settings::properties::Entry;
@@ -82,7 +82,7 @@ fn collect(source: &Source, entries: Vec<Entry>) -> Result<Values, Refusal> {
 fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
     let mut list = server_list(values, source.file.as_deref())?;
     let (data_dir, log_dir) = directories(values, source)?;
-    let place = Place { file: source.file.as_deref(), data_dir: &data_dir };
+    let place = Locations { file: source.file.as_deref(), data_dir: &data_dir };
     let mut ensemble = ensemble(values, place, &mut list, source.own_addresses)?;
     let tls = quorum::read(values, ensemble.as_ref())?;
     let logins = quorum_sasl::read(values, source, ensemble.as_ref())?;
@@ -90,7 +90,7 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
         (ensemble.peers.tls, ensemble.peers.sasl) = (tls, logins);
     }
     let own = ensemble.as_ref().map(|ensemble| &ensemble.line);
-    let client = client::place(values, source, &list, own)?;
+    let client = client::ports(values, source, &list, own)?;
     if let Some(ensemble) = &ensemble {
         check_client_address(values, ensemble, client.address)?;
     }
@@ -117,7 +117,7 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
         log_dir,
         client_address: client.address,
         client_kind: client.kind,
-        client_host: client.unanswered,
+        client_host: client.unresolved,
         lone_line: lone.map(|line| line.given.clone()),
         backlog: backlog(values)?,
         limits: client_limits(values, source)?,
@@ -131,7 +131,7 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
         peers: ensemble.map(|ensemble| ensemble.peers),
         warnings: Vec::new(),
     };
-    for refusal in values.take_put_off() {
+    for refusal in values.take_deferred() {
         if !source.elsewhere {
             return Err(refusal);
         }
@@ -433,7 +433,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::settings::keys::{Fate, KEYS};
+    use crate::settings::keys::{KEYS, Support};
 
     /// Goal: whatever a file holds, it is read or refused. Method: lines of known keys and
     /// nonsense, combined at random.
@@ -492,7 +492,7 @@ mod tests {
         let source = Source { overrides, state_dir, elsewhere: true, ..Source::default() };
         let values = read(&source).unwrap();
         assemble(&source, &values).unwrap();
-        let honoured = KEYS.iter().filter(|key| key.fate == Fate::Honoured);
+        let honoured = KEYS.iter().filter(|key| key.support == Support::Honoured);
         let honoured: BTreeSet<String> = honoured.map(|key| key.name.to_owned()).collect();
         assert_eq!(values.asked(), honoured);
     }

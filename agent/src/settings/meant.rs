@@ -35,7 +35,7 @@ pub fn protects(name: &str) -> bool {
 /// Returns why an unknown key must be refused, and the remedy.
 pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
     if let Some(rest) = name.strip_prefix("zookeeper.")
-        && (DECISIVE.contains(&rest) || keys::is_of_the_list(rest))
+        && (DECISIVE.contains(&rest) || keys::is_server_list_key(rest))
     {
         return Some(("has no effect by this name".to_owned(), format!("write {rest}")));
     }

@@ -284,7 +284,7 @@ fn write_ensemble(
     let observers = members.servers.len() - voters;
     let role = if members.is_voter(ensemble.me) { "a voter" } else { "an observer" };
     let me = match ensemble.me {
-        ensemble::NOBODY => "not known here which server".to_owned(),
+        ensemble::UNKNOWN_ID => "not known here which server".to_owned(),
         me => format!("server {me}, {role}"),
     };
     writeln!(f, "# {me}, of {voters} voters and {observers} observers")?;

@@ -38,7 +38,7 @@ pub fn own_addresses() -> Vec<IpAddr> {
 /// If no server of the list, or more than one, is on this host.
 pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound> {
     let mut here: Vec<(i64, IpAddr)> = Vec::new();
-    let mut unanswered = false;
+    let mut unresolved = false;
     let mut all = Vec::new();
     for (id, line) in &list.servers {
         let hosts = line.member.election.iter().chain(&line.member.quorum);
@@ -46,7 +46,7 @@ pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound
         names.sort();
         names.dedup();
         let answers: Vec<Vec<IpAddr>> = names.iter().map(|name| hosts::addresses(name)).collect();
-        unanswered |= answers.iter().any(Vec::is_empty);
+        unresolved |= answers.iter().any(Vec::is_empty);
         let found = answers.into_iter().flatten().find(|ip| is_own(*ip, own));
         here.extend(found.map(|ip| (*id, ip)));
         all.push(format!("server.{id} {}", names.join("|")));
@@ -59,7 +59,7 @@ pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound
                 texts(own.iter().filter(|ip| !ip.is_loopback())),
                 all.join(", ")
             ),
-            may_pass: unanswered || own.iter().all(IpAddr::is_loopback),
+            may_pass: unresolved || own.iter().all(IpAddr::is_loopback),
         }),
         _ => Err(NotFound {
             why: format!(

@@ -80,7 +80,7 @@ pub fn read(
         Ok(opened) => opened,
         // The files may exist only on the target host.
         Err(fault) => {
-            values.put_off(secure::refusal(values, fault));
+            values.defer(secure::refusal(values, fault));
             return Ok(Some(tls));
         }
     };
@@ -176,7 +176,7 @@ fn check_own(values: &Values, opened: &Opened, members: PeerNames, ensemble: &En
     const KEY: &str = "ssl.quorum.keyStore.location";
     let Some(own) = opened.own.as_ref().filter(|_| members != PeerNames::Ignored) else { return };
     let names = hosts_named(own);
-    let is_me = |sid: &i64| ensemble.core.me == ensemble::NOBODY || ensemble.core.me == *sid;
+    let is_me = |sid: &i64| ensemble.core.me == ensemble::UNKNOWN_ID || ensemble.core.me == *sid;
     let servers = ensemble.core.members.servers.iter().filter(|(sid, _)| is_me(sid));
     let places = servers.flat_map(|(_, member)| member.quorum.iter().chain(&member.election));
     let mut hosts: Vec<&str> = places.map(|(host, _)| host.as_str()).collect();

@@ -291,7 +291,7 @@ fn kerberos(
         }
         Err(reason) => {
             let remedy = "correct keyTab and principal of the section, or the keytab".to_owned();
-            values.put_off(values.refuse(JAAS, &reason, remedy));
+            values.defer(values.refuse(JAAS, &reason, remedy));
             Ok(None)
         }
     }

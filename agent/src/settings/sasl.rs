@@ -231,7 +231,7 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
         Ok(bytes) => bytes,
         Err(error) => {
             let refusal = values.refuse(key, &error.to_string(), "give a readable file".to_owned());
-            values.put_off(Refusal { may_pass: may_pass(&error), ..refusal });
+            values.defer(Refusal { may_pass: may_pass(&error), ..refusal });
             return Ok(None);
         }
     };
@@ -323,7 +323,7 @@ fn kerberos(values: &Values, section: &Section) -> Result<Judge, Refusal> {
         Ok(acceptor) => Ok(Judge::Gssapi(acceptor)),
         Err(reason) => {
             let remedy = "correct keyTab and principal of the section, or the keytab".to_owned();
-            values.put_off(values.refuse(JAAS, &reason, remedy));
+            values.defer(values.refuse(JAAS, &reason, remedy));
             Ok(Judge::Elsewhere)
         }
     }

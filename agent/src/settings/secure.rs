@@ -73,7 +73,7 @@ pub fn read(
             settings.opened = Some((server, opened.own.map(|own| own.not_after)));
         }
         // The files may exist only on the target host.
-        Err(fault) => values.put_off(refusal(values, fault)),
+        Err(fault) => values.defer(refusal(values, fault)),
     }
     Ok(settings)
 }
