@@ -1,4 +1,4 @@
-//! Access control lists as they travel: permission bits, scheme and id.
+//! Access control lists on the wire: permission bits, scheme and id.
 
 use crate::jute::{DecodeError, Reader, Result, Writer};
 
@@ -63,7 +63,7 @@ impl Id {
 pub struct Acl {
     /// Permission bits, see [`perms`].
     pub perms: i32,
-    /// Whom they are given to.
+    /// The identity that has them.
     pub id: Id,
 }
 

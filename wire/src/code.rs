@@ -2,7 +2,7 @@
 
 /// An error number of the protocol. `Code::OK` is 0, everything else is negative.
 ///
-/// A newtype and not an enum, because numbers arrive from peers and files that we do not choose.
+/// A newtype and not an enum, because peers and files may contain any number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Code(pub i32);
 
@@ -11,7 +11,7 @@ macro_rules! codes {
         impl Code {
             $($(#[$doc])* pub const $name: Code = Code($value);)*
 
-            /// The name of the number as ZooKeeper spells it, or `None` for a number it never gave.
+            /// The name of the number as ZooKeeper spells it, or `None` for an unknown number.
             pub fn name(self) -> Option<&'static str> {
                 match self.0 { $($value => Some($text),)* _ => None }
             }
@@ -24,7 +24,7 @@ codes! {
     OK = 0, "OK";
     /// Practically never sent.
     SYSTEM_ERROR = -1, "SYSTEMERROR";
-    /// Result of each operation of a failed multi that stands after the one that failed.
+    /// Result of each operation of a failed multi that comes after the one that failed.
     RUNTIME_INCONSISTENCY = -2, "RUNTIMEINCONSISTENCY";
     /// Client side only.
     DATA_INCONSISTENCY = -3, "DATAINCONSISTENCY";

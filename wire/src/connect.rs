@@ -5,20 +5,22 @@ use crate::jute::{Reader, Result, Writer};
 /// Bytes of a session password.
 pub const PASSWORD_BYTES: usize = 16;
 
-/// What a client says first.
+/// The first message of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectRequest<'a> {
-    /// Clients send 0; nobody looks.
+    /// Clients send 0; servers ignore it.
     pub protocol_version: i32,
-    /// The newest zxid that the client has seen; a server behind it must not serve the client.
+    /// The newest zxid that the client has seen; a server with an older zxid must not serve the
+    /// client.
     pub last_zxid_seen: i64,
     /// The session timeout that the client would like, in ms.
     pub timeout_ms: i32,
-    /// 0 for a new session, else the session to go on with.
+    /// 0 for a new session, else the session to resume.
     pub session_id: i64,
     /// The password of that session; ignored for a new one.
     pub password: Option<&'a [u8]>,
-    /// Whether a read-only server will do. `None` when the client is too old to say.
+    /// Whether the client accepts a read-only server. `None` for old clients, which do not send the
+    /// field.
     pub read_only: Option<bool>,
 }
 
@@ -51,12 +53,12 @@ impl<'a> ConnectRequest<'a> {
     }
 }
 
-/// What the server answers. Timeout and session id 0 mean that the session is refused.
+/// The server's answer. Timeout and session id 0 mean that the session is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectResponse {
     /// Always 0.
     pub protocol_version: i32,
-    /// The session timeout that holds, in ms; 0 when refused.
+    /// The session timeout that was granted, in ms; 0 when refused.
     pub timeout_ms: i32,
     /// The session; 0 when refused.
     pub session_id: i64,

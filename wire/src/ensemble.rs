@@ -1,14 +1,14 @@
-//! The configuration of an ensemble as text: who belongs to it, where, and with which vote.
+//! The configuration of an ensemble as text: its members, their addresses and their votes.
 //!
-//! The text stands in the dynamic configuration file, in notifications, NEWLEADER, reconfigs and
+//! The text appears in the dynamic configuration file, in notifications, NEWLEADER, reconfigs and
 //! `/zookeeper/config`. It is read as Apache's servers read it, and written to the byte as they
-//! write it. What they accept by accident (an empty host, one with blanks, a negative id,
-//! weight or version) is refused: such a text must not go on.
+//! write it. What they accept by accident (an empty host, one with blanks, a negative id, weight or
+//! version) is refused: such a text must not be passed on.
 //!
 //! ```text
 //! server.<sid>=<host>:<quorum port>:<election port>[|..]:<role>[;<host>:<client port>[;..]]
 //! group.<g>=<sid>:<sid>..      weight.<sid>=<w>      hierarchical quorums only
-//! version=<hex>                                      no newline behind it
+//! version=<hex>                                      no newline after it
 //! ```
 
 mod fault;
@@ -21,10 +21,10 @@ use crate::properties;
 pub use fault::{ConfigError, Fault};
 pub use host::HostPort;
 
-/// Longest text that is taken, in bytes: what fits into a notification.
+/// Longest text that is accepted, in bytes: what fits into a notification.
 pub const TEXT_BYTES_MAX: usize = 512 << 10;
 
-/// What a reader allows: the settings that it shares with the other servers.
+/// The settings that decide which texts are valid; all servers share them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
     /// `standaloneEnabled`.
@@ -43,7 +43,7 @@ pub struct Address {
     pub host: String,
     /// For proposals.
     pub quorum_port: u16,
-    /// For votes; another one.
+    /// For votes; differs from the quorum port.
     pub election_port: u16,
 }
 
@@ -54,16 +54,16 @@ pub struct Server {
     pub addresses: Vec<Address>,
     /// It has no vote.
     pub observer: bool,
-    /// Where its clients connect, if the line says so.
+    /// Where its clients connect, if the line has that.
     pub client: Option<HostPort>,
-    /// Where they connect with TLS, if the line says so.
+    /// Where they connect with TLS, if the line has that.
     pub secure_client: Option<HostPort>,
 }
 
 /// A configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ensemble {
-    /// Zxid of the reconfig that made it; 0 for what stands in a static file.
+    /// Zxid of the reconfig that made it; 0 for the list in a static file.
     pub version: i64,
     /// All servers by id, which is 0 or more and below `i64::MAX`.
     pub servers: BTreeMap<i64, Server>,
@@ -75,8 +75,7 @@ pub struct Ensemble {
     pub weights: BTreeMap<i64, i64>,
 }
 
-/// The parts of a text between separators, as Java's `split` has them: empty ones at the end are
-/// none.
+/// Splits a text as Java's `split` does: empty parts at the end are dropped.
 fn split(text: &str, separator: char) -> Vec<&str> {
     let mut parts: Vec<&str> = text.split(separator).collect();
     while parts.len() > 1 && parts.last().is_some_and(|part| part.is_empty()) {
@@ -86,13 +85,13 @@ fn split(text: &str, separator: char) -> Vec<&str> {
 }
 
 impl Server {
-    /// Reads what stands behind `server.N=`, or behind `N=` in a reconfig.
+    /// Parses the value of `server.N=`, or of `N=` in a reconfig.
     pub fn parse(line: &str, rules: &Rules) -> Result<Server, Fault> {
         let parts = split(line, ';');
         if parts.len() > if rules.secure_clients { 3 } else { 2 } {
             return Err(Fault::Form);
         }
-        // In Apache's order, so that of two faults it is the same one that is told.
+        // In Apache's order, so that of two faults the same one is reported.
         let client = |at: usize| match parts.get(at).filter(|text| !text.is_empty()) {
             Some(text) => HostPort::of_client(text).map(Some),
             None => Ok(None),
@@ -159,7 +158,7 @@ fn number(text: &str, fault: Fault) -> Result<i64, Fault> {
     text.parse().map_err(|_| fault)
 }
 
-/// The number behind the first dot of a key.
+/// The number after the first dot of a key.
 fn key_number(key: &str, fault: Fault) -> Result<i64, Fault> {
     number(key.split_once('.').map_or(key, |(_, rest)| rest), fault)
 }
@@ -168,8 +167,8 @@ impl Ensemble {
     /// Reads a text.
     ///
     /// # Errors
-    /// What is wrong, and with which key; [`Fault::stops_elections`] says what an Apache server
-    /// would have suffered from it.
+    /// What is wrong, and with which key; [`Fault::stops_elections`] returns whether it would harm
+    /// an Apache server.
     pub fn parse(text: &str, rules: &Rules) -> Result<Ensemble, ConfigError> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(Fault::Length.at("the text"));
@@ -186,7 +185,7 @@ impl Ensemble {
         Ok(ensemble)
     }
 
-    /// Adds what stands behind one key. [`Ensemble::complete`] has to follow the last one.
+    /// Adds one key with its value. [`Ensemble::complete`] has to follow the last one.
     ///
     /// # Errors
     /// What is wrong with the key or the value.
@@ -224,10 +223,11 @@ impl Ensemble {
         Ok(())
     }
 
-    /// Judges what can only be said of all of it, and weighs who has no weight.
+    /// Validates the configuration as a whole. In a hierarchical one, voters without a weight get
+    /// weight 1.
     ///
     /// # Errors
-    /// What is wrong, and with what.
+    /// What is wrong, and with which key.
     pub fn complete(&mut self, rules: &Rules) -> Result<(), ConfigError> {
         let voters: Vec<i64> = self.voters().collect();
         if self.hierarchical {
@@ -258,7 +258,7 @@ impl Ensemble {
     }
 
     /// Whether this can be sent to any Apache server from 3.5 on without stopping its elections,
-    /// whatever its settings: no server of it may refuse it in a way that ends a thread.
+    /// whatever its settings: no such server refuses it with an error that ends a thread.
     pub fn is_harmless(&self) -> bool {
         let voters = self.voters().count();
         voters > 1 || (voters == 1 && self.servers.len() == 1)
@@ -297,7 +297,7 @@ impl std::fmt::Display for Ensemble {
 }
 
 /// The order in which a `java.util.HashMap` with these keys is walked: by bucket. Keys that share
-/// one stand there as they were put in, which depends on more than we know; then the lower is first.
+/// one are in insertion order, which is not known here, so the lower comes first.
 fn hash_order<'a>(keys: impl Iterator<Item = &'a i64>) -> Vec<i64> {
     let mut keys: Vec<i64> = keys.copied().collect();
     let mut buckets = 16u32;

@@ -1,9 +1,9 @@
 //! Cuts a byte stream into frames: four bytes of length, then that many bytes.
 
-/// What stands at the front of the bytes received so far.
+/// What the bytes received so far begin with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cut {
-    /// Not even the length is complete; so many bytes are missing at least.
+    /// The frame is incomplete; at least `missing` more bytes are needed.
     Wait { missing: usize },
     /// A whole frame: its body is `bytes[4..4 + length]`.
     Frame { length: usize },
@@ -31,7 +31,7 @@ pub fn cut(bytes: &[u8], length_max: usize) -> Cut {
     }
 }
 
-/// Reserves the length of a frame in `out` and returns where it stands.
+/// Reserves the length of a frame in `out` and returns its offset.
 #[inline]
 pub fn begin(out: &mut Vec<u8>) -> usize {
     let at = out.len();

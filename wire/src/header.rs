@@ -17,7 +17,7 @@ pub mod xid {
     pub const SET_WATCHES: i32 = -8;
 }
 
-/// What stands before each request's record.
+/// The header before each request's record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
     /// Chosen by the client and echoed.
@@ -43,14 +43,14 @@ impl RequestHeader {
     }
 }
 
-/// What stands before each reply's record.
+/// The header before each reply's record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplyHeader {
     /// The request's xid.
     pub xid: i32,
     /// The zxid last applied by the server when it answered.
     pub zxid: Zxid,
-    /// The result; on anything but OK no record follows as a rule.
+    /// The result; as a rule a record follows only after OK.
     pub code: Code,
 }
 

@@ -1,9 +1,9 @@
 //! Jute, the serialization of ZooKeeper: big-endian integers, length-prefixed strings, no tags.
 //!
-//! Decoding never allocates more than the bytes that are there: lengths and counts are checked
-//! against what is left before anything is reserved. Strings are UTF-8 on the way in, with U+FFFD
-//! for what is malformed; on the way out each UTF-16 code unit is encoded by itself (CESU-8), as
-//! Apache's writer does.
+//! Decoding never allocates more than the size of the input: lengths and counts are checked against
+//! what is left before anything is reserved. Strings are UTF-8 on the way in, with U+FFFD for what
+//! is malformed; on the way out each UTF-16 code unit is encoded by itself (CESU-8), as Apache's
+//! writer does.
 
 use std::borrow::Cow;
 
@@ -33,10 +33,10 @@ impl std::fmt::Display for DecodeError {
 
 impl std::error::Error for DecodeError {}
 
-/// Shorthand of this room.
+/// The result type of decoding.
 pub type Result<T> = std::result::Result<T, DecodeError>;
 
-/// Reads jute from a slice and remembers how far it came.
+/// Reads jute from a slice and tracks its position.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     bytes: &'a [u8],

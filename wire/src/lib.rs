@@ -1,10 +1,10 @@
-//! What a ZooKeeper client and server say to each other, as bytes.
+//! The messages between ZooKeeper clients and servers, as bytes.
 //!
-//! This room encodes and decodes; it holds no state and knows no clock, socket or file. Every
+//! This crate encodes and decodes; it holds no state and knows no clock, socket or file. Every
 //! record borrows from the frame it was read from. Formats are drawn in `docs/WIRE.md`; the
 //! authority is `zookeeper.jute` of Apache ZooKeeper.
 //!
-//! The order of the modules below is the floor plan: a module uses only those above it.
+//! A module uses only those declared above it.
 #![forbid(unsafe_code)]
 
 pub mod code;

@@ -1,4 +1,4 @@
-//! multi and multiRead: a row of operations, each behind its own header.
+//! multi and multiRead: a sequence of operations, each after its own header.
 //!
 //! ```text
 //! { MultiHeader(type, done = false, err = -1), record }*  MultiHeader(-1, true, -1)
@@ -76,13 +76,13 @@ pub struct SubRequests<'a> {
 }
 
 impl<'a> SubRequests<'a> {
-    /// Starts at the first header. Reads and writes in one list do not decode; whether they are of
-    /// the kind that is wanted is for the caller to see.
+    /// Starts at the first header. A list that mixes reads and writes does not decode; the caller
+    /// checks that it has the expected kind.
     pub fn new(reader: Reader<'a>) -> SubRequests<'a> {
         SubRequests { reader, reads: None, done: false }
     }
 
-    /// The next operation, `None` behind the last one.
+    /// The next operation, `None` after the last one.
     pub fn read_next(&mut self) -> Result<Option<SubRequest<'a>>> {
         if self.done {
             return Ok(None);
@@ -124,11 +124,11 @@ impl<'a> SubRequests<'a> {
     }
 }
 
-/// The operation that the flags make of a create inside a multi, and what they may not be.
+/// The operation that a create inside a multi becomes by its flags; an error for invalid flags.
 fn normal(op: Op, request: &CreateRequest<'_>) -> Result<Op> {
     let bad = DecodeError::Value { field: "CreateRequest.flags", value: request.flags.into() };
     if op == Op::CREATE_TTL {
-        // Flags without a TTL make a plain create of it, and are judged there.
+        // Flags without a TTL turn it into a plain create, which validates them.
         return Ok(match request.flags {
             flags::PERSISTENT_TTL | flags::PERSISTENT_SEQUENTIAL_TTL => Op::CREATE_TTL,
             flags::CONTAINER => Op::CREATE_CONTAINER,
@@ -138,7 +138,7 @@ fn normal(op: Op, request: &CreateRequest<'_>) -> Result<Op> {
     let op = match request.flags {
         flags::CONTAINER => Op::CREATE_CONTAINER,
         flags::PERSISTENT..=flags::EPHEMERAL_SEQUENTIAL => op,
-        // A null list is told before flags that want a TTL, and after those that are none.
+        // A null ACL is reported before flags that need a TTL, and after unknown flags.
         flags::PERSISTENT_TTL | flags::PERSISTENT_SEQUENTIAL_TTL if request.acl.is_null() => op,
         _ => return Err(bad),
     };

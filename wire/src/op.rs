@@ -1,6 +1,6 @@
 //! The operation numbers (`ZooDefs.OpCode`).
 
-/// An operation number as it stands in a request or a transaction header.
+/// An operation number in a request or a transaction header.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Op(pub i32);
 
@@ -9,7 +9,7 @@ macro_rules! ops {
         impl Op {
             $(#[doc = $text] pub const $name: Op = Op($value);)*
 
-            /// ZooKeeper's name of the number, or `None` for a number it never gave.
+            /// ZooKeeper's name of the number, or `None` for an unknown number.
             pub fn name(self) -> Option<&'static str> {
                 match self.0 { $($value => Some($text),)* _ => None }
             }

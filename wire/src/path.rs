@@ -1,4 +1,4 @@
-//! The rules of paths (`PathUtils.validatePath`), and how a path is taken apart.
+//! The rules of paths (`PathUtils.validatePath`), and how a path is split.
 
 /// Why a path is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +73,7 @@ pub fn parent(path: &str) -> Option<&str> {
     path.rfind('/').map(|at| &path[..at])
 }
 
-/// What stands behind the last `/`.
+/// The part after the last `/`.
 #[inline]
 pub fn name(path: &str) -> &str {
     &path[path.rfind('/').map_or(0, |at| at + 1)..]

@@ -1,7 +1,7 @@
 //! The syntax of Java's properties: `key=value` lines, comments, continuations and escapes.
 //!
-//! `zoo.cfg`, the dynamic configuration and what servers tell each other of it are written in it.
-//! Says what stands in a text, not what it means. Takes memory for what is there.
+//! The syntax of `zoo.cfg` and of the dynamic configuration, also as servers exchange it. This
+//! module parses a text without interpreting it. Memory is proportional to the input.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use std::fmt;
 pub struct Entry {
     /// The key.
     pub key: String,
-    /// The value, with the blanks behind it.
+    /// The value, including trailing blanks.
     pub value: String,
     /// The line that the key begins on, from 1.
     pub line: usize,
@@ -32,7 +32,7 @@ impl fmt::Display for BadEscape {
 /// Whether the value of a key is a secret: no program of ours prints it.
 pub fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    // A key that is misspelt is named in a warning, and its value is a secret all the same.
+    // A misspelt key is named in a warning, and its value is still a secret.
     ["passw", "pasw", "passphrase", "superdigest"].iter().any(|part| key.contains(part))
 }
 

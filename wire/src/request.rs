@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use crate::acl::Acl;
 use crate::jute::{Reader, Result, Writer};
 
-/// An ACL list that was checked for its form but not taken apart: most lists repeat, and who keeps
-/// a table of them looks the bytes up first.
+/// An ACL list that was validated but not decoded: most lists repeat, so the server first looks up
+/// the bytes in its table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AclList<'a>(&'a [u8]);
 
@@ -43,10 +43,10 @@ impl<'a> AclList<'a> {
 /// create, create2, createContainer; with `ttl_ms` also createTTL.
 #[derive(Clone, Debug)]
 pub struct CreateRequest<'a> {
-    /// Path of the znode, or its beginning for sequential ones. Null is told apart because it is
-    /// refused later, and otherwise than an invalid path.
+    /// Path of the znode, or its prefix for sequential ones. Null is kept distinct because it is
+    /// refused later, with another error than an invalid path.
     pub path: Option<Cow<'a, str>>,
-    /// First data.
+    /// The initial data.
     pub data: Option<&'a [u8]>,
     /// The ACL as asked for.
     pub acl: AclList<'a>,
@@ -60,17 +60,17 @@ pub struct CreateRequest<'a> {
 pub mod flags {
     /// Stays until deleted.
     pub const PERSISTENT: i32 = 0;
-    /// Goes with its session.
+    /// Deleted when its session ends.
     pub const EPHEMERAL: i32 = 1;
-    /// Persistent, with a number behind the name.
+    /// Persistent, with a sequence number appended to the name.
     pub const PERSISTENT_SEQUENTIAL: i32 = 2;
-    /// Ephemeral, with a number behind the name.
+    /// Ephemeral, with a sequence number appended to the name.
     pub const EPHEMERAL_SEQUENTIAL: i32 = 3;
-    /// Goes when its last child is deleted.
+    /// Deleted after its last child is deleted.
     pub const CONTAINER: i32 = 4;
-    /// Goes when it was not changed for its TTL and has no children.
+    /// Deleted after its TTL has passed without a change, if it has no children.
     pub const PERSISTENT_TTL: i32 = 5;
-    /// The same, with a number behind the name.
+    /// Like `PERSISTENT_TTL`, with a sequence number appended to the name.
     pub const PERSISTENT_SEQUENTIAL_TTL: i32 = 6;
 }
 
@@ -115,9 +115,9 @@ pub fn encode_create(
 /// delete, and the check of a multi: a path and the version it must have.
 #[derive(Clone, Debug)]
 pub struct PathVersionRequest<'a> {
-    /// Path of the znode; null is told apart because it is refused later.
+    /// Path of the znode; null is kept distinct because it is refused later.
     pub path: Option<Cow<'a, str>>,
-    /// The version that it must have; -1 takes any.
+    /// The version that it must have; -1 matches any.
     pub version: i32,
 }
 
@@ -134,9 +134,9 @@ impl<'a> PathVersionRequest<'a> {
 /// exists, getData, getChildren, getChildren2.
 #[derive(Clone, Debug)]
 pub struct PathWatchRequest<'a> {
-    /// Path of the znode; null is told apart because some operations refuse it later.
+    /// Path of the znode; null is kept distinct because some operations refuse it later.
     pub path: Option<Cow<'a, str>>,
-    /// Whether to leave a one-shot watch.
+    /// Whether to set a one-shot watch.
     pub watch: bool,
 }
 
@@ -154,11 +154,11 @@ impl<'a> PathWatchRequest<'a> {
 /// setData.
 #[derive(Clone, Debug)]
 pub struct SetDataRequest<'a> {
-    /// Path of the znode; null is told apart because it is refused later.
+    /// Path of the znode; null is kept distinct because it is refused later.
     pub path: Option<Cow<'a, str>>,
-    /// The new data; null and empty are two things.
+    /// The new data; null and empty are distinct.
     pub data: Option<&'a [u8]>,
-    /// The version that the znode must have; -1 takes any.
+    /// The version that the znode must have; -1 matches any.
     pub version: i32,
 }
 
@@ -177,11 +177,11 @@ impl<'a> SetDataRequest<'a> {
 /// setACL.
 #[derive(Clone, Debug)]
 pub struct SetAclRequest<'a> {
-    /// Path of the znode; null reads as empty, which is as invalid.
+    /// Path of the znode; null reads as empty, which is equally invalid.
     pub path: Cow<'a, str>,
     /// The new list as asked for.
     pub acl: AclList<'a>,
-    /// The ACL version that the znode must have; -1 takes any.
+    /// The ACL version that the znode must have; -1 matches any.
     pub version: i32,
 }
 
@@ -204,7 +204,7 @@ pub fn decode_path<'a>(reader: &mut Reader<'a>) -> Result<Option<Cow<'a, str>>> 
 /// checkWatches, removeWatches, addWatch: a path and a number.
 #[derive(Clone, Debug)]
 pub struct PathIntRequest<'a> {
-    /// Path of the watch. Null is a name of its own, which no znode can have: U+0000.
+    /// Path of the watch. Null is read as U+0000, a name that no znode can have.
     pub path: Cow<'a, str>,
     /// Watcher type, or mode of addWatch.
     pub number: i32,
@@ -222,13 +222,13 @@ impl<'a> PathIntRequest<'a> {
 
 /// setWatches and setWatches2: which watches a client held when it last saw `relative_zxid`.
 ///
-/// Null lists and paths are told apart: they are errors, but what stands before them has been done
-/// by then.
+/// Null lists and paths are kept distinct: they are errors, but the entries before them still take
+/// effect.
 #[derive(Clone, Debug, Default)]
 pub struct SetWatchesRequest<'a> {
     /// The newest zxid that the client has seen.
     pub relative_zxid: i64,
-    /// Watches left by getData, by exists on missing znodes, by getChildren, persistent ones and
+    /// Watches set by getData, by exists on missing znodes, by getChildren, persistent ones and
     /// persistent recursive ones. The last two are empty in setWatches.
     pub lists: [Option<Vec<Option<Cow<'a, str>>>>; 5],
 }
@@ -248,11 +248,11 @@ impl<'a> SetWatchesRequest<'a> {
 /// auth. The scheme and the bytes may be null.
 #[derive(Clone, Debug)]
 pub struct AuthPacket<'a> {
-    /// Nobody looks.
+    /// Ignored by servers.
     pub kind: i32,
     /// Name of the scheme.
     pub scheme: Option<Cow<'a, str>>,
-    /// What the scheme wants to see, for `digest` `user:password`.
+    /// The credentials; for `digest`, `user:password`.
     pub auth: Option<&'a [u8]>,
 }
 
@@ -276,7 +276,7 @@ pub struct ReconfigRequest<'a> {
     pub leaving: Option<Cow<'a, str>>,
     /// A whole new member list.
     pub members: Option<Cow<'a, str>>,
-    /// The version that the configuration must have; -1 takes any.
+    /// The version that the configuration must have; -1 matches any.
     pub config_id: i64,
 }
 

@@ -26,7 +26,7 @@ impl Zxid {
     }
 
     /// The zxid after this one, running into the next epoch as a standalone Apache server does;
-    /// `None` when 63 bits are spent.
+    /// `None` when 63 bits are exhausted.
     pub fn next(self) -> Option<Zxid> {
         self.0.checked_add(1).map(Zxid)
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Longest part of a key that is told, in bytes.
+/// Most bytes of a key in an error.
 const KEY_BYTES_MAX: usize = 64;
 
 /// What is wrong.
@@ -12,13 +12,13 @@ pub enum Fault {
     Length,
     /// A `\u` without four hexadecimal digits.
     Escape,
-    /// A key that is none of a dynamic configuration.
+    /// A key that is not allowed in a dynamic configuration.
     Key,
-    /// The id of a server is no number, or out of range.
+    /// The id of a server is not a number, or out of range.
     Sid,
-    /// The line of a server does not have its form.
+    /// A server line is malformed.
     Form,
-    /// A port is no number.
+    /// A port is not a number.
     Port,
     /// A port is below 0 or above 65535.
     PortRange,
@@ -28,29 +28,29 @@ pub enum Fault {
     SameHost,
     /// More than one address, while that is not allowed.
     SeveralAddresses,
-    /// A role that is none.
+    /// An unknown role.
     Role,
     /// Two addresses of a server have different roles.
     RolesDiffer,
-    /// A group that is no list of numbers.
+    /// A group that is not a list of numbers.
     Group,
     /// A server is in two groups.
     TwoGroups,
     /// A voter is in no group.
     NoGroup,
-    /// A group names a server that has no weight, because it is no voter.
+    /// A group names a server that has no weight, because it is not a voter.
     Stranger,
-    /// A weight is no number, or out of range.
+    /// A weight is not a number, or out of range.
     Weight,
-    /// The version is no hexadecimal number, or negative.
+    /// The version is not a hexadecimal number, or negative.
     Version,
     /// No voter, or one voter with observers, where that is not allowed.
     Voters,
 }
 
 impl Fault {
-    /// Whether an Apache server that is told this in a notification is deaf to all others from
-    /// then on, until it is started again; the other faults it logs.
+    /// Whether an Apache server that receives this fault in a notification ignores all other
+    /// servers until it is restarted. It only logs the other faults.
     pub fn stops_elections(self) -> bool {
         use Fault::*;
         matches!(self, Escape | Sid | PortRange | Group | Stranger | Weight | Version | Voters)
@@ -95,7 +95,7 @@ impl fmt::Display for Fault {
 /// What is wrong, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigError {
-    /// The key, or what stands for it; shortened.
+    /// The key, or a description of the place; shortened.
     pub key: String,
     /// What is wrong with it.
     pub fault: Fault,

@@ -32,7 +32,7 @@ impl fmt::Display for HostPort {
     }
 }
 
-/// What stands between colons; a host in brackets may have colons of its own.
+/// The fields between colons; a host in brackets may have colons of its own.
 pub fn fields(text: &str) -> Result<Vec<&str>, Fault> {
     let Some(rest) = text.strip_prefix('[') else { return Ok(split(text, ':')) };
     let (host, rest) = rest.split_once(']').ok_or(Fault::Form)?;
@@ -50,7 +50,7 @@ pub fn port(text: &str) -> Result<u16, Fault> {
 
 /// A host as Java prints it: addresses in full, names as they are.
 pub fn normal(host: &str) -> Result<String, Fault> {
-    // Java takes these; written out again they would be another text.
+    // Java accepts these characters, but the text would change when it is written again.
     let odd = |c: char| c.is_control() || c.is_whitespace() || "\\=#!".contains(c);
     if host.is_empty() || host.contains(odd) {
         return Err(Fault::Form);
@@ -84,7 +84,7 @@ fn short_ipv4(host: &str) -> Option<Ipv4Addr> {
     u32::try_from(address << bits | last).ok().map(Ipv4Addr::from)
 }
 
-/// A host as it stands before a colon.
+/// A host as it is written before `:port`: IPv6 addresses in brackets.
 pub fn bracketed(host: &str) -> String {
     if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
 }
