@@ -1,12 +1,13 @@
-//! Who a client is by its certificate: its subject, or one of the alternative names, such as a SPIFFE id.
+//! The id that a client gets from its certificate: the subject, or one of the alternative names,
+//! such as a SPIFFE id.
 //!
-//! The rule comes from the settings, the certificate from a client whose issuer is trusted. A certificate that
-//! does not fit the rule gives no id. It never gives another one instead.
+//! The rule comes from the settings, the certificate from a client whose issuer is trusted. A
+//! certificate that does not fit the rule gives no id; there is no fallback.
 
 use crate::certificate::{self, printable};
 use crate::pattern::Pattern;
 
-/// Longer alternative names are no ids: the work of a pattern grows with the text.
+/// Longer alternative names are not used as ids: the work of a pattern grows with the text.
 const NAME_CHARS_MAX: usize = 1024;
 
 /// The kinds of alternative names, by their number in a certificate.
@@ -83,7 +84,7 @@ impl Alternative {
     }
 }
 
-/// What of a client's certificate is its x509 id.
+/// Which part of a client's certificate is its x509 id.
 #[derive(Clone, Debug, Default)]
 pub enum ClientId {
     /// The subject.
@@ -94,10 +95,10 @@ pub enum ClientId {
 }
 
 impl ClientId {
-    /// The id of a client that has shown this certificate, in DER.
+    /// The id of a client that has presented this certificate, in DER.
     ///
     /// # Errors
-    /// When the certificate gives none: the reason, for the log.
+    /// If the certificate gives no id: the reason, for the log.
     pub fn of(&self, leaf: &[u8]) -> Result<String, String> {
         match self {
             ClientId::Subject => certificate::subject(leaf).map_err(|error| error.to_string()),

@@ -1,9 +1,9 @@
-//! Proves identities and encrypts connections: certificates, key stores, TLS and SASL.
+//! Authentication and encryption: certificates, key stores, TLS and SASL.
 //!
-//! Shared by the server and the client library, so it knows neither. It has no socket, thread or clock of
-//! its own but for the date that a certificate is checked against: bytes come in, bytes go out. What
-//! comes from files or from the other side is input, and an error names the file, the cause and the
-//! remedy. `unsafe` stands in `sys` alone, where the system's Kerberos library is called.
+//! Shared by the server and the client library, and independent of both. It has no socket or
+//! thread, and reads the clock only to check certificates. Files and the other side's bytes are
+//! untrusted input; an error names the file, the cause and the remedy. `unsafe` is only in `sys`,
+//! which calls the system's Kerberos library.
 #![deny(unsafe_code)]
 
 #[allow(unsafe_code, reason = "the one room for it")]

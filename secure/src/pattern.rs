@@ -1,15 +1,16 @@
-//! Small regular expressions, for the rules that make ids of principals and of names in certificates.
+//! Small regular expressions, for the rules that derive ids from principals and from names in
+//! certificates.
 //!
-//! They mean what they mean in Java, of whose syntax this is a part: literals, `.`, `*`, `+`, `?`,
-//! `[…]`, `(…)`, `|`, `^`, `$`, `\d`, `\w`, `\s`, and a backslash before punctuation. Anything else
-//! is refused when the pattern is read. A search looks at each pair of an instruction and a place
-//! in the text at most once, so its work is bounded by their product, whatever the pattern is.
+//! A subset of Java's syntax, with the same meaning: literals, `.`, `*`, `+`, `?`, `[…]`, `(…)`,
+//! `|`, `^`, `$`, `\d`, `\w`, `\s`, and a backslash before punctuation. Anything else is refused
+//! when the pattern is read. A search visits each pair of an instruction and a position in the text
+//! at most once, so its work is bounded by their product, whatever the pattern is.
 
 use std::ops::{Range, RangeInclusive};
 
 /// Longer patterns are refused.
 const PATTERN_CHARS_MAX: usize = 256;
-/// Groups in groups in groups: each costs the reader a bit of its stack.
+/// Deepest nesting of groups; each level uses the parser's stack.
 const DEPTH_MAX: usize = 16;
 
 const DIGIT: &[RangeInclusive<char>] = &['0'..='9'];
@@ -32,9 +33,9 @@ enum Instruction {
     },
     Start,
     End,
-    /// Remembers the place in this slot: two for the whole match, then two for each group.
+    /// Stores the position in this slot: two for the whole match, then two for each group.
     Save(usize),
-    /// Goes on at the first target, and at the second if that fails.
+    /// Continues at the first target, and at the second if that fails.
     Split(isize, isize),
     Jump(isize),
     Match,
@@ -53,7 +54,7 @@ pub struct Found {
 }
 
 impl Found {
-    /// The place of a group, which is `None` if it took no part; 0 is the whole match.
+    /// The range of a group, or `None` if it took no part in the match; 0 is the whole match.
     pub fn group(&self, number: usize) -> Option<Range<usize>> {
         Some(self.slots[2 * number]?..self.slots[2 * number + 1]?)
     }
@@ -109,13 +110,13 @@ struct Search<'a> {
     text: &'a [char],
     /// The match must reach the end of the text.
     whole: bool,
-    /// For each instruction and place: it was tried and has failed. It would fail again, because
-    /// what follows does not depend on the way there.
+    /// For each instruction and position: whether it was tried and has failed. It would fail again,
+    /// because the result does not depend on the path that led there.
     seen: Vec<bool>,
     slots: Vec<Option<usize>>,
 }
 
-/// What is left to do when a way has failed.
+/// A backtracking step.
 enum Job {
     Try { instruction: usize, at: usize },
     Restore { slot: usize, old: Option<usize> },
@@ -137,7 +138,7 @@ impl Search<'_> {
         false
     }
 
-    /// Follows one way until it fails or matches.
+    /// Follows one path until it fails or matches.
     fn follow(&mut self, jobs: &mut Vec<Job>, mut instruction: usize, mut at: usize) -> bool {
         loop {
             let place = instruction * (self.text.len() + 1) + at;
@@ -188,7 +189,7 @@ impl Parser<'_> {
         Some(*first)
     }
 
-    /// Reads up to the end, or to a `)` that it does not take.
+    /// Reads up to the end, or to a `)` that it does not consume.
     fn alternatives(&mut self, depth: usize) -> Result<Vec<Instruction>, String> {
         if depth > DEPTH_MAX {
             return Err(format!("it has more than {DEPTH_MAX} groups in each other"));
@@ -198,7 +199,7 @@ impl Parser<'_> {
             self.take();
             choices.push(self.sequence(depth)?);
         }
-        // From the last to the first: each stands before all that follow it.
+        // From the last to the first, so that each alternative is preferred to all later ones.
         let mut program = choices.pop().expect("there is a first one");
         for choice in choices.into_iter().rev() {
             let (first, second) = (offset(&choice), offset(&program));
@@ -267,7 +268,7 @@ impl Parser<'_> {
         Ok(program)
     }
 
-    /// What stands between `[` and `]`.
+    /// The character class between `[` and `]`.
     fn set(&mut self) -> Result<Vec<Instruction>, String> {
         let negated = self.rest.first() == Some(&'^');
         if negated {
@@ -306,7 +307,7 @@ impl Parser<'_> {
         }
     }
 
-    /// What a backslash and the next character stand for.
+    /// The characters that a backslash escape matches.
     fn escaped(&mut self) -> Result<Ranges, String> {
         match self.take().ok_or("it ends with a backslash")? {
             'd' => Ok(DIGIT.to_vec()),
@@ -327,7 +328,7 @@ fn offset(piece: &[Instruction]) -> isize {
 mod tests {
     use super::*;
 
-    /// The places of the whole match and its groups, as Java gives them.
+    /// The ranges of the whole match and its groups, as Java gives them.
     fn found(pattern: &str, text: &str) -> String {
         let text: Vec<char> = text.chars().collect();
         let pattern = Pattern::parse(pattern).unwrap();
@@ -409,7 +410,8 @@ mod tests {
         assert!(Pattern::parse(&"(".repeat(PATTERN_CHARS_MAX)).is_err());
     }
 
-    /// Goal: patterns that take other engines years end at once. Method: each would try 2^200 ways.
+    /// Goal: patterns that backtrack exponentially in other engines end at once. Method: each would
+    /// try 2^200 ways.
     #[test]
     fn work_is_bounded_by_pattern_and_text() {
         let text: Vec<char> = "a".repeat(200).chars().collect();

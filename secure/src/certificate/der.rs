@@ -1,7 +1,7 @@
 //! The encoding of certificates and key stores: tag, length, value.
 //!
-//! A reader borrows from its bytes and goes forward only. Lengths must be definite and must fit
-//! into what is there, so nothing is ever reserved for a length that was only announced.
+//! A reader borrows from its bytes and only moves forward. Lengths must be definite and must fit
+//! into the input, so a length field alone never causes an allocation.
 
 use super::Malformed;
 
@@ -23,7 +23,7 @@ pub const fn context(number: u8) -> u8 {
 #[derive(Clone, Copy, Debug)]
 pub struct Element<'a> {
     pub tag: u8,
-    /// What stands after tag and length.
+    /// The content, after tag and length.
     pub body: &'a [u8],
     /// The element with its tag and length.
     pub whole: &'a [u8],
@@ -99,7 +99,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A reader of what the next element, which must have this tag, consists of.
+    /// A reader of the content of the next element, which must have this tag.
     pub fn inside(&mut self, tag: u8, field: &'static str) -> Result<Reader<'a>, Malformed> {
         Ok(Reader::new(self.body(tag, field)?))
     }
@@ -113,7 +113,7 @@ impl<'a> Reader<'a> {
         Ok(body.iter().fold(0, |sum, digit| sum << 8 | u64::from(*digit)))
     }
 
-    /// The bytes of a bit string, which must be whole ones.
+    /// The bytes of a bit string, which must have no unused bits.
     pub fn bits(&mut self, field: &'static str) -> Result<&'a [u8], Malformed> {
         match self.body(BITS, field)? {
             [0, bytes @ ..] => Ok(bytes),

@@ -1,5 +1,5 @@
-//! What a certificate states: its subject as ZooKeeper's ids have it, its names, its dates and its
-//! key.
+//! The content of a certificate: its subject in the form of ZooKeeper's ids, its names, its dates
+//! and its key.
 //!
 //! Nothing here decides whether a certificate is trusted: rustls does. Certificates come from files
 //! and from other machines, so each one is input, and a damaged one is an error that names the
@@ -17,10 +17,10 @@ use der::Reader;
 pub use name::print as name;
 pub use problem::Problem;
 
-/// The characters of a certificate's text that one log line takes.
+/// Most characters of a certificate's text in one log line.
 const PRINTED_MAX: usize = 200;
 
-/// A field of a certificate or key that is not encoded as it must be.
+/// A field of a certificate or key with an invalid encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed {
     pub field: &'static str,
@@ -34,7 +34,7 @@ impl fmt::Display for Malformed {
 
 impl std::error::Error for Malformed {}
 
-/// What a certificate states.
+/// The content of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Facts {
     /// The x509 id; empty when the certificate has no subject.
@@ -47,7 +47,7 @@ pub struct Facts {
     pub not_before: i64,
     /// The last second in which the certificate is valid, since 1970.
     pub not_after: i64,
-    /// Alternative names of type DNS, as they stand in the certificate.
+    /// Alternative names of type DNS, as written in the certificate.
     pub dns_names: Vec<String>,
     /// Alternative names of type IP address.
     pub addresses: Vec<IpAddr>,
@@ -65,7 +65,7 @@ pub struct Facts {
     pub subject_der: Vec<u8>,
     /// The issuer in DER.
     pub issuer_der: Vec<u8>,
-    /// What keeps rustls from using this certificate for a server or client; none for a usable one.
+    /// Why rustls cannot use this certificate for a server or client; `None` if it can.
     pub problem: Option<Problem>,
 }
 
@@ -143,7 +143,7 @@ fn fields(der: &[u8]) -> Result<Fields<'_>, Malformed> {
     let validity = reader.element(der::SEQUENCE, "validity")?;
     let subject = reader.element(der::SEQUENCE, "subject")?;
     let key = reader.element(der::SEQUENCE, "public key")?;
-    // Two unique identifiers, which no certificate of today has, may stand before the extensions.
+    // Two obsolete unique identifiers may precede the extensions.
     reader.optional(0x81, "issuer's unique identifier")?;
     reader.optional(0x82, "subject's unique identifier")?;
     let extensions = reader.optional(der::context(3), "extensions")?;
@@ -177,7 +177,7 @@ fn read_extensions(extensions: &[u8], facts: &mut Facts) -> Result<(), Malformed
     Ok(())
 }
 
-/// A name that is not encoded as its type asks for names nothing: it is left out.
+/// A name with an invalid encoding for its type is left out.
 fn read_alternative_name(name: der::Element<'_>, facts: &mut Facts) {
     let texts = match name.tag {
         0x81 => &mut facts.emails,
@@ -238,7 +238,7 @@ fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
 /// The day of a time in seconds since 1970, in UTC: `2026-11-02`.
 pub fn day(unix_s: i64) -> String {
     let days = unix_s.div_euclid(86_400);
-    // The mean length of a year, 365.2425 days, gives the year or one beside it.
+    // The mean length of a year, 365.2425 days, gives the year to within one.
     let mut year = 1970 + (days as i128 * 10_000 / 3_652_425) as i64;
     // Only dates that a certificate can hold are printed as such.
     if !(0..=9999).contains(&year) {
@@ -258,7 +258,7 @@ pub fn day(unix_s: i64) -> String {
 }
 
 /// True when a DNS name or IP address of the certificate is `host`, a name or an address as text.
-/// The common name does not count. A first label `*` stands for one whole label.
+/// The common name does not count. A first label `*` matches one whole label.
 pub fn named(facts: &Facts, host: &str) -> bool {
     if let Ok(address) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
         return facts.addresses.contains(&address);
@@ -274,15 +274,16 @@ pub fn named(facts: &Facts, host: &str) -> bool {
     })
 }
 
-/// The hosts that a certificate names, as text. Without alternative names the common name counts: many
-/// stores for Java are made like that.
+/// The hosts that a certificate names, as text. Without alternative names the common name counts:
+/// many stores for Java have none.
 pub fn hosts_named(own: &Facts) -> Vec<String> {
     let addresses = own.addresses.iter().map(ToString::to_string);
     let names: Vec<String> = own.dns_names.iter().cloned().chain(addresses).collect();
     if !names.is_empty() {
         return names;
     }
-    // A separator or `=` within a value stands behind a backslash, so no value can look like a part.
+    // A separator or `=` within a value is escaped by a backslash, so no value can look like a
+    // part.
     let mut parts = own.subject.split([',', '+']);
     parts.find_map(|part| part.strip_prefix("CN=")).map(str::to_owned).into_iter().collect()
 }

@@ -1,8 +1,8 @@
 //! Distinguished names as Java prints them: the ids of the scheme x509.
 //!
 //! ACLs hold these strings and are compared byte for byte, so each detail counts, the odd ones too:
-//! the last part comes first, few attributes have a keyword, and a value is read as UTF-8 whatever
-//! its type states.
+//! the last part comes first, few attributes have a keyword, and a value is read as UTF-8
+//! regardless of its type.
 
 use super::Malformed;
 use super::der::{self, Reader};

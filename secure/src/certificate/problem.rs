@@ -1,4 +1,4 @@
-//! Certificates that Java takes and rustls does not, each with what to do about it.
+//! Certificates that Java accepts and rustls does not, each with its remedy.
 
 use std::fmt;
 
@@ -34,7 +34,7 @@ pub enum Problem {
 }
 
 impl Problem {
-    /// True when the cause is the key, so that what the key has signed is of no use either.
+    /// True when the cause is the key, so that certificates signed by it are unusable too.
     pub fn is_of_key(self) -> bool {
         !matches!(self, Problem::Version(_) | Problem::WeakSignature)
     }

@@ -7,10 +7,10 @@
 //! server  rspauth=…
 //! ```
 //!
-//! No password travels, but both sides hash with MD5: whoever records the exchange can try
-//! passwords on it. What the server accepts and refuses is what Java's implementation does. The
-//! chance (`nonce`, `cnonce`) comes from the caller. Comparisons take the same time wherever the
-//! bytes differ, and an unknown user costs the server the same hash as a known one.
+//! No password is sent, but both sides hash with MD5: an eavesdropper can guess passwords offline.
+//! The server accepts and refuses the same tokens as Java's implementation. The caller supplies the
+//! random `nonce` and `cnonce`. Comparisons take constant time, and an unknown user costs the
+//! server the same hash as a known one.
 
 use super::fields::Fields;
 use super::{ClientStep, Step, jaas, shown};
@@ -34,9 +34,9 @@ pub struct Service<'a> {
     pub host: &'a str,
 }
 
-/// What clients and the ports for clients use.
+/// The service between clients and servers.
 pub const CLIENTS: Service<'static> = Service { name: "zookeeper", host: "zk-sasl-md5" };
-/// What servers use among themselves.
+/// The service between servers.
 pub const QUORUM: Service<'static> =
     Service { name: "zookeeper-quorum", host: "zk-quorum-sasl-md5" };
 
@@ -125,7 +125,7 @@ impl Server {
     }
 
     /// For another server's connection: it has its own realm, and an authorization id other than
-    /// the user is refused, where that of a client is ignored.
+    /// the user is refused (a client's is ignored).
     pub fn quorum(nonce: [u8; 30]) -> Server {
         Server::of(QUORUM, nonce)
     }
@@ -180,8 +180,9 @@ impl Server {
         // long.
         let known = users.passwords.get(&*user);
         let password = known.map_or("no such user", String::as_str);
-        // Java hashes names and passwords in ISO 8859-1 where they fit, as the RFC has it; others
-        // always in UTF-8. Both are tried for everybody, which changes nothing for ASCII.
+        // Java hashes names and passwords in ISO 8859-1 where they fit, as the RFC requires; other
+        // clients always hash in UTF-8. Both are tried for every user, which changes nothing for
+        // ASCII.
         let mut answer = None;
         for text in [java_bytes, utf8_bytes] {
             let secret = secret(&text(&user), &text(self.service.host), &text(password));
@@ -333,7 +334,7 @@ fn hex(bytes: [u8; 16]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Compares without ending at the first difference: the time must not show how much was right.
+/// Compares in constant time, so that the duration does not reveal how much was right.
 fn same(expected: String, got: &[u8]) -> bool {
     let pairs = expected.bytes().zip(got);
     let differences = pairs.fold(0, |all, (one, other)| std::hint::black_box(all | (one ^ other)));

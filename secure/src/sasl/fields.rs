@@ -1,11 +1,11 @@
 //! The text of DIGEST-MD5 tokens: `key=value` or `key="value"`, separated by commas or blanks.
 //!
 //! Keys that the mechanism does not use are skipped, whatever their value. A key that it does use
-//! stands at most once. Values are borrowed from the token unless they contain a backslash.
+//! may appear only once. Values are borrowed from the token unless they contain a backslash.
 
 use std::borrow::Cow;
 
-/// All keys of challenge, response and answer that are looked at.
+/// All keys of challenge, response and answer that are read.
 const KEYS: [&str; 12] = [
     "username",
     "realm",
@@ -90,7 +90,7 @@ fn skip(bytes: &[u8], what: impl Fn(u8) -> bool) -> &[u8] {
     &bytes[end..]
 }
 
-/// Takes the bytes before the first that is an end.
+/// Takes the bytes up to the first one for which `is_end` holds.
 fn until<'a>(rest: &mut &'a [u8], is_end: impl Fn(u8) -> bool) -> &'a [u8] {
     let end = rest.iter().position(|byte| is_end(*byte)).unwrap_or(rest.len());
     let (taken, after) = rest.split_at(end);

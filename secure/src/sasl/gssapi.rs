@@ -7,10 +7,10 @@
 //! server  (null)
 //! ```
 //!
-//! The work is done by the system's library, which is loaded when it is asked for. A step may read
-//! a keytab or ask a KDC: it belongs on a helper thread, and all types here may be sent there. The
-//! id is always the principal of the ticket. What the library reads from the environment
-//! (`KRB5_CONFIG`) must be set before the process has threads.
+//! The work is done by the system's library, which is loaded on first use. A step may read a keytab
+//! or ask a KDC: it belongs on a helper thread, and all types here may be sent there. The id is
+//! always the principal of the ticket. What the library reads from the environment (`KRB5_CONFIG`)
+//! must be set before the process has threads.
 
 use super::{ClientStep, Step, shown};
 use crate::sys::gss::{self, Context, Credential, Name};
@@ -44,7 +44,7 @@ impl Library {
     }
 }
 
-/// What a server needs to accept clients: a keytab, and its principal in there.
+/// What a server needs to accept clients: a keytab, and its principal in that keytab.
 #[derive(Clone)]
 pub struct Acceptor {
     library: Library,
@@ -61,13 +61,13 @@ impl Acceptor {
         Acceptor { library, keytab, principal, is_quorum: false }
     }
 
-    /// For other servers, which may act under their own name only; what a client asks for is
-    /// ignored.
+    /// For other servers, which may act under their own name only; the name that a client asks for
+    /// is ignored.
     pub fn quorum(library: Library, keytab: &str, principal: &str) -> Acceptor {
         Acceptor { is_quorum: true, ..Acceptor::new(library, keytab, principal) }
     }
 
-    /// Tries the keytab: for the start, so that its faults are known before the first client comes.
+    /// Tries the keytab at startup, so that its faults are known before the first client connects.
     pub fn check(&self) -> Result<(), String> {
         self.credential().map(|_| ())
     }
@@ -208,14 +208,14 @@ impl Initiator {
     fn credential(&self) -> Result<Credential, String> {
         let gss = self.library.gss;
         let (keytab, principal) = (self.keytab.as_deref(), self.principal.as_deref());
-        // Connections with the same keys share their tickets, and caches do not add up.
+        // Connections with the same keys share their tickets, so that caches do not accumulate.
         let cache = format!("{} {}", principal.unwrap_or_default(), keytab.unwrap_or_default());
         let name = principal.map(|principal| gss.principal(principal)).transpose()?;
         gss.initiator(name.as_ref(), keytab, &cache).map_err(|text| match keytab {
             None => format!("no ticket in the ticket cache: {text}; run kinit or name a keytab"),
             Some(keytab) => {
-                // For a keytab that is missing or lacks the name, the library complains of the
-                // cache that it could not fill. Asked for the keys themselves, it names the cause.
+                // For a keytab that is missing or lacks the name, the library only reports that it
+                // could not fill the cache. Asking for the keys themselves gives the cause.
                 let text = gss.acceptor(name.as_ref(), keytab).err().unwrap_or(text);
                 format!("no ticket with keytab {keytab}: {text}")
             }

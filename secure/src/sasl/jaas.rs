@@ -8,22 +8,22 @@
 //! };
 //! ```
 //!
-//! The grammar is that of Java 17. Where Java refuses something whose meaning is clear, it is taken
-//! here with a warning, because the same file must often serve Java programs as well. Neither
-//! errors and warnings nor `Debug` show the value of an option: it may be a password.
+//! The grammar is that of Java 17. Where Java refuses something whose meaning is clear, it is
+//! accepted here with a warning, because the same file must often serve Java programs as well.
+//! Neither errors and warnings nor `Debug` show the value of an option: it may be a password.
 
 use std::collections::HashMap;
 use std::fmt;
 
-/// A file with more faults than this is not repaired one by one.
+/// Most warnings for one file.
 const WARNINGS_MAX: usize = 20;
 
-/// The text of a JAAS file, understood.
+/// A parsed JAAS file.
 #[derive(Clone, Debug, Default)]
 pub struct File {
     /// In the order of the file; no two have the same name.
     pub sections: Vec<Section>,
-    /// What Java would refuse, each with line, column and remedy.
+    /// Syntax that Java would refuse, each with line, column and remedy.
     pub warnings: Vec<String>,
 }
 
@@ -65,7 +65,7 @@ impl Section {
 pub struct Module {
     /// The Java class, with its package.
     pub class: String,
-    /// Key and value; no key stands twice.
+    /// Key and value; no key appears twice.
     pub options: Vec<(String, String)>,
 }
 
@@ -91,7 +91,7 @@ impl fmt::Debug for Module {
     }
 }
 
-/// Why a file was refused. It does not know the file's name: the caller adds it.
+/// Why a file was refused. The caller adds the file's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
     /// From 1.
@@ -110,8 +110,8 @@ impl fmt::Display for Fault {
 
 impl std::error::Error for Fault {}
 
-/// Reads the text of a file. `property` gives the values that `${name}` stands for, which in Java
-/// are system properties.
+/// Reads the text of a file. `property` gives the values of `${name}`, which in Java are system
+/// properties.
 pub fn parse(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<File, Fault> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut parser = Parser {
@@ -168,7 +168,7 @@ enum Wanted {
 struct Parser<'a> {
     rest: &'a str,
     at: Place,
-    /// The token that is looked at, not yet taken.
+    /// The current token, not yet consumed.
     token: Token,
     token_at: Place,
     warnings: Vec<String>,
@@ -197,7 +197,7 @@ impl Parser<'_> {
             return Err(at.fault(what));
         }
         let mut options: Vec<(String, String)> = Vec::new();
-        // Where each key stands in `options`: a file may have thousands of users.
+        // The index of each key in `options`: a file may have thousands of users.
         let mut places = HashMap::new();
         loop {
             match &self.token {
@@ -227,7 +227,7 @@ impl Parser<'_> {
     fn option(&mut self) -> Result<(String, String), Fault> {
         let key = self.word("the name of an option")?;
         if self.token != Token::Mark('=') {
-            // What was read as a key may be the rest of a password with a blank in it: not shown.
+            // Do not show the key: it may be the rest of a password that contains a space.
             let what = "no = after the name of an option; a value with blanks needs double \
                         quotes, and a module ends with ;";
             return Err(self.token_at.fault(what));
@@ -239,8 +239,7 @@ impl Parser<'_> {
         Ok((key, value))
     }
 
-    /// Replaces `${name}` in a value. What Java leaves as it is, stays: `${{…}}` and a `${` without
-    /// end.
+    /// Replaces `${name}` in a value. As in Java, `${{…}}` and an unclosed `${` stay unchanged.
     fn expand(&self, key: &str, value: &str) -> Result<String, String> {
         let mut expanded = String::new();
         let mut rest = value;
@@ -271,7 +270,7 @@ impl Parser<'_> {
         Ok(expanded)
     }
 
-    /// Takes a word and looks at the token after it.
+    /// Consumes a word.
     fn word(&mut self, what: &str) -> Result<String, Fault> {
         if !matches!(self.token, Token::Word(_)) {
             return Err(self.unexpected(what));
@@ -291,7 +290,8 @@ impl Parser<'_> {
         self.next(Wanted::Any)
     }
 
-    /// Takes a semicolon. It may be missing at the end of the file and before what `goes_on` knows.
+    /// Consumes a semicolon. It may be missing at the end of the file, and before a token that
+    /// `goes_on` accepts.
     fn semicolon(&mut self, place: &str, goes_on: fn(&Token) -> bool) -> Result<(), Fault> {
         if self.token == Token::Mark(';') {
             return self.next(Wanted::Any);
@@ -318,7 +318,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Looks at the next token.
+    /// Advances to the next token.
     fn next(&mut self, wanted: Wanted) -> Result<(), Fault> {
         self.skip(wanted)?;
         self.token_at = self.at;
@@ -369,7 +369,7 @@ impl Parser<'_> {
         self.bump_to(self.rest.find(['\n', '\r']).unwrap_or(self.rest.len()));
     }
 
-    /// A word without quotes. Only letters, digits and `. _ - $` are one in Java.
+    /// A word without quotes. Java allows only letters, digits and `. _ - $` in it.
     fn bare(&mut self, wanted: Wanted) -> Result<String, Fault> {
         let start = self.at;
         let is_path = wanted == Wanted::Value && self.rest.starts_with('/');
@@ -413,7 +413,7 @@ impl Parser<'_> {
         }
     }
 
-    /// The character that a backslash and `char` stand for; takes the rest of an octal number.
+    /// The character of the escape `\` + `char`; consumes the rest of an octal number.
     fn escaped(&mut self, char: char) -> char {
         match char {
             'a' => '\x07',

@@ -2,7 +2,7 @@
 //!
 //! A mechanism is a state machine: the token of the other side goes in, the token to send comes
 //! out. How tokens are framed (ZooKeeper's `sasl` request, or the packets between servers) and what
-//! follows a refusal is the caller's affair. No message in here contains a password.
+//! follows a refusal is up to the caller. No message in here contains a password.
 
 pub mod jaas;
 mod fields;
@@ -29,13 +29,13 @@ pub enum Step {
 pub enum ClientStep {
     /// The client sends this token, which may be empty, and waits for the server's.
     Continue(Vec<u8>),
-    /// Both sides are satisfied, and there is nothing more to send.
+    /// Authentication has succeeded, and there is nothing more to send.
     Done,
     /// The exchange failed. The text is the reason for the log and holds no secret.
     Refused(String),
 }
 
-/// Text of the other side as a message may show it: shortened, and with control characters escaped.
+/// Prepares the other side's text for a message: shortened, and with control characters escaped.
 fn shown(text: &str) -> String {
     const CHARS_MAX: usize = 80;
     let mut shown = String::new();

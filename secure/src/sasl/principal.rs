@@ -1,8 +1,8 @@
 //! The names of principals, and the ids that they get in ACLs.
 //!
 //! A Kerberos principal is `service/host@REALM`, and the host is optional. The id of a client is
-//! its short name, which the rules of `security.auth_to_local` make, and after it host and realm
-//! again unless settings remove them:
+//! its short name, made by the rules of `security.auth_to_local`, followed by host and realm unless
+//! settings remove them:
 //!
 //! ```text
 //! RULE:[2:$1-$2@$0](.*-web1@EXAMPLE\.COM)s/-web1@.*/X/g DEFAULT
@@ -10,7 +10,7 @@
 //!       │ │        │                     └ replaces the first match, with g every match
 //!       │ │        └ the rule is for names that match this as a whole
 //!       │ └ the name to begin with: $0 is the realm, $1 the service, $2 the host
-//!       └ the rule is for principals with so many parts before the realm
+//!       └ the rule is for principals with this number of parts before the realm
 //! ```
 //!
 //! The first rule that fits counts. `DEFAULT` takes the service of principals of the default realm.
@@ -33,8 +33,8 @@ pub struct Principal<'a> {
 }
 
 impl<'a> Principal<'a> {
-    /// Takes a principal apart. Text without `@` is a name as a whole. `None` for more than two
-    /// parts before the realm, an empty name, and escaped characters, which could be taken for
+    /// Parses a principal. Text without `@` is a name as a whole. `None` for more than two parts
+    /// before the realm, an empty name, and escaped characters, which could be taken for
     /// separators.
     pub fn parse(text: &'a str) -> Option<Principal<'a>> {
         let Some((name, realm)) = text.split_once('@') else {
@@ -65,7 +65,7 @@ enum Rule {
     Default,
     Made {
         parts: usize,
-        /// Text and numbers of parts in turn.
+        /// Literal text and numbers of parts.
         format: Vec<Piece>,
         only: Option<Pattern>,
         replace: Option<Replace>,
@@ -75,7 +75,7 @@ enum Rule {
 #[derive(Clone, Debug)]
 struct Replace {
     from: Pattern,
-    /// Text and numbers of groups in turn.
+    /// Literal text and numbers of groups.
     to: Vec<Piece>,
     every: bool,
 }
@@ -87,9 +87,8 @@ enum Piece {
 }
 
 impl Rules {
-    /// Reads the rules; Java's value for a setting that is not there is `DEFAULT`. Without a
-    /// default realm, `DEFAULT` fits no principal of Kerberos. The error shows the rule and what is
-    /// wrong with it.
+    /// Reads the rules; Java's default is `DEFAULT`. Without a default realm, `DEFAULT` fits no
+    /// principal of Kerberos. The error shows the rule and what is wrong with it.
     pub fn parse(text: &str, default_realm: Option<&str>) -> Result<Rules, String> {
         let mut rules = Vec::new();
         let mut rest = text.trim();
@@ -192,7 +191,7 @@ impl Replace {
                 to.extend_from_slice(&text[found.group(number).unwrap_or_default()]);
             }));
             copied = whole.end;
-            // After an empty match the search goes on one character later, or it would not end.
+            // After an empty match the search continues one character later, or it would not end.
             from = whole.end + usize::from(whole.is_empty());
             if !self.every || from > text.len() {
                 break;
@@ -214,8 +213,8 @@ fn fill(pieces: &[Piece], add: impl Fn(usize, &mut Vec<char>)) -> Vec<char> {
     filled
 }
 
-/// Takes apart text with `$1`. In the text of a replacement a backslash makes the next character
-/// plain, and a number ends before the digit that would make it too large.
+/// Parses text with references such as `$1`. In the text of a replacement a backslash makes the
+/// next character plain, and a number ends before the digit that would make it too large.
 fn pieces(text: &str, replacement: bool, number_max: usize) -> Result<Vec<Piece>, String> {
     let mut pieces = Vec::new();
     let mut chars = text.chars().peekable();

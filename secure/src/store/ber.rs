@@ -1,12 +1,12 @@
 //! Turns the looser encoding BER into DER, as far as key stores need it.
 //!
-//! Bouncy Castle and NSS write PKCS#12 with lengths that are not announced: an end mark follows the
-//! content. Octet strings may come in pieces. What reads the result knows definite lengths only.
+//! Bouncy Castle and NSS write PKCS#12 with indefinite lengths: an end mark follows the content.
+//! Octet strings may come in pieces. The DER reader supports only definite lengths.
 
 use crate::certificate::Malformed;
 use crate::certificate::der::{self, Reader};
 
-/// Elements within elements. Key stores have fewer than ten.
+/// Deepest nesting of elements. Key stores have fewer than ten levels.
 const DEPTH_MAX: usize = 24;
 
 const CONSTRUCTED: u8 = 0x20;
@@ -22,7 +22,7 @@ pub fn definite(bytes: &[u8]) -> Result<Vec<u8>, Malformed> {
     Ok(out)
 }
 
-/// The bytes of octet strings that follow each other.
+/// Concatenates consecutive octet strings.
 pub fn joined(pieces: &[u8]) -> Result<Vec<u8>, Malformed> {
     let mut reader = Reader::new(pieces);
     let mut out = Vec::with_capacity(pieces.len());

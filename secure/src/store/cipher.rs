@@ -1,6 +1,6 @@
-//! What keys and stores are encrypted with: the schemes of PKCS#5 and PKCS#12.
+//! The encryption of keys and stores: the schemes of PKCS#5 and PKCS#12.
 //!
-//! A password becomes a key by many rounds of hashing, and how many stands in the file. So each
+//! A password becomes a key by many rounds of hashing, and the file sets their number. So each
 //! store has one budget of rounds, whatever the number of its entries.
 
 use std::num::NonZeroU32;
@@ -21,15 +21,15 @@ const PBKDF2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 12];
 const PBMAC1: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 14];
 /// 1.3.6.1.4.1.11591.4.11.
 const SCRYPT: &[u8] = &[0x2b, 6, 1, 4, 1, 0xda, 0x47, 4, 11];
-/// The ciphers of PKCS#12: 1.2.840.113549.1.12.1, with one number more.
+/// The ciphers of PKCS#12: 1.2.840.113549.1.12.1, plus one arc.
 const PKCS12: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 1];
-/// Message digests with a key: 1.2.840.113549.2, with one number more.
+/// Message digests with a key: 1.2.840.113549.2, plus one arc.
 const HMAC: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 2];
 const DES_EDE3_CBC: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 3, 7];
-/// AES: 2.16.840.1.101.3.4.1, with one number more.
+/// AES: 2.16.840.1.101.3.4.1, plus one arc.
 const AES: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1];
 const SHA1: &[u8] = &[0x2b, 0x0e, 3, 2, 0x1a];
-/// SHA-2: 2.16.840.1.101.3.4.2, with one number more.
+/// SHA-2: 2.16.840.1.101.3.4.2, plus one arc.
 const SHA2: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2];
 
 /// The rounds that a store may still cost.
@@ -59,8 +59,8 @@ fn unsupported(oid: &[u8]) -> StoreError {
     KeyError::Encryption(name).into()
 }
 
-/// Decrypts what the algorithm, an AlgorithmIdentifier, describes. The result is one SEQUENCE, as
-/// keys and contents of stores are; anything else means a wrong password.
+/// Decrypts `data` with the given AlgorithmIdentifier. The result is one SEQUENCE, as keys and
+/// contents of stores are; anything else means a wrong password.
 pub fn decrypt(
     mut algorithm: Reader<'_>,
     data: &[u8],
@@ -129,8 +129,8 @@ fn pbes2(
     })
 }
 
-/// The key that PBKDF2 makes of a password, and its hash. Without `key_bytes` the length is that of
-/// the description.
+/// Derives a key from a password by PBKDF2; returns the key and the hash algorithm. Without
+/// `key_bytes` the length comes from the parameters.
 fn pbkdf2_key(
     mut algorithm: Reader<'_>,
     key_bytes: Option<usize>,
@@ -197,7 +197,7 @@ fn password_forms(password: &str) -> Vec<Vec<u8>> {
     if password.is_empty() { vec![form, Vec::new()] } else { vec![form] }
 }
 
-/// What a key made of a password is for. The number is hashed with it.
+/// The purpose of a derived key. The number is part of the hash.
 #[derive(Clone, Copy)]
 enum KeyUse {
     Key = 1,
@@ -233,7 +233,7 @@ fn pkcs12_key(
             key.truncate(key_bytes);
             return key;
         }
-        // Each block of the input grows by the sum, repeated to a block, and by one.
+        // Add the hash, repeated to the length of a block, plus one to each block of the input.
         for part in input.chunks_exact_mut(block) {
             let mut carry = 1;
             for (at, byte) in part.iter_mut().enumerate().rev() {
@@ -245,7 +245,7 @@ fn pkcs12_key(
     }
 }
 
-/// Checks the seal of a PKCS#12 store, its MacData, over the content.
+/// Checks the MAC of a PKCS#12 store (its MacData) over the content.
 pub fn check_mac(
     mut mac: Reader<'_>,
     content: &[u8],

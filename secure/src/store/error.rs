@@ -20,7 +20,7 @@ pub enum StoreError {
     Bcfks,
     /// The password does not open the store, or bytes of the store have changed.
     WrongPassword,
-    /// A field that is not encoded as it must be.
+    /// A field with an invalid encoding.
     Damaged(Malformed),
     /// A PEM block that does not end or does not hold base64, and the line in which it begins.
     DamagedBlock { kind: String, line: usize },
@@ -38,7 +38,7 @@ pub enum StoreError {
     Key(KeyError),
 }
 
-/// Why a private key, or what else is encrypted in a store, cannot be read or used.
+/// Why a private key, or another encrypted part of a store, cannot be read or used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyError {
     /// The key is encrypted, and there is no password.
@@ -49,7 +49,7 @@ pub enum KeyError {
     OldEncryption,
     /// An encryption that is not supported, by its name or object identifier.
     Encryption(String),
-    /// More rounds of password hashing than are done.
+    /// More rounds of password hashing than the limit.
     Rounds(u64),
     /// The key is not that of the certificate with this subject.
     OfAnother { subject: String },
@@ -72,7 +72,7 @@ impl From<KeyError> for StoreError {
 impl std::error::Error for StoreError {}
 impl std::error::Error for KeyError {}
 
-/// The command that makes a store of another type into one that is read here.
+/// The command that converts a store of another type to PKCS#12.
 const CONVERT: &str = "keytool -importkeystore -srckeystore OLD -destkeystore NEW.p12 \
                        -deststoretype PKCS12";
 

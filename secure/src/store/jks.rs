@@ -16,7 +16,7 @@ use super::{KeyError, StoreError};
 use crate::certificate::Malformed;
 use crate::certificate::der::{self, Reader};
 
-/// The seal at the end of a store.
+/// Bytes of the checksum at the end of a store.
 pub const SEAL_BYTES: usize = SHA1_OUTPUT_LEN;
 /// Hashed with the password, so that the sum differs from a plain one.
 const SEALED_WITH: &[u8] = b"Mighty Aphrodite";
@@ -71,13 +71,13 @@ pub fn read<'a>(bytes: &'a [u8], password: &str) -> Result<Jks<'a>, StoreError> 
     Ok(store)
 }
 
-/// What stands at the end of a store with this content.
+/// The checksum of a store with this content.
 pub fn seal(content: &[u8], password: &str) -> Vec<u8> {
     sum(&[&utf16(password), SEALED_WITH, content])
 }
 
 impl Key<'_> {
-    /// The key as PKCS#8. Genuine servers know no other password than the store's.
+    /// The key as PKCS#8. As in Apache's server, the key must have the store's password.
     pub fn open(&self, password: &str) -> Result<Vec<u8>, StoreError> {
         let mut reader = Reader::new(self.protected).inside(der::SEQUENCE, "private key")?;
         let oid = reader.inside(der::SEQUENCE, "private key")?.body(der::OID, "private key")?;

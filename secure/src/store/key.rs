@@ -1,7 +1,7 @@
-//! A private key in the form that ring takes, checked against its certificate.
+//! Converts a private key to the form that ring accepts, and checks it against its certificate.
 //!
 //! Java writes keys on elliptic curves without their public half, and ring refuses those; openssl
-//! writes three forms. So each key is taken apart and written as the PKCS#8 that ring knows.
+//! writes three forms. So each key is parsed and rewritten as the PKCS#8 that ring accepts.
 
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -12,8 +12,8 @@ use crate::certificate::{Facts, Malformed, oid};
 
 const FIELD: &str = "private key";
 
-/// Writes the key as ring takes it. An error when it is not the key of the certificate, or when
-/// either of them cannot be used.
+/// Rewrites the key for ring. Fails if it is not the key of the certificate, or when either of them
+/// cannot be used.
 pub fn fitted(key: &PrivateKeyDer<'_>, leaf: &Facts) -> Result<PrivateKeyDer<'static>, StoreError> {
     if let Some(problem) = leaf.problem {
         return Err(StoreError::Certificate { subject: leaf.subject.clone(), problem });
@@ -24,7 +24,7 @@ pub fn fitted(key: &PrivateKeyDer<'_>, leaf: &Facts) -> Result<PrivateKeyDer<'st
     let written = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pkcs8));
     let signer = match any_supported_type(&written) {
         Ok(signer) => signer,
-        // The halves of a key on an elliptic curve do not fit. Its public half may be the
+        // The private and public half of an EC key do not match. The public half may be the
         // certificate's.
         Err(_) if kind == oid::EC => return Err(of_another().into()),
         Err(_) => return Err(refused(&written).into()),
@@ -66,14 +66,15 @@ impl<'a> PublicKey<'a> {
     }
 }
 
-/// A key as ring takes it.
+/// A key in the form that ring accepts.
 struct Rewritten<'a> {
     /// The body of the object identifier.
     kind: &'a [u8],
     pkcs8: Vec<u8>,
 }
 
-/// Writes a key as PKCS#8. None when it is on another curve than `public`, so not its key.
+/// Writes a key as PKCS#8. None when it is on another curve than `public`, and so cannot be its
+/// key.
 fn rewritten<'a>(
     key: &'a PrivateKeyDer<'_>,
     public: &PublicKey<'_>,

@@ -1,11 +1,11 @@
 //! Key stores, trust stores and revocation lists, as they are in use with ZooKeeper: JKS, PKCS#12
 //! and PEM.
 //!
-//! The type is found from the content, never from a name. Bytes come in; the caller reads the file
-//! and puts its path before an error. What comes out is usable by rustls as it is: what rustls or
-//! ring would refuse later is an error or a warning here. Opening a store costs up to some seconds
-//! (rounds of password hashing), so it is not for a thread that serves clients. All files are
-//! input: damaged ones are errors and cost no more than their size.
+//! The type is found from the content, never from a name. The caller reads the file and puts its
+//! path before an error. The result is ready for rustls: anything that rustls or ring would refuse
+//! later is an error or a warning here. Opening a store can take seconds (rounds of password
+//! hashing), so do not call it on a thread that serves clients. All files are input: damaged ones
+//! are errors and cost no more than their size.
 
 mod error;
 mod ber;
@@ -31,7 +31,7 @@ pub use error::{KeyError, StoreError};
 /// The largest store that is read.
 pub const BYTES_MAX: usize = 4 << 20;
 
-/// The rounds of password hashing that one store may cost: some seconds.
+/// Most rounds of password hashing for one store: a few seconds of work.
 const ROUNDS_MAX: u64 = 10_000_000;
 
 /// The longest chain that is sent to the other side.
@@ -39,11 +39,11 @@ const CHAIN_MAX: usize = 10;
 /// The certificates that are tried for a key of a PKCS#12 store that does not name its own.
 const CANDIDATES_MAX: usize = 64;
 
-/// What a server or client shows: its certificate and key.
+/// The certificate and key of a server or client.
 pub struct Identity {
     /// The certificate of the key first, then its issuers as far as the store has them.
     pub chain: Vec<CertificateDer<'static>>,
-    /// The key, in a form that ring takes.
+    /// The key, in a form that ring accepts.
     pub key: PrivateKeyDer<'static>,
 }
 
@@ -54,14 +54,14 @@ impl Clone for Identity {
 }
 
 impl fmt::Debug for Identity {
-    /// Leaves the key out: what is printed may end in a log.
+    /// Leaves the key out: the output may end in a log.
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = self.chain.first().and_then(|leaf| certificate::subject(leaf).ok());
         out.debug_struct("Identity").field("subject", &subject).finish_non_exhaustive()
     }
 }
 
-/// What a store holds, and what its owner should know: one line each.
+/// The content of a store, and warnings of one line each.
 #[derive(Clone, Debug)]
 pub struct Loaded<T> {
     pub value: T,
@@ -89,7 +89,7 @@ fn kind(bytes: &[u8]) -> Result<Kind, StoreError> {
         ([0xfe, 0xed, 0xfe, 0xed, ..], _) => Ok(Kind::Jks),
         ([0xce, 0xce, 0xce, 0xce, ..], _) => Err(StoreError::Jceks),
         (_, [der::INTEGER, 1, 3, ..]) => Ok(Kind::Pkcs12),
-        // Text may begin with a zero, which is the tag of a sequence.
+        // A PEM file may begin with the character `0`, which is also the tag of a sequence.
         _ if pem::is_pem(bytes) => Ok(Kind::Pem),
         _ if certificate::subject(bytes).is_ok() => Err(StoreError::BareCertificate),
         (_, [der::SEQUENCE, ..]) => Err(StoreError::Bcfks),
@@ -121,9 +121,9 @@ pub fn revoked(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>
     if lists.is_empty() { Err(StoreError::NothingRevoked) } else { Ok(lists) }
 }
 
-/// Gives bytes to every reader, for the fuzz targets: few rounds of password hashing are done, so
-/// that a run is short whatever the bytes ask for. A JKS store is sealed anew, else no changed byte
-/// would get past the seal.
+/// Passes bytes to every reader, for the fuzz targets. Few rounds of password hashing are allowed,
+/// so that a run is always short. A JKS store gets a new checksum, or else no changed byte would
+/// pass that check.
 pub fn read_any(bytes: &[u8], password: &str) {
     const FEW_ROUNDS: u64 = 5000;
     let content = &bytes[..bytes.len().saturating_sub(jks::SEAL_BYTES)];
@@ -219,7 +219,7 @@ fn pem_certificates(blocks: &[pem::Block<'_>]) -> Result<Vec<Vec<u8>>, StoreErro
     for block in blocks {
         match block.kind {
             "CERTIFICATE" | "X509 CERTIFICATE" => certificates.push(block.decode()?),
-            // What openssl is to trust it for follows the certificate.
+            // openssl's trust settings follow the certificate.
             "TRUSTED CERTIFICATE" => {
                 let der = block.decode()?;
                 let certificate = der::Reader::new(&der).element(der::SEQUENCE, "certificate")?;
@@ -252,7 +252,7 @@ fn assemble(
     let mut others: Vec<(&[u8], Facts)> =
         others.iter().filter_map(|der| Some((*der, certificate::read(der).ok()?))).collect();
     let mut chain = vec![CertificateDer::from(leaf.to_vec())];
-    // TLS wants each certificate to be followed by that of its issuer.
+    // TLS requires each certificate to be followed by that of its issuer.
     while last.issuer_der != last.subject_der && chain.len() < CHAIN_MAX {
         let issuer = others.iter().position(|(_, facts)| facts.subject_der == last.issuer_der);
         let Some(issuer) = issuer else { break };

@@ -1,7 +1,7 @@
 //! PEM: blocks of base64 between a begin line and an end line, with any other text around them.
 //!
-//! Lines may end and be indented as they like, and a block may begin on the line on which another
-//! ends, as when files without a last line end were put together.
+//! Any line ending and indentation is accepted. A block may begin on the line on which another
+//! ends, as happens when files without a final line break are concatenated.
 
 use base64::Engine;
 use base64::alphabet::STANDARD;
@@ -11,7 +11,7 @@ use super::StoreError;
 
 const BEGIN: &[u8] = b"-----BEGIN ";
 const DASHES: &[u8] = b"-----";
-/// The longest kind of a block; longer text after a begin is not one.
+/// Longest label of a block; a begin line with a longer one is ignored.
 const KIND_BYTES_MAX: usize = 64;
 
 const BASE64: GeneralPurpose = GeneralPurpose::new(

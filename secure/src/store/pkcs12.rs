@@ -1,7 +1,7 @@
 //! PKCS#12, the key store of openssl and of Java since version 9.
 //!
 //! ```text
-//! PFX: 3, content (data), seal over the content made with the password (may be absent)
+//! PFX: 3, content (data), MAC over the content made with the password (may be absent)
 //! content: a list of parts, each plain or encrypted
 //! part: a list of bags
 //! bag: kind, value, attributes (name, id shared by key and certificate, Java's mark of trust)
@@ -15,9 +15,9 @@ use crate::certificate::der::{self, Reader};
 /// Bags may hold lists of bags. No known program writes such a list.
 const DEPTH_MAX: usize = 4;
 
-/// PKCS#7: 1.2.840.113549.1.7, with one number more: 1 plain data, 6 encrypted data.
+/// PKCS#7: 1.2.840.113549.1.7, plus one arc: 1 plain data, 6 encrypted data.
 const PKCS7: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7];
-/// Kinds of bags: 1.2.840.113549.1.12.10.1, with one number more.
+/// Kinds of bags: 1.2.840.113549.1.12.10.1, plus one arc.
 const BAG: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 10, 1];
 const X509: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 22, 1];
 const FRIENDLY_NAME: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 20];
@@ -25,7 +25,7 @@ const LOCAL_KEY_ID: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 21];
 /// Java's mark of a certificate that is trusted: 2.16.840.1.113894.746875.1.1.
 const TRUSTED: &[u8] = &[0x60, 0x86, 0x48, 1, 0x86, 0xf9, 0x66, 0xad, 0xca, 0x7b, 1, 1];
 
-/// What the attributes of a bag state.
+/// The attributes of a bag.
 #[derive(Clone, Debug, Default)]
 pub struct Attributes {
     pub name: String,
@@ -44,7 +44,7 @@ pub struct Key {
 /// What a store holds.
 #[derive(Default)]
 pub struct Pkcs12 {
-    /// True when the password has opened something, so that it is the right one.
+    /// True once the password has passed the MAC or decrypted a part.
     is_proven: bool,
     pub keys: Vec<Key>,
     pub certificates: Vec<(Vec<u8>, Attributes)>,
@@ -152,7 +152,7 @@ impl Pkcs12 {
                     }
                 }
                 Some([6]) => self.bags(value, depth + 1)?,
-                // Secret keys and revocation lists are nothing that TLS needs.
+                // TLS needs neither secret keys nor revocation lists from a store.
                 _ => {}
             }
         }

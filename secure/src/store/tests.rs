@@ -176,8 +176,8 @@ fn rounds_of_hashing_are_bounded() {
     assert_eq!(identity(&costly, PASSWORD).unwrap_err(), KeyError::Rounds(0x7fff_ffff).into());
 }
 
-/// Goal: no damage to a store, however made, ends in a panic.
-/// Method: bytes of good stores are changed, left out and repeated by chance from a seed.
+/// Goal: no damage to a store, however made, ends in a panic. Method: bytes of good stores are
+/// changed, left out and repeated at random from a seed.
 #[test]
 fn damaged_stores_are_errors() {
     let Pems { root, leaf, key, .. } = pems();

@@ -2,9 +2,9 @@
 //!
 //! The library is opened at run time, so that a program needs it only if it is configured to use
 //! Kerberos. It stays open for as long as the process lives: it keeps data of each thread. Its
-//! objects belong to no thread, but each is used by one at a time, which `&mut` and ownership see
-//! to. Calls may read files and ask a KDC, so they can take seconds. Errors are in the library's
-//! own words.
+//! objects belong to no thread, but each is used by one at a time, which `&mut` and ownership
+//! ensure. Calls may read files and ask a KDC, so they can take seconds. Errors are the library's
+//! own texts.
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
@@ -21,10 +21,10 @@ const PRINCIPAL: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01";
 
 const INITIATE: c_int = 1;
 const ACCEPT: c_int = 2;
-/// Detect replays and disorder, sign, encrypt: what Java asks for.
+/// Detect replays and reordering, sign, encrypt: what Java asks for.
 const FLAGS: u32 = 4 | 8 | 16 | 32;
 const CONTINUE_NEEDED: u32 = 1;
-/// The bits of a status that stand for errors; the others inform.
+/// The bits of a status that mean errors; the others are informational.
 const ERRORS: u32 = 0xffff_0000;
 /// The kinds of status: the interface's own, and the mechanism's.
 const GENERAL_STATUS: c_int = 1;
@@ -161,7 +161,7 @@ impl Library {
         Ok(Library { functions: OPEN.get_or_init(|| functions) })
     }
 
-    /// A name of the form `service/host@REALM`, without realm of the default one.
+    /// A name of the form `service/host@REALM`, or without a realm for the default one.
     pub fn principal(self, text: &str) -> Result<Name, String> {
         self.name(text, PRINCIPAL)
     }
@@ -188,8 +188,8 @@ impl Library {
         self.credential(name, ACCEPT, &[(c"keytab", keytab)])
     }
 
-    /// A credential from the user's ticket cache, or one that a keytab gets tickets for. These are
-    /// kept in memory, under `cache`.
+    /// A credential from the user's ticket cache, or from a keytab. Tickets from a keytab are kept
+    /// in memory, under `cache`.
     pub fn initiator(
         self,
         name: Option<&Name>,
@@ -249,7 +249,7 @@ impl Library {
         let major = call(&mut buffer);
         let mut bytes = Vec::new();
         if !buffer.value.is_null() {
-            // SAFETY: the library has set both fields: so many bytes are there until they are
+            // SAFETY: the library has set both fields: `length` bytes are valid until they are
             // released.
             let written = unsafe { std::slice::from_raw_parts(buffer.value.cast(), buffer.length) };
             bytes.extend_from_slice(written);
@@ -417,7 +417,7 @@ pub struct Context {
 // `&mut`.
 unsafe impl Send for Context {}
 
-/// What a step of the handshake has given.
+/// The result of a step of the handshake.
 pub struct Handshake {
     /// For the other side; may be empty.
     pub token: Vec<u8>,

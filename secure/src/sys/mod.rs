@@ -1,4 +1,3 @@
-//! The system's GSSAPI library, loaded when it is asked for: the only room of this crate with
-//! `unsafe`.
+//! The system's GSSAPI library, loaded on first use: the only module of this crate with `unsafe`.
 
 pub mod gss;

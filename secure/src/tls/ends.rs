@@ -1,4 +1,4 @@
-//! The two ends of TLS. Each is made of settings once, and opens connections.
+//! The two ends of TLS. Each is built from the settings once, and opens connections.
 
 use std::fmt;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub enum Refusal {
     NoCiphers,
     /// This is neither a host name nor an address.
     Name(String),
-    /// The system has no random numbers, or rustls does not take the settings.
+    /// The system has no random numbers, or rustls rejects the settings.
     Other(String),
 }
 
@@ -83,7 +83,7 @@ impl std::error::Error for Refusal {}
 /// The server's end. Clones are cheap and share everything.
 ///
 /// Sessions are resumed by tickets whose keys live and end with this object: after new settings no
-/// client comes back with what an old certificate or trust store allowed.
+/// client can resume a session that only the old certificate or trust store allowed.
 #[derive(Clone, Debug)]
 pub struct Server {
     config: Arc<ServerConfig>,
@@ -138,7 +138,7 @@ impl Server {
         &self.tally
     }
 
-    /// Counts handshakes there from now on.
+    /// Counts handshakes in `tally` from now on.
     pub fn count_by(&mut self, tally: &Arc<Tally>) {
         self.tally = Arc::clone(tally);
     }
@@ -198,7 +198,7 @@ impl Client {
         Ok(Sealed::new(engine, Handshake::new(&self.tally, true)))
     }
 
-    /// Counts handshakes there from now on.
+    /// Counts handshakes in `tally` from now on.
     pub fn count_by(&mut self, tally: &Arc<Tally>) {
         self.tally = Arc::clone(tally);
     }
@@ -210,8 +210,8 @@ impl Client {
 fn provider(settings: &Settings, is_client: bool) -> Arc<CryptoProvider> {
     let mut provider = ring::default_provider();
     provider.cipher_suites = settings.ciphers.suites.clone();
-    // A server that knows secp384r1 prefers it, and asks clients to begin again for it, which costs
-    // each handshake a round trip and a millisecond.
+    // A server that knows secp384r1 prefers it, and asks clients to retry with it, which costs each
+    // handshake a round trip and a millisecond.
     provider.kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
     if is_client {
         provider.kx_groups.push(kx_group::SECP384R1);
@@ -244,7 +244,7 @@ fn trusted(settings: &Settings) -> Result<Arc<RootCertStore>, Refusal> {
     if roots.is_empty() { Err(Refusal::NothingTrusted) } else { Ok(Arc::new(roots)) }
 }
 
-/// Why our own certificate and key are not taken.
+/// Why our own certificate and key are refused.
 fn certificate(chain: &[CertificateDer<'static>], cause: &Cause) -> Refusal {
     let leaf = chain.first().and_then(|leaf| certificate::read(leaf).ok());
     let cause = match (cause, leaf.and_then(|facts| facts.problem)) {

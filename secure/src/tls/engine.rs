@@ -1,4 +1,4 @@
-//! rustls at work: records in, plain bytes and records out. No socket, no waiting.
+//! Drives rustls: records in, plaintext and records out. No socket, no waiting.
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use rustls::{ClientConfig, CommonState, Error as Cause, ServerConfig};
 
 use super::queue::Queue;
 
-/// One connection of rustls, which is of another type for each end.
+/// One rustls connection; server and client have different types.
 pub(super) enum Engine {
     Server(Box<UnbufferedServerConnection>),
     Client(Box<UnbufferedClientConnection>),
 }
 
-/// Where plain bytes go: to the caller, and what does not fit to the connection.
+/// Where plaintext goes: into the caller's buffer, and the overflow into the connection's queue.
 pub(super) struct Plain<'a> {
     pub to: &'a mut [u8],
     pub filled: usize,
@@ -45,11 +45,11 @@ impl Plain<'_> {
 pub(super) enum Halt {
     /// It has used all whole records.
     Settled,
-    /// There is no room for more plain bytes.
+    /// The caller's buffer is full.
     Full,
     /// The other side has sent close_notify.
     Ended,
-    /// The connection is over. An alert for the other side may stand among the records to send.
+    /// The connection is over. An alert for the other side may be among the records to send.
     Failed(Cause),
 }
 
@@ -85,8 +85,8 @@ impl Engine {
         }
     }
 
-    /// Works through records, which are decrypted in place. Returns how many bytes are done with;
-    /// the others must come again, in front of what follows.
+    /// Processes records, decrypting them in place. Returns the number of bytes consumed; the
+    /// caller must pass the rest again, followed by new bytes.
     pub fn run(
         &mut self,
         records: &mut [u8],
@@ -115,7 +115,7 @@ impl Engine {
     }
 }
 
-/// What both kinds of connection can do, though rustls has no common name for it.
+/// The operations of both connection types, for which rustls has no common trait.
 trait Connection {
     type Data;
     fn step<'c, 'i>(&'c mut self, records: &'i mut [u8]) -> UnbufferedStatus<'c, 'i, Self::Data>;
@@ -183,7 +183,7 @@ fn run<C: Connection>(
     }
 }
 
-/// After an error rustls has an alert ready. The records that caused it must not be shown to it
+/// After an error rustls has an alert ready. The records that caused it must not be passed to it
 /// again.
 fn take_alerts<C: Connection>(connection: &mut C, out: &mut Queue) {
     while connection.has_records() {

@@ -1,4 +1,4 @@
-//! Why a connection failed, in words for the side that logs it: the cause, and what to do about it.
+//! Why a connection failed, worded for the side that logs it: cause and remedy.
 
 use std::{fmt, io};
 
@@ -31,7 +31,7 @@ impl Error {
         Error { text: text.to_owned(), is_plain_text: true }
     }
 
-    /// Whether the client's greeting has no signature algorithms, which came with TLS 1.2.
+    /// Whether the ClientHello has no signature algorithms, which came with TLS 1.2.
     pub(super) fn is_old_greeting(error: &rustls::Error) -> bool {
         let reason = PeerIncompatible::SignatureAlgorithmsExtensionRequired;
         matches!(error, rustls::Error::PeerIncompatible(found) if *found == reason)
@@ -42,7 +42,7 @@ impl Error {
         use rustls::Error as Cause;
         let text = match error {
             Cause::InvalidCertificate(CertificateError::Other(inner)) => {
-                // Our own verifier has put the words together where it had the certificate.
+                // Our own verifier has already written the text, while it had the certificate.
                 match inner.0.downcast_ref::<Error>() {
                     Some(error) => return error.clone(),
                     None => format!("the other side's certificate is refused: {inner}"),
@@ -68,7 +68,7 @@ impl Error {
         Error::new(text)
     }
 
-    /// What is wrong with the certificate that the other side showed.
+    /// What is wrong with the certificate that the other side presented.
     pub(super) fn of_certificate(cause: &rustls::Error, leaf: &CertificateDer<'_>) -> Error {
         let text = match (certificate::read(leaf), cause) {
             (Err(fault), _) => format!("the other side's certificate is refused: {fault}"),
@@ -88,8 +88,9 @@ impl Error {
         Error::new(text)
     }
 
-    /// An error when the certificate has expired meanwhile. Sessions are resumed without a look at
-    /// it, and each time a new one follows, so that they would never end.
+    /// An error if the certificate has expired since the first handshake. Resumption does not check
+    /// the certificate and issues a new ticket each time, so a session could otherwise last for
+    /// ever.
     pub(super) fn if_expired(leaf: &CertificateDer<'_>) -> Option<Error> {
         let facts = certificate::read(leaf).ok()?;
         if facts.not_after >= seconds(UnixTime::now()) {
@@ -150,7 +151,7 @@ fn fault_text(fault: &CertificateError, facts: &Facts) -> String {
     }
 }
 
-/// The names that a server's certificate has, and what follows from them.
+/// The names in a server's certificate, and the remedy.
 fn names_text(facts: &Facts) -> String {
     const NAMES_MAX: usize = 8;
     let addresses = facts.addresses.iter().map(ToString::to_string);
@@ -183,7 +184,7 @@ fn incompatible_text(reason: &PeerIncompatible) -> String {
     format!("the two sides have no {text}")
 }
 
-/// What the other side means by an alert, as far as this side can do something about it.
+/// The meaning of the other side's alert, with a remedy for this side where there is one.
 fn alert_text(alert: AlertDescription) -> String {
     use AlertDescription as Alert;
     let text = match alert {
@@ -198,7 +199,7 @@ fn alert_text(alert: AlertDescription) -> String {
         Alert::CertificateUnknown | Alert::UnsupportedCertificate => {
             "it refuses this side's certificate (issuer, dates or usage); its log has the reason"
         }
-        // zk-agent answers so on its port for plain text, too.
+        // zk-agent also sends this on its plain-text port.
         Alert::ProtocolVersion => {
             "no protocol in common; connect to its port for TLS, or enable TLSv1.3 or TLSv1.2 there"
         }

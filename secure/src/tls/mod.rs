@@ -1,9 +1,8 @@
-//! TLS on bytes, over rustls: between a nonblocking socket of the caller and the caller's plain
-//! bytes.
+//! TLS over rustls, between the caller's nonblocking socket and the caller's plaintext.
 //!
 //! Nothing in here opens a socket, starts a thread or reads a file. The only clock is the date that
 //! certificates are checked against. [`Settings`] hold the certificates and the choices of the
-//! operator; a [`Server`] or a [`Client`] is made of them once and opens a [`Sealed`] for each
+//! operator; a [`Server`] or a [`Client`] is built from them once and opens a [`Sealed`] for each
 //! connection.
 //!
 //! An idle connection keeps no buffer. What the other side sends costs bounded memory: 64 KB for a

@@ -1,4 +1,4 @@
-//! Bytes that wait: taken from the front, added at the end, and without memory when there are none.
+//! A byte queue that holds no memory while it is empty.
 
 /// A vector whose front is taken in steps, without moving the rest each time.
 #[derive(Default)]
@@ -28,7 +28,7 @@ impl Queue {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// Room for `length` more bytes at the end, which `fill` writes; it returns how many it wrote.
+    /// Appends up to `length` bytes, which `fill` writes; `fill` returns how many it wrote.
     pub fn push_with(&mut self, length: usize, fill: impl FnOnce(&mut [u8]) -> usize) {
         let end = self.bytes.len();
         self.bytes.resize(end + length, 0);
@@ -36,7 +36,7 @@ impl Queue {
         self.bytes.truncate(end + written);
     }
 
-    /// Holds these bytes and nothing else, at their size.
+    /// Replaces the content, without spare capacity.
     pub fn replace(&mut self, bytes: &[u8]) {
         self.taken = 0;
         if bytes.is_empty() {
@@ -48,7 +48,7 @@ impl Queue {
         }
     }
 
-    /// Removes bytes from the front. The memory goes with the last one.
+    /// Removes bytes from the front. The memory is freed when the queue becomes empty.
     pub fn advance(&mut self, count: usize) {
         assert!(count <= self.len(), "{count} bytes taken of {}", self.len());
         self.taken += count;

@@ -3,7 +3,7 @@
 //!
 //! Ciphertext is read into a buffer that all connections of a thread share, decrypted there in
 //! place and copied once. A connection keeps only what cannot be used yet: the beginning of a
-//! record, plain bytes that the caller had no room for, and ciphertext that the socket did not
+//! record, plaintext that did not fit the caller's buffer, and ciphertext that the socket did not
 //! take.
 
 use std::cell::Cell;
@@ -19,22 +19,22 @@ use super::queue::Queue;
 use super::settings::suite_name;
 use super::tally::Handshake;
 
-/// Alert 70, protocol_version, as a record. rustls answers 40 to greetings of TLS 1.1 and older
-/// when they lack an extension that came with 1.2, and clients would report a failed handshake
+/// Alert 70, protocol_version, as a record. rustls answers 40 to a ClientHello of TLS 1.1 and older
+/// when it lacks an extension that came with 1.2, and clients would report a failed handshake
 /// without a reason.
 const PROTOCOL_ALERT: [u8; 7] = [21, 3, 3, 0, 2, 2, 70];
 
-/// What the other side may send before the handshake is over.
+/// Most bytes that the other side may send before the handshake is over.
 const HANDSHAKE_BYTES_MAX: usize = 64 << 10;
 
 /// The largest record with its header, by the standard of TLS 1.2, which allows more than 1.3.
 const RECORD_BYTES_MAX: usize = (16 << 10) + 2048 + 5;
 
-/// What may wait for the end of a record or message. After the handshake only tickets come in
-/// pieces.
+/// Most bytes that are kept of an incomplete record or message. After the handshake only tickets
+/// span records.
 const KEPT_BYTES_MAX: usize = 128 << 10;
 
-/// What one call may read without finding a plain byte in it: records of TLS's own, or empty ones.
+/// Most bytes that one call reads without getting plaintext: TLS's own records, or empty ones.
 const FRUITLESS_BYTES_MAX: usize = 256 << 10;
 
 /// Plain bytes that one call encrypts: four full records.
@@ -47,27 +47,27 @@ const READ_BYTES_MAX: usize = 64 << 10;
 const SHARED_BYTES: usize = READ_BYTES_MAX + RECORD_BYTES_MAX;
 
 thread_local! {
-    /// A buffer for ciphertext. While a connection uses it, an empty one stands in its place.
+    /// A buffer for ciphertext. While a connection uses it, an empty one replaces it.
     static SHARED: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// How far a connection has come.
+/// The state of the receiving half.
 enum Course {
-    /// Bytes may come.
+    /// More bytes may arrive.
     Open,
     /// The other side has ended its half.
     Ended,
-    /// It is over.
+    /// The connection has failed.
     Failed(Error),
 }
 
 /// One connection with TLS. It may move between threads.
 ///
-/// Records that TLS itself has to send (the handshake, alerts) appear by any call that reads. After
-/// each one, [`Sealed::owed`] shows whether there is something for [`Sealed::flush`].
+/// Any call that reads may produce records that TLS itself has to send (the handshake, alerts).
+/// After each, [`Sealed::owed`] shows whether [`Sealed::flush`] has work.
 pub struct Sealed {
     engine: Engine,
-    /// Ciphertext that came and is not used up.
+    /// Received ciphertext that is not consumed yet.
     kept: Queue,
     /// Nothing in `kept` can be used before more comes.
     is_settled: bool,
@@ -77,7 +77,7 @@ pub struct Sealed {
     frame_rest: usize,
     handshake: Handshake,
     course: Course,
-    /// No call has returned yet how the connection ended.
+    /// The connection has ended or failed, and no call has reported that yet.
     has_news: bool,
     is_drained: bool,
     has_closed: bool,
@@ -104,8 +104,7 @@ impl Sealed {
     }
 
     /// Reads plain bytes and returns how many; 0 means that the other side has ended the
-    /// connection, with or without TLS's own farewell. Goes on with the handshake while it is not
-    /// over.
+    /// connection, with or without close_notify. Continues the handshake while it is not over.
     ///
     /// Errors: `WouldBlock` when the socket has nothing more; the socket's own; and `InvalidData`
     /// with an [`Error`] inside when TLS fails, after which an alert may wait for
@@ -157,8 +156,8 @@ impl Sealed {
         self.send(socket, &Outgoing::Data(from)).map(|()| from.len())
     }
 
-    /// As [`Sealed::write`], for frames that begin with four bytes of length: each frame ends its record. `from` goes
-    /// on where the last call stopped, and ends with a frame.
+    /// As [`Sealed::write`], for frames that begin with four bytes of length: each frame ends its
+    /// record. `from` continues where the last call stopped, and ends with a frame.
     ///
     /// kazoo and Apache's C client read one frame and then wait for the socket. They would not see a second frame
     /// that their TLS library has decrypted already.
@@ -193,7 +192,7 @@ impl Sealed {
         let mut shared = borrow_shared(SHARED_BYTES);
         let result = self.seal(outgoing, &mut shared).and_then(|length| {
             if !self.out.is_empty() {
-                // A record of TLS's own came up; it stands before the data.
+                // TLS has produced a record of its own, which must go before the data.
                 self.out.push(&shared[..length]);
                 return self.flush(socket).or_else(unless_blocked);
             }
@@ -221,8 +220,7 @@ impl Sealed {
     /// many bytes; 0 means that the other side has ended the connection. `WouldBlock` when there is
     /// nothing, when 64 KB wait already, and after the handshake, when [`Sealed::read`] takes over.
     pub fn fetch(&mut self, socket: &mut impl Read) -> io::Result<usize> {
-        // After the handshake [`Sealed::seal`] relies on it that new records are worked through at
-        // once.
+        // After the handshake, [`Sealed::seal`] requires that new records are processed at once.
         if self.is_open() || self.kept.len() >= HANDSHAKE_BYTES_MAX {
             self.is_drained = false;
             return Err(ErrorKind::WouldBlock.into());
@@ -238,11 +236,11 @@ impl Sealed {
     }
 
     /// Does the cryptography for what was fetched, without input or output, so that another thread
-    /// can do it. True when the handshake is over. What TLS answers waits for [`Sealed::flush`],
-    /// also after an error.
+    /// can do it. True when the handshake is over. TLS's replies wait for [`Sealed::flush`], also
+    /// after an error.
     ///
-    /// A client whose handshake is over may still hear, by its first read, that the server refuses
-    /// its certificate: so TLS 1.3 is made.
+    /// In TLS 1.3 a client learns only by its first read after the handshake that the server
+    /// refuses its certificate.
     pub fn shake(&mut self) -> Result<bool, Error> {
         if !self.is_open() && !self.is_settled && !matches!(self.course, Course::Failed(_)) {
             self.run_kept(&mut []);
@@ -254,9 +252,10 @@ impl Sealed {
         Ok(self.is_open())
     }
 
-    /// Goes on with the handshake as far as the socket has bytes: [`Sealed::fetch`], [`Sealed::shake`] and
-    /// [`Sealed::flush`] in turn, for callers without another thread. True when the handshake is over, false when
-    /// the socket has nothing more for now. `UnexpectedEof` when the other side ends the connection.
+    /// Continues the handshake as far as the socket has bytes: [`Sealed::fetch`], [`Sealed::shake`]
+    /// and [`Sealed::flush`] in turn, for callers without another thread. True when the handshake
+    /// is over, false when the socket has nothing more for now. `UnexpectedEof` when the other side
+    /// ends the connection.
     pub fn shake_hands(&mut self, socket: &mut (impl Read + Write)) -> io::Result<bool> {
         loop {
             self.flush(socket).or_else(unless_blocked)?;
@@ -282,8 +281,8 @@ impl Sealed {
         !self.engine.state().is_handshaking()
     }
 
-    /// Whether the next read has something without the socket: plain bytes, whole records, or an
-    /// end. No event of the socket announces these.
+    /// Whether the next read returns without the socket: with plaintext, whole records, or the end.
+    /// The socket raises no event for these.
     pub fn has_more(&self) -> bool {
         let has_record = || match self.kept.rest() {
             [_, _, _, high, low, body @ ..] => {
@@ -294,20 +293,20 @@ impl Sealed {
         !self.plain.is_empty() || self.has_news || (!self.is_settled && has_record())
     }
 
-    /// Whether the socket had less than was asked for, so that nothing is left in it but, perhaps,
-    /// its end.
+    /// Whether the last read was short, so that the socket is empty, except perhaps for the end of
+    /// stream.
     pub fn is_drained(&self) -> bool {
         self.is_drained
     }
 
-    /// Ends the connection: close_notify waits for [`Sealed::flush`]. What comes after this call is
-    /// thrown away, so read first what is still wanted. Does nothing before the handshake is over.
+    /// Ends the connection: close_notify waits for [`Sealed::flush`]. All unread and later input is
+    /// discarded, so read first. Does nothing before the handshake is over.
     pub fn end(&mut self) {
         if self.has_closed || !self.is_open() || matches!(self.course, Course::Failed(_)) {
             return;
         }
         let mut record = Vec::new();
-        // It fails when the keys are used up, and then close_notify waits already.
+        // This fails if the keys are exhausted, and then close_notify is already queued.
         if let Ok(length) = self.seal(&Outgoing::CloseNotify, &mut record) {
             self.out.push(&record[..length]);
         }
@@ -318,7 +317,7 @@ impl Sealed {
         self.plain = Queue::default();
     }
 
-    /// The certificates that the other side showed, its own first. None if it showed none.
+    /// The certificates that the other side presented, its own first. None if there are none.
     pub fn certificates(&self) -> Option<&[CertificateDer<'static>]> {
         self.engine.state().peer_certificates()
     }
@@ -342,7 +341,7 @@ impl Sealed {
         self.engine.state().handshake_kind() == Some(HandshakeKind::Resumed)
     }
 
-    /// Reads records into the shared buffer and works through them. Returns the bytes read and the
+    /// Reads records into the shared buffer and processes them. Returns the bytes read and the
     /// plain bytes that `to` received.
     fn read_records(
         &mut self,
@@ -350,7 +349,7 @@ impl Sealed {
         to: &mut [u8],
     ) -> io::Result<(usize, usize)> {
         let kept = self.kept.len();
-        // No more than what `to` has room for, so that nothing is left over; but a record at least.
+        // Read no more than fits into `to`, so that nothing is left over, but at least one record.
         let wanted = to.len().saturating_sub(kept).clamp(RECORD_BYTES_MAX, READ_BYTES_MAX);
         let mut shared = borrow_shared(SHARED_BYTES.max(kept + wanted));
         let result = self.read_some(socket, &mut shared[kept..kept + wanted]).map(|read| {
@@ -368,7 +367,7 @@ impl Sealed {
         result
     }
 
-    /// One read of the socket. Its end is noted.
+    /// Reads the socket once, and records the end of stream.
     fn read_some(&mut self, socket: &mut impl Read, to: &mut [u8]) -> io::Result<usize> {
         let read = loop {
             match socket.read(to) {
@@ -387,8 +386,7 @@ impl Sealed {
         Ok(read)
     }
 
-    /// Works through the records that are kept, in their place. Returns the plain bytes that `to`
-    /// received.
+    /// Processes the kept records in place. Returns the plain bytes that `to` received.
     fn run_kept(&mut self, to: &mut [u8]) -> usize {
         let mut kept = mem::take(&mut self.kept);
         let (used, filled) = self.run(kept.rest_mut(), to);
@@ -398,11 +396,11 @@ impl Sealed {
         filled
     }
 
-    /// Works through records. Returns how many bytes of them are used up, and the plain bytes that
+    /// Processes records. Returns how many bytes of them are consumed, and the plain bytes that
     /// `to` received.
     fn run(&mut self, records: &mut [u8], to: &mut [u8]) -> (usize, usize) {
-        // Types of records are 20 to 23. With 128 begins the greeting of SSL 2, which is TLS by
-        // intent.
+        // Record types are 20 to 23. A first byte from 128 is an SSL 2 hello, which is meant as
+        // TLS.
         let is_first = self.engine.state().protocol_version().is_none();
         if is_first && matches!(records.first(), Some(0..20 | 24..128)) {
             self.fail(Error::plain_text());
@@ -440,7 +438,7 @@ impl Sealed {
     }
 
     /// Ends a resumed connection when the certificate of the other side has expired meanwhile, and
-    /// forgets what came over it. `settled` is what the engine left over, if it had settled.
+    /// discards its data. `settled` is what the engine left over, if it had settled.
     fn has_expired(&mut self, settled: &mut [u8]) -> bool {
         let leaf = self.certificates().and_then(|chain| chain.first());
         let Some(error) = leaf.filter(|_| self.was_resumed()).and_then(Error::if_expired) else {
@@ -476,9 +474,9 @@ impl Sealed {
     }
 
     fn seal(&mut self, outgoing: &Outgoing<'_>, to: &mut Vec<u8>) -> io::Result<usize> {
-        // rustls must see again the half message that it left over, or it panics. Whole records
-        // that wait must not come up now; there is no half message in front of them, since they
-        // wait only when the record before them held data.
+        // rustls must get the partial message that it left over again, or it panics. Whole records
+        // that wait must not be processed now. No partial message precedes them, because they wait
+        // only after a record with data.
         let settled = if self.is_settled { self.kept.rest_mut() } else { &mut [] };
         self.engine.seal(outgoing, settled, to, &mut self.out).map_err(|cause| {
             let error = Error::of(&cause);
@@ -499,7 +497,7 @@ impl fmt::Debug for Sealed {
     }
 }
 
-/// The thread's buffer, at least so long. It is given back by setting [`SHARED`].
+/// The thread's buffer, of at least `length` bytes. Return it by setting [`SHARED`].
 fn borrow_shared(length: usize) -> Vec<u8> {
     let mut shared = SHARED.take();
     if shared.len() < length {
@@ -508,7 +506,7 @@ fn borrow_shared(length: usize) -> Vec<u8> {
     shared
 }
 
-/// Writes until everything is gone or the socket takes no more. Returns how much it took.
+/// Writes until all bytes are sent or the socket is full. Returns the number written.
 fn write_some(socket: &mut impl Write, bytes: &[u8]) -> io::Result<usize> {
     let mut written = 0;
     while written < bytes.len() {

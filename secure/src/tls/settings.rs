@@ -1,11 +1,10 @@
-//! What the operator chose: certificates, protocols, cipher suites, and what is asked of the other
-//! side.
+//! The TLS settings: certificates, protocols, cipher suites, and the checks of the other side.
 
 use rustls::crypto::ring::cipher_suite as suites;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use rustls::{CipherSuite, SupportedCipherSuite};
 
-/// Everything that a [`Server`](super::Server) or a [`Client`](super::Client) is made of.
+/// Everything that a [`Server`](super::Server) or a [`Client`](super::Client) is built from.
 #[derive(Debug, Default)]
 pub struct Settings {
     /// Our own certificate, then those of its issuers. A client may have none.
@@ -17,9 +16,9 @@ pub struct Settings {
     pub trusted: Vec<CertificateDer<'static>>,
     /// Lists of revoked certificates. One that has expired is still used.
     pub revoked: Vec<CertificateRevocationListDer<'static>>,
-    /// The versions of TLS that are spoken.
+    /// The enabled versions of TLS.
     pub protocols: Protocols,
-    /// The cipher suites that are offered and taken.
+    /// The cipher suites that are offered and accepted.
     pub ciphers: Ciphers,
     /// Whether a server asks its clients for certificates.
     pub clients: ClientCertificates,
@@ -32,9 +31,10 @@ pub struct Settings {
 pub enum ClientCertificates {
     /// It does not ask.
     None,
-    /// It asks, and takes clients without one too. A certificate that is shown must be good.
+    /// It asks, but also accepts clients without one. A certificate that is presented must be
+    /// valid.
     Want,
-    /// Clients without a good certificate are refused.
+    /// Clients without a valid certificate are refused.
     #[default]
     Need,
 }
@@ -45,11 +45,11 @@ pub enum Names {
     /// An alternative name of the certificate must fit.
     #[default]
     Checked,
-    /// Any certificate of a trusted issuer will do.
+    /// Any certificate of a trusted issuer is accepted.
     Unchecked,
 }
 
-/// The versions of TLS that are spoken. By default 1.2 and 1.3.
+/// The enabled versions of TLS. By default 1.2 and 1.3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Protocols {
     pub(super) tls12: bool,
@@ -63,10 +63,9 @@ impl Default for Protocols {
 }
 
 impl Protocols {
-    /// Reads a list with commas, such as `TLSv1.3,TLSv1.2`, and returns warnings with it.
+    /// Parses a comma-separated list, such as `TLSv1.3,TLSv1.2`, and returns warnings with it.
     ///
-    /// Older protocols are left out with a warning. A list with no protocol that is left is an
-    /// error.
+    /// Older protocols are left out with a warning. It is an error if none is left.
     pub fn parse(text: &str) -> Result<(Protocols, Vec<String>), String> {
         let mut protocols = Protocols { tls12: false, tls13: false };
         let mut warnings = Vec::new();
@@ -87,7 +86,7 @@ impl Protocols {
     }
 }
 
-/// The cipher suites that are offered and taken. By default all that are supported.
+/// The cipher suites that are offered and accepted. By default all that are supported.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ciphers {
     pub(super) suites: Vec<SupportedCipherSuite>,
@@ -103,7 +102,7 @@ impl Default for Ciphers {
 }
 
 impl Ciphers {
-    /// Reads a list with commas of the names that Java uses, and returns warnings with it.
+    /// Parses a comma-separated list of Java's names, and returns warnings with it.
     ///
     /// Suites that are not supported (CBC, static RSA, DHE) are left out with a warning. A list
     /// without a suite of TLS 1.3 keeps the default ones of that protocol, because such lists are

@@ -1,4 +1,4 @@
-//! What operators want to know of an end of TLS: what became of its handshakes, and when its certificate ends.
+//! Statistics of one end of TLS: its handshakes, and when its certificate expires.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
@@ -25,17 +25,17 @@ impl Default for Tally {
 }
 
 impl Tally {
-    /// Handshakes after which data could go both ways.
+    /// Successful handshakes.
     pub fn done(&self) -> u64 {
         self.done.load(Relaxed)
     }
 
-    /// Handshakes that had begun and came to nothing, whichever side refused the other.
+    /// Handshakes that began and failed, whichever side refused the other.
     pub fn failed(&self) -> u64 {
         self.failed.load(Relaxed)
     }
 
-    /// When the certificate ends that is shown now, in seconds since 1970, if that is known.
+    /// When the current certificate expires, in seconds since 1970, if that is known.
     pub fn expires_s(&self) -> Option<i64> {
         Some(self.expires_s.load(Relaxed)).filter(|expires_s| *expires_s != NEVER)
     }
@@ -45,7 +45,7 @@ impl Tally {
         Some(self.revoked_until_s.load(Relaxed)).filter(|until_s| *until_s != NEVER)
     }
 
-    /// Other lists are in use.
+    /// Records the date of newly loaded revocation lists.
     pub fn set_revoked_until_s(&self, until_s: Option<i64>) {
         self.revoked_until_s.store(until_s.unwrap_or(NEVER), Relaxed);
     }
@@ -55,12 +55,12 @@ impl Tally {
         self.files_refused.load(Relaxed)
     }
 
-    /// The files were read again.
+    /// Records whether the last reload of the files was refused.
     pub fn set_files_refused(&self, refused: bool) {
         self.files_refused.store(refused, Relaxed);
     }
 
-    /// Another certificate is shown.
+    /// Records the expiry of a newly loaded certificate.
     pub fn set_expires_s(&self, expires_s: Option<i64>) {
         self.expires_s.store(expires_s.unwrap_or(NEVER), Relaxed);
     }
@@ -69,7 +69,7 @@ impl Tally {
 /// One handshake. It is counted once: as done, or as failed when it is dropped before.
 pub(super) struct Handshake {
     tally: Option<Arc<Tally>>,
-    /// What the other side has sent for it.
+    /// Bytes that the other side has sent for it.
     pub bytes: usize,
     is_client: bool,
 }
@@ -80,7 +80,7 @@ impl Handshake {
         Handshake { tally: Some(Arc::clone(tally)), bytes: 0, is_client }
     }
 
-    /// It is over.
+    /// Counts the handshake as successful.
     pub fn succeed(&mut self) {
         if let Some(tally) = self.tally.take() {
             tally.done.fetch_add(1, Relaxed);
@@ -90,7 +90,7 @@ impl Handshake {
 
 impl Drop for Handshake {
     fn drop(&mut self) {
-        // Probes connect to a port and send nothing.
+        // Health probes connect and send nothing; they do not count as failures.
         if let Some(tally) = self.tally.take().filter(|_| self.is_client || self.bytes > 0) {
             tally.failed.fetch_add(1, Relaxed);
         }

@@ -1,12 +1,12 @@
-//! Whose certificate is accepted: webpki's rules, and one exception that users of Java need.
+//! Which certificates are accepted: webpki's rules, and one exception that users of Java need.
 //!
 //! The exception: `openssl req -x509` makes a certificate that is its own CA, and people use it as
 //! a server's or client's certificate and put the very same one into the trust store. webpki
 //! refuses a CA's certificate in this place, after it has checked its dates. It is accepted when it
-//! stands byte for byte in the trust store. Signatures of the handshake are checked as always.
+//! is byte for byte in the trust store. Signatures of the handshake are checked as always.
 //!
-//! Each refusal is put into words here, because the certificate is not at hand later. The other
-//! side gets alert 46 (certificate_unknown) for all of them, as from Java's servers.
+//! The text of each refusal is written here, because the certificate is not available later. The
+//! other side gets alert 46 (certificate_unknown) for all of them, as from Java's servers.
 
 use std::sync::Arc;
 
@@ -23,14 +23,14 @@ use rustls::{
 use super::error::Error;
 use super::settings::Names;
 
-/// What a server holds its clients to.
+/// Verifies the certificates of clients.
 #[derive(Debug)]
 pub(super) struct Clients {
     pub rules: Arc<dyn ClientCertVerifier>,
     pub trusted: Vec<CertificateDer<'static>>,
 }
 
-/// What a client holds servers to.
+/// Verifies the certificates of servers.
 #[derive(Debug)]
 pub(super) struct Servers {
     pub rules: Arc<WebPkiServerVerifier>,
@@ -121,7 +121,7 @@ impl Servers {
             verdict = verify_server_name(&ParsedCertificate::try_from(leaf)?, name);
         }
         match verdict {
-            // The name is looked at last: everything else is in order.
+            // The name is checked last, so all other checks have passed.
             Err(Cause::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }))
                 if self.names == Names::Unchecked =>
             {

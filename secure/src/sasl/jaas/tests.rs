@@ -1,4 +1,4 @@
-//! What is taken without a warning, and with which result, was compared with Java 17.
+//! The results for input without warnings were compared with Java 17.
 
 use super::*;
 
@@ -149,8 +149,8 @@ fn debug_shows_no_value() {
     assert!(shown.contains("user_bob") && !shown.contains("secret"), "{shown}");
 }
 
-/// Goal: no text makes the reader panic or go on for ever. Method: every beginning of a file with
-/// all that there is in the grammar, and each with a character that has a meaning at its end.
+/// Goal: no text makes the parser panic or loop. Method: every prefix of a file that uses the whole
+/// grammar, each also with a special character appended.
 #[test]
 fn any_text_ends_in_a_file_or_a_fault() {
     let text =
