@@ -145,7 +145,7 @@ impl Server {
                     format!("realm=\"{realm}\",nonce=\"{nonce}\",charset=utf-8,algorithm=md5-sess");
                 Step::Continue(text.into_bytes())
             }
-            State::Challenged => match self.judge(users, token) {
+            State::Challenged => match self.verify(users, token) {
                 Ok((answer, id)) => Step::Done { token: Some(answer.into_bytes()), id },
                 Err(reason) => Step::Refused(reason),
             },
@@ -156,7 +156,7 @@ impl Server {
         }
     }
 
-    fn judge(&self, users: &Users, token: &[u8]) -> Result<(String, String), String> {
+    fn verify(&self, users: &Users, token: &[u8]) -> Result<(String, String), String> {
         let fields = Fields::parse(token)?;
         let uri = self.service.uri();
         let utf8 = match fields.get("charset") {

@@ -116,9 +116,9 @@ pub fn parse(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<Fi
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut parser = Parser {
         rest: text,
-        at: Place { line: 1, column: 1 },
+        at: Position { line: 1, column: 1 },
         token: Token::End,
-        token_at: Place { line: 1, column: 1 },
+        token_at: Position { line: 1, column: 1 },
         warnings: Vec::new(),
         property,
     };
@@ -137,12 +137,12 @@ pub fn parse(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<Fi
 }
 
 #[derive(Clone, Copy)]
-struct Place {
+struct Position {
     line: usize,
     column: usize,
 }
 
-impl Place {
+impl Position {
     fn fault(self, what: impl Into<String>) -> Fault {
         Fault { line: self.line, column: self.column, what: what.into() }
     }
@@ -167,10 +167,10 @@ enum Wanted {
 
 struct Parser<'a> {
     rest: &'a str,
-    at: Place,
+    at: Position,
     /// The current token, not yet consumed.
     token: Token,
-    token_at: Place,
+    token_at: Position,
     warnings: Vec<String>,
     property: &'a dyn Fn(&str) -> Option<String>,
 }
@@ -198,13 +198,13 @@ impl Parser<'_> {
         }
         let mut options: Vec<(String, String)> = Vec::new();
         // The index of each key in `options`: a file may have thousands of users.
-        let mut places = HashMap::new();
+        let mut indices = HashMap::new();
         loop {
             match &self.token {
                 Token::Word(_) => {
                     let at = self.token_at;
                     let (key, value) = self.option()?;
-                    let place = *places.entry(key.clone()).or_insert(options.len());
+                    let place = *indices.entry(key.clone()).or_insert(options.len());
                     if place == options.len() {
                         options.push((key, value));
                     } else {
@@ -312,7 +312,7 @@ impl Parser<'_> {
         self.token_at.fault(format!("found {found} instead of {wanted}"))
     }
 
-    fn warn(&mut self, at: Place, what: impl Into<String>) {
+    fn warn(&mut self, at: Position, what: impl Into<String>) {
         if self.warnings.len() < WARNINGS_MAX {
             self.warnings.push(at.fault(what).to_string());
         }
@@ -449,7 +449,7 @@ impl Parser<'_> {
         let char = chars.next()?;
         self.rest = chars.as_str();
         match char {
-            '\n' => self.at = Place { line: self.at.line + 1, column: 1 },
+            '\n' => self.at = Position { line: self.at.line + 1, column: 1 },
             _ => self.at.column += 1,
         }
         Some(char)

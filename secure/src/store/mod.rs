@@ -166,7 +166,7 @@ fn identity_within(
                 let found = store.certificates.iter().filter(|(_, own)| names_it(own) == wanted);
                 certificates.extend(found.map(|(der, _)| der.as_slice()));
             }
-            bring_forward_leaf(&secret, &mut certificates);
+            move_leaf_first(&secret, &mut certificates);
             assemble(&secret, &certificates, warnings)
         }
         Kind::Pem => {
@@ -232,7 +232,7 @@ fn pem_certificates(blocks: &[pem::Block<'_>]) -> Result<Vec<Vec<u8>>, StoreErro
 }
 
 /// Puts the certificate of the key first, if one fits.
-fn bring_forward_leaf(key: &PrivateKeyDer<'_>, certificates: &mut [&[u8]]) {
+fn move_leaf_first(key: &PrivateKeyDer<'_>, certificates: &mut [&[u8]]) {
     let fits =
         |der: &&[u8]| certificate::read(der).is_ok_and(|facts| key::fitted(key, &facts).is_ok());
     if let Some(at) = certificates.iter().take(CANDIDATES_MAX).position(fits) {
@@ -257,7 +257,7 @@ fn assemble(
         let issuer = others.iter().position(|(_, facts)| facts.subject_der == last.issuer_der);
         let Some(issuer) = issuer else { break };
         let (der, facts) = others.swap_remove(issuer);
-        if let Some(problem) = useless(&facts) {
+        if let Some(problem) = authority_problem(&facts) {
             warnings.push(format!("{}: {problem}", printable(&facts.subject)));
         }
         chain.push(CertificateDer::from(der.to_vec()));
@@ -268,7 +268,7 @@ fn assemble(
 
 /// Why no chain through this authority is accepted. The signature and version of a root do not
 /// matter: it is trusted for its key.
-fn useless(authority: &Facts) -> Option<Problem> {
+fn authority_problem(authority: &Facts) -> Option<Problem> {
     let is_root = authority.issuer_der == authority.subject_der;
     authority.problem.filter(|problem| problem.is_of_key() || !is_root)
 }
@@ -297,7 +297,7 @@ fn trusted_within(
         let added = RootCertStore::empty().add(certificate.clone());
         match (facts, added) {
             (Ok(facts), Ok(())) => {
-                if let Some(problem) = useless(&facts) {
+                if let Some(problem) = authority_problem(&facts) {
                     warnings.push(format!("{}: {problem}", printable(&facts.subject)));
                 }
                 value.push(certificate);

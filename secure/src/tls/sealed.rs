@@ -35,7 +35,7 @@ const RECORD_BYTES_MAX: usize = (16 << 10) + 2048 + 5;
 const KEPT_BYTES_MAX: usize = 128 << 10;
 
 /// Most bytes that one call reads without getting plaintext: TLS's own records, or empty ones.
-const FRUITLESS_BYTES_MAX: usize = 256 << 10;
+const NO_DATA_BYTES_MAX: usize = 256 << 10;
 
 /// Plain bytes that one call encrypts: four full records.
 const WRITE_BYTES_MAX: usize = 64 << 10;
@@ -52,7 +52,7 @@ thread_local! {
 }
 
 /// The state of the receiving half.
-enum Course {
+enum ReadState {
     /// More bytes may arrive.
     Open,
     /// The other side has ended its half.
@@ -76,9 +76,9 @@ pub struct Sealed {
     /// Bytes that are still to be written of a frame which is too long for one call.
     frame_rest: usize,
     handshake: Handshake,
-    course: Course,
+    read_state: ReadState,
     /// The connection has ended or failed, and no call has reported that yet.
-    has_news: bool,
+    has_unreported_end: bool,
     is_drained: bool,
     has_closed: bool,
 }
@@ -93,8 +93,8 @@ impl Sealed {
             out: Queue::default(),
             frame_rest: 0,
             handshake,
-            course: Course::Open,
-            has_news: false,
+            read_state: ReadState::Open,
+            has_unreported_end: false,
             is_drained: false,
             has_closed: false,
         };
@@ -110,24 +110,24 @@ impl Sealed {
     /// with an [`Error`] inside when TLS fails, after which an alert may wait for
     /// [`Sealed::flush`].
     pub fn read(&mut self, socket: &mut impl Read, to: &mut [u8]) -> io::Result<usize> {
-        let mut fruitless = 0;
+        let mut without_data = 0;
         loop {
             if !self.plain.is_empty() || to.is_empty() {
                 return Ok(self.plain.take(to));
             }
-            match &self.course {
-                Course::Open => {}
-                Course::Ended => {
-                    self.has_news = false;
+            match &self.read_state {
+                ReadState::Open => {}
+                ReadState::Ended => {
+                    self.has_unreported_end = false;
                     return Ok(0);
                 }
-                Course::Failed(error) => {
-                    self.has_news = false;
+                ReadState::Failed(error) => {
+                    self.has_unreported_end = false;
                     return Err(error.clone().into());
                 }
             }
             let filled = if self.is_settled || self.has_closed {
-                if fruitless > FRUITLESS_BYTES_MAX {
+                if without_data > NO_DATA_BYTES_MAX {
                     self.fail(Error::new(
                         "the other side keeps sending records without data in them, or after the \
                          end of the connection; its log may have the reason",
@@ -135,7 +135,7 @@ impl Sealed {
                     continue;
                 }
                 let (read, filled) = self.read_records(socket, to)?;
-                fruitless += read;
+                without_data += read;
                 filled
             } else {
                 self.run_kept(to)
@@ -180,7 +180,7 @@ impl Sealed {
             return Err(ErrorKind::BrokenPipe.into());
         }
         self.flush(socket)?;
-        if let Course::Failed(error) = &self.course {
+        if let ReadState::Failed(error) = &self.read_state {
             return Err(error.clone().into());
         }
         if !self.is_open() {
@@ -242,11 +242,11 @@ impl Sealed {
     /// In TLS 1.3 a client learns only by its first read after the handshake that the server
     /// refuses its certificate.
     pub fn shake(&mut self) -> Result<bool, Error> {
-        if !self.is_open() && !self.is_settled && !matches!(self.course, Course::Failed(_)) {
+        if !self.is_open() && !self.is_settled && !matches!(self.read_state, ReadState::Failed(_)) {
             self.run_kept(&mut []);
         }
-        if let Course::Failed(error) = &self.course {
-            self.has_news = false;
+        if let ReadState::Failed(error) = &self.read_state {
+            self.has_unreported_end = false;
             return Err(error.clone());
         }
         Ok(self.is_open())
@@ -290,7 +290,7 @@ impl Sealed {
             }
             _ => false,
         };
-        !self.plain.is_empty() || self.has_news || (!self.is_settled && has_record())
+        !self.plain.is_empty() || self.has_unreported_end || (!self.is_settled && has_record())
     }
 
     /// Whether the last read was short, so that the socket is empty, except perhaps for the end of
@@ -302,7 +302,7 @@ impl Sealed {
     /// Ends the connection: close_notify waits for [`Sealed::flush`]. All unread and later input is
     /// discarded, so read first. Does nothing before the handshake is over.
     pub fn end(&mut self) {
-        if self.has_closed || !self.is_open() || matches!(self.course, Course::Failed(_)) {
+        if self.has_closed || !self.is_open() || matches!(self.read_state, ReadState::Failed(_)) {
             return;
         }
         let mut record = Vec::new();
@@ -378,7 +378,7 @@ impl Sealed {
         self.is_drained = !matches!(read, Ok(length) if length == to.len());
         let read = read?;
         if read == 0 {
-            self.course = Course::Ended;
+            self.read_state = ReadState::Ended;
         }
         if !self.is_open() {
             self.handshake.bytes += read;
@@ -423,8 +423,8 @@ impl Sealed {
                 (used, filled)
             }
             Halt::Ended => {
-                self.course = Course::Ended;
-                self.has_news = true;
+                self.read_state = ReadState::Ended;
+                self.has_unreported_end = true;
                 (records.len(), filled)
             }
             Halt::Failed(cause) => {
@@ -460,7 +460,7 @@ impl Sealed {
             false => self.handshake.bytes > HANDSHAKE_BYTES_MAX,
             true => self.is_settled && self.kept.len() > KEPT_BYTES_MAX,
         };
-        if is_long && matches!(self.course, Course::Open) {
+        if is_long && matches!(self.read_state, ReadState::Open) {
             self.fail(Error::new(
                 "the other side's handshake is longer than 64 KB; shorten its chain",
             ));
@@ -468,8 +468,8 @@ impl Sealed {
     }
 
     fn fail(&mut self, error: Error) {
-        self.course = Course::Failed(error);
-        self.has_news = true;
+        self.read_state = ReadState::Failed(error);
+        self.has_unreported_end = true;
         self.kept = Queue::default();
     }
 

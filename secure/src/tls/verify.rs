@@ -106,7 +106,7 @@ impl ClientCertVerifier for Clients {
 }
 
 impl Servers {
-    fn judge(
+    fn verify(
         &self,
         leaf: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
@@ -141,7 +141,7 @@ impl ServerCertVerifier for Servers {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Cause> {
-        let verdict = self.judge(leaf, chain, name, now);
+        let verdict = self.verify(leaf, chain, name, now);
         verdict.map(|()| ServerCertVerified::assertion()).map_err(|fault| refuse(&fault, leaf))
     }
 
