@@ -90,13 +90,13 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "minSessionTimeout=9\nmaxSessionTimeout=8",
-        "zoo.cfg:3: minSessionTimeout=9: the least \
-          timeout 9 is above the largest 8; give minSessionTimeout <= maxSessionTimeout",
+        "zoo.cfg:3: minSessionTimeout=9: the minimum timeout 9 is above the maximum 8; \
+          give minSessionTimeout <= maxSessionTimeout",
     ),
     (
         "maxSessionTimeout=8",
-        "zoo.cfg:3: maxSessionTimeout=8: the least timeout 6000 is above \
-          the largest 8; give minSessionTimeout <= maxSessionTimeout",
+        "zoo.cfg:3: maxSessionTimeout=8: the minimum timeout 6000 is above the maximum 8; \
+          give minSessionTimeout <= maxSessionTimeout",
     ),
     (
         "DigestAuthenticationProvider.digestAlg=ROT13",
@@ -107,13 +107,12 @@ const REFUSED: &[(&str, &str)] = &[
     (
         "clientPortAddress=no.such.host.invalid",
         "zoo.cfg:3: \
-          clientPortAddress=no.such.host.invalid: the name no.such.host.invalid has no answer; give \
-          an address of this machine, or leave it out for all",
+          clientPortAddress=no.such.host.invalid: the name no.such.host.invalid does not resolve; \
+          give an address of this machine, or leave it out for all",
     ),
     (
         "autopurge.purgeInterval=often",
-        "zoo.cfg:3: autopurge.purgeInterval=often: no duration; \
-          give hours, or 30m, 12h, 1d",
+        "zoo.cfg:3: autopurge.purgeInterval=often: not a duration; give hours, or 30m, 12h, 1d",
     ),
     (
         "agent.logLevel=loud",
@@ -147,12 +146,12 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "weight.1=heavy",
-        "zoo.cfg:3: weight.1=heavy: has a weight that is no number from 0 to \
+        "zoo.cfg:3: weight.1=heavy: has a weight that is not a number from 0 to \
           4294967295; correct the line",
     ),
     (
         "x=\\u12",
-        "zoo.cfg: config file: line 3: \\u wants four hexadecimal digits; write \\\\ \
+        "zoo.cfg: config file: line 3: \\u needs four hexadecimal digits; write \\\\ \
           for a backslash",
     ),
     ("dataDir=", "zoo.cfg:3: dataDir=: not given; name the directory for snapshots and logs"),
@@ -192,14 +191,14 @@ fn keys_without_effect_are_named_with_the_reason() {
     );
     let expected = [
         "4lw.commands.whitelist: no such words: nope",
-        "audit.enable: tells failures at most: agent.logLevel is below info",
+        "audit.enable: logs failures at most: agent.logLevel is below info",
         "authProvider.1: has no effect: this class is not known here; no client can authenticate by its \
-         scheme, and ACLs that name it let nobody in",
+         scheme, and ACLs that name it match no client",
         "enableEagerACLCheck: has no effect yet: permissions are checked by the leader",
-        "enforceQuota: only true switches it on, so it is off",
-        "foo.bar: has no effect: no such key is known",
-        "forceSync: acknowledged writes are lost when the power goes",
-        "metricsProvider.className: has no effect yet: metrics over HTTP come later",
+        "enforceQuota: is off: only the value true turns it on",
+        "foo.bar: has no effect: unknown key",
+        "forceSync: acknowledged writes can be lost in a power failure",
+        "metricsProvider.className: has no effect yet: metrics over HTTP are not implemented",
         "serverCnxnFactory: has no effect: a matter of the Java virtual machine",
         "skipACL: no permission is checked: every client may do everything",
         "ssl.keyStore.location: has no effect: no port takes TLS; give secureClientPort=2281",

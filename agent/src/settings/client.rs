@@ -73,7 +73,7 @@ pub fn ports(
         let remedy = "add clientPort=2181, or secureClientPort=2281 for TLS".to_owned();
         return Err(values.refuse(
             PLAIN.port,
-            "not given, and no other port for clients is",
+            "missing, and there is no other port for clients",
             remedy,
         ));
     }
@@ -145,13 +145,13 @@ fn address(
     };
     let remedy = "give an address of this machine, or leave it out for all";
     if let Some(odd) = hosts::odd_character(host) {
-        let reason = format!("no host's name or address: it holds {odd:?}");
+        let reason = format!("not a host name or address: it contains {odd:?}");
         return Err(values.refuse(keys.address, &reason, remedy.to_owned()));
     }
     if let Some(address) = hosts::look_up(host, port).first() {
         return Ok((*address, None));
     }
-    let reason = format!("the name {host} has no answer");
+    let reason = format!("the name {host} does not resolve");
     let refusal = match listed.line.filter(|_| !values.has(keys.address)) {
         Some(line) => line.refuse(&reason, remedy),
         None => values.refuse(keys.address, &reason, remedy.to_owned()),

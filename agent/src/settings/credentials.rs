@@ -35,7 +35,7 @@ pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, Refu
         Err(error) => return Err(unread(error)),
     };
     if length > BYTES_MAX {
-        return Err(refuse(format!("{length} bytes are too many")));
+        return Err(refuse(format!("the file is too large ({length} bytes)")));
     }
     let bytes = fs::read(&path).map_err(unread)?;
     let text = String::from_utf8(bytes).map_err(|error| refuse(error.to_string()))?;

@@ -51,7 +51,10 @@ fn keys(values: &Values) -> Result<Keys, Refusal> {
         given => given,
     };
     if connect_timeout_ms < 100 {
-        values.warn("cnxTimeout", format!("is in ms: connections have {connect_timeout_ms} ms"));
+        values.warn(
+            "cnxTimeout",
+            format!("is in ms: connections time out after {connect_timeout_ms} ms"),
+        );
     }
     Ok(Keys {
         init_ticks: values.int("initLimit", 0, i64::MIN..=INT_MAX)?.max(0),
@@ -110,11 +113,11 @@ fn dynamic_list(values: &Values, path: &Path, list: &mut ServerList) -> Result<(
         };
         let known = keys::is_server_list_key(&entry.key);
         if entry.key == "version" {
-            let remedy = "leave it out; the end of the file's name says it";
+            let remedy = "leave it out; the version is the end of the file's name";
             return Err(refuse("a dynamic file has no version", remedy));
         }
         if !known {
-            let remedy = "only server, group and weight may stand here";
+            let remedy = "only server, group and weight are allowed here";
             return Err(refuse("unexpected key in a dynamic file", remedy));
         }
         match before.insert(entry.key.clone(), (entry.value.clone(), entry.line)) {
@@ -268,7 +271,7 @@ fn check_lone_line(values: &Values, list: &ServerList, data_dir: &Path) -> Resul
         });
     }
     if !values.has("standaloneEnabled") {
-        let text = "is the only server of the list, which makes this one stand alone; add the lines \
+        let text = "is the only server of the list, so it runs standalone; add the lines \
                     of the others, or standaloneEnabled=true if there are none";
         values.warn_at(line.origin.clone(), &format!("server.{id}"), text);
     }
@@ -289,7 +292,7 @@ fn is_ensemble(values: &Values, list: &ServerList, keys: &Keys) -> Result<bool, 
     }
     if voters == 1 && observers > 0 && keys.standalone {
         let observer = list.servers.values().find(|line| line.member.observer);
-        let reason = "one voter stands alone and has no observers";
+        let reason = "a single voter is standalone and cannot have observers";
         let remedy = "add voters, or standaloneEnabled=false";
         return Err(observer.expect("there is one").refuse(reason, remedy));
     }
@@ -307,7 +310,7 @@ fn check_places(list: &ServerList) -> Result<(), Refusal> {
         own.extend(client.filter(|(host, _)| !host.is_empty() && !everywhere(host)));
         for place in own {
             if let Some(other) = taken.insert(place, *id) {
-                let reason = format!("{}:{} is server {other}'s too", place.0, place.1);
+                let reason = format!("{}:{} is also used by server {other}", place.0, place.1);
                 return Err(line.refuse(&reason, "give each server ports of its own"));
             }
         }
@@ -345,7 +348,7 @@ fn my_id(
         remedy: remedy.to_owned(),
         may_pass: false,
     };
-    const REMEDY: &str = "write this server's number from the server list into it";
+    const REMEDY: &str = "write this server's number from the server list into this file";
     let id: i64 = match (fs::read(&path), own_addresses) {
         (Err(error), Some(own)) if error.kind() == io::ErrorKind::NotFound => {
             match own_id::find(list, &own()) {
@@ -379,7 +382,7 @@ fn my_id(
         return Err(refuse(&given, reason, "correct it, or add a server line"));
     }
     if id & 0xff == 0xff {
-        let reason = "ids of its sessions would look like times to live".to_owned();
+        let reason = "its session ids would be mistaken for TTL markers".to_owned();
         return Err(refuse(&given, reason, "give it a number from 1 to 254"));
     }
     Ok(Some(id))
@@ -401,7 +404,7 @@ fn warn_of_loopback(values: &Values, list: &ServerList, line: &ServerLine) {
         let key = line.given.split('=').next().unwrap_or("server");
         let text = format!(
             "{} is {ip} on this host (see /etc/hosts), a loopback address: other hosts can't reach this \
-             server there, and it seems that they are missing; correct /etc/hosts, or set \
+             server there, so they appear to be down; correct /etc/hosts, or set \
              quorumListenOnAllIPs=true",
             own.first().unwrap_or(&"")
         );
@@ -417,8 +420,8 @@ fn warn(values: &Values, list: &ServerList, me: Option<i64>) {
     if matches!(values.origin(REQUEST), Origin::File(..))
         && values.number(REQUEST).is_some_and(|bytes| bytes > APACHES_REQUEST_BYTES)
     {
-        let text = "members that run Apache's server don't read it here: they take 1 MiB at most, and \
-                    a larger write stops them; start them with -Djute.maxbuffer=.. first";
+        let text = "members that run Apache's server don't read it here: they accept 1 MiB at \
+                    most, and a larger write stops them; start them with -Djute.maxbuffer=.. first";
         values.warn(REQUEST, text);
     }
 
@@ -437,7 +440,7 @@ fn warn(values: &Values, list: &ServerList, me: Option<i64>) {
     let wanted = values.text("peerType").is_some_and(|role| role.eq_ignore_ascii_case("observer"));
     let observes = me.map(|me| list.servers[&me].member.observer);
     if values.has("peerType") && observes.is_some_and(|observes| wanted != observes) {
-        values.warn("peerType", "has no effect: the server list says otherwise");
+        values.warn("peerType", "has no effect: the server list gives another role");
     }
     let upgrading = "localSessionsUpgradingEnabled";
     if values.flag(upgrading, false) && !values.flag("localSessionsEnabled", false) {

@@ -57,7 +57,7 @@ pub fn read_entries(path: &Path, what: &str) -> Result<Vec<Entry>, Refusal> {
     };
     let length = fs::metadata(path).map(|meta| meta.len()).map_err(unread)?;
     if length > FILE_BYTES_MAX {
-        return Err(refuse(format!("{length} bytes are too many"), "give a zoo.cfg"));
+        return Err(refuse(format!("the file is too large ({length} bytes)"), "give a zoo.cfg"));
     }
     let bytes = fs::read(path).map_err(unread)?;
     parse(path, what, &bytes)

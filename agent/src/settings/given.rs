@@ -288,7 +288,7 @@ impl Values {
                 return Err(self.refuse(name, "neither true nor false", remedy));
             }
             ValueType::Switch if !is_true && !is_false => {
-                self.warn(name, "only true switches it on, so it is off");
+                self.warn(name, "is off: only the value true turns it on");
             }
             _ => {}
         }
@@ -319,7 +319,7 @@ impl Values {
             let remedy = format!("did you mean {meant}?");
             return Err(self.refuse(name, "no such key", remedy));
         }
-        self.warn(name, "has no effect: no such key is known");
+        self.warn(name, "has no effect: unknown key");
         Ok(())
     }
 }

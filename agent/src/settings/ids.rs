@@ -29,17 +29,17 @@ pub fn read(values: &Values) -> Result<ClientId, Refusal> {
     if !by_name {
         if let Some(key) = [KIND, WANTED, EXTRACT, GROUP].into_iter().find(|key| values.has(key)) {
             let remedy = format!("set {TYPE}=SAN, or leave it out");
-            return Err(values.refuse(key, "clients are known by their subjects", remedy));
+            return Err(values.refuse(key, "clients are identified by their subjects", remedy));
         }
         return Ok(ClientId::Subject);
     }
     let Some(kind) = Kind::of(values.int(KIND, 0, 0..=8)?) else {
         let remedy = "give 1 for e-mail, 2 for DNS, 6 for URI or 7 for IP address";
-        return Err(values.refuse(KIND, "no type of names that can be ids", remedy.to_owned()));
+        return Err(values.refuse(KIND, "names of this type cannot be ids", remedy.to_owned()));
     };
     let pattern = |key| {
         Pattern::parse(values.text(key).unwrap_or(".*")).map_err(|reason| {
-            let remedy = "write it with what the rules for names of principals take".to_owned();
+            let remedy = "use the pattern syntax of security.auth_to_local".to_owned();
             values.refuse(key, &reason, remedy)
         })
     };

@@ -47,22 +47,22 @@ const THREADS: &str = "one thread serves all clients; there are no pools to size
 const HISTORY: &str =
     "learners catch up from 500 txns and more in memory, from the log, or get the database";
 const OBSERVER_LOG: &str = "observers always keep a log";
-const NODELAY: &str = "no connection waits to fill a packet";
-const INTERVALS: &str = "messages and dials are repeated at intervals of our own";
+const NODELAY: &str = "TCP_NODELAY is always on";
+const INTERVALS: &str = "this server uses its own retry intervals";
 const OBSERVER_MASTER: &str = "observers connect to the leader";
-const ADDRESSES: &str = "several addresses of a server are always taken, and all tried at once";
+const ADDRESSES: &str = "all addresses of a server are always tried at once";
 const ONE_SNAPSHOT: &str = "the database is sent to one learner at a time";
 const TRACKER: &str = "messages between servers are not tracked";
-const CERTIFICATES: &str = "files that have changed are always taken";
-const HOST_NAMES: &str = "hosts are taken by the names that the settings give them";
+const CERTIFICATES: &str = "changed files are always reloaded";
+const HOST_NAMES: &str = "host names are used as written in the settings";
 const TICKETS: &str = "clients bring the tickets, so a server renews none";
 const KRB5_CONF: &str = "the Kerberos library looks for this file by $KRB5_CONFIG";
-const ADMIN: &str = "the AdminServer comes later";
-const METRICS: &str = "metrics over HTTP come later";
+const ADMIN: &str = "the HTTP AdminServer is not implemented";
+const METRICS: &str = "metrics over HTTP are not implemented";
 const GROUP_COMMIT: &str = "the log is synced as soon as the disk is free, without a timer";
 const WATCHES: &str = "watches have one compact structure; there is nothing to choose";
-const STALLS: &str = "requests that wait go on as soon as there is room, without steps";
-const STALLS_STOPPING: &str = "requests that wait have the 4 s that stopping takes at most";
+const STALLS: &str = "waiting requests continue as soon as the limit allows";
+const STALLS_STOPPING: &str = "stopping waits at most 4 s for requests";
 const CACHE: &str = "replies are written from the tree without a cache";
 const SEGMENTS: &str =
     "log segments are allocated ahead, and grow from 1 MiB to 64 MiB with the load";
@@ -186,12 +186,12 @@ pub const KEYS: &[Key] = &[
     key("reconfigEnabled", Flag, Honoured),
     key("peerType", Text, Honoured),
     key("electionAlg", Int, Honoured),
-    key("electionPort", Int, NoEffect("the server list says it")),
+    key("electionPort", Int, NoEffect("the server list sets it")),
     key("leaderServes", Text, Honoured),
     key("connectToLearnerMasterLimit", Int, NoEffect("a learner gives its leader initLimit ticks")),
     key("leader.maxTimeToWaitForEpoch", Int, NoEffect("a leader waits initLimit ticks")),
     key("cnxTimeout", Int, Honoured),
-    key("quorumCnxnTimeoutMs", Int, NoEffect("who connects and is silent is closed after 10 s")),
+    key("quorumCnxnTimeoutMs", Int, NoEffect("a silent connection is closed after 10 s")),
     key("electionPortBindRetry", Int, Honoured),
     key("tcpKeepAlive", Switch, Honoured),
     key("leader.nodelay", Switch, NoEffect(NODELAY)),

@@ -184,12 +184,12 @@ fn request_bytes_max(values: &Values) -> Result<usize, Refusal> {
 fn disk(values: &Values) -> Result<DiskSettings, Refusal> {
     let kept = values.int("autopurge.snapRetainCount", 3, INTS)?;
     if kept < 3 {
-        values.warn("autopurge.snapRetainCount", "is raised to 3, the least");
+        values.warn("autopurge.snapRetainCount", "is raised to 3, the minimum");
     }
     let purge = purge_wanted(values)?;
     let sync = values.text("forceSync") != Some("no");
     if !sync {
-        values.warn("forceSync", "acknowledged writes are lost when the power goes");
+        values.warn("forceSync", "acknowledged writes can be lost in a power failure");
     }
     Ok(DiskSettings {
         sync,
@@ -207,7 +207,7 @@ fn purge_wanted(values: &Values) -> Result<bool, Refusal> {
     let digits = ["ms", "s", "m", "h", "d"].iter().find_map(|unit| text.strip_suffix(unit));
     match digits.unwrap_or(text).trim().parse::<i64>() {
         Ok(number) => Ok(number > 0),
-        Err(_) => Err(values.refuse(KEY, "no duration", "give hours, or 30m, 12h, 1d".into())),
+        Err(_) => Err(values.refuse(KEY, "not a duration", "give hours, or 30m, 12h, 1d".into())),
     }
 }
 
@@ -267,7 +267,7 @@ fn stale_checks(values: &Values) -> bool {
         ("request_stale_connection_check", values.flag("request_stale_connection_check", true)),
     ] {
         if !on {
-            values.warn(key, "what a closed connection left waiting is dropped all the same");
+            values.warn(key, "waiting requests of a closed connection are dropped anyway");
         }
     }
     drop && values.flag("request_stale_latency_check", false)
@@ -296,13 +296,13 @@ fn core(
     let (least, most) = (timeout("minSessionTimeout", 2)?, timeout("maxSessionTimeout", 20)?);
     if least > most {
         let key = if values.has("minSessionTimeout") { "min" } else { "max" };
-        let reason = format!("the least timeout {least} is above the largest {most}");
+        let reason = format!("the minimum timeout {least} is above the maximum {most}");
         let remedy = "give minSessionTimeout <= maxSessionTimeout".to_owned();
         return Err(values.refuse(&format!("{key}SessionTimeout"), &reason, remedy));
     }
     let audit = values.flag("audit.enable", false);
     if audit && log_level(values)? < log::LevelFilter::Info {
-        values.warn("audit.enable", "tells failures at most: agent.logLevel is below info");
+        values.warn("audit.enable", "logs failures at most: agent.logLevel is below info");
     }
     let ttl_znodes = values.flag("extendedTypesEnabled", false);
     let snap_kib = values.int("snapSizeLimitInKb", 4_194_304, i64::MIN..=ANY >> 10)?;
@@ -364,7 +364,7 @@ fn log_share(values: &Values) -> Result<Option<u32>, Refusal> {
     const DEFAULT: f64 = 0.33;
     let given = values.decimal(KEY, DEFAULT)?;
     if given > 1.0 {
-        values.warn(KEY, format!("is above 1: it is {DEFAULT}"));
+        values.warn(KEY, format!("is above 1: {DEFAULT} is used instead"));
     }
     let share = if given > 1.0 { DEFAULT } else { given };
     Ok((share >= 0.0).then(|| ((share * 1000.0) as u32).max(u32::from(share > 0.0))))
@@ -409,7 +409,7 @@ fn class_remark(class: &str) -> Option<&'static str> {
         | "X509AuthenticationProvider" => None,
         _ => Some(
             "has no effect: this class is not known here; no client can authenticate by its scheme, and \
-             ACLs that name it let nobody in",
+             ACLs that name it match no client",
         ),
     }
 }

@@ -55,7 +55,8 @@ pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound
         [found] => Ok(found),
         [] => Err(NotFound {
             why: format!(
-                "there is none, and no server of the list has an address of this host ({}): {}",
+                "the file is missing, and no server of the list has an address of this host \
+                 ({}): {}",
                 texts(own.iter().filter(|ip| !ip.is_loopback())),
                 all.join(", ")
             ),
@@ -63,7 +64,7 @@ pub fn find(list: &ServerList, own: &[IpAddr]) -> Result<(i64, IpAddr), NotFound
         }),
         _ => Err(NotFound {
             why: format!(
-                "there is none, and more than one server of the list is on this host: {}",
+                "the file is missing, and more than one server of the list is on this host: {}",
                 texts(here.iter().map(|(id, ip)| format!("server.{id} {ip}")))
             ),
             may_pass: false,

@@ -21,7 +21,7 @@ pub fn directory(values: &Values, key: &str) -> Result<Option<PathBuf>, Refusal>
         Some(utf8) => match (has_data(&utf8), has_data(text)) {
             (true, true) => {
                 let reason = format!("both {utf8:?} and {text:?}, as Java reads it, hold data");
-                let remedy = "move the one away that is not this server's".to_owned();
+                let remedy = "move away the one that does not belong to this server".to_owned();
                 return Err(values.refuse(key, &reason, remedy));
             }
             (false, true) => {
@@ -37,7 +37,7 @@ pub fn directory(values: &Values, key: &str) -> Result<Option<PathBuf>, Refusal>
             let reason = format!("the directory would be {text:?}: {why}");
             return Err(values.refuse(key, &reason, remedy.to_owned()));
         }
-        values.warn(key, format!("is the directory {text:?}, for data is there, but {why}"));
+        values.warn(key, format!("is the directory {text:?}, because it holds data, but {why}"));
     }
     if Path::new(&text).is_relative() {
         values.warn(key, "is relative to the working directory");
@@ -71,21 +71,21 @@ pub fn slip(path: &str) -> Option<(&'static str, &'static str)> {
     Some(if COMMENTS.iter().any(|mark| path.contains(mark)) {
         ("a comment can't follow a value", "put the comment on a line of its own")
     } else if path.contains(unseen) {
-        ("it holds a character that is not seen", "type the path again")
+        ("it contains an invisible character", "type the path again")
     } else if path.starts_with(QUOTES) || path.ends_with(QUOTES) {
-        ("quotes belong to a value", "leave them out")
+        ("quotes would be part of the path", "leave them out")
     } else if path.ends_with([';', ',']) {
-        ("the last character belongs to the value", "leave it out")
+        ("the last character would be part of the path", "leave it out")
     } else if path.starts_with('~') {
-        ("~ is a directory's name here", "write the home directory in full")
+        ("~ is not expanded here", "write the home directory in full")
     } else if path.contains('$') || path.contains("{{") || has_windows_variable(path) {
         ("variables are not replaced", "write the path in full")
     } else if path.starts_with(['=', ':']) {
-        ("it begins with a second mark", "write one = between key and path")
+        ("it begins with a second = or :", "write one = between key and path")
     } else if path.contains("://") {
         ("it is a URL", "write the path alone, from the first / on")
     } else if bytes.len() > 1 && bytes[0].is_ascii_alphabetic() && bytes[1] == b':' {
-        ("it is a path of Windows", "write a path of this system, such as /var/lib/zk-agent")
+        ("it is a Windows path", "write a path of this system, such as /var/lib/zk-agent")
     } else {
         return None;
     })

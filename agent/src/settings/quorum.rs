@@ -56,7 +56,7 @@ pub fn read(
     let Some(ensemble) = ensemble.filter(|_| dials || takes_both) else {
         if let Some((key, _)) = values.with_prefix(FAMILY).first() {
             let reason = match ensemble {
-                None => "this server stands alone",
+                None => "this server is standalone",
                 Some(_) => {
                     "servers connect without TLS; set sslQuorum=true, or portUnification=true \
                             on all servers first"
@@ -121,7 +121,8 @@ pub fn word(members: PeerNames) -> &'static str {
 
 fn members(values: &Values) -> Result<PeerNames, Refusal> {
     const NAMES: &str = "ssl.quorum.hostnameVerification";
-    const ALL: &str = "every certificate of a trusted issuer makes a member, those of clients too";
+    const ALL: &str =
+        "every certificate of a trusted issuer is accepted as a member, including those of clients";
     let given = values.text(MEMBERS).map(|text| text.trim().to_ascii_lowercase());
     match given.as_deref() {
         None | Some("") if is_off(values, NAMES) => {
@@ -161,7 +162,7 @@ fn check_stores(values: &Values, stores: &Stores, members: PeerNames) -> Result<
         }
     }
     if members != PeerNames::Ignored && stores.clients != ClientCertificates::Need {
-        let reason = "members are known by their certificates";
+        let reason = "members are identified by their certificates";
         let remedy = "leave it out; or set ssl.quorum.members=false, and every host that reaches \
                       the port can join";
         return Err(values.refuse("ssl.quorum.clientAuth", reason, remedy.to_owned()));

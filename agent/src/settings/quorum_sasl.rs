@@ -147,7 +147,7 @@ pub fn read(
     let Some(ensemble) = ensemble else {
         for (key, on) in [(ENABLED, enabled), (DIALS, dials), (INSISTS, insists)] {
             if on {
-                values.warn(key, "has no effect: this server stands alone");
+                values.warn(key, "has no effect: this server is standalone");
             }
         }
         return Ok(None);

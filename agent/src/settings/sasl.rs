@@ -176,7 +176,7 @@ fn judge(values: &Values, source: &Source) -> Result<Judge, Refusal> {
         match section.mechanism() {
             Some(Mechanism::Gssapi) if users.is_none() => return kerberos(values, section),
             Some(Mechanism::Gssapi) => {
-                let reason = "clients authenticate by Kerberos, as the JAAS file has it";
+                let reason = "clients authenticate by Kerberos, according to the JAAS file";
                 let remedy = "leave this out, or the section of the JAAS file".to_owned();
                 return Err(values.refuse(USERS, reason, remedy));
             }
@@ -338,7 +338,7 @@ fn check_digest(values: &Values, clients: PortKind, forbidden: bool) -> Result<(
     }
     if clients != PortKind::Secure {
         let key = if values.has(USERS) { USERS } else { JAAS };
-        let text = "passwords are not sent, but whoever records a client without TLS can try many";
+        let text = "passwords are not sent, but without TLS an eavesdropper can guess them offline";
         values.warn(key, format!("{text}; give clients a port with TLS, secureClientPort=2281"));
     }
     Ok(())

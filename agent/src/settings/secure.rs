@@ -40,7 +40,7 @@ pub fn read(
     const PROVIDER: &str = "ssl.authProvider";
     let provider = values.text(PROVIDER).unwrap_or("x509");
     if !["x509", ""].contains(&provider) {
-        let remedy = "leave it out: certificates are judged by the scheme x509".to_owned();
+        let remedy = "leave it out: certificates are checked by the scheme x509".to_owned();
         return Err(values.refuse(PROVIDER, "no such scheme for certificates", remedy));
     }
     let mut stores = Stores::read(values, "ssl.")?;

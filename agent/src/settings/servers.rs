@@ -88,7 +88,7 @@ impl ServerList {
         let line = ServerLine { member, client, given: given.clone(), origin: origin.clone() };
         let odd = line.hosts().find_map(|host| Some((host, hosts::odd_character(host)?)));
         if let Some((host, odd)) = odd {
-            let reason = format!("{host:?} is no host's name: it holds {odd:?}");
+            let reason = format!("{host:?} is not a host name: it contains {odd:?}");
             return Err(refuse(reason, "write a name or an address"));
         }
         self.servers.insert(id, line);

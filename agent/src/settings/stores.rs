@@ -304,7 +304,7 @@ fn refuse_what_is_missing(values: &Values, family: &str) -> Result<(), Refusal> 
     let ocsp = key("ocsp");
     if is_on(values, &ocsp) {
         let remedy = format!("name a file with revoked certificates instead: {family}crlFile=");
-        return Err(values.refuse(&ocsp, "this server asks no responder", remedy));
+        return Err(values.refuse(&ocsp, "this server does not support OCSP", remedy));
     }
     let supplier = key("context.supplier.class");
     if values.of_family(&supplier).is_some_and(|text| !text.is_empty()) {
