@@ -136,7 +136,7 @@ impl Dispatch {
                 state.threads.push(thread);
             }
             // The next `relieve` tries again; the jobs stay queued.
-            Err(error) => log::error!("callbacks: no thread for them, trying again: {error}"),
+            Err(error) => log::error!("callbacks: cannot start a thread, trying again: {error}"),
         }
     }
 
@@ -221,7 +221,7 @@ impl Lane {
         LANE.set(self.number);
         for job in due {
             if catch_unwind(AssertUnwindSafe(job)).is_err() {
-                log::error!("callbacks: a callback has panicked; the others go on");
+                log::error!("callbacks: a callback has panicked; the others continue");
             }
         }
         LANE.set(0);

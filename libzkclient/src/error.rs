@@ -148,7 +148,7 @@ impl std::fmt::Display for Error {
             Error::Server(code) => write!(f, "the server answered {code}"),
             Error::SessionExpired => write!(f, "the session has expired; open a new one"),
             Error::AuthFailed => {
-                write!(f, "the server refused an identity; check what was given to auth")
+                write!(f, "the server refused an identity; check the credentials")
             }
             Error::NoSession { why, .. } => write!(f, "no session: {why}"),
             Error::ConnectionLoss { maybe_executed } => {
@@ -162,7 +162,7 @@ impl std::fmt::Display for Error {
             }
             Error::Closing => write!(f, "the handle is closed"),
             Error::Busy { limit, max } => {
-                write!(f, "{limit} is {max} and reached; wait for answers or raise it")
+                write!(f, "the limit {limit}={max} is reached; wait for answers or raise it")
             }
             Error::BadArgument { name, why } => write!(f, "{name}: {why}"),
             Error::InCallback => {

@@ -85,7 +85,7 @@ fn host_port(part: &str) -> std::result::Result<HostPort, String> {
             "" => (host, None),
             rest => match rest.strip_prefix(':') {
                 Some(port) => (host, Some(port)),
-                None => return Err(format!("{part:?} has something other than :port behind ]")),
+                None => return Err(format!("{part:?} has something other than :port after ]")),
             },
         }
     } else if part.parse::<std::net::Ipv6Addr>().is_ok() {
@@ -306,7 +306,7 @@ mod tests {
             ("a b:1", "names no host"),
             ("[::1", "closing bracket"),
             ("[a]:1", "IPv6"),
-            ("[::1]x", "behind ]"),
+            ("[::1]x", "after ]"),
             ("a:1/x/", "ends with /"),
             ("a:1//x", "empty component"),
         ] {

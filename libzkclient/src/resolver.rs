@@ -42,7 +42,7 @@ pub fn look_up(servers: &mut [Server]) {
         match (host.host.as_str(), host.port).to_socket_addrs() {
             Ok(found) => *addresses = found.collect(),
             Err(error) => log::warn!(
-                "servers: {host} was not found, going on with {} known addresses: {error}",
+                "servers: {host} was not found, keeping {} known addresses: {error}",
                 addresses.len()
             ),
         }
@@ -64,7 +64,7 @@ pub fn look_up_aside(mut servers: Vec<Server>, then: impl FnOnce(Vec<Server>) + 
         }
     });
     if let Err(error) = spawned {
-        log::error!("servers: no thread to look names up, trying again: {error}");
+        log::error!("servers: cannot start a thread for DNS, trying again: {error}");
         if let Some(then) = then.lock().ok().and_then(|mut slot| slot.take()) {
             then(unchanged);
         }

@@ -145,7 +145,7 @@ impl Stream {
         if let Some(sealed) = &mut sealed
             && !shake_hands(sealed, &mut socket)?
         {
-            let why = "no handshake of TLS in time; is this the server's port for TLS?";
+            let why = "the TLS handshake timed out; is this the server's port for TLS?";
             return Err(io::Error::other(why));
         }
         Ok(Stream { socket, sealed })

@@ -129,7 +129,7 @@ pub fn sasl(given: &Parameters) -> Result<Sasl, String> {
 
 fn digest(callbacks: *const Callback) -> Result<Sasl, String> {
     let user = ask_text(callbacks, AUTH_NAME).or_else(|| ask_text(callbacks, USER));
-    let user = user.ok_or("the callbacks have no name of a user (SASL_CB_AUTHNAME)")?;
+    let user = user.ok_or("the callbacks give no user name (SASL_CB_AUTHNAME)")?;
     let password =
         ask_password(callbacks).ok_or("the callbacks have no password (SASL_CB_PASS)")?;
     Ok(Sasl::Digest { user, password })

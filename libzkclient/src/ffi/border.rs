@@ -59,7 +59,10 @@ pub(super) unsafe fn bytes<'a>(
         };
     }
     if length > i32::MAX as usize {
-        return Err(Error::argument(name, format!("{length} bytes; the protocol ends at 2 GiB")));
+        return Err(Error::argument(
+            name,
+            format!("{length} bytes; the protocol's limit is 2 GiB"),
+        ));
     }
     // SAFETY: not NULL, of a length that a slice may have, and as promised by the caller.
     Ok(Some(unsafe { std::slice::from_raw_parts(data.cast(), length) }))

@@ -175,7 +175,7 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
     let watcher = match how.watcher {
         None => None,
         Some(_) if call.wish.is_none() => {
-            return Err(Error::argument("call.watcher", "this call leaves no watch"));
+            return Err(Error::argument("call.watcher", "this call cannot set a watch"));
         }
         Some(callback) => {
             let session = client.clone().downgrade();

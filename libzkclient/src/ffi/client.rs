@@ -133,7 +133,7 @@ unsafe fn settings(options: &zkc_options_t) -> Result<Settings> {
         | ZKC_OPEN_LOOP
         | ZKC_OPEN_ANY_NAME;
     if options.flags & !KNOWN != 0 {
-        let why = format!("{:#x} has bits that mean nothing", options.flags);
+        let why = format!("{:#x} has unknown bits", options.flags);
         return Err(Error::argument("options.flags", why));
     }
     let usual = Settings::default();
@@ -213,7 +213,7 @@ unsafe fn sasl(options: &zkc_options_t) -> Result<Option<Sasl>> {
             }))
         }
         (Some(_), Some(_)) => {
-            let why = "given beside sasl_user; a handle authenticates in one way";
+            let why = "given together with sasl_user; use only one of them";
             Err(Error::argument("options.kerberos_service", why))
         }
     }

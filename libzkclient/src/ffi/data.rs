@@ -36,7 +36,7 @@ pub(super) fn mode_of(mode: i32, ttl_ms: i64) -> Result<Mode> {
         ZKC_CONTAINER => Mode::Container,
         ZKC_TTL => Mode::Ttl(ttl_ms),
         ZKC_TTL_SEQUENTIAL => Mode::TtlSequential(ttl_ms),
-        other => return Err(Error::argument("mode", format!("{other} is none"))),
+        other => return Err(Error::argument("mode", format!("unknown value {other}"))),
     })
 }
 
@@ -386,7 +386,7 @@ unsafe fn add_auth(
     // SAFETY: as promised by the caller.
     let auth = unsafe { bytes("auth", auth, length) }?.unwrap_or_default();
     if how.watcher.is_some() {
-        return Err(Error::argument("call.watcher", "this call leaves no watch"));
+        return Err(Error::argument("call.watcher", "this call cannot set a watch"));
     }
     let entry = registry::get(client)?;
     let Some(completion) = how.completion else {

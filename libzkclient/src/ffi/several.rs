@@ -67,7 +67,9 @@ unsafe fn write_of<'a>(op: &zkc_op_t, acl: &'a [Acl]) -> Result<Write<'a>> {
         ZKC_OP_DELETE => Write::Delete(path, op.version),
         ZKC_OP_SET => Write::Set(path, data()?, op.version),
         ZKC_OP_CHECK => Write::Check(path, op.version),
-        other => return Err(Error::argument("op.op", format!("{other} is none of a multi"))),
+        other => {
+            return Err(Error::argument("op.op", format!("{other} is not an operation of multi")));
+        }
     })
 }
 
@@ -131,7 +133,7 @@ pub unsafe extern "C" fn zkc_multi_read(
                         ZKC_OP_GET => Read::Get(path),
                         ZKC_OP_CHILDREN => Read::Children(path),
                         other => {
-                            let why = format!("{other} is none of a multi_read");
+                            let why = format!("{other} is not an operation of multi_read");
                             return Err(Error::argument("op.op", why));
                         }
                     });

@@ -162,7 +162,7 @@ pub(super) unsafe fn acl_of(acl: *const zkc_acl_t, count: usize) -> Result<Vec<A
     // SAFETY: as promised by the caller.
     let entries = unsafe { border::list("acl", acl, count) }?;
     if entries.is_empty() {
-        return Err(Error::argument("acl", "empty; give NULL for the open one"));
+        return Err(Error::argument("acl", "empty; give NULL for the open ACL"));
     }
     entries
         .iter()

@@ -42,12 +42,12 @@ pub unsafe extern "C" fn zkc_add_watch(
             out,
             |_, watch| {
                 if !watch {
-                    return Err(Error::argument("call.watcher", "NULL, so that nobody is told"));
+                    return Err(Error::argument("call.watcher", "NULL; a watch needs a watcher"));
                 }
                 let mode = match mode {
                     ZKC_WATCH_PERSISTENT => AddWatchMode::Persistent,
                     ZKC_WATCH_RECURSIVE => AddWatchMode::PersistentRecursive,
-                    other => return Err(Error::argument("mode", format!("{other} is none"))),
+                    other => return Err(Error::argument("mode", format!("unknown value {other}"))),
                 };
                 Ok(calls::add_watch(text("path", path)?, mode))
             },
@@ -63,7 +63,7 @@ fn kind_of(kind: i32) -> Result<WatcherType> {
         ZKC_WATCHES_ANY => WatcherType::Any,
         ZKC_WATCHES_PERSISTENT => WatcherType::Persistent,
         ZKC_WATCHES_RECURSIVE => WatcherType::PersistentRecursive,
-        other => return Err(Error::argument("kind", format!("{other} is none"))),
+        other => return Err(Error::argument("kind", format!("unknown value {other}"))),
     })
 }
 

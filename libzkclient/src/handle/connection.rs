@@ -197,7 +197,7 @@ impl<K: Kind> Handle<K> {
         });
         if let Err(error) = spawned {
             // The connection attempt times out, and the session tries again.
-            log::error!("session: no thread for kerberos, trying again: {error}");
+            log::error!("session: cannot start a thread for kerberos, trying again: {error}");
         }
     }
 }

@@ -51,7 +51,7 @@ impl Counter {
         loop {
             let (value, version) = self.read()?;
             let sum = value.checked_add(difference).ok_or_else(|| {
-                Error::argument("difference", format!("{value} + {difference} has no room"))
+                Error::argument("difference", format!("{value} + {difference} overflows"))
             })?;
             if self.replace(sum, version)? {
                 return Ok(sum);

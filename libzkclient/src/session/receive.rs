@@ -111,7 +111,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             _ => {}
         }
         let Some(pending) = self.pending.front() else {
-            return Err(Error::Protocol(format!("xid {} and nothing was asked", header.xid)));
+            return Err(Error::Protocol(format!("xid {} without a request", header.xid)));
         };
         if pending.xid != header.xid {
             let (got, due) = (header.xid, pending.xid);
