@@ -192,7 +192,7 @@ impl Parser<'_> {
     /// Reads up to the end, or to a `)` that it does not consume.
     fn alternatives(&mut self, depth: usize) -> Result<Vec<Instruction>, String> {
         if depth > DEPTH_MAX {
-            return Err(format!("it has more than {DEPTH_MAX} groups in each other"));
+            return Err(format!("it has more than {DEPTH_MAX} nested groups"));
         }
         let mut choices = vec![self.sequence(depth)?];
         while self.rest.first() == Some(&'|') {

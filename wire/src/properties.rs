@@ -25,7 +25,7 @@ pub struct BadEscape {
 
 impl fmt::Display for BadEscape {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}: \\u wants four hexadecimal digits", self.line)
+        write!(f, "line {}: \\u needs four hexadecimal digits", self.line)
     }
 }
 

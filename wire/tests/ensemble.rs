@@ -170,7 +170,10 @@ fn the_version_does_not_tell_members_apart() {
 fn errors_name_the_key_in_bounds() {
     let key = "ü".repeat(100);
     let error = Ensemble::parse(&format!("{key}=1"), &RULES).unwrap_err();
-    assert_eq!(error.to_string(), format!("{} is no key of a dynamic configuration", &key[..64]));
+    assert_eq!(
+        error.to_string(),
+        format!("{} is not a key of a dynamic configuration", &key[..64])
+    );
     let long = "#".repeat(zk_wire::ensemble::TEXT_BYTES_MAX + 1);
     assert_eq!(parse(&long), Err(Fault::Length));
 }

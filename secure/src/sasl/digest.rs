@@ -150,7 +150,7 @@ impl Server {
                 Err(reason) => Step::Refused(reason),
             },
             State::Over => Step::Refused(
-                "the client went on after its authentication had ended; it must connect again"
+                "the client sent more after its authentication had ended; it must connect again"
                     .to_string(),
             ),
         }
@@ -261,9 +261,9 @@ impl Client {
                     )),
                 }
             }
-            ClientState::Over => {
-                ClientStep::Refused("the server went on after the end of the exchange".to_string())
-            }
+            ClientState::Over => ClientStep::Refused(
+                "the server sent more after the end of the exchange".to_string(),
+            ),
         }
     }
 

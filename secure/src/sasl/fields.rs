@@ -56,7 +56,7 @@ impl<'a> Fields<'a> {
             if let Some(at) = known
                 && fields.values[at].replace(value).is_some()
             {
-                return Err(format!("{name} stands twice"));
+                return Err(format!("{name} appears twice"));
             }
         }
     }

@@ -126,7 +126,7 @@ impl Server {
                 return Ok((ServerState::Over, self.end(context, token)?));
             }
             ServerState::Over => {
-                let reason = "the client went on after its authentication had ended; it must \
+                let reason = "the client sent more after its authentication had ended; it must \
                               connect again";
                 return Err(reason.to_string());
             }
@@ -278,7 +278,7 @@ impl Client {
                 return Ok((ClientState::Over, ClientStep::Done));
             }
             ClientState::Chosen | ClientState::Over => {
-                return Err("the server went on after the end of the exchange".to_string());
+                return Err("the server sent more after the end of the exchange".to_string());
             }
         };
         let handshake = context.initiate(&credential, &service, token).map_err(|text| {

@@ -129,7 +129,7 @@ pub fn parse(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<Fi
         let section = parser.section()?;
         if sections.iter().any(|known| known.name == section.name) {
             let name = super::shown(&section.name);
-            return Err(at.fault(format!("section {name} stands twice; remove one of them")));
+            return Err(at.fault(format!("section {name} appears twice; remove one of them")));
         }
         sections.push(section);
     }
@@ -210,11 +210,11 @@ impl Parser<'_> {
                     } else {
                         options[place].1 = value;
                         let key = super::shown(&key);
-                        self.warn(at, format!("{key} stands twice; the later one counts"));
+                        self.warn(at, format!("{key} appears twice; the later one counts"));
                     }
                 }
                 Token::Mark(',') => {
-                    self.warn(self.token_at, "Java takes no comma between options; remove it");
+                    self.warn(self.token_at, "Java allows no comma between options; remove it");
                     self.next(Wanted::Any)?;
                 }
                 _ => break,
@@ -355,7 +355,7 @@ impl Parser<'_> {
                 self.warn(start, "a slash outside double quotes begins a comment, as in Java");
                 self.skip_line();
             } else if self.rest.starts_with('#') && wanted != Wanted::Value {
-                self.warn(start, "Java takes no comment with #; write //");
+                self.warn(start, "Java allows no comment with #; write //");
                 self.skip_line();
             } else if self.rest.starts_with(|char| char <= ' ') {
                 self.bump();
@@ -384,9 +384,9 @@ impl Parser<'_> {
         let is_java =
             |char: char| !char.is_ascii() || char.is_alphanumeric() || "._-$".contains(char);
         if !word.chars().all(is_java) {
-            self.warn(start, "Java takes this only in double quotes; add them");
+            self.warn(start, "Java accepts this only in double quotes; add them");
         } else if word.starts_with(|char: char| char.is_ascii_digit() || "-.".contains(char)) {
-            self.warn(start, "Java takes what begins with a digit, - or . for a number; quote it");
+            self.warn(start, "Java reads a leading digit, - or . as a number; quote it");
         }
         Ok(word)
     }
@@ -404,7 +404,7 @@ impl Parser<'_> {
                     None => return Err(start.fault(UNCLOSED)),
                 },
                 Some('\n' | '\r') if !word.trim_end().ends_with([';', '}']) => {
-                    self.warn(start, "this quote has no end; it is taken to end with its line");
+                    self.warn(start, "this quote has no end; it is closed at the end of its line");
                     return Ok(word);
                 }
                 None | Some('\n' | '\r') => return Err(start.fault(UNCLOSED)),

@@ -159,7 +159,7 @@ impl fmt::Display for KeyError {
             ),
             KeyError::Rounds(rounds) => write!(
                 out,
-                "{rounds} rounds of password hashing are more than are done ({}); write the store \
+                "{rounds} rounds of password hashing exceed the limit ({}); write the store \
                  again with fewer: openssl pkcs12 -export -iter 100000",
                 super::ROUNDS_MAX
             ),

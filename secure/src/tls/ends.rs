@@ -71,7 +71,7 @@ impl fmt::Display for Refusal {
                  TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or enable TLSv1.3 alone",
             ),
             Refusal::Name(name) => {
-                write!(f, "{name:?} is no host name and no address; correct it")
+                write!(f, "{name:?} is neither a host name nor an address; correct it")
             }
             Refusal::Other(cause) => write!(f, "tls cannot be set up: {cause}"),
         }

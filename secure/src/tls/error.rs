@@ -127,7 +127,7 @@ fn fault_text(fault: &CertificateError, facts: &Facts) -> String {
         ),
         Fault::Revoked => "was revoked by its issuer; replace it".to_owned(),
         Fault::UnknownIssuer if facts.subject_der == facts.issuer_der => {
-            "is signed by itself and does not stand in the trust store; add it there".to_owned()
+            "is self-signed and not in the trust store; add it there".to_owned()
         }
         Fault::UnknownIssuer => format!(
             "was issued by {}, which the trust store does not hold; add that issuer's certificate",
@@ -142,7 +142,7 @@ fn fault_text(fault: &CertificateError, facts: &Facts) -> String {
             format!("does not fit {dialled}: it {names}")
         }
         Fault::Other(inner) if inner.to_string() == "CaUsedAsEndEntity" => "belongs to a CA and \
-            does not stand in the trust store; add it there, or issue one with CA:FALSE"
+            is not in the trust store; add it there, or issue one with CA:FALSE"
             .to_owned(),
         fault => match facts.problem {
             Some(problem) => format!("is refused: {problem}"),

@@ -142,7 +142,7 @@ impl Ciphers {
             );
         } else if !ciphers.has(false) && !ciphers.lost_tls12 {
             warnings.push(
-                "the list of cipher suites names none of TLSv1.2, so that TLSv1.3 alone is spoken"
+                "the list of cipher suites names none of TLSv1.2, so TLSv1.3 alone is used"
                     .to_owned(),
             );
         }

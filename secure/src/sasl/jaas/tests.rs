@@ -67,20 +67,20 @@ fn values_are_what_java_makes_of_them() {
 
 #[test]
 fn what_is_clear_is_taken_with_a_warning() {
-    let digits = "Java takes what begins with a digit, - or . for a number; quote it";
-    let quotes = "Java takes this only in double quotes; add them";
+    let digits = "Java reads a leading digit, - or . as a number; quote it";
+    let quotes = "Java accepts this only in double quotes; add them";
     for (text, expected, warning) in [
         ("k=12ab;", "k=12ab", digits),
         ("k=-a;", "k=-a", digits),
         ("k=a+b:c;", "k=a+b:c", quotes),
         ("user_a@b=c;", "user_a@b=c", quotes),
         ("k=/etc/zk/a.keytab m=n;", "k=/etc/zk/a.keytab m=n", quotes),
-        ("# k=x\nm=n;", "m=n", "Java takes no comment with #; write //"),
+        ("# k=x\nm=n;", "m=n", "Java allows no comment with #; write //"),
         ("k=a/b\nm=n;", "k=a m=n", "a slash outside double quotes begins a comment, as in Java"),
-        ("k=a, m=n;", "k=a m=n", "Java takes no comma between options; remove it"),
+        ("k=a, m=n;", "k=a m=n", "Java allows no comma between options; remove it"),
         ("k=a", "k=a", "Java needs ; after the last option of a module; add it"),
-        ("k=a m=b k=c;", "k=c m=b", "k stands twice; the later one counts"),
-        ("k=\"a\nm=b;", "k=a m=b", "this quote has no end; it is taken to end with its line"),
+        ("k=a m=b k=c;", "k=c m=b", "k appears twice; the later one counts"),
+        ("k=\"a\nm=b;", "k=a m=b", "this quote has no end; it is closed at the end of its line"),
     ] {
         let (options, warnings) = options(text).expect(text);
         assert_eq!(options, expected, "{text}");
@@ -104,7 +104,7 @@ fn faults_name_line_column_and_remedy() {
     for (text, fault) in [
         ("; S { };", "line 1, column 1: found ; instead of the name of a section"),
         ("S\n  a.B;", "line 2, column 3: found a word instead of { after the name of a section"),
-        ("S { };\nS { };", "line 2, column 1: section S stands twice; remove one of them"),
+        ("S { };\nS { };", "line 2, column 1: section S appears twice; remove one of them"),
         ("S { a.B x; };", &format!("line 1, column 9: after its class a module needs {flags}")),
         ("S { a.B; };", &format!("line 1, column 8: found ; instead of {flags}")),
         (
