@@ -1,9 +1,9 @@
 /* zkclient.hpp - a thin C++17 layer over zkclient.h: RAII and std::future, nothing else.
  * SPDX-License-Identifier: Apache-2.0
  *
- * Errors of blocking calls are exceptions (zkc::Error). Completions and watchers run where those of
- * the C API run, and must not throw. A Client may be used by any thread; it is closed when the last
- * copy is gone, or by close().
+ * Errors of blocking calls are exceptions (zkc::Error). Completions and watchers run on the same
+ * thread as those of the C API, and must not throw. A Client may be used by any thread; it is
+ * closed when the last copy is gone, or by close().
  */
 #ifndef ZKCLIENT_HPP
 #define ZKCLIENT_HPP
@@ -44,7 +44,7 @@ inline void check(std::int32_t code) {
   if (code != ZKC_OK) throw Error(code, zkc_strerror(code));
 }
 
-/* What a call has brought, copied out of the C result. */
+/* The result of a call, copied out of the C result. */
 struct Result {
   std::int32_t code = ZKC_OK;
   std::string message;
@@ -84,7 +84,7 @@ struct Result {
   }
 };
 
-/* What happened. */
+/* A watch event or a change of the session's state. */
 struct Event {
   std::int32_t kind;
   std::int32_t state;
@@ -94,7 +94,7 @@ struct Event {
 
 using Watcher = std::function<void(const Event &)>;
 
-/* How a client behaves: the C options, and a watcher of the session's states. */
+/* The settings of a client: the C options, and a watcher of the session's states. */
 struct Options {
   std::string servers = "localhost:2181";
   std::chrono::milliseconds session_timeout{30000};
@@ -136,15 +136,15 @@ inline std::int64_t wait_ms(std::optional<std::chrono::milliseconds> wait) {
 
 }  // namespace detail
 
-/* A lock, a permit or the leadership: given back when it goes out of scope. */
+/* A lock, a permit or the leadership: released when it goes out of scope. */
 class Held {
  public:
   explicit Held(zkc_held_t *held) : held_(held) {}
-  /* Larger for every later holder. */
+  /* The fencing token: larger for every later holder. */
   std::int64_t token() const { return zkc_held_token(held_.get()); }
   /* ZKC_HELD, ZKC_SUSPECT or ZKC_LOST. */
   std::int32_t state() const { return zkc_held_state(held_.get()); }
-  /* Gives it back and says whether that worked. */
+  /* Releases it; throws if that fails. */
   void release() { check(zkc_release(held_.release())); }
 
  private:
@@ -157,7 +157,7 @@ class Held {
 /* A session. Copies share it. */
 class Client {
  public:
-  /* Opens a session and waits until it stands. */
+  /* Opens a session and waits until it is established. */
   explicit Client(const Options &options) {
     zkc_options_t raw;
     check(zkc_options_init(&raw, sizeof raw));
@@ -177,7 +177,7 @@ class Client {
     raw.kerberos_principal = detail::or_null(options.kerberos_principal);
     if (options.watcher) {
       raw.watcher = detail::told;
-      /* It belongs to the library from here on, which drops it also when opening fails. */
+      /* The library owns it from here on, and drops it even if opening fails. */
       raw.user_data = new Watcher(options.watcher);
       raw.drop = detail::drop_watcher;
     }
@@ -187,7 +187,7 @@ class Client {
     client_ = std::shared_ptr<zkc_client_t>(client, [](zkc_client_t *it) { zkc_close(it); });
   }
 
-  /* The C handle, for what this layer does not have. */
+  /* The C handle, for calls that this layer does not wrap. */
   zkc_client_t *get() const noexcept { return client_.get(); }
   std::int32_t state() const { return zkc_state(get()); }
   /* Ends the session for all copies. */
@@ -207,7 +207,7 @@ class Client {
       return zkc_delete(get(), path.c_str(), version, how, out);
     });
   }
-  /* The stat, or nothing when the znode is not there. */
+  /* The stat, or nothing when the znode does not exist. */
   std::optional<zkc_stat_t> exists(const std::string &path, Watcher watcher = {}) {
     try {
       return run([&](const zkc_call_t *how, zkc_result_t **out) {
@@ -242,7 +242,7 @@ class Client {
       return zkc_sync(get(), path.c_str(), how, out);
     });
   }
-  /* Leaves a watch that stays: ZKC_WATCH_PERSISTENT or ZKC_WATCH_RECURSIVE. */
+  /* Sets a persistent watch: ZKC_WATCH_PERSISTENT or ZKC_WATCH_RECURSIVE. */
   void watch(const std::string &path, std::int32_t mode, Watcher watcher) {
     run([&](const zkc_call_t *how, zkc_result_t **out) {
           return zkc_add_watch(get(), path.c_str(), mode, how, out);
@@ -281,14 +281,14 @@ class Client {
     });
   }
 
-  /* A lock; nothing when the time was over (no time given: waits for as long as it takes). */
+  /* Waits for a lock. Returns nothing on timeout; without a time it waits for ever. */
   std::optional<Held> lock(const std::string &path,
                            std::optional<std::chrono::milliseconds> wait = std::nullopt) {
     return hold([&](zkc_held_t **out) {
       return zkc_lock(get(), path.c_str(), detail::wait_ms(wait), out);
     });
   }
-  /* The leadership, likewise. */
+  /* Waits for the leadership, in the same way. */
   std::optional<Held> elect(const std::string &path, std::string_view name,
                             std::optional<std::chrono::milliseconds> wait = std::nullopt) {
     return hold([&](zkc_held_t **out) {
@@ -333,7 +333,7 @@ class Client {
     std::future<Result> future = promise->get_future();
     how.completion = detail::fulfil;
     how.drop = detail::drop_promise;
-    /* It belongs to the library from here on, which drops it also when it refuses the call. */
+    /* The library owns it from here on, and drops it even if it refuses the call. */
     how.user_data = promise.release();
     zkc_result_t *refusal = nullptr;
     const std::int32_t code = call(&how, &refusal);
@@ -343,7 +343,7 @@ class Client {
     return refused.get_future();
   }
 
-  /* The error of a call that gave `code`, with the words of its result; frees the result. */
+  /* The error of a call that returned `code`, with the message of its result; frees the result. */
   static Error error_of(std::int32_t code, zkc_result_t *raw) {
     if (raw == nullptr) return Error(code, zkc_strerror(code));
     std::unique_ptr<zkc_result_t, void (*)(zkc_result_t *)> owned(raw, zkc_result_free);

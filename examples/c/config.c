@@ -1,4 +1,4 @@
-/* A configuration that is always at hand: a cache of a subtree, told of every change.
+/* A configuration in memory: a cache of a subtree, with a callback for every change.
  *
  *   cc config.c $(pkg-config --cflags --libs zkclient) && ./a.out localhost:2181
  */

@@ -28,7 +28,7 @@ int main(int argc, char **argv) {
            (long long)zkc_result_number(leader));
     zkc_result_free(leader);
   }
-  /* While it leads, it looks now and then whether it still does. */
+  /* The leader checks periodically that it still leads. */
   if (leadership != NULL) {
     if (zkc_held_state(leadership) != ZKC_HELD) printf("not any more\n");
     zkc_release(leadership);

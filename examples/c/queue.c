@@ -1,4 +1,4 @@
-/* A queue: items are claimed, worked on and done; what a dead worker had claimed goes to another.
+/* A queue: items are claimed, worked on and done; the items of a dead worker go to another.
  *
  *   cc queue.c $(pkg-config --cflags --libs zkclient) && ./a.out localhost:2181
  */
@@ -29,7 +29,7 @@ int main(int argc, char **argv) {
     const char *data = zkc_claim_data(claim, &length);
     printf("working on %.*s, token %lld\n", (int)length, data,
            (long long)zkc_claim_token(claim));
-    /* ZKC_NO_NODE: the session had ended, and somebody else has the item. */
+    /* ZKC_NO_NODE: the session had ended, and another worker has the item. */
     code = zkc_claim_done(claim);
   }
   zkc_close(client);

@@ -1,4 +1,4 @@
-/* A service registry: each instance is an ephemeral znode, and whoever looks is told of changes.
+/* A service registry: each instance is an ephemeral znode, and a watcher sees the changes.
  *
  *   cc registry.c $(pkg-config --cflags --libs zkclient) && ./a.out localhost:2181 10.0.0.7:80
  */
@@ -31,7 +31,7 @@ int main(int argc, char **argv) {
   if (code == ZKC_NODE_EXISTS) code = ZKC_OK;
   if (code == ZKC_OK) code = zkc_children(client, "/examples-services", &call, NULL);
   if (code == ZKC_OK) {
-    /* It is gone when this process is. */
+    /* The znode is deleted when this process ends. */
     code = zkc_create(client, "/examples-services/web-", address, strlen(address), NULL, 0,
                       ZKC_EPHEMERAL_SEQUENTIAL, 0, NULL, NULL);
   }

@@ -1,4 +1,4 @@
-// A configuration watcher: a watch that stays tells of every change below a znode.
+// A configuration watcher: a persistent watch reports every change below a znode.
 //
 //   c++ -std=c++17 config.cpp $(pkg-config --cflags --libs zkclient) && ./a.out localhost:2181
 #include <future>

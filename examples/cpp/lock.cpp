@@ -1,4 +1,4 @@
-// A lock with its fencing token, given back when it goes out of scope.
+// A lock with its fencing token, released when it goes out of scope.
 //
 //   c++ -std=c++17 lock.cpp $(pkg-config --cflags --libs zkclient) && ./a.out localhost:2181
 #include <iostream>

@@ -8,7 +8,7 @@ int main(int argc, char **argv) try {
   zkc::Options options;
   if (argc > 1) options.servers = argv[1];
   options.watcher = [](const zkc::Event &event) {
-    // The instance is listed again by itself when the connection comes back in time.
+    // The instance stays listed if the connection comes back before the session expires.
     if (event.state == ZKC_STATE_EXPIRED) std::cerr << "the session is over\n";
   };
   zkc::Client client(options);

@@ -14,7 +14,7 @@
 extern "C" {
 #endif
 
-/* Bytes: len -1 is null. The bytes are libc's, from malloc. */
+/* Bytes: len -1 is null. The bytes come from malloc. */
 struct buffer {
     int32_t len;
     char *buff;

@@ -2,12 +2,12 @@
  * The interface of Apache's C client, release 3.10, for libzookeeper_mt.so.2 and
  * libzookeeper_st.so.2 of zk-agent. Licence: Apache-2.0.
  *
- * Written anew from the interface: programs made for Apache's header compile with this one and run
- * with either library. Compile with -DTHREADED and link -lzookeeper_mt, or without it and link
- * -lzookeeper_st; what each of them lacks is not declared.
+ * An independent implementation of the interface: programs made for Apache's header compile with
+ * this one and run with either library. Compile with -DTHREADED and link -lzookeeper_mt, or without
+ * it and link -lzookeeper_st; what each of them lacks is not declared.
  *
  * Strings end with NUL and are UTF-8. The library copies every argument before a call returns,
- * unless it is said otherwise. In the mt library all calls may be made from any thread, callbacks
+ * unless noted otherwise. In the mt library all calls may be made from any thread, callbacks
  * included; callbacks of a handle run one at a time, on a thread of the library. In the st library
  * a handle belongs to one thread, and callbacks run inside zookeeper_interest, zookeeper_process
  * and zookeeper_close.
@@ -41,8 +41,8 @@
 enum ZOO_ERRORS {
     ZOK = 0,
 
-    /* Of the system, the connection and the library. -1 to -15 */
-    ZSYSTEMERROR = -1,            /* a call of the system failed; errno says which way */
+    /* Errors of the system, the connection and the library: -1 to -15 */
+    ZSYSTEMERROR = -1,            /* a system call failed; see errno */
     ZRUNTIMEINCONSISTENCY = -2,   /* a reply out of order; in a multi: not tried */
     ZDATAINCONSISTENCY = -3,      /* the server's data contradict themselves */
     ZCONNECTIONLOSS = -4,         /* the connection broke; the request may have been executed */
@@ -51,11 +51,11 @@ enum ZOO_ERRORS {
     ZOPERATIONTIMEOUT = -7,       /* the server was silent for too long */
     ZBADARGUMENTS = -8,           /* an argument is wrong */
     ZINVALIDSTATE = -9,           /* the session has expired or its authentication failed */
-    ZNEWCONFIGNOQUORUM = -13,     /* reconfig: too few of the new servers are in step */
+    ZNEWCONFIGNOQUORUM = -13,     /* reconfig: too few of the new servers are up to date */
     ZRECONFIGINPROGRESS = -14,    /* reconfig: another one is under way */
     ZSSLCONNECTIONERROR = -15,    /* the TLS handshake failed */
 
-    /* Of the server. -100 and below */
+    /* Errors of the server: -100 and below */
     ZAPIERROR = -100,
     ZNONODE = -101,
     ZNOAUTH = -102,               /* the ACL does not allow it */
@@ -82,7 +82,7 @@ enum ZOO_ERRORS {
 extern "C" {
 #endif
 
-/* 0, which has no name, is silence. */
+/* Level 0, which has no name, turns logging off. */
 typedef enum {
     ZOO_LOG_LEVEL_ERROR = 1,
     ZOO_LOG_LEVEL_WARN = 2,
@@ -101,20 +101,20 @@ extern ZOOAPI const int ZOO_PERM_ALL;
 /* Where the ensemble keeps its configuration. */
 #define ZOO_CONFIG_NODE "/zookeeper/config"
 
-/* Flags of zookeeper_init: a read-only server will do; do not log host and user. */
+/* Flags of zookeeper_init: accept a read-only server; do not log host and user. */
 #define ZOO_READONLY 1
 #define ZOO_NO_LOG_CLIENTENV 2
 
-/* Everybody; and whoever a session is authenticated as. */
+/* Every client; and the identities that the session has authenticated as. */
 extern ZOOAPI struct Id ZOO_ANYONE_ID_UNSAFE;
 extern ZOOAPI struct Id ZOO_AUTH_IDS;
 
-/* Ready-made ACLs: all to all, reading to all, all to whoever creates. */
+/* Predefined ACLs: full access for all, read access for all, full access for the creator. */
 extern ZOOAPI struct ACL_vector ZOO_OPEN_ACL_UNSAFE;
 extern ZOOAPI struct ACL_vector ZOO_READ_ACL_UNSAFE;
 extern ZOOAPI struct ACL_vector ZOO_CREATOR_ALL_ACL;
 
-/* What zookeeper_interest asks for and zookeeper_process is told. */
+/* The events that zookeeper_interest returns and zookeeper_process takes. */
 extern ZOOAPI const int ZOOKEEPER_WRITE;
 extern ZOOAPI const int ZOOKEEPER_READ;
 
@@ -128,7 +128,7 @@ extern ZOOAPI const int ZOO_PERSISTENT_WITH_TTL;
 extern ZOOAPI const int ZOO_PERSISTENT_SEQUENTIAL_WITH_TTL;
 extern ZOOAPI const int ZOO_SEQUENCE;
 
-/* States of a handle. Below 0: for ever. 0, which has no name: between two connections. */
+/* States of a handle. States below 0 are final. 0, which has no name: between two connections. */
 extern ZOOAPI const int ZOO_EXPIRED_SESSION_STATE;
 extern ZOOAPI const int ZOO_AUTH_FAILED_STATE;
 extern ZOOAPI const int ZOO_CONNECTING_STATE;
@@ -145,7 +145,7 @@ extern ZOOAPI const int ZOO_CHILD_EVENT;
 extern ZOOAPI const int ZOO_SESSION_EVENT;
 extern ZOOAPI const int ZOO_NOTWATCHING_EVENT;
 
-/* A session and what keeps it alive. Made by zookeeper_init, ended by zookeeper_close. */
+/* A session with its connection. Created by zookeeper_init, freed by zookeeper_close. */
 typedef struct _zhandle zhandle_t;
 
 /* Names of the files for TLS, as zookeeper_init_ssl's argument lists them. */
@@ -167,7 +167,7 @@ typedef struct _zsock {
 #endif
 } zsock_t;
 
-/* What takes a session over. passwd is 16 bytes, not text. */
+/* The data needed to resume a session. passwd is 16 bytes, not text. */
 typedef struct {
     int64_t client_id;
     char passwd[16];
@@ -209,7 +209,7 @@ typedef struct zoo_op {
 } zoo_op_t;
 
 /*
- * What became of one operation of a multi: err, and for a create value (the path buffer of its op,
+ * The result of one operation of a multi: err, and for a create value (the path buffer of its op,
  * valuelen its size), for a set stat (that of its op). NULL where the multi failed.
  */
 typedef struct zoo_op_result {
@@ -233,22 +233,22 @@ ZOOAPI void zoo_set_op_init(zoo_op_t *op, const char *path, const char *buffer, 
 ZOOAPI void zoo_check_op_init(zoo_op_t *op, const char *path, int version);
 
 /*
- * Told of an event: type and state as above, the path of the znode, or "" for an event of the
- * session. path is valid during the call. A watch fires once; events of the session leave it.
+ * Callback for an event: type and state as above, the path of the znode, or "" for an event of the
+ * session. path is valid during the call. A watch fires once; session events do not remove it.
  */
 typedef void (*watcher_fn)(zhandle_t *zh, int type, int state, const char *path, void *watcherCtx);
 
-/* Told of a line of the log, without its end. May be called from any thread. */
+/* Callback for a log line, without a line break. May be called from any thread. */
 typedef void (*log_callback_fn)(const char *message);
 
 /* ---- Handles ------------------------------------------------------------------------------- */
 
 /*
- * Makes a handle and returns at once; fn is told when it is connected. host is
- * "host:port[,host:port...][/chroot]"; recv_timeout the session timeout to ask for, in ms;
- * clientid a session to take over, or NULL; context what watchers are given, see zoo_set_context;
- * flags 0 or a sum of ZOO_READONLY and ZOO_NO_LOG_CLIENTENV. Returns NULL and sets errno on
- * failure: EINVAL for host, ENOENT when none of the names is known, ENOMEM, EAGAIN, EMFILE.
+ * Creates a handle and returns at once; fn is called when it is connected. host is
+ * "host:port[,host:port...][/chroot]"; recv_timeout the session timeout to ask for, in ms; clientid
+ * a session to resume, or NULL; context the argument for watchers, see zoo_set_context; flags 0 or
+ * a sum of ZOO_READONLY and ZOO_NO_LOG_CLIENTENV. Returns NULL and sets errno on failure: EINVAL
+ * for host, ENOENT when none of the names resolves, ENOMEM, EAGAIN, EMFILE.
  */
 ZOOAPI zhandle_t *zookeeper_init(const char *host, watcher_fn fn, int recv_timeout,
                                  const clientid_t *clientid, void *context, int flags);
@@ -275,8 +275,9 @@ ZOOAPI void close_zsock(zsock_t *zsock);
 
 #ifdef HAVE_CYRUS_SASL_H
 /*
- * SASL. mechlist names DIGEST-MD5 or GSSAPI; service is "zookeeper" when it is NULL; host, for GSSAPI,
- * is the server's name when it is NULL. callbacks are called by zookeeper_init_sasl and not later.
+ * SASL. mechlist names DIGEST-MD5 or GSSAPI; service is "zookeeper" when it is NULL; host is for
+ * GSSAPI and defaults to the server's name. callbacks are called by zookeeper_init_sasl and not
+ * later.
  */
 typedef struct zoo_sasl_params {
     const char *service;
@@ -308,29 +309,29 @@ ZOOAPI sasl_callback_t *zoo_sasl_make_password_callbacks(const char *user, const
 ZOOAPI const char *zoo_version_str(void);
 
 /*
- * Ends the session and releases the handle. Completions that are due are called with ZCLOSING
- * first. From a callback of the handle it returns at once, and the handle ends behind the callback;
- * from elsewhere it waits for a callback that runs.
+ * Ends the session and releases the handle. Pending completions are called with ZCLOSING first.
+ * From a callback of the handle it returns at once, and the handle ends after the callback; from
+ * elsewhere it waits for a running callback.
  */
 ZOOAPI int zookeeper_close(zhandle_t *zh);
 
 /*
- * A new list of servers, without chroot. The handle moves to one of them when its own is not among
- * them, or by chance when that spreads clients evenly. ZBADARGUMENTS leaves the old list.
+ * Sets a new list of servers, without chroot. The handle moves to one of them when its own is not
+ * among them, or at random when that spreads clients evenly. ZBADARGUMENTS leaves the old list.
  */
 ZOOAPI int zoo_set_servers(zhandle_t *zh, const char *hosts);
 
-/* The least time between two resolutions of the names, in ms; 0: as needed; -1: never. */
+/* The minimum time between two resolutions of the names, in ms; 0: as needed; -1: never. */
 ZOOAPI int zoo_set_servers_resolution_delay(zhandle_t *zh, int delay_ms);
 
-/* The next connection goes to the server behind the next one. */
+/* The next connection skips one server of the list. */
 ZOOAPI void zoo_cycle_next_server(zhandle_t *zh);
 
 /* "address:port" of the server in use; valid until this thread asks again. */
 ZOOAPI const char *zoo_get_current_server(zhandle_t *zh);
 
 /*
- * What takes this session over; valid as long as the handle. client_id is 0 before it is
+ * The data needed to resume this session; valid as long as the handle. client_id is 0 before it is
  * connected.
  */
 ZOOAPI const clientid_t *zoo_client_id(zhandle_t *zh);
@@ -339,15 +340,17 @@ ZOOAPI const clientid_t *zoo_client_id(zhandle_t *zh);
 ZOOAPI int zoo_recv_timeout(zhandle_t *zh);
 
 /*
- * What the default watcher is given, for watches set from now on. The library never looks inside.
+ * The context of the default watcher, for watches set from now on. The library never dereferences
+ * it.
  */
 ZOOAPI const void *zoo_get_context(zhandle_t *zh);
 ZOOAPI void zoo_set_context(zhandle_t *zh, void *context);
 
-/* Another default watcher, or none (NULL). Returns the one before. */
+/* Sets the default watcher, or none (NULL). Returns the previous one. */
 ZOOAPI watcher_fn zoo_set_watcher(zhandle_t *zh, watcher_fn newFn);
 
-/* The server's address into addr; NULL unless connected or when *addr_len is too small. */
+/* Writes the server's address to addr. Returns NULL if not connected, or if *addr_len is too
+ * small. */
 ZOOAPI struct sockaddr *zookeeper_get_connected_host(zhandle_t *zh, struct sockaddr *addr,
                                                      socklen_t *addr_len);
 
@@ -359,9 +362,9 @@ ZOOAPI int is_unrecoverable(zhandle_t *zh);
 
 #ifndef THREADED
 /*
- * The event loop of the st library. zookeeper_interest says what to wait for: *fd (-1: nothing) and
- * *interest, for at most *tv; zookeeper_process is told what came. Both go on after errors other
- * than ZINVALIDSTATE.
+ * The event loop of the st library. zookeeper_interest returns what to wait for: *fd (-1: nothing)
+ * and *interest, for at most *tv; zookeeper_process takes the events that occurred. Both can be
+ * called again after errors other than ZINVALIDSTATE.
  */
 ZOOAPI int zookeeper_interest(zhandle_t *zh, int *fd, int *interest, struct timeval *tv);
 ZOOAPI int zookeeper_process(zhandle_t *zh, int events);
@@ -370,12 +373,12 @@ ZOOAPI int zookeeper_process(zhandle_t *zh, int events);
 /* ---- Asynchronous calls -------------------------------------------------------------------- */
 
 /*
- * Completions: rc is the result; what comes with it is NULL unless rc is ZOK, valid during the
- * call, and the library's. data is the pointer that was given with the call.
+ * Completions: rc is the result; the other arguments are NULL unless rc is ZOK, are valid during
+ * the call, and belong to the library. data is the pointer that was given with the call.
  */
 typedef void (*void_completion_t)(int rc, const void *data);
 typedef void (*stat_completion_t)(int rc, const struct Stat *stat, const void *data);
-/* value_len is -1 for a znode without data; value has no NUL behind it. */
+/* value_len is -1 for a znode without data; value is not NUL-terminated. */
 typedef void (*data_completion_t)(int rc, const char *value, int value_len,
                                   const struct Stat *stat, const void *data);
 typedef void (*strings_completion_t)(int rc, const struct String_vector *strings,
@@ -391,8 +394,8 @@ typedef void (*acl_completion_t)(int rc, struct ACL_vector *acl, struct Stat *st
 /*
  * Each call returns ZOK when the request is queued, and its completion is called exactly once; or
  * ZBADARGUMENTS, ZINVALIDSTATE, ZMARSHALLINGERROR, and it never is. value NULL with length -1 is no
- * data; version -1 is any version. watch other than 0 leaves the default watcher as a watch, the
- * zoo_aw calls the watcher that is given (NULL: none).
+ * data; version -1 is any version. A watch other than 0 sets a watch for the default watcher; the
+ * zoo_aw* calls take their own watcher (NULL: none).
  */
 ZOOAPI int zoo_acreate(zhandle_t *zh, const char *path, const char *value, int valuelen,
                        const struct ACL_vector *acl, int mode, string_completion_t completion,
@@ -409,7 +412,7 @@ ZOOAPI int zoo_acreate2_ttl(zhandle_t *zh, const char *path, const char *value, 
                             string_stat_completion_t completion, const void *data);
 ZOOAPI int zoo_adelete(zhandle_t *zh, const char *path, int version, void_completion_t completion,
                        const void *data);
-/* The watch is set when there is no such znode, too. */
+/* The watch is set even if the znode does not exist. */
 ZOOAPI int zoo_aexists(zhandle_t *zh, const char *path, int watch, stat_completion_t completion,
                        const void *data);
 ZOOAPI int zoo_awexists(zhandle_t *zh, const char *path, watcher_fn watcher, void *watcherCtx,
@@ -475,11 +478,11 @@ ZOOAPI int zoo_remove_all_watches(zhandle_t *zh, const char *path, ZooWatcherTyp
 /* Text for a result. Never NULL; for a number above 0 that of strerror. */
 ZOOAPI const char *zerror(int c);
 
-/* What is logged, 0 for nothing; and where to (NULL: stderr). */
+/* The log level, 0 for nothing; and the log stream (NULL: stderr). */
 ZOOAPI void zoo_set_debug_level(ZooLogLevel logLevel);
 ZOOAPI void zoo_set_log_stream(FILE *logStream);
 
-/* The log callback of a handle, which goes before the stream. */
+/* The log callback of a handle, which is used instead of the stream. */
 ZOOAPI log_callback_fn zoo_get_log_callback(const zhandle_t *zh);
 ZOOAPI void zoo_set_log_callback(zhandle_t *zh, log_callback_fn callback);
 
@@ -490,9 +493,9 @@ ZOOAPI void zoo_deterministic_conn_order(int yesOrNo);
 /* ---- Calls that wait ----------------------------------------------------------------------- */
 
 /*
- * They return the result, and write to what the caller gave only with ZOK. path_buffer gets the
- * path that was created, cut to path_buffer_len - 1 bytes and a NUL. stat, strings and acl may be
- * NULL. strings is released with deallocate_String_vector, acl with deallocate_ACL_vector.
+ * They return the result, and write to output arguments only on ZOK. path_buffer gets the path that
+ * was created, cut to path_buffer_len - 1 bytes and a NUL. stat, strings and acl may be NULL.
+ * strings is released with deallocate_String_vector, acl with deallocate_ACL_vector.
  */
 ZOOAPI int zoo_create(zhandle_t *zh, const char *path, const char *value, int valuelen,
                       const struct ACL_vector *acl, int mode, char *path_buffer,
@@ -512,7 +515,7 @@ ZOOAPI int zoo_wexists(zhandle_t *zh, const char *path, watcher_fn watcher, void
                        struct Stat *stat);
 /*
  * *buffer_len is the size of buffer, and after ZOK how many bytes were put there, -1 for a znode
- * without data. What does not fit is left out: compare with stat->dataLength.
+ * without data. Longer data is truncated: compare with stat->dataLength.
  */
 ZOOAPI int zoo_get(zhandle_t *zh, const char *path, int watch, char *buffer, int *buffer_len,
                    struct Stat *stat);

@@ -3,8 +3,7 @@
  * Apache-2.0.
  *
  * Of the functions only deallocate_* and allocate_* can be linked, as with Apache's library.
- * Strings and vectors are libc's, from malloc: deallocate_* releases them, or free() piece by
- * piece.
+ * Strings and vectors come from malloc: deallocate_* releases them, or free() piece by piece.
  */
 #ifndef __ZOOKEEPER_JUTE__
 #define __ZOOKEEPER_JUTE__
@@ -15,7 +14,7 @@
 extern "C" {
 #endif
 
-/* What every record comes with. deallocate_ releases what it holds, not itself. */
+/* The functions of every record. deallocate_ frees its members, not the record itself. */
 #define ZOO_JUTE_RECORD(name) \
     int serialize_##name(struct oarchive *out, const char *tag, struct name *v); \
     int deserialize_##name(struct iarchive *in, const char *tag, struct name *v); \

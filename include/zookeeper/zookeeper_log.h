@@ -8,7 +8,7 @@
 extern "C" {
 #endif
 
-/* What is logged, 0 for nothing; zoo_set_debug_level changes it. */
+/* The log level, 0 for nothing; zoo_set_debug_level changes it. */
 extern ZOOAPI ZooLogLevel logLevel;
 
 /* Where the lines of a handle go: its callback, or NULL for the stream of the process. */

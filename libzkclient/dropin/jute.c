@@ -1,8 +1,8 @@
 /*
  * Memory of the public records: allocate_* and deallocate_*.
  *
- * In C because the records are: one definition, in the header, is what programs and these functions
- * are compiled with. Everything is libc's malloc; nothing here knows a connection.
+ * In C, so that programs and these functions are compiled with the same definition of the records,
+ * that of the header. All memory comes from malloc.
  */
 #include <stdlib.h>
 

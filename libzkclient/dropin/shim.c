@@ -1,9 +1,9 @@
 /*
- * What the drop-in cannot say in Rust: a variadic function, the public data objects, and whether
- * this is the library with threads (ZKD_THREADED is 1) or the one without (0).
+ * The parts of the drop-in that Rust cannot express: a variadic function, the public data objects,
+ * and whether this is the library with threads (ZKD_THREADED is 1) or the one without (0).
  *
  * The data objects are copied into the executables of programs (COPY relocations), so their sizes
- * are part of the ABI. Nothing here knows a connection; what is decided is decided in Rust.
+ * are part of the ABI. All logic is in Rust.
  */
 #define _GNU_SOURCE
 #include <endian.h>
@@ -29,7 +29,7 @@ INT(ZOO_CONNECTING_STATE, 1)
 INT(ZOO_ASSOCIATING_STATE, 2)
 INT(ZOO_CONNECTED_STATE, 3)
 INT(ZOO_READONLY_STATE, 5)
-/* In no header, and exported all the same. */
+/* In no header, but exported by Apache's library. */
 extern const int ZOO_SSL_CONNECTING_STATE;
 INT(ZOO_SSL_CONNECTING_STATE, 7)
 INT(ZOO_NOTCONNECTED_STATE, 999)
@@ -144,7 +144,8 @@ void zoo_create_op_init(zoo_op_t *op, const char *path, const char *value, int v
     create_op(op, type, path, value, valuelen, acl, mode, path_buffer, path_buffer_len);
 }
 
-/* In no header, and exported all the same; zoo_multi answers such an op with ZUNIMPLEMENTED. */
+/* In no header, but exported by Apache's library; zoo_multi answers such an op with
+ * ZUNIMPLEMENTED. */
 void zoo_create2_op_init(zoo_op_t *op, const char *path, const char *value, int valuelen,
                          const struct ACL_vector *acl, int mode, char *path_buffer,
                          int path_buffer_len);

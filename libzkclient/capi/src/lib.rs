@@ -1,4 +1,4 @@
-//! The C API as a static library: everything stands in `zkclient::ffi`; `cargo xtask capi` links it.
+//! The C API as a static library: the code is in `zkclient::ffi`; `cargo xtask capi` links it.
 #![forbid(unsafe_code)]
 
 pub use zkclient::ffi;
