@@ -68,7 +68,7 @@ fn without_a_file_it_is_a_server_on_loopback() {
     assert_eq!(settings.limits.connections_per_ip_max, 0);
 }
 
-/// A line behind `BASE`, and what is said about it.
+/// A line after `BASE`, and its refusal.
 const REFUSED: &[(&str, &str)] = &[
     ("tickTime=abc", "zoo.cfg:3: tickTime=abc: not a whole number; give digits only"),
     ("tickTime=0", "zoo.cfg:3: tickTime=0: out of range; give a number from 1 to 107374182"),
@@ -256,8 +256,8 @@ fn a_dynamic_file_is_read() {
     assert!(refusal.contains(":2: clientPort=1: unexpected key in a dynamic file"), "{refusal}");
 }
 
-/// Goal: a secret of the service manager wins over the one in the file, which is told; without one the
-/// file's holds.
+/// Goal: a secret of the service manager wins over the one in the file, with a warning; without one
+/// the file's is used.
 #[test]
 fn a_credential_wins_over_the_file() {
     const KEY: &str = "DigestAuthenticationProvider.superDigest";
@@ -304,7 +304,7 @@ fn what_is_printed_can_be_read() {
     assert_eq!(again.to_string(), settings.to_string());
 }
 
-/// Goal: docs/SETTINGS.md says of every key what `keys` says.
+/// Goal: docs/SETTINGS.md agrees with `keys` on every key.
 #[test]
 fn the_page_names_every_key() {
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/SETTINGS.md");

@@ -73,7 +73,7 @@ fn turn(sealed: &mut Sealed, from: &mut Line, to: &mut Line, buffer: &mut [u8]) 
     count
 }
 
-/// A handshake, and the time that the server had with it.
+/// A handshake, and the time that the server spent on it.
 fn connect(client: &Client, server: &Server, buffer: &mut [u8]) -> (Sealed, Sealed, Duration) {
     let (mut up, mut down) = (Line::default(), Line::default());
     let mut client = client.open("localhost").expect("a host name");
@@ -95,7 +95,7 @@ fn resident_bytes() -> usize {
     text.split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0) * 4096
 }
 
-/// Requests that come in turns of so many, each answered, in nanoseconds for one.
+/// Nanoseconds for one request and its answer, with `per_turn` requests in each turn.
 fn requests(client: &mut Sealed, server: &mut Sealed, per_turn: u32, buffer: &mut [u8]) -> f64 {
     let (mut up, mut down) = (Line::default(), Line::default());
     let answers = vec![7; 100 * per_turn as usize];

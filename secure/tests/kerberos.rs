@@ -1,8 +1,8 @@
 //! Both sides of GSSAPI with a realm of their own.
 //!
 //! Goal: a client with a ticket gets the id of its principal, and each usual fault of a set-up is
-//! explained. Method: a KDC on loopback whose files stand in a folder of its own. The Kerberos
-//! library takes the place of its configuration from the environment, which must be set before a
+//! explained. Method: a KDC on loopback whose files are in a folder of its own. The Kerberos
+//! library takes the path of its configuration from the environment, which must be set before a
 //! process has threads: the test starts itself once more, with this environment.
 
 mod realm;

@@ -11,7 +11,7 @@ use zk_secure::store::{self, KeyError, StoreError};
 
 const PASSWORD: &str = "secret";
 
-/// A folder that goes when the test ends.
+/// A folder that is removed when the test ends.
 struct Folder(PathBuf);
 
 impl Folder {

@@ -1,7 +1,7 @@
 //! TLS between a client and a server over a line in memory, which cuts and delays bytes as a
 //! network may.
 //!
-//! Certificates are made for each test. Chance comes from a seed that a failure names.
+//! Certificates are made for each test. Randomness comes from a seed that a failure names.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
@@ -41,7 +41,7 @@ impl Line {
         Line { bytes: VecDeque::new(), has_ended: false, cut, seed: seed * 2 + 1 }
     }
 
-    /// How many of so many bytes pass now.
+    /// How many of `length` bytes pass now.
     fn portion(&mut self, length: usize) -> io::Result<usize> {
         self.seed ^= self.seed << 13;
         self.seed ^= self.seed >> 7;
@@ -328,7 +328,7 @@ fn sessions_are_resumed_until_the_settings_change() {
     }
 }
 
-/// Goal: nobody stays welcome by resuming sessions after the certificate has expired.
+/// Goal: a client cannot keep resuming sessions after its certificate has expired.
 #[test]
 fn an_expired_certificate_ends_resumption() {
     let ca = Issuing::new("Test CA");
@@ -391,7 +391,7 @@ fn revoked_certificates_are_refused() {
 }
 
 /// Goal: a certificate that is its own CA, as `openssl req -x509` makes it, works for both ends
-/// when it stands in the trust store, while its dates and its name are right.
+/// when it is in the trust store, while its dates and its name are right.
 #[test]
 fn a_certificate_that_is_its_own_ca_is_accepted_when_trusted() {
     let own_ca = |year| {
@@ -428,8 +428,8 @@ fn a_certificate_that_is_its_own_ca_is_accepted_when_trusted() {
     }
 }
 
-/// Goal: a client accepts the names and addresses of the certificate only, unless it is told
-/// otherwise.
+/// Goal: a client accepts the names and addresses of the certificate only, unless that check is
+/// turned off.
 #[test]
 fn the_name_that_was_dialled_must_fit() {
     let ca = Issuing::new("Test CA");
@@ -476,7 +476,7 @@ fn answer(settings: &Settings, greeting: &[u8]) -> (Vec<u8>, io::Error) {
     (down.bytes.into(), error)
 }
 
-/// Goal: what is no TLS, too old or damaged is refused with the right alert, and named.
+/// Goal: a hello that is not TLS, too old or damaged is refused with the right alert and reason.
 #[test]
 fn greetings_that_do_not_fit_are_refused() {
     let ca = Issuing::new("Test CA");

@@ -1,10 +1,10 @@
 //! The C library as C programs see it.
 //!
-//! Goal: header and library do what they say to any C99, C++11 and C++17 compiler, and a program
-//! that uses them in any wrong way gets a code and neither crashes nor leaks.
-//! Method: the library is built as it is installed; the programs of `tests/c/capi` are compiled
-//! against it and run plain, under valgrind and with AddressSanitizer, against real servers and
-//! against one that says anything. The examples are built and run as their readers would.
+//! Goal: header and library work as documented with any C99, C++11 and C++17 compiler, and a
+//! program that uses them in any wrong way gets a code and neither crashes nor leaks. Method: the
+//! library is built as it is installed; the programs of `tests/c/capi` are compiled against it and
+//! run plain, under valgrind and with AddressSanitizer, against real servers and against one that
+//! sends garbage. The examples are built and run as their readers would.
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -25,7 +25,7 @@ fn connect(server: &Server) -> Client {
 /// A watcher, and where its events come out.
 fn watcher() -> (Watcher, Receiver<WatchEvent>) {
     let (send, events) = std::sync::mpsc::channel();
-    // Whoever no longer listens wants no events.
+    // The receiver may be gone.
     (Watcher::new(move |event| drop(send.send(event.clone()))), events)
 }
 
@@ -240,7 +240,7 @@ fn an_expired_session_is_made_anew_with_its_watches() {
     client.create("/e", b"", Mode::Ephemeral).unwrap();
     let (kept, told) = watcher();
     client.watch("/", AddWatchMode::PersistentRecursive, kept).unwrap();
-    // Somebody else goes on with the session and ends it, as often as that is too slow.
+    // Another client resumes the session and closes it; repeated if that was too slow.
     let identity = client.identity();
     let old = ConnectResponse {
         protocol_version: 0,
@@ -307,7 +307,7 @@ fn callbacks_may_call_and_close_but_not_wait() {
     }
 }
 
-/// Goal: each of many calls of many threads is answered once, to the one who asked.
+/// Goal: each of many calls of many threads is answered once, to its own caller.
 #[test]
 fn many_threads_share_a_session() {
     let Some(server) = fixture::server() else { return };

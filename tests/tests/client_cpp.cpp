@@ -108,7 +108,7 @@ static void holding(zkc::Client &client, zkc::Client &other) {
 
 static int dropped = 0;
 
-// A C program that forgets where the handle is to go still gets its data dropped.
+// A C program that passes NULL for the handle's address still gets its data dropped.
 static void no_place_for_the_handle(const std::string &servers) {
   zkc_options_t raw;
   zkc::check(zkc_options_init(&raw, sizeof raw));

@@ -1,4 +1,4 @@
-//! What a migration finds beside `zoo.cfg`, and never loses in silence.
+//! A migration never silently loses the settings next to `zoo.cfg`.
 //!
 //! Goal: options of Java, the list of members and passwords: each is taken over, or stops the
 //! migration with its place, and no password is shown.

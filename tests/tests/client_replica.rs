@@ -1,10 +1,9 @@
 //! Sessions of the client library against a replica, byte by byte, without a socket or a clock.
 //!
-//! Goal: whatever happens to the connections, each request is told its end once and truly, no watch
-//! is lost, and the same seed gives the same run.
-//! Method: chance decides which bytes travel in which pieces, when connections are refused, cut and
-//! silent, when time passes and when the log is durable; then everything is let through, and what
-//! the clients were told is held against what the tree holds.
+//! Goal: whatever happens to the connections, each request completes once and correctly, no watch
+//! is lost, and the same seed gives the same run. Method: a seed decides which bytes travel in
+//! which pieces, when connections are refused, cut and silent, when time passes and when the log is
+//! durable; then everything is let through, and the clients' results are compared with the tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +39,7 @@ struct Book {
     not_created: BTreeSet<u64>,
     /// Newest number that was acknowledged.
     acknowledged: u64,
-    /// Watches that stand: register and the version that was read.
+    /// Active watches: register and the version that was read.
     watched: BTreeMap<(u64, usize), i32>,
     listed: Option<Vec<String>>,
     replies: usize,
@@ -218,7 +217,7 @@ impl World {
                     let conn = self.next_conn % 50;
                     self.next_conn += 1;
                     if self.driver.open.contains(&conn) {
-                        // A connection of before is not buried yet.
+                        // An earlier connection is not cleaned up yet.
                         self.clients[at].session.on_disconnected(self.now_ms);
                         self.book(at, &[]);
                         continue;
@@ -294,7 +293,7 @@ impl World {
         }
     }
 
-    /// Lets everything through until nobody waits for anything.
+    /// Lets everything through until no request is outstanding.
     fn heal(&mut self) {
         self.healthy = true;
         for _ in 0..2_000 {
@@ -319,7 +318,7 @@ impl World {
     }
 }
 
-/// A log that keeps up, without burying connections.
+/// A log that keeps up, without cleaning up connections.
 trait SettleLog {
     fn settle_log(&mut self);
 }
@@ -392,7 +391,7 @@ impl Book {
     }
 }
 
-/// A run: what was told, and how often what happened.
+/// A run: the clients' results, and how often each kind of event happened.
 fn run(seed: u64) -> (Vec<(usize, String)>, [usize; 4]) {
     let mut world = World::new(seed);
     world.driver.connect(90, 0);
@@ -442,7 +441,7 @@ fn run(seed: u64) -> (Vec<(usize, String)>, [usize; 4]) {
         }
     }
     for at in 0..world.clients.len() {
-        // An error says that the session is over already.
+        // An error means that the session is over already.
         let _ = world.clients[at].session.close(world.now_ms, 1_000, Some(0));
         world.book(at, &[]);
     }

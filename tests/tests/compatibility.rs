@@ -1,5 +1,5 @@
-//! `docs/COMPATIBILITY.md` says what is there: every row of the checklist names tests that exist, and
-//! the table of differences is the one that is tested.
+//! `docs/COMPATIBILITY.md` is accurate: every row of the checklist names tests that exist, and the
+//! table of differences is the one that is tested.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -62,7 +62,7 @@ fn rows(page: &str) -> Vec<(String, String)> {
 fn every_row_is_shown_or_comes_later() {
     let (page, tests) = (page(), tests());
     let rows = rows(&page);
-    // Groups A to L and O of the checklist have so many rows.
+    // The number of rows in groups A to L and O of the checklist.
     assert_eq!(rows.len(), 229);
     for (number, shown) in &rows {
         if let Some(why) = shown.strip_prefix("later: ") {

@@ -297,7 +297,7 @@ fn misuse_is_answered() {
     run(command.env("LD_LIBRARY_PATH", ours()).env("RUST_BACKTRACE", "0"), "misuse in valgrind");
 }
 
-/// A process that is short of descriptors or threads is told so, and goes on when it has some.
+/// A process that is short of descriptors or threads gets an error, and continues when it has some.
 #[test]
 fn limits_of_the_process_are_errors() {
     let Some(server) = ready(Threads::Mt) else { return };
@@ -488,7 +488,7 @@ fn cli(program: &Path, libraries: &Path, server: &Server) -> Vec<String> {
         .spawn()
         .expect("Debian's program runs");
     let mut words = child.stdin.take().expect("it is a pipe");
-    // It reads on while it waits for answers; each line is to come behind the one before.
+    // It reads on while it waits for answers; each line must come after the one before.
     for line in ["create /cli", "set /cli data", "get /cli", "ls /", "delete /cli"] {
         std::thread::sleep(Duration::from_millis(400));
         writeln!(words, "{line}").expect("it reads");
@@ -532,8 +532,8 @@ fn apaches_command_line_without_threads_runs_on_ours() {
     assert_eq!(ours, apache);
 }
 
-/// It creates, writes, reads and deletes children in rounds, for ever; one round is enough. What
-/// it says of that goes through the log of the library.
+/// It creates, writes, reads and deletes children in rounds, for ever; one round is enough. Its
+/// output goes through the log of the library.
 #[test]
 fn debians_load_generator_runs_on_ours() {
     let Some(server) = ready(Threads::Mt) else { return };

@@ -1,6 +1,7 @@
-//! SASL between servers: it is introduced without a stop, with Apache's servers too, and strangers are refused.
+//! SASL between servers: it is introduced without downtime, with Apache's servers too, and
+//! strangers are refused.
 //!
-//! What each packet is answered with stands beside the code (`agent/src/net/peers/exchange.rs`).
+//! The answer to each packet is tested beside the code (`agent/src/net/peers/exchange.rs`).
 
 #[path = "../../secure/tests/realm/mod.rs"]
 #[allow(dead_code, reason = "other tests need more of it")]
@@ -38,10 +39,9 @@ fn jaas(password: &str) -> String {
     )
 }
 
-/// Goal: an ensemble gets SASL while clients write, and nothing is lost. With SASL each kind of server leads
-/// and follows.
-/// Method: each switch on all servers before the next; at the end the notes of the clients are held against
-/// the logs. With TLS the exchange runs inside it.
+/// Goal: an ensemble gets SASL while clients write, and nothing is lost. With SASL each kind of
+/// server leads and follows. Method: each switch on all servers before the next; at the end the
+/// clients' records are compared with the logs. With TLS the exchange runs inside it.
 fn introduce(name: &str, kinds: &[Kind], has_tls: bool) {
     let folder = Scratch::new(name);
     let ca = Authority::new(folder.path(), "ca");

@@ -1,4 +1,5 @@
-//! TLS between servers: ours and Apache's together, introduced without a stop, and who is kept out.
+//! TLS between servers: ours and Apache's together, introduced without downtime, and strangers are
+//! refused.
 //!
 //! Each server has an address of its own on loopback, because certificates name hosts.
 
@@ -53,10 +54,9 @@ impl Secured {
     }
 }
 
-/// Goal: an ensemble gets TLS and loses it again while clients write, and nothing is lost. With TLS each
-/// kind of server leads and follows.
-/// Method: each row of the table on all servers before the next; at the end the notes of the clients are
-/// held against the logs.
+/// Goal: an ensemble gets TLS and loses it again while clients write, and nothing is lost. With TLS
+/// each kind of server leads and follows. Method: each row of the table on all servers before the
+/// next; at the end the clients' records are compared with the logs.
 fn introduce(name: &str, kinds: &[Kind]) {
     let Some(mut secured) = Secured::start(name, kinds, ROWS[0]) else { return };
     let servers = &mut secured.servers;

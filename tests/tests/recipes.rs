@@ -33,7 +33,7 @@ fn until(what: &str, mut happened: impl FnMut() -> bool) {
     }
 }
 
-/// Goal: at most one of many holds the lock, tokens only grow, and everybody gets it.
+/// Goal: at most one of many holds the lock, tokens only grow, and every client gets it.
 #[test]
 fn one_holds_the_lock() {
     let Some(server) = fixture::server() else { return };
@@ -293,12 +293,13 @@ fn a_cache_follows_its_subtree() {
     server.kill();
     until("the loss is noticed", || !cache.is_current());
     server.restart();
-    // Whichever of the two is first to be back: the change may fall before the cache is.
+    // Either client may reconnect first, so the change may come before the cache is back.
     until("the writer is back", || writer.delete("/c/a", -1).is_ok());
     assert!(cache.wait_ready(LIMIT).unwrap());
     until("what went is gone", || cache.get("/c/a").is_none());
     assert_eq!(cache.paths(), ["/c", "/c/b", "/c/b/deep"]);
-    // The listener is told behind the change itself, which may come before or after the second reading.
+    // The listener is called after the change itself, which may come before or after the second
+    // reading.
     let mut events = Vec::new();
     until("both readings and the removal are told", || {
         events.extend(told.try_iter());

@@ -27,7 +27,7 @@ fn golden(text: &str, encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     wanted
 }
 
-/// Each beginning of a record is none.
+/// No proper prefix of a record decodes.
 fn all_of_it<T>(bytes: &[u8], decode: impl Fn(&mut Reader<'_>) -> zk_wire::jute::Result<T>) {
     for count in 0..bytes.len() {
         assert!(decode(&mut Reader::new(&bytes[..count])).is_err(), "{count} bytes are enough");

@@ -1,4 +1,4 @@
-//! A realm of Kerberos for tests: a KDC on loopback whose files stand in a folder of its own.
+//! A realm of Kerberos for tests: a KDC on loopback whose files are in a folder of its own.
 
 use std::ffi::OsStr;
 use std::fs;

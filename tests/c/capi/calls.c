@@ -1,4 +1,4 @@
-/* Every call once, blocking, and what its result says. */
+/* Every call once, blocking, and its result. */
 #define _POSIX_C_SOURCE 200809L
 #include "common.h"
 

@@ -1,4 +1,4 @@
-/* What the C tests share: a check that says where, and the address of the server. */
+/* What the C tests share: a check that prints its line, and the address of the server. */
 #ifndef COMMON_H
 #define COMMON_H
 

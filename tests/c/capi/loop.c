@@ -45,7 +45,7 @@ int main(int argc, char **argv) {
   int64_t wait_ms = 0;
   OK(zkc_open(&options, &client));
   OK(zkc_fd(client, &fd));
-  CODE(ZKC_API_ERROR, zkc_sync(client, "/", NULL, NULL)); /* nobody would turn the loop */
+  CODE(ZKC_API_ERROR, zkc_sync(client, "/", NULL, NULL)); /* it would block the loop */
   zkc_call_t call;
   OK(zkc_call_init(&call, sizeof call));
   call.completion = done;

@@ -1,4 +1,4 @@
-/* Every pointer NULL, every number that means nothing, every handle that is closed: a code each. */
+/* NULL pointers, invalid numbers and closed handles: each gives an error code. */
 #include "common.h"
 
 #include <stdint.h>
@@ -28,7 +28,7 @@ static void line(int32_t level, const char *part, const char *text, void *data) 
   __atomic_add_fetch(&lines, 1, __ATOMIC_SEQ_CST);
 }
 
-/* Who hears the log, and that it says something of what fails. */
+/* The log callback gets a line for a failure. */
 static void logs(void) {
   zkc_client_t *client = NULL;
   zkc_options_t o = options_for("a:0");
@@ -106,7 +106,7 @@ static void unusable(zkc_client_t *client, int want) {
   CHECK(zkc_state(client) == ZKC_STATE_CLOSED && zkc_outstanding(client) == 0);
 }
 
-/* Accessors and ends of things that are not there. */
+/* Accessors and destructors with NULL. */
 static void nothing(void) {
   size_t length = 7;
   zkc_acl_t acl;
@@ -212,7 +212,7 @@ static void arguments(zkc_client_t *client) {
   op.path = "/a";
   CODE(ZKC_BAD_ARGUMENTS, zkc_multi(client, &op, 1, NULL, NULL));
   CODE(ZKC_BAD_ARGUMENTS, zkc_add_auth(client, NULL, "x", 1, NULL, NULL));
-  CODE(ZKC_BAD_ARGUMENTS, zkc_add_watch(client, "/", 0, NULL, NULL)); /* nobody to tell */
+  CODE(ZKC_BAD_ARGUMENTS, zkc_add_watch(client, "/", 0, NULL, NULL)); /* no watcher */
   CODE(ZKC_BAD_ARGUMENTS, zkc_remove_watches(client, "/", 9, NULL, NULL));
   CODE(ZKC_BAD_ARGUMENTS, zkc_check_watches(client, "/", 0, NULL, NULL));
   CODE(ZKC_BAD_ARGUMENTS, zkc_set_servers(client, NULL));
@@ -228,7 +228,7 @@ static void arguments(zkc_client_t *client) {
   CODE(ZKC_NOTHING, zkc_cancel(client, 123456));
   OK(zkc_session(client, NULL, NULL, NULL));
 
-  /* What a call takes it drops, also when it fails; and it calls nobody then. */
+  /* A call that fails still drops its user data, and calls no callback. */
   OK(zkc_call_init(&call, sizeof call));
   call.completion = done;
   call.drop = drop;
@@ -237,7 +237,7 @@ static void arguments(zkc_client_t *client) {
   dropped = called = 0;
   CODE(ZKC_BAD_ARGUMENTS, zkc_get(client, "bad", &call, NULL));
   CODE(ZKC_BAD_ARGUMENTS, zkc_get(NULL, "/", &call, NULL));
-  CODE(ZKC_BAD_ARGUMENTS, zkc_delete(client, "/a", -1, &call, NULL)); /* leaves no watch */
+  CODE(ZKC_BAD_ARGUMENTS, zkc_delete(client, "/a", -1, &call, NULL)); /* sets no watch */
   CODE(ZKC_BAD_ARGUMENTS, zkc_add_auth(client, "digest", "x", 1, &call, NULL));
   CHECK(dropped == 8 && called == 0);
   call.size = 1;

@@ -61,7 +61,7 @@ static inline void step(void) {
     pthread_mutex_unlock(&lock);
 }
 
-/* Waits until so many steps have happened since the last wait; ends the program after 20 s. */
+/* Waits until `count` steps have happened since the last wait; ends the program after 20 s. */
 static inline void await(int count) {
     struct timespec until;
 

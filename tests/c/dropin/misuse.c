@@ -113,7 +113,7 @@ static void watches(void) {
     await(1);
 }
 
-/* Whatever is pending when a handle is closed is told, each completion once. */
+/* Each completion that is pending when a handle is closed is called once. */
 static void pending_at_close(const char *server) {
     enum { COUNT = 500 };
 

@@ -1,7 +1,7 @@
 /*
- * One session on several servers: moving when the list changes, and reading from a server that has no
- * leader. argv[1] says which, argv[2..4] are three servers. Where the test must do something in
- * between, it is told by a line that begins with "ready" and answers with one.
+ * One session on several servers: moving when the list changes, and reading from a server that has
+ * no leader. argv[1] says which, argv[2..4] are three servers. Where the test must do something in
+ * between, this program prints a line that begins with "ready" and waits for a line.
  */
 #include "common.h"
 
@@ -95,7 +95,8 @@ static void reading(void) {
     await(1);
     until(ZOO_READONLY_STATE);
     say("at %d", place());
-    /* C evaluates arguments in any order, so the call that sets the length stands alone. */
+    /* C evaluates arguments in any order, so the call that sets the length is a statement of its
+     * own. */
     int code = zoo_get(zh, "/seen", 0, buffer, &length, &stat);
     say("get: %d \"%.*s\"", code, code == ZOK ? length : 0, buffer);
     say("set: %d", zoo_set(zh, "/seen", "x", 1, -1));
@@ -103,7 +104,7 @@ static void reading(void) {
     say("delete: %d", zoo_delete(zh, "/seen", -1));
     say("unrecoverable: %d", is_unrecoverable(zh));
     go_on("start the others");
-    /* It looks for a server that writes, leaves this one, and is told of both. */
+    /* It finds a writable server and moves there; the watcher gets both state changes. */
     await(2);
     until(ZOO_CONNECTED_STATE);
     say("set: %d", zoo_set(zh, "/seen", "x", 1, -1));

@@ -1,7 +1,7 @@
 /*
  * The life of a session in the library with threads: what is lost, expired and closed, and in which
- * order that is told. argv[1] is the port of a server on loopback; a proxy in this program cuts the
- * connection.
+ * order that is reported. argv[1] is the port of a server on loopback; a proxy in this program cuts
+ * the connection.
  */
 #include "common.h"
 

@@ -52,7 +52,7 @@ static void closing(int rc, const struct Stat *stat, const void *data) {
     done++;
 }
 
-/* Turns the handle until so many callbacks were called. */
+/* Drives the handle until `count` callbacks were called. */
 static void turn(int count) {
     for (int rounds = 0; done < count; rounds++) {
         fd_set reads, writes;
