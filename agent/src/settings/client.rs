@@ -23,7 +23,6 @@ struct Keys {
     address: &'static str,
 }
 
-/// Where clients connect.
 #[derive(Clone, Debug)]
 pub struct ClientPorts {
     /// The main port: the one without TLS, if there is one. The wildcard address if `unanswered` is

@@ -185,12 +185,10 @@ fn file_beside(file: Option<&Path>, path: &str) -> PathBuf {
     places.into_iter().find(|path| path.exists()).unwrap_or_else(|| parent.join(path))
 }
 
-/// Where the settings and the data are.
 #[derive(Clone, Copy, Debug)]
 pub struct Locations<'a> {
     /// The config file, if there is one.
     pub file: Option<&'a Path>,
-    /// The data directory.
     pub data_dir: &'a Path,
 }
 

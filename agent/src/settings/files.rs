@@ -9,7 +9,6 @@ use crate::settings::properties::{Entry, parse_properties};
 /// A larger file cannot be a config file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// A refusal of a file as a whole.
 fn refuse_file(path: &Path, what: &str, reason: String, remedy: &str) -> Refusal {
     let (given, remedy) = (what.to_owned(), remedy.to_owned());
     Refusal { origin: Origin::WholeFile(path.to_owned()), given, reason, remedy, may_pass: false }
@@ -29,7 +28,6 @@ pub fn without_mark(bytes: &[u8]) -> Result<&[u8], &'static str> {
     }
 }
 
-/// The remedy for UTF-16.
 pub const SAVE_AS_UTF8: &str = "save it as UTF-8";
 
 /// Parses a file into entries; `what` names the file in a refusal.

@@ -42,9 +42,7 @@ pub struct Refusal {
     pub origin: Origin,
     /// The key and its value as given, `key=value`; only the key when it is missing.
     pub given: String,
-    /// What is wrong with it.
     pub reason: String,
-    /// What to do.
     pub remedy: String,
     /// The error may go away without a change of the settings, such as a name that does not resolve
     /// yet.
@@ -64,9 +62,7 @@ impl std::error::Error for Refusal {}
 pub struct Warning {
     /// Where the value was given.
     pub origin: Origin,
-    /// The key.
     pub key: String,
-    /// The message.
     pub text: String,
 }
 
@@ -117,7 +113,6 @@ impl Values {
         }
     }
 
-    /// Whether a key is given.
     pub fn has(&self, key: &str) -> bool {
         self.given.contains_key(key)
     }

@@ -5,11 +5,8 @@
 /// How a value is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueType {
-    /// Anything.
     Text,
-    /// A whole number.
     Int,
-    /// A decimal number.
     Decimal,
     /// `true` or `false` in any case; anything else is refused, as Apache does.
     Flag,
@@ -28,14 +25,11 @@ pub enum Support {
     Later(&'static str),
 }
 
-/// A key.
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
     /// Its name in the file; the Java property is `zookeeper.` and this name, or just this name.
     pub name: &'static str,
-    /// How its value is written.
     pub value_type: ValueType,
-    /// What this server does with it.
     pub support: Support,
 }
 

@@ -24,7 +24,6 @@ const INTS: RangeInclusive<i64> = i64::MIN..=INT_MAX;
 /// Minimum time without a leader before read-only clients are served, in ms.
 const READ_ONLY_AFTER_MS: i64 = 2000;
 
-/// Where settings come from.
 #[derive(Clone, Debug, Default)]
 pub struct Source {
     /// The file; none for a standalone server on loopback.

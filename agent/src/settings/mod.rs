@@ -77,13 +77,11 @@ pub struct Settings {
     pub throttle: ThrottleSettings,
     /// Which four-letter words are answered.
     pub whitelist: Whitelist,
-    /// How much to log.
     pub log_level: log::LevelFilter,
     /// How to reach and be reached by the other servers; `None` for a standalone server.
     pub peers: Option<PeerSettings>,
     /// The core's configuration. `seed` is still 0: it does not come from a file.
     pub core: Config,
-    /// Warnings for the operator.
     pub warnings: Vec<Warning>,
 }
 
@@ -105,7 +103,6 @@ pub struct EnsembleSettings {
     pub core: EnsembleConfig,
     /// For the connections to other servers.
     pub peers: PeerSettings,
-    /// This server's line.
     pub line: ServerLine,
 }
 

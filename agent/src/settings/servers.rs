@@ -16,14 +16,12 @@ pub type HostPort = (String, u16);
 /// A file may name several addresses of a server, and its port for clients with TLS.
 const RULES: Rules = Rules { standalone: false, several_addresses: true, secure_clients: true };
 
-/// One server's line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerLine {
     /// Its addresses and role.
     pub member: Member,
     /// Where its clients connect, if the line has that; an empty host is any.
     pub client: Option<HostPort>,
-    /// The line as given.
     pub given: String,
     /// Where the line was given.
     pub origin: Origin,
@@ -48,7 +46,6 @@ impl ServerLine {
     }
 }
 
-/// The list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServerList {
     /// Each server by its id.

@@ -17,10 +17,8 @@ use crate::settings::{credentials, files};
 /// Longest password in a file, in bytes.
 const PASSWORD_BYTES_MAX: u64 = 64 << 10;
 
-/// One store.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoreFile {
-    /// Where it is.
     pub path: PathBuf,
     password: Password,
 }
@@ -50,9 +48,7 @@ pub struct Stores {
     pub trust: Option<StoreFile>,
     /// Revoked certificates.
     pub revoked: Option<PathBuf>,
-    /// The versions of TLS.
     pub protocols: Protocols,
-    /// The cipher suites.
     pub ciphers: Ciphers,
     /// Whether the connecting side must present a certificate.
     pub clients: ClientCertificates,
@@ -78,7 +74,6 @@ pub struct Opened {
     pub tls: Tls,
     /// Our own certificate.
     pub own: Option<Facts>,
-    /// Warnings about the files.
     pub warnings: Vec<String>,
 }
 

@@ -4,7 +4,6 @@ use std::fmt;
 
 macro_rules! words {
     ($($name:ident $text:literal $what:literal,)*) => {
-        /// A four-letter word.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Word {
             $(#[doc = $what] $name,)*
@@ -16,7 +15,6 @@ macro_rules! words {
             /// All words that can be enabled.
             pub const ALL: &[Word] = &[$(Word::$name,)*];
 
-            /// The four letters.
             pub fn text(self) -> &'static str {
                 match self {
                     $(Word::$name => $text,)*
