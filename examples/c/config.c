@@ -6,7 +6,7 @@
 #include <string.h>
 #include <zkclient.h>
 
-static void told(int32_t kind, const char *path, void *data) {
+static void on_change(int32_t kind, const char *path, void *data) {
   (void)data;
   if (kind == ZKC_EVENT_CHANGED) printf("changed: %s\n", path);
   if (kind == ZKC_EVENT_DELETED) printf("gone: %s\n", path);
@@ -33,7 +33,7 @@ int main(int argc, char **argv) {
   }
   if ((code = put(client, "/examples-config", "")) == ZKC_OK &&
       (code = put(client, "/examples-config/color", "blue")) == ZKC_OK &&
-      (code = zkc_cache_open(client, "/examples-config", told, NULL, NULL, &cache)) == ZKC_OK &&
+      (code = zkc_cache_open(client, "/examples-config", on_change, NULL, NULL, &cache)) == ZKC_OK &&
       (code = zkc_cache_wait(cache, 10000)) == ZKC_OK &&
       (code = zkc_cache_get(cache, "/examples-config/color", &color)) == ZKC_OK) {
     size_t length;
