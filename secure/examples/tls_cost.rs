@@ -1,7 +1,7 @@
 //! What TLS costs: handshakes, idle connections, and requests of 40 bytes with answers of 100.
 //!
-//! `cargo run --release -p zk-secure --example tls_cost`. Both ends run in one thread over vectors,
-//! so that the figures hold no system calls. Times are the server's alone.
+//! `cargo run --profile dist -p zk-secure --example tls_cost`. Both ends run in one thread over
+//! vectors, so that the figures include no system calls. Times are the server's alone.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};

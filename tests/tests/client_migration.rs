@@ -119,11 +119,12 @@ fn passwords_are_not_shown() {
 /// The script that changes a member in place.
 fn script(config: &Path, options: &str) -> Output {
     Command::new("bash")
-        .arg(root().join("migration/migrate.sh"))
+        .arg(root().join("packaging/migrate.sh"))
         .arg("to-zk-agent")
         .arg(config)
         .envs([("STOP", "false"), ("START", "false"), ("OPTIONS", options)])
         .env("MEMBERS", free_address().to_string())
+        .env("ZKCTL", built("zkctl").unwrap())
         .env("ZK_AGENT", built("zk-agent").unwrap())
         .output()
         .unwrap()
