@@ -15,12 +15,12 @@
 #   writer_ends               until here
 #   writes_are_there ZNODE    fails unless each host has all of them, and nobody waited too long
 #
-#   BINARIES   folder of zkctl for the client (target/release)
+#   BINARIES   folder of zkctl for the client (target/dist)
 #   GAP_MS     longest wait between two answers (10000)
 #   ANSIBLE_SPENT=1  says what each task took
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 target=$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")
-zkctl=$(realpath -m "${BINARIES:-$target/release}")/zkctl
+zkctl=$(realpath -m "${BINARIES:-$target/dist}")/zkctl
 name=$(basename "$0" .sh)
 work=$(mktemp -d)
 export HOSTS_DIR=$work/docker

@@ -6,12 +6,12 @@
 # have TLS, and the same data.
 # Method: packed twice from the same binaries; started by docker-compose; a write is answered before
 # and after SIGKILL of the leader, and through a rolling restart that asks safe-to-stop.
-#   BINARIES   folder of zk-agent and zkctl (target/release)
+#   BINARIES   folder of zk-agent and zkctl (target/dist)
 # Needs root and Debian's packages docker.io and docker-compose, which it installs.
 set -euo pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
 target=$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")
-binaries=${BINARIES:-$target/release}
+binaries=${BINARIES:-$target/dist}
 work=$(mktemp -d)
 export HOSTS_DIR=$work/docker HOSTS_CACHE=$work
 . "$top/tests/systemd/hosts.sh"

@@ -6,11 +6,11 @@
 # is whole again when the member is back.
 # Method: `zkctl demo`, three servers on this machine; a client creates a znode after the other through
 # all of them, and the longest wait between two answers around each event is the measure.
-#   BINARIES   folder of zk-agent and zkctl (target/release)
+#   BINARIES   folder of zk-agent and zkctl (target/dist)
 #   ROUNDS     how often each (5)      GAP_MS   longest wait that is accepted (5000)
 set -euo pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
-binaries=${BINARIES:-$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")/release}
+binaries=${BINARIES:-$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")/dist}
 zkctl=$binaries/zkctl rounds=${ROUNDS:-5}
 fail() { echo "drill: FAILED: $*" >&2; exit 1; }
 [ -x "$zkctl" ] && [ -x "$binaries/zk-agent" ] || fail "no zkctl and zk-agent in $binaries; set BINARIES"

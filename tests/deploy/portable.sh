@@ -6,13 +6,13 @@
 # serves, is backed up, is replaced by the next image without refusing anybody, and leaves its data behind.
 # Method: packed twice; attached as a file through a loop device by portablectl in a container with systemd
 # as PID 1; the host's /etc/hosts names the address it listens on; a client connects all the time.
-#   BINARIES   folder of zk-agent and zkctl (that of ZK_AGENT_BIN, or target/release)
+#   BINARIES   folder of zk-agent and zkctl (that of ZK_AGENT_BIN, or target/dist)
 # Needs root and loop devices; installs what else it needs. HOSTS_* as in tests/systemd/hosts.sh.
 set -euo pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
 . "$top/tests/packages/checks.sh"
 . "$top/tests/systemd/hosts.sh"
-binaries=${BINARIES:-$(dirname "${ZK_AGENT_BIN:-$packages_target/release/zk-agent}")}
+binaries=${BINARIES:-$(dirname "${ZK_AGENT_BIN:-$packages_target/dist/zk-agent}")}
 began=$SECONDS
 work=$(mktemp -d)
 image=$work/1/zk-agent_0.1.0.raw

@@ -5,14 +5,14 @@
 # is what is meant (not root, read-only, no capability), podman finds it healthy, systemd is told its status,
 # and data outlive stops, crashes and containers.
 # Method: Debian trixie, because bookworm's podman is too old for its keys; podman 5 in a container of dockerd.
-#   BINARIES   folder of zk-agent and zkctl (that of ZK_AGENT_BIN, or target/release)
+#   BINARIES   folder of zk-agent and zkctl (that of ZK_AGENT_BIN, or target/dist)
 # Needs root and cargo; installs what else it needs. HOSTS_* as in tests/systemd/hosts.sh.
 set -euo pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
 HOSTS_SUITE=trixie
 . "$top/tests/packages/checks.sh"
 . "$top/tests/systemd/hosts.sh"
-binaries=${BINARIES:-$(dirname "${ZK_AGENT_BIN:-$packages_target/release/zk-agent}")}
+binaries=${BINARIES:-$(dirname "${ZK_AGENT_BIN:-$packages_target/dist/zk-agent}")}
 unit=/etc/containers/systemd/zk-agent.container
 began=$SECONDS
 work=$(mktemp -d)

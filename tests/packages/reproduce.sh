@@ -28,7 +28,7 @@ ZK_AGENT_COMMIT=$(git -C "$packages_top" rev-parse HEAD)
 SOURCE_DATE_EPOCH=$(git -C "$packages_top" log -1 --format=%ct)
 (cd "$packages_top" && cargo build --quiet -p xtask &&
     { compgen -G "$packages_target/packages/deb/*.deb" || cargo xtask deb --out "$packages_target/packages/deb"; }) > /dev/null
-export CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16
+export CARGO_PROFILE_DIST_LTO=off CARGO_PROFILE_DIST_OPT_LEVEL=1 CARGO_PROFILE_DIST_CODEGEN_UNITS=16
 first() { # first KIND: from here, into a folder of its own
     (cd "$packages_top" && CARGO_TARGET_DIR="$scratch/first-target" ZK_AGENT_COMMIT="$ZK_AGENT_COMMIT" \
         SOURCE_DATE_EPOCH="$SOURCE_DATE_EPOCH" "$packages_target/debug/xtask" "$1" --out "$scratch/first/$1")

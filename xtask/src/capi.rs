@@ -73,7 +73,7 @@ pub fn run(
     let arguments: Vec<String> = arguments.collect();
     let mut build = Build {
         out: target.join("capi"),
-        profile: "release".to_owned(),
+        profile: library::DIST.to_owned(),
         prefix: String::new(),
         libdir: "lib".to_owned(),
         debug: false,

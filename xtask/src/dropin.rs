@@ -17,7 +17,7 @@ pub fn run(
 ) -> Result<(), String> {
     let arguments: Vec<String> = arguments.collect();
     let mut out = target.join("dropin");
-    let mut profile = "release".to_owned();
+    let mut profile = library::DIST.to_owned();
     let mut words = arguments.iter();
     while let Some(word) = words.next() {
         let value = words.next().ok_or_else(|| format!("{word} needs a value"))?;

@@ -12,6 +12,9 @@ use std::process::Command;
 /// Where the sources of the workspace and of its crates seem to stand, for debuggers.
 const SOURCES: &str = "/usr/src/zk-agent";
 
+/// The profile of everything that is packaged or measured.
+pub const DIST: &str = "dist";
+
 /// Cargo, as whoever called us has it.
 pub fn cargo() -> OsString {
     std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into())
@@ -32,7 +35,7 @@ pub fn build(
     for name in crates {
         command.args(["-p", name]);
     }
-    if profile == "release" {
+    if matches!(profile, DIST | "release") {
         command.arg("--frozen").env("CARGO_ENCODED_RUSTFLAGS", flags(root, target)?);
         command.env("CFLAGS", c_flags(target)?);
     }

@@ -42,7 +42,7 @@ Makes include/zkclient.h from libzkclient/src/ffi, or says whether it is stale.
 
 usage: cargo xtask release
 
-Builds zk-agent and zkctl for release as they are packaged: without a path of this machine in them.
+Builds zk-agent and zkctl into target/dist as they are packaged: with LTO, and without paths of this machine.
 
 usage: cargo xtask deb [--out DIR] [--version VERSION]
 
@@ -172,14 +172,14 @@ fn bench(bench: &Bench, root: &Path) -> Result<(), String> {
         let place = yardstick.display();
         return Err(format!("{place} holds no matrix.sh; set ZK_BENCH to the yardstick's folder"));
     }
-    release(root, &target(root))?;
+    let built = release(root, &target(root))?;
     folder(bench.out.parent().ok_or("--out needs a file in a folder")?)?;
     write(&bench.out, "")?;
     run(Command::new("bash")
         .arg(yardstick.join("matrix.sh"))
         .args([bench.out.as_os_str()])
         .args([&bench.rounds, &bench.seconds])
-        .env("OURS", target(root).join("release/zk-agent"))
+        .env("OURS", built.join("zk-agent"))
         .env("CONFIGS", &bench.configs)
         .env("SUBSET", "")
         .env("MODES_FULL", &bench.rows))?;
@@ -189,7 +189,7 @@ fn bench(bench: &Bench, root: &Path) -> Result<(), String> {
 /// The binaries as they are packaged. Named together wherever they are built, so that they are built
 /// once.
 fn release(root: &Path, target: &Path) -> Result<PathBuf, String> {
-    library::build(root, target, "release", &["zk-agent", "zkctl"])
+    library::build(root, target, library::DIST, &["zk-agent", "zkctl"])
 }
 
 fn sim(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), String> {
@@ -205,13 +205,12 @@ fn sim(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), S
 }
 
 fn faults(arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), String> {
-    let target = target(root);
-    release(root, &target)?;
+    let built = release(root, &target(root))?;
     run(Command::new("python3")
         .arg(root.join("tests/faults/sweep.py"))
         .arg("--all")
         .args(arguments)
-        .env("ZK_AGENT_BIN", target.join("release/zk-agent")))
+        .env("ZK_AGENT_BIN", built.join("zk-agent")))
 }
 
 /// Znodes of an ensemble in a long run, at most: its three servers share the machine.
@@ -224,7 +223,7 @@ fn soak(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), 
     };
     let (seconds, znodes) = (number("SECONDS", 3600)?, number("ZNODES", 1_000_000)?);
     let target = target(root);
-    release(root, &target)?;
+    let built = release(root, &target)?;
     run(Command::new(library::cargo())
         .args(["build", "--quiet", "-p", "zk-tests", "--bin", "zk-soak"])
         .current_dir(root))?;
@@ -233,7 +232,7 @@ fn soak(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), 
             .args(["--servers", servers])
             .args(["--seconds", &(seconds / 2).to_string()])
             .args(["--znodes", &znodes.to_string()])
-            .env("ZK_AGENT_BIN", target.join("release/zk-agent")))?;
+            .env("ZK_AGENT_BIN", built.join("zk-agent")))?;
     }
     Ok(())
 }

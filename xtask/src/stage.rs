@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::library::DIST;
 use crate::{capi, dropin};
 
 /// Where a distribution has things.
@@ -28,7 +29,7 @@ pub fn make(layout: &Layout, out: &Path, root: &Path, target: &Path) -> Result<(
     let bin = crate::release(root, target)?;
     let c_library = capi::Build {
         out: out.join("usr"),
-        profile: "release".to_owned(),
+        profile: DIST.to_owned(),
         prefix: "/usr".to_owned(),
         libdir: layout.libdir.clone(),
         debug: true,
@@ -79,7 +80,7 @@ impl Stage<'_> {
 
     fn drop_in(&self, target: &Path) -> Result<(), String> {
         let linked = target.join("xtask/packaged-dropin");
-        dropin::make(&linked, "release", true, self.root, target)?;
+        dropin::make(&linked, DIST, true, self.root, target)?;
         let folder = format!("usr/{}/zkclient-compat", self.layout.libdir);
         for name in ["libzookeeper_mt.so.2", "libzookeeper_st.so.2"] {
             let file = format!("{name}.0.0");
