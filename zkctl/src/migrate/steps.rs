@@ -113,9 +113,10 @@ fn compare(before: Option<&Told>, after: &Told) -> Result<()> {
     if before.znodes == after.znodes {
         return Ok(());
     }
+    let [before, after] = [before.znodes, after.znodes]
+        .map(|count| count.map_or_else(|| "unknown".to_owned(), |count| count.to_string()));
     let what = format!(
-        "migrate: there were {:?} znodes and are {:?}; both sides have their data still",
-        before.znodes, after.znodes
+        "migrate: the znode count was {before} and is now {after}; both servers still have their data"
     );
     Err(Failure::new(exit::FAILED, what))
 }
@@ -354,4 +355,19 @@ fn give_back(ctx: &Context<'_>, source: &Source, args: &Back, undo: &mut Undo) -
     let owner = std::fs::metadata(&source.data).map_err(|error| of_file(&source.data, &error))?;
     say(ctx, &format!("gives the data to user {}", owner.uid()));
     give(&fresh, &source.data)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn different_counts_are_reported_as_numbers() {
+        let told = |znodes| Told { mode: "standalone".to_owned(), znodes };
+        assert_eq!(compare(Some(&told(Some(7))), &told(Some(7))), Ok(()));
+        let failure = compare(Some(&told(Some(7))), &told(Some(5))).unwrap_err();
+        assert!(failure.what.contains("was 7 and is now 5;"), "{failure}");
+        let failure = compare(Some(&told(Some(7))), &told(None)).unwrap_err();
+        assert!(failure.what.contains("was 7 and is now unknown;"), "{failure}");
+    }
 }
