@@ -322,13 +322,15 @@ fn give_back(ctx: &Context<'_>, source: &Source, args: &Back, undo: &mut Undo) -
     let mut export = Command::new(agent()?);
     export.arg("export").arg("--config").arg(&ours.to);
     export.args(args.extended_types.then_some("--extended-types")).arg(&work.0);
-    let exported = export.output();
-    let exported =
-        exported.map_err(|error| Failure::new(exit::FAILED, format!("export: {error}")))?;
-    if !exported.status.success() {
-        let why = String::from_utf8_lossy(&exported.stderr).trim().to_owned();
-        return Err(Failure::new(exit::FAILED, format!("export: {why}")));
+    let exported = host::run(&mut export)?;
+    if exported.code != 0 {
+        return Err(Failure::new(exit::FAILED, format!("export: {}", exported.error)));
     }
+    // Warnings about uncommitted txns and TTLs are printed in every output format.
+    if !exported.error.is_empty() {
+        eprintln!("{}", exported.error);
+    }
+    say(ctx, exported.out.trim_end());
     for folder in [&source.data, &source.log] {
         let place = folder.join("version-2");
         if let Some(moved) = aside(&place, &stamp)? {
