@@ -1,12 +1,14 @@
 //! The steps of a migration, in the order in which each can be undone until the next server serves.
 
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use super::args::{Back, Ours};
+use super::files;
 use super::plan::Plan;
-use super::{Back, Ours, Source, Told, Work, files};
+use super::source::{Source, Told};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::connect;
@@ -21,6 +23,28 @@ const STOP_APACHE: &str = "systemctl stop zookeeper && systemctl disable --quiet
 const START_APACHE: &str = "systemctl start zookeeper && systemctl enable --quiet zookeeper";
 const STOP_OURS: &str = "systemctl disable --now --quiet zk-agent.service; systemctl stop zk-agent.socket 2> /dev/null; true";
 const START_OURS: &str = "systemctl enable --now --quiet zk-agent.service";
+
+/// A folder of our own that goes again.
+pub struct Work(pub PathBuf);
+
+impl Work {
+    pub fn new() -> Result<Work> {
+        let path = std::env::temp_dir().join(format!("zkctl-migrate-{}", std::process::id()));
+        // Nobody may have laid it there for us, and the settings in it may have passwords.
+        std::fs::DirBuilder::new()
+            .mode(0o700)
+            .create(&path)
+            .map_err(|error| of_file(&path, &error))?;
+        Ok(Work(path))
+    }
+}
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        // What stays is in the folder for temporary files.
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
 
 /// The file beside our settings that says where they came from, for the way back.
 fn origin_file(to: &Path) -> PathBuf {
