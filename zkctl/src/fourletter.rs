@@ -117,6 +117,12 @@ pub fn fields(text: &str) -> BTreeMap<String, String> {
         .collect()
 }
 
+/// The newest zxid in the fields of `srvr`.
+pub fn zxid(fields: &BTreeMap<String, String>) -> Option<i64> {
+    let digits = fields.get("Zxid")?.strip_prefix("0x")?;
+    u64::from_str_radix(digits, 16).ok().map(|zxid| zxid as i64)
+}
+
 /// A full disk in words for people.
 pub const DISK_IS_FULL: &str = "the disk is full: writes and new sessions are refused";
 

@@ -14,7 +14,7 @@ use crate::cluster::{CONFIG, parse_config};
 use crate::conn::{Conn, Target, addresses};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
-use crate::fourletter::{Answer, ask, fields};
+use crate::fourletter::{Answer, ask, fields, zxid};
 use crate::places::Places;
 use crate::quorum::is_quorum;
 
@@ -87,12 +87,10 @@ fn said(answer: Answer) -> Said {
         Answer::Unreached(why) => return Said::Not(format!("not reached: {why}")),
     };
     let fields = fields(&text);
-    let zxid = fields.get("Zxid").and_then(|text| text.strip_prefix("0x"));
-    let zxid = zxid.and_then(|text| u64::from_str_radix(text, 16).ok());
-    match (fields.get("Mode"), zxid) {
+    match (fields.get("Mode"), zxid(&fields)) {
         (Some(mode), Some(zxid)) if mode != "read-only" => Said::Serves {
             mode: mode.clone(),
-            zxid: zxid as i64,
+            zxid,
             remark: crate::health::certificate_remark(&fields),
         },
         (Some(mode), _) => Said::Not(format!("is {mode}")),
@@ -102,7 +100,7 @@ fn said(answer: Answer) -> Said {
 
 /// Whether a server that tells `zxid` has what was there at `goal`. One that has been brought up in
 /// an epoch without txns goes on telling the zxid before it.
-fn has(zxid: i64, goal: i64) -> bool {
+pub fn has(zxid: i64, goal: i64) -> bool {
     zxid >= goal || goal & 0xffff_ffff == 0
 }
 

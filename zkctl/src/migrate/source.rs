@@ -9,7 +9,7 @@ use super::running::Running;
 use super::scripts::Scripts;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
-use crate::fourletter::{Answer, ask, ask_plain, fields};
+use crate::fourletter::{Answer, ask, ask_plain, fields, zxid};
 use crate::host::{self, of_file};
 
 /// What Debian's init script reads besides the folder of settings.
@@ -17,10 +17,10 @@ const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
 
 /// The scripts beside zoo.cfg that set options of the Java machine, in the order in which they run:
 /// that of Debian's package, then those of Apache's bin/zkEnv.sh.
-const SCRIPTS: [&str; 3] = ["environment", "zookeeper-env.sh", "java.env"];
+pub const SCRIPTS: [&str; 3] = ["environment", "zookeeper-env.sh", "java.env"];
 
 /// How long one answer may take.
-const ANSWER: Duration = Duration::from_secs(3);
+pub const ANSWER: Duration = Duration::from_secs(3);
 
 /// Apache's server as it was found.
 pub struct Source {
@@ -62,6 +62,17 @@ fn scripts_of(folder: &Path) -> Result<Scripts> {
 pub struct Told {
     pub mode: String,
     pub znodes: Option<u64>,
+    pub zxid: Option<i64>,
+}
+
+impl Told {
+    /// Parses the answer to `srvr`; `None` if the server does not serve.
+    pub fn parse(answer: Answer) -> Option<Told> {
+        let Answer::Text(text) = answer else { return None };
+        let fields = fields(&text);
+        let znodes = fields.get("Node count").and_then(|count| count.parse().ok());
+        Some(Told { mode: fields.get("Mode")?.clone(), znodes, zxid: zxid(&fields) })
+    }
 }
 
 impl Source {
@@ -119,10 +130,7 @@ impl Source {
     /// What the server at this address tells of itself, Apache's or ours.
     pub fn told(&self) -> Option<Told> {
         let ask = if self.tls_alone { ask } else { ask_plain };
-        let Answer::Text(text) = ask(&self.address, "srvr", ANSWER) else { return None };
-        let fields = fields(&text);
-        let znodes = fields.get("Node count").and_then(|count| count.parse().ok());
-        Some(Told { mode: fields.get("Mode")?.clone(), znodes })
+        Told::parse(ask(&self.address, "srvr", ANSWER))
     }
 
     /// Whether the next server can be asked if it serves: without an answer all would be undone.

@@ -29,7 +29,10 @@ pub struct Work(pub PathBuf);
 
 impl Work {
     pub fn new() -> Result<Work> {
-        let path = std::env::temp_dir().join(format!("zkctl-migrate-{}", std::process::id()));
+        Work::at(std::env::temp_dir().join(format!("zkctl-migrate-{}", std::process::id())))
+    }
+
+    fn at(path: PathBuf) -> Result<Work> {
         // Nobody may have laid it there for us, and the settings in it may have passwords.
         std::fs::DirBuilder::new()
             .mode(0o700)
@@ -73,25 +76,27 @@ fn shell(command: &str) -> Result<()> {
 }
 
 /// The date for names of what is moved aside.
-fn stamp() -> String {
+pub fn stamp() -> String {
     let time = jiff::Timestamp::now().to_string();
     time.chars().filter(char::is_ascii_digit).take(14).collect()
 }
 
-fn say(ctx: &Context<'_>, what: &str) {
+pub fn say(ctx: &Context<'_>, what: &str) {
     if !ctx.printer.json() {
         eprintln!("zkctl: {what}");
     }
 }
 
 /// Moves what is there out of the way, within its folder. Nothing is removed.
-fn aside(path: &Path, stamp: &str) -> Result<Option<PathBuf>> {
+pub fn move_aside(ctx: &Context<'_>, path: &Path, stamp: &str, undo: &mut Undo) -> Result<()> {
     if !path.exists() {
-        return Ok(None);
+        return Ok(());
     }
     let to = with_suffix(path, &format!(".{stamp}"));
     std::fs::rename(path, &to).map_err(|error| of_file(path, &error))?;
-    Ok(Some(to))
+    say(ctx, &format!("moved {} to {}", path.display(), to.display()));
+    undo.rename(to, path.to_owned());
+    Ok(())
 }
 
 /// Copies folders, by reference where the filesystem can.
@@ -110,8 +115,8 @@ fn give(tree: &Path, like: &Path) -> Result<()> {
     must(Command::new("chown").args(["-R", "-h", "--reference"]).arg(like).arg(tree)).map(|_| ())
 }
 
-fn wait_closed(address: &str) -> Result<()> {
-    match wait_for(LIMIT, || connect(address, Duration::from_secs(1)).is_err()) {
+pub fn wait_closed(address: &str, limit: Duration) -> Result<()> {
+    match wait_for(limit, || connect(address, Duration::from_secs(1)).is_err()) {
         true => Ok(()),
         false => Err(Failure::new(exit::TIMEOUT, format!("{address}: it does not stop"))),
     }
@@ -147,7 +152,7 @@ fn compare(before: Option<&Told>, after: &Told) -> Result<()> {
 
 /// What has been changed so far, newest last, as what undoes it.
 #[derive(Default)]
-struct Undo(Vec<Box<dyn FnOnce() -> Result<()>>>);
+pub struct Undo(Vec<Box<dyn FnOnce() -> Result<()>>>);
 
 impl Undo {
     fn with(&mut self, step: impl FnOnce() -> Result<()> + 'static) {
@@ -219,23 +224,16 @@ fn prepare(
         undo.with(|| shell(START_APACHE));
     }
     shell(ours.stop.as_deref().unwrap_or(STOP_APACHE))?;
-    wait_closed(&source.address)?;
+    wait_closed(&source.address, LIMIT)?;
     host::folder(data)?;
     for name in ["version-2", "zk-agent", "myid"] {
-        let place = data.join(name);
-        if let Some(moved) = aside(&place, &stamp)? {
-            say(ctx, &format!("moved {} to {}", place.display(), moved.display()));
-            undo.rename(moved, place);
-        }
+        move_aside(ctx, &data.join(name), &stamp, undo)?;
     }
     take_data(ctx, source, data, &stamp, undo)?;
     if let Some(folder) = to.parent() {
         host::folder(folder)?;
     }
-    if let Some(moved) = aside(to, &stamp)? {
-        say(ctx, &format!("moved {} to {}", to.display(), moved.display()));
-        undo.rename(moved, to.clone());
-    }
+    move_aside(ctx, to, &stamp, undo)?;
     if let (Some(path), Some(members)) = (source.dynamic_to(to), &source.found.dynamic) {
         host::write(&path, members)?;
     }
@@ -333,20 +331,36 @@ pub fn back(
 
 fn give_back(ctx: &Context<'_>, source: &Source, args: &Back, undo: &mut Undo) -> Result<()> {
     let ours = &args.ours;
-    let stamp = stamp();
     say(ctx, &format!("stops zk-agent at {}", source.address));
     if ours.stop.is_none() {
         undo.with(|| shell(START_OURS));
     }
     shell(ours.stop.as_deref().unwrap_or(STOP_OURS))?;
-    wait_closed(&source.address)?;
-    // With what is left in it at the end: of a member's export the myid, which Apache's server has.
-    let work = Work(source.data.join(format!("zk-agent-export.{stamp}")));
-    host::folder(&work.0)?;
-    let mut export = Command::new(agent()?);
-    export.arg("export").arg("--config").arg(&ours.to);
-    export.args(args.extended_types.then_some("--extended-types")).arg(&work.0);
-    let exported = host::run(&mut export)?;
+    wait_closed(&source.address, LIMIT)?;
+    let export = export_command(&agent()?, &ours.to, args.extended_types);
+    install_export(ctx, export, &source.data, &source.log, undo)
+}
+
+/// `zk-agent export`, still without its target directory.
+pub fn export_command(agent: &Path, config: &Path, extended_types: bool) -> Command {
+    let mut export = Command::new(agent);
+    export.arg("export").arg("--config").arg(config);
+    export.args(extended_types.then_some("--extended-types"));
+    export
+}
+
+/// Runs the export and puts its files in place of `version-2` in Apache's data and log directories.
+pub fn install_export(
+    ctx: &Context<'_>,
+    mut export: Command,
+    data: &Path,
+    log: &Path,
+    undo: &mut Undo,
+) -> Result<()> {
+    let stamp = stamp();
+    // Removed at the end, with the myid of a member's export: Apache's server has its own.
+    let work = Work::at(data.join(format!("zk-agent-export.{stamp}")))?;
+    let exported = host::run(export.arg(&work.0))?;
     if exported.code != 0 {
         return Err(Failure::new(exit::FAILED, format!("export: {}", exported.error)));
     }
@@ -355,32 +369,31 @@ fn give_back(ctx: &Context<'_>, source: &Source, args: &Back, undo: &mut Undo) -
         eprintln!("{}", exported.error);
     }
     say(ctx, exported.out.trim_end());
-    for folder in [&source.data, &source.log] {
-        let place = folder.join("version-2");
-        if let Some(moved) = aside(&place, &stamp)? {
-            say(ctx, &format!("moved {} to {}", place.display(), moved.display()));
-            undo.rename(moved, place);
-        }
+    for folder in [data, log] {
+        move_aside(ctx, &folder.join("version-2"), &stamp, undo)?;
     }
-    let fresh = source.data.join("version-2");
+    let fresh = data.join("version-2");
     let made = work.0.join("version-2");
     std::fs::rename(&made, &fresh).map_err(|error| of_file(&made, &error))?;
     undo.rename(fresh.clone(), with_suffix(&fresh, &format!(".{stamp}.failed")));
-    if source.log != source.data {
-        let logs = source.log.join("version-2");
+    if log != data {
+        let logs = log.join("version-2");
         host::folder(&logs)?;
-        let entries = std::fs::read_dir(&fresh).map_err(|error| of_file(&fresh, &error))?;
-        for entry in entries.flatten() {
-            if entry.file_name().to_string_lossy().starts_with("log.") {
-                let to = logs.join(entry.file_name());
-                must(Command::new("mv").arg("--").arg(entry.path()).arg(&to))?;
-            }
+        for file in log_files(&fresh).map_err(|error| of_file(&fresh, &error))? {
+            must(Command::new("mv").arg("--").arg(file).arg(&logs))?;
         }
-        give(&logs, &source.log)?;
+        give(&logs, log)?;
     }
-    let owner = std::fs::metadata(&source.data).map_err(|error| of_file(&source.data, &error))?;
+    let owner = std::fs::metadata(data).map_err(|error| of_file(data, &error))?;
     say(ctx, &format!("gives the data to user {}", owner.uid()));
-    give(&fresh, &source.data)
+    give(&fresh, data)
+}
+
+/// The txn logs in a `version-2` directory.
+pub fn log_files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let entries = std::fs::read_dir(folder)?.flatten();
+    let logs = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("log."));
+    Ok(logs.map(|entry| entry.path()).collect())
 }
 
 #[cfg(test)]
@@ -389,7 +402,7 @@ mod tests {
 
     #[test]
     fn different_counts_are_reported_as_numbers() {
-        let told = |znodes| Told { mode: "standalone".to_owned(), znodes };
+        let told = |znodes| Told { mode: "standalone".to_owned(), znodes, zxid: None };
         assert_eq!(compare(Some(&told(Some(7))), &told(Some(7))), Ok(()));
         let failure = compare(Some(&told(Some(7))), &told(Some(5))).unwrap_err();
         assert!(failure.what.contains("was 7 and is now 5;"), "{failure}");
