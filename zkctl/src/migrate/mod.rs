@@ -11,6 +11,7 @@ mod files;
 mod source;
 mod args;
 mod steps;
+mod in_place;
 
 use std::path::Path;
 use std::process::Command;
@@ -33,6 +34,8 @@ pub enum MigrateCommand {
     FromZookeeper(From),
     /// Give the data back to Apache's server, with all that was written since
     BackToZookeeper(Back),
+    /// Switch one ensemble member to the other program; it keeps its zoo.cfg and data directory
+    InPlace(in_place::InPlace),
 }
 
 /// Has the server judge a text, in a folder of its own where its data would be.
@@ -162,5 +165,6 @@ pub fn run(ctx: &mut Context<'_>, command: &MigrateCommand) -> Result<()> {
     match command {
         MigrateCommand::FromZookeeper(args) => from(ctx, args),
         MigrateCommand::BackToZookeeper(args) => back(ctx, args),
+        MigrateCommand::InPlace(args) => in_place::run(ctx, args),
     }
 }

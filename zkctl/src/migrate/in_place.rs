@@ -1,0 +1,269 @@
+//! migrate in-place: one ensemble member changes its program, and keeps its id, ports, zoo.cfg and
+//! data directory.
+//!
+//! All checks come before the member is stopped; a refusal has exit code 2. A step that fails later
+//! has exit code 1 and is not undone. Old data is moved aside, never removed.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use clap::builder::NonEmptyStringValueParser;
+
+use super::plan::Found;
+use super::scripts::Scripts;
+use super::source::{ANSWER, SCRIPTS, Told};
+use super::steps::{self, Undo, say};
+use crate::conn::addresses;
+use crate::context::Context;
+use crate::failure::{Failure, Result, exit};
+use crate::fourletter::ask_plain;
+use crate::{host, safe};
+
+/// Prefixes of the Java options that configure Apache's server.
+const SERVER_OPTIONS: [&str; 4] =
+    ["-Dzookeeper.", "-Djute.", "-Dreadonlymode.", "-Djava.security.auth."];
+
+/// The program that the member runs afterwards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Direction {
+    ToZkAgent,
+    ToApache,
+}
+
+/// The arguments of `migrate in-place`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Run it on the member's host, one member at a time, the leader last.\n\
+    Exit codes: 0 the member serves again, 2 nothing was changed, 1 a step failed.")]
+pub struct InPlace {
+    /// The program that the member runs afterwards
+    #[arg(value_enum)]
+    pub direction: Direction,
+    /// The member's zoo.cfg, which both programs read
+    pub config: PathBuf,
+    /// Client addresses (without TLS) of all members, this member first
+    #[arg(long, value_name = "HOST:PORT,...")]
+    pub members: String,
+    /// The bash command that stops the running server
+    #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
+    pub stop: String,
+    /// The bash command that starts the other server and returns
+    #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
+    pub start: String,
+    /// The zk-agent program (default: beside zkctl, or in the PATH)
+    #[arg(long, value_name = "FILE")]
+    pub zk_agent: Option<PathBuf>,
+    /// Time limit for each wait: for the stop, the start and the catching up
+    #[arg(long, value_name = "SECONDS", default_value_t = 120)]
+    pub wait: u32,
+    /// Allow this member to be the leader, because all others are migrated
+    #[arg(long)]
+    pub leader_last: bool,
+    /// Continue even if this member is the leader, or some members do not serve
+    #[arg(long)]
+    pub force: bool,
+    /// The Java options of Apache's server have been copied into zoo.cfg or --start
+    #[arg(long)]
+    pub options_taken: bool,
+    /// Apache's server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL
+    #[arg(long)]
+    pub extended_types: bool,
+}
+
+/// A member that has passed all checks.
+struct Member {
+    agent: PathBuf,
+    data: PathBuf,
+    log: PathBuf,
+    /// Client addresses of all members, this one first.
+    addresses: Vec<String>,
+}
+
+/// migrate in-place
+pub fn run(ctx: &Context<'_>, args: &InPlace) -> Result<()> {
+    let member = check(args)
+        .map_err(|failure| Failure::usage(format!("migrate: {failure}; nothing was changed")))?;
+    replace(ctx, args, &member).map_err(|failure| failed(format!("migrate: {failure}")))
+}
+
+fn failed(what: String) -> Failure {
+    Failure::new(exit::FAILED, what)
+}
+
+fn srvr(address: &str) -> Option<Told> {
+    Told::parse(ask_plain(address, "srvr", ANSWER))
+}
+
+fn check(args: &InPlace) -> Result<Member> {
+    let config = args.config.display();
+    let found = Found::parse(&host::read_settings(&args.config)?, Scripts::default(), None)?;
+    let agent = args.zk_agent.clone().map_or_else(host::agent, Ok)?;
+    // The export needs the program only after the stop.
+    host::run(Command::new(&agent).arg("--version"))?;
+    let data = found.value("dataDir").ok_or_else(|| failed(format!("{config} has no dataDir")))?;
+    if !Path::new(data).is_dir() {
+        return Err(failed(format!("dataDir {data} is not a directory")));
+    }
+    let log = found.value("dataLogDir").unwrap_or(data);
+    if args.direction == Direction::ToZkAgent && !args.options_taken {
+        check_java_options(&args.config)?;
+    }
+    let addresses = addresses(&args.members)?;
+    if !args.force {
+        let modes = addresses.iter().map(|address| srvr(address).map(|state| state.mode));
+        check_ensemble(&addresses, &modes.collect::<Vec<_>>(), args.leader_last)?;
+    }
+    if args.direction == Direction::ToZkAgent {
+        // Its warnings name the keys that will have no effect.
+        let mut command = Command::new(&agent);
+        command.arg("check-config").arg(&args.config).stdout(std::io::stderr());
+        run_attached(&mut command, &format!("zk-agent check-config {config}"))?;
+    }
+    Ok(Member { agent, data: data.into(), log: log.into(), addresses })
+}
+
+/// Refuses options in the scripts beside zoo.cfg. zk-agent does not read them, and would serve
+/// without a super user, with other limits, or without asking for SASL.
+fn check_java_options(config: &Path) -> Result<()> {
+    for file in SCRIPTS.map(|name| config.with_file_name(name)).iter().filter(|f| f.exists()) {
+        let text = std::fs::read(file).map_err(|error| host::of_file(file, &error))?;
+        if let Some((line, option)) = server_option(&String::from_utf8_lossy(&text)) {
+            return Err(failed(format!(
+                "{}:{line}: {option}: zk-agent does not read this file; write the option into {} \
+                 as a key, then add --options-taken (migrate.sh: OPTIONS=taken)",
+                file.display(),
+                config.display()
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The line number and name of the first server option in a script, whichever variable holds it.
+fn server_option(script: &str) -> Option<(usize, &str)> {
+    let mut lines = script.lines().zip(1..).filter(|(line, _)| !line.trim_start().starts_with('#'));
+    lines.find_map(|(line, number)| {
+        let at = SERVER_OPTIONS.iter().filter_map(|prefix| line.find(prefix)).min()?;
+        Some((number, line[at..].split(['=', '"', ' ']).next()?))
+    })
+}
+
+/// Refuses unless all members serve, exactly one leads, and the first one may be stopped.
+fn check_ensemble(addresses: &[String], modes: &[Option<String>], leader_last: bool) -> Result<()> {
+    if let Some(at) = modes.iter().position(Option::is_none) {
+        let address = &addresses[at];
+        return Err(failed(format!("{address} doesn't serve; all members must be up")));
+    }
+    let leads = |mode: &Option<String>| mode.as_deref() == Some("leader");
+    let leaders = modes.iter().filter(|mode| leads(mode)).count();
+    if leaders != 1 {
+        return Err(failed(format!("the members have {leaders} leaders, and need exactly one")));
+    }
+    if leads(&modes[0]) && !leader_last {
+        let remedy = "migrate it last, with --leader-last (migrate.sh: LEADER_LAST=1)";
+        return Err(failed(format!("this member is the leader; {remedy}")));
+    }
+    Ok(())
+}
+
+fn replace(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
+    let here = &member.addresses[0];
+    let limit = Duration::from_secs(args.wait.into());
+    let wait = |failure: &str, holds: &mut dyn FnMut() -> bool| match host::wait_for(limit, holds) {
+        true => Ok(()),
+        false => Err(failed(format!("{here} {failure} within {} s", args.wait))),
+    };
+    say(ctx, &format!("stopping {here}"));
+    run_attached(Command::new("bash").args(["-c", &args.stop]), "the stop command")?;
+    steps::wait_closed(here, limit)?;
+    wait("did not close its files", &mut || !has_open_files(member))?;
+    hand_over_data(ctx, args, member)?;
+    run_attached(Command::new("bash").args(["-c", &args.start]), "the start command")?;
+    wait("did not serve", &mut || srvr(here).is_some())?;
+    // It has caught up once it has all txns that any member had when it began to serve.
+    let zxids = member.addresses.iter().filter_map(|address| srvr(address)?.zxid);
+    let newest = zxids.max().unwrap_or(0);
+    let mut mode = String::new();
+    wait("did not catch up", &mut || {
+        srvr(here).is_some_and(|state| {
+            mode = state.mode;
+            safe::has(state.zxid.unwrap_or(0), newest)
+        })
+    })?;
+    say(ctx, &format!("{here} serves ({mode})"));
+    Ok(())
+}
+
+/// Runs a command without capturing its output: a server that it starts in the background would
+/// keep a pipe open for ever.
+fn run_attached(command: &mut Command, name: &str) -> Result<()> {
+    match command.status() {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => Err(failed(format!("{name} failed ({status})"))),
+        Err(error) => Err(failed(format!("{name}: {error}"))),
+    }
+}
+
+/// Whether a process has a txn log or zk-agent's lock open. Apache's server closes its port before
+/// it has written everything. Always false on a host without `fuser`.
+fn has_open_files(member: &Member) -> bool {
+    let logs = [&member.data, &member.log].map(|dir| steps::log_files(&dir.join("version-2")));
+    let mut files: Vec<PathBuf> = logs.into_iter().flatten().flatten().collect();
+    files.push(member.data.join("zk-agent/lock"));
+    files.retain(|file| file.exists());
+    let mut fuser = Command::new("fuser");
+    fuser.arg("-s").args(&files).stderr(Stdio::null());
+    !files.is_empty() && fuser.status().is_ok_and(|status| status.success())
+}
+
+fn hand_over_data(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
+    // Never run: the stopped program's files stay usable, and only the operator can restart it.
+    let undo = &mut Undo::default();
+    match args.direction {
+        // Files of an earlier migration are older than Apache's, which zk-agent reads in place.
+        Direction::ToZkAgent => {
+            let stamp = steps::stamp();
+            let old = [&member.data, &member.log].map(|dir| dir.join("zk-agent"));
+            old.iter().try_for_each(|path| steps::move_aside(ctx, path, &stamp, undo))
+        }
+        Direction::ToApache => {
+            let export = steps::export_command(&member.agent, &args.config, args.extended_types);
+            steps::install_export(ctx, export, &member.data, &member.log, undo)
+                .map_err(|failure| failed(format!("{failure}; zk-agent can be started again")))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_complete_ensemble_with_one_leader_passes() {
+        let refusal = |modes: [&str; 3], leader_last: bool| {
+            let modes = modes.map(|mode| (!mode.is_empty()).then(|| mode.to_owned()));
+            let addresses = ["a:1", "b:1", "c:1"].map(str::to_owned);
+            check_ensemble(&addresses, &modes, leader_last).err().map(|failure| failure.what)
+        };
+        assert_eq!(refusal(["follower", "leader", "observer"], false), None);
+        assert_eq!(refusal(["leader", "follower", "follower"], true), None);
+        for (modes, leader_last, expected) in [
+            (["follower", "leader", ""], true, "c:1 doesn't serve"),
+            (["follower", "follower", "follower"], true, "0 leaders"),
+            (["follower", "leader", "leader"], true, "2 leaders"),
+            (["leader", "follower", "follower"], false, "--leader-last"),
+        ] {
+            let refusal = refusal(modes, leader_last).unwrap();
+            assert!(refusal.contains(expected), "{modes:?}: {refusal}");
+        }
+    }
+
+    #[test]
+    fn server_options_are_found_outside_comments() {
+        let script =
+            " # -Dzookeeper.a=1\nA=-Xmx1g\nB=\"-Dfoo=1 -Djute.maxbuffer=5 -Dzookeeper.b\"\n";
+        assert_eq!(server_option(script), Some((3, "-Djute.maxbuffer")));
+        assert_eq!(server_option("A=\"-Dzookeeper.b\""), Some((1, "-Dzookeeper.b")));
+        assert_eq!(server_option("A=-Dzookeeperx -Djava.security.egd=x"), None);
+    }
+}
