@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """migration.py VENDOR - three Apache servers become three zk-agents in place, and Apache servers again.
 
-Each member is moved by migration/migrate.sh as a user would, its leader last, forth, back, and forth
-once more. Meanwhile clients (kazoo here, Apache's Java client in tests/clients/java/Holder.java) hold
+Each member is moved by packaging/migrate.sh (zkctl migrate in-place), the leader last: forth, back,
+and forth again. Meanwhile clients (kazoo here, Apache's Java client in tests/clients/java/Holder.java) hold
 sessions, ephemerals and chains of one-shot watches, and write. At the end no session, no ephemeral,
 no acknowledged write and no watch event may be missing, and all members must have the same tree.
 
-VENDOR is zk39 or zk38. ZK_AGENT_BIN is our server, ZKPEER the directory above zk39/, CLASSES where
-Holder is. To be run inside a pid namespace of its own: what it starts ends with it.
+VENDOR is zk39 or zk38. ZK_AGENT_BIN and ZKCTL_BIN are our programs, ZKPEER the directory above zk39/,
+CLASSES the directory of Holder.class. Run it in a pid namespace, so that all its processes end with it.
 """
 import os
 import shutil
@@ -23,7 +23,7 @@ from kazoo.client import KazooClient, KazooState
 from kazoo.exceptions import ConnectionLoss, NodeExistsError, SessionExpiredError
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-MIGRATE = os.path.join(HERE, "..", "..", "migration", "migrate.sh")
+MIGRATE = os.path.join(HERE, "..", "..", "packaging", "migrate.sh")
 PEER = os.environ.get("ZKPEER", "/opt/zkpeer")
 AGENT = os.path.realpath(os.environ["ZK_AGENT_BIN"])
 PATIENCE = 60
@@ -277,6 +277,7 @@ def migrate(members, direction):
             "START": member.starts[program],
             "MEMBERS": " ".join([f"127.0.0.1:{member.port}"] + others),
             "ZK_AGENT": AGENT,
+            "ZKCTL": os.environ["ZKCTL_BIN"],
             "LEADER_LAST": "" if followers else "1",
         }
         began = time.time()

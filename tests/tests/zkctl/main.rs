@@ -11,6 +11,7 @@ mod cluster;
 mod data;
 mod enable;
 mod follow;
+mod in_place;
 mod manual;
 mod recipes;
 mod safe;
