@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::host;
 use crate::library::{self, Library, Workplace};
 
 /// The number in the SONAME: it changes when a program that was linked must be linked anew.
@@ -20,7 +21,7 @@ pub fn header(mut arguments: impl Iterator<Item = String>, root: &Path) -> Resul
     let file = root.join("include/zkclient.h");
     let made = make_header(root)?;
     if !check {
-        return crate::write(&file, &made);
+        return host::write(&file, &made);
     }
     let there = std::fs::read_to_string(&file)
         .map_err(|error| format!("{}: {error}; cargo xtask header makes it", file.display()))?;
@@ -103,14 +104,14 @@ pub fn make(build: &Build, root: &Path, target: &Path) -> Result<(), String> {
     let workplace = Workplace::new(target, "capi")?;
     let work = workplace.path();
     for folder in [&include, &lib.join("pkgconfig"), &lib.join("cmake/zkclient")] {
-        crate::folder(folder)?;
+        host::folder(folder)?;
     }
     let built = library::build(root, target, &build.profile, &["zkclient-capi"])?;
     for header in ["zkclient.h", "zkclient.hpp"] {
-        crate::copy(&root.join("include").join(header), &include.join(header))?;
+        host::copy(&root.join("include").join(header), &include.join(header))?;
     }
     let room = root.join("libzkclient/capi");
-    let symbols = crate::read(&room.join("symbols.txt"))?;
+    let symbols = host::read(&room.join("symbols.txt"))?;
     let library = Library {
         name: "zkclient",
         abi: ABI,
@@ -128,10 +129,10 @@ pub fn make(build: &Build, root: &Path, target: &Path) -> Result<(), String> {
         ("zkclient-config.cmake.in", "cmake/zkclient/zkclient-config.cmake"),
         ("zkclient-config-version.cmake.in", "cmake/zkclient/zkclient-config-version.cmake"),
     ] {
-        let text = crate::read(&room.join(from))?;
+        let text = host::read(&room.join(from))?;
         let text = text.replace("@PREFIX@", &build.prefix).replace("@LIBDIR@", &build.libdir);
         let text = text.replace("@UP@", &"../".repeat(build.libdir.split('/').count()));
-        crate::write(&lib.join(to), &text.replace("@VERSION@", env!("CARGO_PKG_VERSION")))?;
+        host::write(&lib.join(to), &text.replace("@VERSION@", env!("CARGO_PKG_VERSION")))?;
     }
     Ok(())
 }

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
+use crate::host;
+
 /// What it says.
 pub struct Changelog {
     /// Its text, in Debian's format.
@@ -20,7 +22,7 @@ pub struct Changelog {
 impl Changelog {
     /// Reads it; `version` puts one more entry above, of the same time.
     pub fn load(root: &Path, version: Option<&str>) -> Result<Changelog, String> {
-        let mut text = crate::read(&root.join("packaging/deb/changelog"))?;
+        let mut text = host::read(&root.join("packaging/deb/changelog"))?;
         let odd = |what: &str| format!("packaging/deb/changelog: {what}");
         let ours = env!("CARGO_PKG_VERSION");
         if !text.starts_with(&format!("zk-agent ({ours}-")) {
@@ -65,6 +67,6 @@ impl Changelog {
 
 fn date(time: &str, format: &str) -> Result<String, String> {
     let said =
-        crate::output(Command::new("date").args(["-u", "-d", time, format]).env("LC_ALL", "C"))?;
+        host::output(Command::new("date").args(["-u", "-d", time, format]).env("LC_ALL", "C"))?;
     Ok(said.trim().to_owned())
 }

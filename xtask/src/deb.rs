@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::changelog::Changelog;
-use crate::licences;
 use crate::stage::{self, Layout};
+use crate::{host, licences};
 
 /// The crates whose code stands in each package with a binary.
 const HOLDS: &[(&str, &str)] = &[
@@ -42,21 +42,21 @@ pub fn run(
     let _ = std::fs::remove_dir_all(&work);
     let source = work.join("zk-agent");
     let debian = source.join("debian");
-    crate::folder(&debian.join("source"))?;
+    host::folder(&debian.join("source"))?;
     let changelog = Changelog::load(root, version.as_deref())?;
     for file in stage::files(&root.join("packaging/deb"))? {
         let to = debian.join(file.file_name().unwrap_or_default());
-        crate::copy(&file, &to)?;
+        host::copy(&file, &to)?;
     }
-    crate::copy(&root.join("packaging/deb/source/format"), &debian.join("source/format"))?;
-    crate::write(&debian.join("changelog"), &changelog.text)?;
+    host::copy(&root.join("packaging/deb/source/format"), &debian.join("source/format"))?;
+    host::write(&debian.join("changelog"), &changelog.text)?;
     let preinst = debian.join("zk-agent.preinst");
-    let text = crate::read(&preinst)?.replace("@FORMAT@", &stage::format(root)?);
-    crate::write(&preinst, &text)?;
-    let ours = crate::read(&debian.join("copyright"))?;
+    let text = host::read(&preinst)?.replace("@FORMAT@", &stage::format(root)?);
+    host::write(&preinst, &text)?;
+    let ours = host::read(&debian.join("copyright"))?;
     for (package, name) in HOLDS {
         let theirs = licences::third_parties(root, name, true)?;
-        crate::write(&debian.join(format!("{package}.copyright")), &format!("{ours}\n{theirs}"))?;
+        host::write(&debian.join(format!("{package}.copyright")), &format!("{ours}\n{theirs}"))?;
     }
     let layout = Layout {
         libdir: format!("lib/{}", asked("dpkg-architecture", &["-qDEB_HOST_MULTIARCH"], &source)?),
@@ -72,7 +72,7 @@ pub fn run(
 }
 
 fn asked(tool: &str, words: &[&str], folder: &Path) -> Result<String, String> {
-    let said = crate::output(Command::new(tool).args(words).current_dir(folder))?;
+    let said = host::output(Command::new(tool).args(words).current_dir(folder))?;
     Ok(said.trim().to_owned())
 }
 

@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::host;
 use crate::library::{self, Library, Workplace};
 
 /// Builds everything into a folder, `target/dropin` unless `--out` names another.
@@ -42,10 +43,10 @@ pub fn make(
 ) -> Result<(), String> {
     let workplace = Workplace::new(target, "dropin")?;
     let work = workplace.path();
-    crate::folder(out)?;
+    host::folder(out)?;
     let archive = library::build(root, target, profile, &["zkclient-dropin"])?;
     let archive = archive.join("libzkdropin.a");
-    let symbols = crate::read(&root.join("libzkclient/dropin/symbols.txt"))?;
+    let symbols = host::read(&root.join("libzkclient/dropin/symbols.txt"))?;
     for threads in [true, false] {
         let name = if threads { "zookeeper_mt" } else { "zookeeper_st" };
         let library = Library {
@@ -69,7 +70,7 @@ fn compile(root: &Path, work: &Path, name: &str, threads: bool) -> Result<Vec<Pa
     let mut objects = Vec::new();
     for source in ["shim", "jute"] {
         let object = work.join(format!("{name}-{source}.o"));
-        crate::run(
+        host::run(
             Command::new("cc")
                 .args(["-std=gnu11", "-g1", "-O2", "-fPIC", "-Wall", "-Wextra", "-Werror"])
                 // The C compiler as the Rust one: no folder of this machine in what it makes.

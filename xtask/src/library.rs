@@ -9,6 +9,8 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::host;
+
 /// Where the sources of the workspace and of its crates seem to stand, for debuggers.
 const SOURCES: &str = "/usr/src/zk-agent";
 
@@ -39,8 +41,14 @@ pub fn build(
         command.arg("--frozen").env("CARGO_ENCODED_RUSTFLAGS", flags(root, target)?);
         command.env("CFLAGS", c_flags(target)?);
     }
-    crate::run(&mut command)?;
+    host::run(&mut command)?;
     Ok(target.join(if profile == "dev" { "debug" } else { profile }))
+}
+
+/// The binaries as they are packaged. Named together wherever they are built, so that they are built
+/// once.
+pub fn release(root: &Path, target: &Path) -> Result<PathBuf, String> {
+    build(root, target, DIST, &["zk-agent", "zkctl"])
 }
 
 /// The flags of a release, as cargo wants them in `CARGO_ENCODED_RUSTFLAGS`: those that the caller
@@ -101,8 +109,8 @@ pub fn registries() -> Result<Vec<PathBuf>, String> {
 /// The folder of the toolchain, and the commit that it was made from.
 fn compiler() -> Result<(String, String), String> {
     let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
-    let sysroot = crate::output(Command::new(&rustc).args(["--print", "sysroot"]))?;
-    let version = crate::output(Command::new(&rustc).arg("-vV"))?;
+    let sysroot = host::output(Command::new(&rustc).args(["--print", "sysroot"]))?;
+    let version = host::output(Command::new(&rustc).arg("-vV"))?;
     let commit = version.lines().find_map(|line| line.strip_prefix("commit-hash: "));
     Ok((sysroot.trim().to_owned(), commit.unwrap_or("unknown").to_owned()))
 }
@@ -115,7 +123,7 @@ impl Workplace {
     /// Makes it, below the target folder.
     pub fn new(target: &Path, name: &str) -> Result<Workplace, String> {
         let folder = target.join(format!("xtask/{name}-{}", std::process::id()));
-        crate::folder(&folder)?;
+        host::folder(&folder)?;
         Ok(Workplace(folder))
     }
 
@@ -158,7 +166,7 @@ impl Library<'_> {
         let soname = format!("lib{}.so.{}", self.name, self.abi);
         let file = format!("{soname}.{}", self.version);
         let map = work.join(format!("{}.map", self.name));
-        crate::write(&map, &self.version_script())?;
+        host::write(&map, &self.version_script())?;
         let mut cc = Command::new("cc");
         cc.args(["-shared", "-o"]).arg(out.join(&file)).args(self.objects);
         cc.arg("-Wl,--whole-archive").arg(self.archive).arg("-Wl,--no-whole-archive");
@@ -169,9 +177,9 @@ impl Library<'_> {
         }
         cc.arg(format!("-Wl,--version-script={}", map.display()));
         cc.arg(format!("-Wl,-soname,{soname}"));
-        crate::run(cc.args(["-Wl,--as-needed", "-lgcc_s", "-lpthread", "-ldl", "-lm"]))?;
-        crate::alias(out, &file, &soname)?;
-        crate::alias(out, &soname, &format!("lib{}.so", self.name))
+        host::run(cc.args(["-Wl,--as-needed", "-lgcc_s", "-lpthread", "-ldl", "-lm"]))?;
+        host::alias(out, &file, &soname)?;
+        host::alias(out, &soname, &format!("lib{}.so", self.name))
     }
 
     /// The library as one object in which only its names are global: nothing of Rust's can meet a
@@ -183,10 +191,10 @@ impl Library<'_> {
         for name in self.names {
             cc.arg(format!("-Wl,-u,{name}"));
         }
-        crate::run(cc.args(self.objects).arg(self.archive))?;
+        host::run(cc.args(self.objects).arg(self.archive))?;
         let list = work.join(format!("{}.names", self.name));
-        crate::write(&list, &self.names.join("\n"))?;
-        crate::run(
+        host::write(&list, &self.names.join("\n"))?;
+        host::run(
             Command::new("objcopy")
                 .arg(format!("--keep-global-symbols={}", list.display()))
                 .arg("--strip-debug")
@@ -197,7 +205,7 @@ impl Library<'_> {
         let library = out.join(format!("lib{}.a", self.name));
         // `ar` adds to what is there.
         let _ = std::fs::remove_file(&library);
-        crate::run(Command::new("ar").arg("rcsD").arg(&library).arg(&whole))
+        host::run(Command::new("ar").arg("rcsD").arg(&library).arg(&whole))
     }
 
     /// The names that stay visible, for the linker.

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::library;
+use crate::{host, library};
 
 /// A crate of somebody else's, as cargo prints it.
 struct Crate {
@@ -47,7 +47,7 @@ pub fn third_parties(root: &Path, name: &str, common: bool) -> Result<String, St
 
 /// Foreign crates that end up in the binary: neither build scripts nor macros.
 fn linked(root: &Path, name: &str) -> Result<Vec<Crate>, String> {
-    let tree = crate::output(
+    let tree = host::output(
         Command::new(library::cargo())
             .args(["tree", "--frozen", "-p", name, "-e", "normal", "--prefix", "none"])
             .args(["--no-dedupe", "--format", "{p}|{l}"])
@@ -95,7 +95,7 @@ fn shown(folder: &Path, common: bool) -> Result<Vec<String>, String> {
     }
     let mut texts = Vec::new();
     for file in files {
-        let words = crate::read(&file)?;
+        let words = host::read(&file)?;
         let apache = words.contains("Version 2.0, January 2004");
         if !(common && apache) {
             texts.push(words.trim_end().to_owned());

@@ -7,6 +7,7 @@
 //! that `ZK_BENCH` names or `../shared/bench`; this only builds what is measured and calls it.
 #![forbid(unsafe_code)]
 
+mod host;
 mod library;
 
 mod capi;
@@ -20,7 +21,10 @@ mod rpm;
 mod stage;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode};
+
+use host::{folder, run, write};
+use library::release;
 
 const USAGE: &str = "\
 usage: cargo xtask sim COUNT [FIRST]
@@ -122,49 +126,6 @@ fn target(root: &Path) -> PathBuf {
     root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
-fn run(command: &mut Command) -> Result<(), String> {
-    let name = command.get_program().to_string_lossy().into_owned();
-    let status = command.status().map_err(|error| format!("{name}: {error}"))?;
-    if status.success() { Ok(()) } else { Err(format!("{name}: {status}")) }
-}
-
-/// What a command prints.
-fn output(command: &mut Command) -> Result<String, String> {
-    let name = command.get_program().to_string_lossy().into_owned();
-    let output = command.stderr(Stdio::inherit()).output();
-    let output = output.map_err(|error| format!("{name}: {error}"))?;
-    if !output.status.success() {
-        return Err(format!("{name}: {}", output.status));
-    }
-    String::from_utf8(output.stdout).map_err(|error| format!("{name}: {error}"))
-}
-
-/// A folder, with those above it.
-fn folder(path: &Path) -> Result<(), String> {
-    std::fs::create_dir_all(path).map_err(|error| format!("{}: {error}", path.display()))
-}
-
-fn read(path: &Path) -> Result<String, String> {
-    std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))
-}
-
-fn write(path: &Path, text: &str) -> Result<(), String> {
-    std::fs::write(path, text).map_err(|error| format!("{}: {error}", path.display()))
-}
-
-fn copy(from: &Path, to: &Path) -> Result<(), String> {
-    let copied = std::fs::copy(from, to);
-    copied.map(|_| ()).map_err(|error| format!("{} to {}: {error}", from.display(), to.display()))
-}
-
-/// A symbolic link in a folder, made anew.
-fn alias(folder: &Path, to: &str, name: &str) -> Result<(), String> {
-    let link = folder.join(name);
-    // It is not there the first time.
-    let _ = std::fs::remove_file(&link);
-    std::os::unix::fs::symlink(to, &link).map_err(|error| format!("{}: {error}", link.display()))
-}
-
 fn bench(bench: &Bench, root: &Path) -> Result<(), String> {
     let yardstick =
         std::env::var_os("ZK_BENCH").map_or_else(|| root.join("../shared/bench"), PathBuf::from);
@@ -184,12 +145,6 @@ fn bench(bench: &Bench, root: &Path) -> Result<(), String> {
         .env("SUBSET", "")
         .env("MODES_FULL", &bench.rows))?;
     run(Command::new("python3").arg(yardstick.join("summarize.py")).arg(&bench.out))
-}
-
-/// The binaries as they are packaged. Named together wherever they are built, so that they are built
-/// once.
-fn release(root: &Path, target: &Path) -> Result<PathBuf, String> {
-    library::build(root, target, library::DIST, &["zk-agent", "zkctl"])
 }
 
 fn sim(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), String> {

@@ -10,6 +10,8 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::{host, library};
+
 const USAGE: &str = "\
 usage: cargo xtask oci [--out FILE] [--binaries DIR] [--name NAME]
 
@@ -87,7 +89,7 @@ pub fn run(
     };
     let binaries = match call.binaries {
         Some(folder) => folder,
-        None => crate::release(root, target)?,
+        None => library::release(root, target)?,
     };
     let folder = call.out.parent().ok_or("--out needs a file in a folder")?;
     let work = folder.join("oci.work");
@@ -122,7 +124,7 @@ struct Moment {
 impl Moment {
     fn of(root: &Path) -> Result<Moment, String> {
         let git = |words: &[&str]| {
-            let text = crate::output(Command::new("git").args(words).current_dir(root))?;
+            let text = host::output(Command::new("git").args(words).current_dir(root))?;
             Ok::<String, String>(text.trim().to_owned())
         };
         let seconds = match std::env::var("SOURCE_DATE_EPOCH") {
@@ -130,7 +132,7 @@ impl Moment {
             Err(_) => git(&["log", "-1", "--format=%ct"])?,
         };
         let date = format!("@{seconds}");
-        let created = crate::output(Command::new("date").args([
+        let created = host::output(Command::new("date").args([
             "--utc",
             "--date",
             &date,
@@ -144,12 +146,12 @@ impl Moment {
 /// The image's tree, with modes; owners come when it is packed.
 fn lay_out(image: &Path, binaries: &Path) -> Result<(), String> {
     let bin = image.join("usr/bin");
-    crate::folder(&bin)?;
+    host::folder(&bin)?;
     let mut libraries = BTreeSet::new();
     for name in ["zk-agent", "zkctl"] {
         let (from, to) = (binaries.join(name), bin.join(name));
         let strip = ["--strip-unneeded", "--remove-section=.comment", "-o"];
-        crate::run(Command::new("strip").args(strip).arg(&to).arg(&from))?;
+        host::run(Command::new("strip").args(strip).arg(&to).arg(&from))?;
         mode(&to, 0o755)?;
         libraries.extend(needed(&from)?);
     }
@@ -158,17 +160,17 @@ fn lay_out(image: &Path, binaries: &Path) -> Result<(), String> {
     for library in libraries {
         let inside = library.strip_prefix("/").map_err(|_| format!("{}", library.display()))?;
         let to = image.join(inside);
-        crate::folder(to.parent().ok_or("a library stands in a folder")?)?;
-        crate::copy(&library, &to)?;
+        host::folder(to.parent().ok_or("a library stands in a folder")?)?;
+        host::copy(&library, &to)?;
         mode(&to, 0o755)?;
     }
     for (name, text) in FILES {
         let path = image.join(name);
-        crate::folder(path.parent().ok_or("a file stands in a folder")?)?;
-        crate::write(&path, text)?;
+        host::folder(path.parent().ok_or("a file stands in a folder")?)?;
+        host::write(&path, text)?;
         mode(&path, 0o644)?;
     }
-    FOLDERS.iter().try_for_each(|name| crate::folder(&image.join(name)))
+    FOLDERS.iter().try_for_each(|name| host::folder(&image.join(name)))
 }
 
 fn mode(path: &Path, mode: u32) -> Result<(), String> {
@@ -178,7 +180,7 @@ fn mode(path: &Path, mode: u32) -> Result<(), String> {
 
 /// The files that a program is loaded with, the loader among them, where it looks for them.
 fn needed(program: &Path) -> Result<Vec<PathBuf>, String> {
-    let text = crate::output(Command::new("ldd").arg(program))?;
+    let text = host::output(Command::new("ldd").arg(program))?;
     let files = text.lines().filter_map(|line| {
         let path = line.split_whitespace().find(|word| word.starts_with('/'))?;
         Some(PathBuf::from(path))
@@ -201,7 +203,7 @@ fn tar(
 ) -> Result<(), String> {
     names.sort_unstable();
     let how = if append { "--append" } else { "--create" };
-    crate::run(
+    host::run(
         Command::new("tar")
             .args([how, "--format=ustar", "--sort=name", "--numeric-owner", "--mode=go-w"])
             .arg(format!("--mtime=@{}", time.seconds))
@@ -230,7 +232,7 @@ fn size(path: &Path) -> Result<u64, String> {
 
 /// A blob's name: its sum.
 fn sum(path: &Path) -> Result<String, String> {
-    let text = crate::output(Command::new("sha256sum").arg(path))?;
+    let text = host::output(Command::new("sha256sum").arg(path))?;
     text.split_whitespace().next().map(str::to_owned).ok_or_else(|| "sha256sum: no sum".to_owned())
 }
 
@@ -245,7 +247,7 @@ fn blob(blobs: &Path, path: &Path) -> Result<(String, u64), String> {
 /// The JSON files around the layer.
 fn describe(archive: &Path, layer: &Path, name: &str, time: &Moment) -> Result<(), String> {
     let blobs = archive.join("blobs/sha256");
-    crate::folder(&blobs)?;
+    host::folder(&blobs)?;
     let (layer_sum, layer_bytes) = blob(&blobs, layer)?;
     let run = CONFIG
         .replace('\n', "")
@@ -264,7 +266,7 @@ fn describe(archive: &Path, layer: &Path, name: &str, time: &Moment) -> Result<(
         r#""rootfs":{{"type":"layers","diff_ids":["sha256:{layer_sum}"]}},"history":[{{"created":"{created}","created_by":"cargo xtask oci"}}]}}"#
     );
     let path = archive.join("config");
-    crate::write(&path, &config)?;
+    host::write(&path, &config)?;
     let (config_sum, config_bytes) = blob(&blobs, &path)?;
     let described = |kind: &str, sum: &str, bytes: u64| {
         let kind = format!("application/vnd.oci.image.{kind}");
@@ -276,7 +278,7 @@ fn describe(archive: &Path, layer: &Path, name: &str, time: &Moment) -> Result<(
         described("layer.v1.tar", &layer_sum, layer_bytes)
     );
     let path = archive.join("manifest");
-    crate::write(&path, &manifest)?;
+    host::write(&path, &manifest)?;
     let (manifest_sum, manifest_bytes) = blob(&blobs, &path)?;
     let tag = name.rsplit(':').next().unwrap_or_default();
     let index = described("manifest.v1+json", &manifest_sum, manifest_bytes);
@@ -284,10 +286,10 @@ fn describe(archive: &Path, layer: &Path, name: &str, time: &Moment) -> Result<(
     let index = format!(
         r#"{{"schemaVersion":2,"manifests":[{index},"annotations":{{"io.containerd.image.name":"docker.io/library/{name}","org.opencontainers.image.ref.name":"{tag}"}}}}]}}"#
     );
-    crate::write(&archive.join("index.json"), &index)?;
-    crate::write(&archive.join("oci-layout"), r#"{"imageLayoutVersion":"1.0.0"}"#)?;
+    host::write(&archive.join("index.json"), &index)?;
+    host::write(&archive.join("oci-layout"), r#"{"imageLayoutVersion":"1.0.0"}"#)?;
     let docker = format!(
         r#"[{{"Config":"blobs/sha256/{config_sum}","RepoTags":["{name}"],"Layers":["blobs/sha256/{layer_sum}"]}}]"#
     );
-    crate::write(&archive.join("manifest.json"), &docker)
+    host::write(&archive.join("manifest.json"), &docker)
 }

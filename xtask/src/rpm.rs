@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::changelog::Changelog;
-use crate::licences;
 use crate::stage::{self, Layout};
+use crate::{host, licences};
 
 /// The crates whose code stands in each package.
 const HOLDS: &[(&str, &str)] = &[
@@ -41,7 +41,7 @@ pub fn run(
     // What an earlier build has left would be packed again.
     let _ = std::fs::remove_dir_all(&work);
     let staged = work.join("staged");
-    crate::folder(&staged)?;
+    host::folder(&staged)?;
     let changelog = Changelog::load(root, version.as_deref())?;
     let libdir = evaluated("%{_libdir}")?;
     let libdir = libdir.strip_prefix("/usr/").ok_or_else(|| format!("_libdir is {libdir}"))?;
@@ -56,10 +56,10 @@ pub fn run(
     stage::make(&layout, &staged, root, target)?;
     for (package, name) in HOLDS {
         let folder = staged.join("usr/share/licenses").join(package);
-        crate::folder(&folder)?;
-        crate::copy(&root.join("LICENSE"), &folder.join("LICENSE"))?;
+        host::folder(&folder)?;
+        host::copy(&root.join("LICENSE"), &folder.join("LICENSE"))?;
         let theirs = licences::third_parties(root, name, false)?;
-        crate::write(&folder.join("THIRD-PARTIES"), &theirs)?;
+        host::write(&folder.join("THIRD-PARTIES"), &theirs)?;
     }
     pack(&work, &staged, &changelog, root)?;
     stage::collect(&work.join("packages"), "rpm", &out)
@@ -67,20 +67,20 @@ pub fn run(
 
 /// What rpm makes of a macro.
 fn evaluated(text: &str) -> Result<String, String> {
-    let said = crate::output(Command::new("rpm").args(["--eval", text]))?;
+    let said = host::output(Command::new("rpm").args(["--eval", text]))?;
     Ok(said.trim().to_owned())
 }
 
 fn pack(work: &Path, staged: &Path, changelog: &Changelog, root: &Path) -> Result<(), String> {
     let room = root.join("packaging/rpm");
-    let spec = crate::read(&room.join("zk-agent.spec.in"))?;
+    let spec = host::read(&room.join("zk-agent.spec.in"))?;
     let spec = spec.replace("@STAGED@", &staged.to_string_lossy());
     let spec = spec.replace("@VERSION@", &changelog.version);
     let spec = spec.replace("@RELEASE@", &changelog.release);
     let spec = spec.replace("@FORMAT@", &stage::format(root)?);
     let spec = spec.replace("@CHANGELOG@", &changelog.of_a_spec()?);
     let file = work.join("zk-agent.spec");
-    crate::write(&file, &spec)?;
+    host::write(&file, &spec)?;
     let mut pack = Command::new("rpmbuild");
     pack.arg("-bb");
     if evaluated("%{?systemd_post:there}")?.is_empty() {

@@ -5,8 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::library::DIST;
-use crate::{capi, dropin};
+use crate::library::{self, DIST};
+use crate::{capi, dropin, host};
 
 /// Where a distribution has things.
 pub struct Layout {
@@ -26,7 +26,7 @@ pub struct Layout {
 
 /// Builds everything and lays it into `out`, which must be empty or not there.
 pub fn make(layout: &Layout, out: &Path, root: &Path, target: &Path) -> Result<(), String> {
-    let bin = crate::release(root, target)?;
+    let bin = library::release(root, target)?;
     let c_library = capi::Build {
         out: out.join("usr"),
         profile: DIST.to_owned(),
@@ -51,7 +51,7 @@ pub fn make(layout: &Layout, out: &Path, root: &Path, target: &Path) -> Result<(
 /// downgrade.
 pub fn format(root: &Path) -> Result<String, String> {
     let file = root.join("agent/src/disk/identity.rs");
-    let text = crate::read(&file)?;
+    let text = host::read(&file)?;
     let line = text.lines().find_map(|line| line.strip_prefix("pub const FORMAT: u32 = "));
     let number = line.and_then(|line| line.strip_suffix(';'));
     number.map(str::to_owned).ok_or_else(|| format!("{} names no FORMAT", file.display()))
@@ -67,15 +67,15 @@ impl Stage<'_> {
     /// A file, with its mode, into a folder of the tree.
     fn put(&self, from: &Path, folder: &str) -> Result<(), String> {
         let folder = self.out.join(folder);
-        crate::folder(&folder)?;
+        host::folder(&folder)?;
         let name = from.file_name().ok_or_else(|| format!("{} is no file", from.display()))?;
-        crate::copy(from, &folder.join(name))
+        host::copy(from, &folder.join(name))
     }
 
     fn text(&self, text: &str, file: &str) -> Result<(), String> {
         let file = self.out.join(file);
-        crate::folder(file.parent().unwrap_or(self.out))?;
-        crate::write(&file, text)
+        host::folder(file.parent().unwrap_or(self.out))?;
+        host::write(&file, text)
     }
 
     fn drop_in(&self, target: &Path) -> Result<(), String> {
@@ -85,7 +85,7 @@ impl Stage<'_> {
         for name in ["libzookeeper_mt.so.2", "libzookeeper_st.so.2"] {
             let file = format!("{name}.0.0");
             self.put(&linked.join(&file), &folder)?;
-            crate::alias(&self.out.join(&folder), &file, name)?;
+            host::alias(&self.out.join(&folder), &file, name)?;
         }
         Ok(())
     }
@@ -97,14 +97,14 @@ impl Stage<'_> {
             match extension.as_str() {
                 "catalog" => self.put(&file, "usr/lib/systemd/catalog")?,
                 "sysusers" => {
-                    self.text(&crate::read(&file)?, "usr/lib/sysusers.d/zk-agent.conf")?;
+                    self.text(&host::read(&file)?, "usr/lib/sysusers.d/zk-agent.conf")?;
                 }
                 // What older systemds do not know is in no search path: the generator puts it there.
                 "conf" => self.put(&file, "usr/lib/zk-agent")?,
                 "generator" => {
                     let folder = self.out.join("usr/lib/systemd/system-generators");
-                    crate::folder(&folder)?;
-                    crate::copy(&file, &folder.join("zk-agent-generator"))?;
+                    host::folder(&folder)?;
+                    host::copy(&file, &folder.join("zk-agent-generator"))?;
                 }
                 kind if units.contains(&kind) => self.put(&file, self.layout.units)?,
                 _ => {}
@@ -116,17 +116,17 @@ impl Stage<'_> {
     fn shells_and_manuals(&self) -> Result<(), String> {
         let room = self.root.join("packaging");
         for name in ["zk-agent", "zkctl"] {
-            let bash = crate::read(&room.join(format!("completions/{name}.bash")))?;
+            let bash = host::read(&room.join(format!("completions/{name}.bash")))?;
             self.text(&bash, &format!("usr/share/bash-completion/completions/{name}"))?;
             self.put(&room.join(format!("completions/_{name}")), self.layout.zsh)?;
             let fish = room.join(format!("completions/{name}.fish"));
             self.put(&fish, "usr/share/fish/vendor_completions.d")?;
         }
-        let settings = crate::read(&self.root.join("docs/SETTINGS.md"))?;
+        let settings = host::read(&self.root.join("docs/SETTINGS.md"))?;
         for name in ["zkctl.1", "libzkclient.3", "zk-agent.cfg.5", "zk-agent.8"] {
             let file = room.join("man").join(name);
             let template = room.join("man").join(format!("{name}.in"));
-            let text = crate::read(if template.is_file() { &template } else { &file })?;
+            let text = host::read(if template.is_file() { &template } else { &file })?;
             let text = crate::manual::filled(&text, &settings, &self.layout.date)?;
             let section = name.rsplit('.').next().unwrap_or_default();
             self.text(&text, &format!("usr/share/man/man{section}/{name}"))?;
@@ -146,7 +146,7 @@ impl Stage<'_> {
         let development = format!("usr/share/doc/{}", self.layout.development);
         self.put(&docs.join("CAPI.md"), &development)?;
         self.put(&docs.join("DROPIN.md"), "usr/share/doc/libzkclient-compat")?;
-        let readme = crate::read(&self.root.join("packaging/config/drop-in.README"))?;
+        let readme = host::read(&self.root.join("packaging/config/drop-in.README"))?;
         let readme = readme.replace("@LIBDIR@", &self.layout.libdir);
         self.text(&readme, &format!("usr/share/doc/libzkclient-compat/{}", self.layout.readme))?;
         for language in ["c", "cpp"] {
@@ -170,7 +170,7 @@ pub fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
 /// Takes the packages of a kind out of a folder into the one that was asked for,
 /// in the place of those that lie there.
 pub fn collect(from: &Path, kind: &str, out: &Path) -> Result<(), String> {
-    crate::folder(out)?;
+    host::folder(out)?;
     let packages = |folder: &Path| -> Result<Vec<PathBuf>, String> {
         let mut found = files(folder)?;
         found.retain(|file| file.extension().is_some_and(|extension| extension == kind));
@@ -185,7 +185,7 @@ pub fn collect(from: &Path, kind: &str, out: &Path) -> Result<(), String> {
     }
     for file in made {
         let to = out.join(file.file_name().unwrap_or_default());
-        crate::copy(&file, &to)?;
+        host::copy(&file, &to)?;
         println!("{}", to.display());
     }
     Ok(())

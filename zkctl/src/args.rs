@@ -9,8 +9,8 @@ use crate::failure::{EXIT_CODES, Failure, Result};
 use crate::output::Output;
 use crate::secure::{Secure, WITH_VALUE};
 use crate::{
-    acl, batch, bench, cluster, copy, demo, follow, health, list, manual, migrate, node, quota,
-    recipes, safe, setup, tls, top,
+    acl, batch, bench, cluster, copy, demo, follow, health, list, migrate, node, quota, recipes,
+    safe, setup, tls, top,
 };
 
 /// The command line for ZooKeeper servers.
@@ -230,7 +230,7 @@ pub enum Command {
     /// Print the version
     Version,
     /// Print completions for a shell
-    Completions(manual::Completions),
+    Completions(Completions),
     /// Print the man page
     Man,
     /// Start the interactive shell
@@ -281,6 +281,14 @@ pub enum Command {
     /// Leave the shell
     #[command(alias = "exit")]
     Quit,
+}
+
+/// Prints completions for a shell.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Completions {
+    /// bash, zsh, fish, elvish or powershell
+    #[arg(value_enum)]
+    pub shell: clap_complete::Shell,
 }
 
 /// A path that may be left out.

@@ -40,8 +40,8 @@ mod tls;
 mod top;
 mod recipes;
 mod bench;
-mod manual;
 mod args;
+mod manual;
 mod run;
 mod shell;
 mod zkcli;
@@ -53,7 +53,7 @@ use std::sync::atomic::AtomicBool;
 
 use clap::Parser;
 
-use args::{Cli, double_dash, limit};
+use args::{Cli, Command, double_dash, limit};
 use context::Context;
 use failure::{Failure, Result};
 use output::{Output, Printer};
@@ -106,7 +106,10 @@ fn call(cli: &Cli, out: &mut dyn Write) -> Result<()> {
     let printer = Printer::new(cli.globals.output.unwrap_or(usual), out);
     let limit = limit(cli.globals.timeout)?;
     let mut ctx = Context::new(cli.globals.target()?, limit, printer, stop);
-    let done = run::run(&mut ctx, &command);
+    let done = match command {
+        Command::Shell => shell::shell(&mut ctx),
+        command => run::run(&mut ctx, &command),
+    };
     // What the command says comes first; a session that does not end in order is told when nothing
     // else was.
     let closed = ctx.close();

@@ -2,17 +2,9 @@
 
 use clap::CommandFactory;
 
-use crate::args::Cli;
+use crate::args::{Cli, Completions};
 use crate::context::Context;
 use crate::failure::{EXIT_CODES, Result};
-
-/// Prints completions for a shell.
-#[derive(Clone, Debug, clap::Args)]
-pub struct Completions {
-    /// bash, zsh, fish, elvish or powershell
-    #[arg(value_enum)]
-    pub shell: clap_complete::Shell,
-}
 
 /// completions
 pub fn completions(ctx: &mut Context<'_>, args: &Completions) -> Result<()> {

@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::{
     acl, batch, bench, cluster, copy, demo, follow, health, list, manual, migrate, node, quota,
-    recipes, safe, setup, shell, tls, top,
+    recipes, safe, setup, tls, top,
 };
 
 /// Does a command. Those of the shell alone are a wrong call here.
@@ -54,7 +54,8 @@ pub fn run(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Srvr => cluster::word(ctx, &cluster::Word { word: "srvr".to_owned() }),
         Command::Completions(args) => manual::completions(ctx, args),
         Command::Man => manual::man(ctx),
-        Command::Shell => shell::shell(ctx),
+        // `main` starts the shell, so this was typed inside it.
+        Command::Shell => Err(Failure::usage("shell: this is one already")),
         other => run_zkcli(ctx, other),
     }
 }

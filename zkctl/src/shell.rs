@@ -93,9 +93,6 @@ struct Shell {
 
 /// shell
 pub fn shell(ctx: &mut Context<'_>) -> Result<()> {
-    if ctx.place.is_some() {
-        return Err(Failure::usage("shell: this is one already"));
-    }
     ctx.place = Some("/".to_owned());
     let mut shell = Shell {
         history: Vec::new(),

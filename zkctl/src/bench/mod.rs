@@ -14,7 +14,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use zk_wire::{Acl, Code};
+use zk_wire::Acl;
 use zkclient::calls::Mode;
 
 use crate::conn::addresses;
@@ -343,9 +343,4 @@ fn report(ctx: &mut Context<'_>, args: &Bench, outcome: &Outcome) -> Result<()> 
             Err(Failure::new(exit::FAILED, format!("bench: {}", errors.join("; "))))
         }
     }
-}
-
-/// Codes that are fine while deleting.
-fn gone_is_fine(code: Code) -> bool {
-    matches!(code, Code::OK | Code::NO_NODE)
 }

@@ -182,7 +182,7 @@ impl Load for Chores<'_> {
     fn fine(&self, code: Code) -> bool {
         match self.data {
             Some(_) => code == Code::OK,
-            None => super::gone_is_fine(code),
+            None => matches!(code, Code::OK | Code::NO_NODE),
         }
     }
 }

@@ -14,7 +14,6 @@ use rcgen::{
 use zk_secure::certificate::{self, Facts};
 use zk_secure::store;
 
-use super::shown;
 use crate::failure::{Failure, Result, exit};
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -49,7 +48,7 @@ impl Authority {
                 exit::EXISTS,
                 format!(
                     "{} has a CA already; zkctl tls renew issues its certificates anew, --dir names another folder",
-                    shown(dir)
+                    dir.display()
                 ),
             ));
         }
@@ -179,7 +178,7 @@ fn new_key() -> Result<KeyPair> {
 /// Writes a whole file or none. Nothing that is there is replaced unless that is wanted.
 fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
     if !replace && path.exists() {
-        let what = format!("{} is there already; zkctl tls renew replaces it", shown(path));
+        let what = format!("{} is there already; zkctl tls renew replaces it", path.display());
         return Err(Failure::new(exit::EXISTS, what));
     }
     let beside = path.with_extension("new");
@@ -192,7 +191,7 @@ fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
 }
 
 fn failed(path: &Path, error: impl std::fmt::Display) -> Failure {
-    Failure::new(exit::FAILED, format!("{}: {error}", shown(path)))
+    Failure::new(exit::FAILED, format!("{}: {error}", path.display()))
 }
 
 /// Seconds since 1970.

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use zk_secure::certificate::{self, Facts};
 use zk_secure::tls::{Client, Settings};
 
+use super::configured;
 use super::probe::{self, Found, judged};
-use super::{configured, shown};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 
@@ -79,7 +79,7 @@ fn check_file(args: &Check, path: &Path) -> Found {
         trusted.any(|ca| [&facts.issuer_der, &facts.subject_der].contains(&&ca.subject_der));
     let foreign = (!known && settings.chain.len() < 2).then(|| {
         let issuer = certificate::printable(&facts.issuer);
-        format!("it was issued by {issuer}, and not by the CA of {}", shown(&args.ca))
+        format!("it was issued by {issuer}, and not by the CA of {}", args.ca.display())
     });
     judged(facts, Client::new(&settings).err().map(|refusal| refusal.to_string()).or(foreign))
 }

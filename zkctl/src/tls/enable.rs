@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use super::args::Enable;
+use super::check;
 use super::files::Conf;
 use super::place::{Member, at_host, members};
 use super::rows::{Row, State, changes, in_force, towards};
-use super::{Enable, check, shown};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::host;
@@ -241,7 +242,7 @@ impl Enabling<'_, '_> {
         if self.ctx.printer.json() {
             return self.ctx.printer.value(&json!({ "event": "done", "clients": open }));
         }
-        let dir = shown(&self.args.dir);
+        let dir = self.args.dir.display();
         self.ctx.printer.line(&match open.is_empty() {
             true => "TLS is on.".to_owned(),
             false => format!(

@@ -4,6 +4,7 @@
 //! `renew`. The files for hosts and clients are to be copied there; the CA's key stays. `enable` alone speaks with
 //! servers: it copies the files, and switches TLS on.
 
+mod args;
 mod authority;
 mod rows;
 mod probe;
@@ -15,13 +16,13 @@ mod place;
 mod enable;
 
 use std::net::{IpAddr, ToSocketAddrs};
-use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use zk_secure::certificate;
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use args::{Client, Enable, Init, Renew};
 use authority::{Authority, Subject};
 
 /// Certificates for TLS.
@@ -37,78 +38,6 @@ pub enum TlsCommand {
     Renew(Renew),
     /// Look at certificates: of a file, of a zoo.cfg, or of a server as host:port
     Check(check::Check),
-}
-
-/// A new CA.
-#[derive(Clone, Debug, clap::Args)]
-pub struct Init {
-    /// The servers' hosts, by the names that clients and servers connect to
-    #[arg(required = true)]
-    pub hosts: Vec<String>,
-    /// Where the files go
-    #[arg(long, value_name = "DIR", default_value = "zk-tls")]
-    pub dir: PathBuf,
-    /// Days for which certificates are valid; the CA is for ten years
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..3650))]
-    pub days: u32,
-}
-
-/// Another client.
-#[derive(Clone, Debug, clap::Args)]
-pub struct Client {
-    /// Its name; its id in ACLs is x509:CN=NAME
-    pub name: String,
-    /// The folder of the CA
-    #[arg(long, value_name = "DIR", default_value = "zk-tls")]
-    pub dir: PathBuf,
-    /// Days for which the certificate is valid
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..3650))]
-    pub days: u32,
-}
-
-/// New certificates for the same names.
-#[derive(Clone, Debug, clap::Args)]
-pub struct Renew {
-    /// Only these hosts or clients; all without any
-    pub names: Vec<String>,
-    /// The folder of the CA
-    #[arg(long, value_name = "DIR", default_value = "zk-tls")]
-    pub dir: PathBuf,
-    /// Days for which certificates are valid
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..3650))]
-    pub days: u32,
-}
-
-/// Switches TLS on.
-#[derive(Clone, Debug, clap::Args)]
-pub struct Enable {
-    /// The folder of tls init
-    #[arg(long, value_name = "DIR", default_value = "zk-tls")]
-    pub dir: PathBuf,
-    /// The port for clients with TLS
-    #[arg(long, value_name = "PORT", default_value_t = 2281, value_parser = clap::value_parser!(u16).range(1..))]
-    pub port: u16,
-    /// The servers' settings, on each host
-    #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
-    pub conf: String,
-    /// What gets a host's name and a command and runs it there; without it ssh, and this host directly
-    #[arg(long, value_name = "COMMAND")]
-    pub ssh: Option<String>,
-    /// Become root on the hosts by sudo, which must not ask for a password
-    #[arg(long)]
-    pub sudo: bool,
-    /// The command that restarts the server of a host
-    #[arg(long, value_name = "COMMAND", default_value = "systemctl restart zk-agent")]
-    pub restart: String,
-    /// Seconds to wait until a server may be stopped, and until it is back
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
-    pub wait: u32,
-    /// Only print the steps
-    #[arg(short = 'n', long)]
-    pub dry_run: bool,
-    /// Restart a server that stands alone without asking: its clients wait meanwhile
-    #[arg(short = 'y', long)]
-    pub yes: bool,
 }
 
 /// Does one of them.
@@ -208,9 +137,4 @@ fn hosts_of(host: &str) -> Vec<String> {
         }
     }
     hosts
-}
-
-/// A file's path for a message.
-fn shown(path: &Path) -> String {
-    path.display().to_string()
 }

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::ensemble::Ensemble;
 
+use super::args::Enable;
 use super::authority::{self, now_s};
 use super::files::Conf;
 use super::remote::Remote;
 use super::rows::{State, Wanted};
-use super::{Enable, shown};
 use crate::cluster::{CONFIG, limit, parse_config};
 use crate::conn::addresses;
 use crate::context::Context;
@@ -43,9 +43,9 @@ pub struct Members {
 
 /// The certificate in a folder that names all of these hosts: its name there.
 fn certificate(dir: &Path, hosts: &[&str], all: &[String]) -> Result<String> {
-    let make = format!("zkctl tls init {} --dir {}", all.join(" "), shown(dir));
+    let make = format!("zkctl tls init {} --dir {}", all.join(" "), dir.display());
     if !dir.join("ca.pem").exists() {
-        let what = format!("{}: no certificates are there; make them: {make}", shown(dir));
+        let what = format!("{}: no certificates are there; make them: {make}", dir.display());
         return Err(Failure::new(exit::FAILED, what));
     }
     let same = |a: &str, b: &str| match (a.parse::<IpAddr>(), b.parse::<IpAddr>()) {
@@ -63,14 +63,14 @@ fn certificate(dir: &Path, hosts: &[&str], all: &[String]) -> Result<String> {
             let name = &subject.name;
             let what = format!(
                 "{}/{name}.pem has expired; issue it anew: zkctl tls renew {name} --dir {0}",
-                shown(dir)
+                dir.display()
             );
             Err(Failure::new(exit::FAILED, what))
         }
         None => {
             let what = format!(
                 "{}: no certificate names {}, as the list of servers does; make others in a new folder: {make}-2",
-                shown(dir),
+                dir.display(),
                 hosts.join(" and ")
             );
             Err(Failure::new(exit::FAILED, what))
