@@ -3,7 +3,7 @@
 //! Two builds of the same source are the same bytes: nothing of the folder, the clock or the user goes
 //! into them.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use crate::changelog::Changelog;
@@ -26,17 +26,7 @@ pub fn run(
     root: &Path,
     target: &Path,
 ) -> Result<(), String> {
-    let arguments: Vec<String> = arguments.collect();
-    let (mut out, mut version) = (target.join("deb"), None);
-    let mut words = arguments.iter();
-    while let Some(word) = words.next() {
-        let value = words.next().ok_or_else(|| format!("{word} needs a value"))?;
-        match word.as_str() {
-            "--out" => out = PathBuf::from(value),
-            "--version" => version = Some(value.clone()),
-            _ => return Err(format!("{word} is no option")),
-        }
-    }
+    let (out, version) = stage::options(arguments, target.join("deb"))?;
     let work = target.join("xtask/deb");
     // What an earlier build has left would be packed again.
     let _ = std::fs::remove_dir_all(&work);
@@ -85,10 +75,5 @@ fn pack(source: &Path, seconds: &str) -> Result<(), String> {
     {
         pack.env_remove(name);
     }
-    let said = pack.output().map_err(|e| format!("dpkg-buildpackage (package dpkg-dev): {e}"))?;
-    if said.status.success() {
-        return Ok(());
-    }
-    let text = [said.stdout, said.stderr].concat();
-    Err(format!("{}\ndpkg-buildpackage: {}", String::from_utf8_lossy(&text), said.status))
+    stage::run_packer(&mut pack, "dpkg-dev")
 }

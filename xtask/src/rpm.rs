@@ -3,7 +3,7 @@
 //! The same tree as Debian's packages, in the folders of Fedora and its kin. Two builds of the same
 //! source are the same bytes.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use crate::changelog::Changelog;
@@ -26,17 +26,7 @@ pub fn run(
     root: &Path,
     target: &Path,
 ) -> Result<(), String> {
-    let arguments: Vec<String> = arguments.collect();
-    let (mut out, mut version) = (target.join("rpm"), None);
-    let mut words = arguments.iter();
-    while let Some(word) = words.next() {
-        let value = words.next().ok_or_else(|| format!("{word} needs a value"))?;
-        match word.as_str() {
-            "--out" => out = PathBuf::from(value),
-            "--version" => version = Some(value.clone()),
-            _ => return Err(format!("{word} is no option")),
-        }
-    }
+    let (out, version) = stage::options(arguments, target.join("rpm"))?;
     let work = target.join("xtask/rpm");
     // What an earlier build has left would be packed again.
     let _ = std::fs::remove_dir_all(&work);
@@ -99,10 +89,5 @@ fn pack(work: &Path, staged: &Path, changelog: &Changelog, root: &Path) -> Resul
     }
     pack.arg(&file).env("SOURCE_DATE_EPOCH", &changelog.seconds);
     pack.env("LC_ALL", "C.UTF-8").env("TZ", "UTC");
-    let said = pack.output().map_err(|error| format!("rpmbuild (package rpm): {error}"))?;
-    if said.status.success() {
-        return Ok(());
-    }
-    let text = [said.stdout, said.stderr].concat();
-    Err(format!("{}\nrpmbuild: {}", String::from_utf8_lossy(&text), said.status))
+    stage::run_packer(&mut pack, "rpm")
 }

@@ -4,6 +4,7 @@
 //! Binaries and shared objects keep their debug information; the packaging splits it off.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use crate::library::{self, DIST};
 use crate::{capi, dropin, host};
@@ -22,6 +23,35 @@ pub struct Layout {
     pub readme: &'static str,
     /// The day that manuals carry.
     pub date: String,
+}
+
+/// Parses `--out` (by default `out`) and `--version`.
+pub fn options(
+    mut arguments: impl Iterator<Item = String>,
+    mut out: PathBuf,
+) -> Result<(PathBuf, Option<String>), String> {
+    let mut version = None;
+    while let Some(word) = arguments.next() {
+        let value = arguments.next().ok_or_else(|| format!("{word} needs a value"))?;
+        match word.as_str() {
+            "--out" => out = PathBuf::from(value),
+            "--version" => version = Some(value),
+            _ => return Err(format!("{word} is no option")),
+        }
+    }
+    Ok((out, version))
+}
+
+/// Runs a packaging tool, which is part of `package`. Its output is shown only if it fails.
+pub fn run_packer(command: &mut Command, package: &str) -> Result<(), String> {
+    let name = command.get_program().to_string_lossy().into_owned();
+    let output =
+        command.output().map_err(|error| format!("{name} (package {package}): {error}"))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let text = [output.stdout, output.stderr].concat();
+    Err(format!("{}\n{name}: {}", String::from_utf8_lossy(&text), output.status))
 }
 
 /// Builds everything and lays it into `out`, which must be empty or not there.
