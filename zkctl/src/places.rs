@@ -21,7 +21,7 @@ pub struct Places {
 }
 
 /// An address for people and connections: IPv6 in brackets.
-fn joined(host: &str, port: &str) -> String {
+pub fn joined(host: &str, port: &str) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 

@@ -190,7 +190,8 @@ fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
     written.and_then(|()| fs::rename(&beside, path)).map_err(|error| failed(path, error))
 }
 
-fn failed(path: &Path, error: impl std::fmt::Display) -> Failure {
+/// An error about a file.
+pub fn failed(path: &Path, error: impl std::fmt::Display) -> Failure {
     Failure::new(exit::FAILED, format!("{}: {error}", path.display()))
 }
 

@@ -2,15 +2,17 @@
 
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use zk_secure::certificate::{self, Facts};
 use zk_secure::store;
 use zk_secure::tls::{Client, Settings};
 
+use super::authority::{failed, now_s};
 use crate::failure::{Failure, Result, exit};
+use crate::fourletter::connect;
+use crate::places::joined;
 
 /// Time for a server to answer.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -25,10 +27,6 @@ pub type Found = Result<(Facts, Option<String>)>;
 
 /// A file with its password.
 pub type Store<'a> = (&'a Path, String);
-
-fn failed(path: &Path, error: impl Display) -> Failure {
-    Failure::new(exit::FAILED, format!("{}: {error}", path.display()))
-}
 
 /// What `parse` makes of a file.
 pub fn read<T, E: Display>(
@@ -68,8 +66,7 @@ pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<Facts> {
 
 /// A certificate with this fault, or else with what its dates mean today.
 pub fn judged(facts: Facts, fault: Option<String>) -> Found {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let ending = match (facts.not_after - now.as_secs() as i64).div_euclid(DAY_S) {
+    let ending = match (facts.not_after - now_s()).div_euclid(DAY_S) {
         ..0 => Some("it has expired".to_owned()),
         left @ 0..=SOON_DAYS => Some(format!("it ends in {left} days")),
         _ => None,
@@ -82,7 +79,7 @@ pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<F
     let shaken = || {
         let sealed = Client::new(settings).and_then(|client| client.open(host));
         let mut sealed = sealed.map_err(io::Error::other)?;
-        let mut stream = connect(host, port)?;
+        let mut stream = connect(&joined(host, &port.to_string()), PATIENCE)?;
         stream.set_read_timeout(Some(PATIENCE))?;
         if !sealed.shake_hands(&mut stream)? {
             return Err(ErrorKind::TimedOut.into());
@@ -101,13 +98,4 @@ pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<F
         Failure::new(exit::NOT_REACHED, format!("{error}{hint}"))
     })?;
     leaf(sealed.certificates().unwrap_or_default())
-}
-
-/// The first address of a host that answers.
-fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
-    let mut found = Err(io::Error::other("the name has no address"));
-    for address in (host, port).to_socket_addrs()? {
-        found = found.or_else(|_| TcpStream::connect_timeout(&address, PATIENCE));
-    }
-    found
 }
