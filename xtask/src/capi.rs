@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::host;
-use crate::library::{self, Library, Workplace};
+use crate::library::{self, Library, WorkDir};
 
 /// The number in the SONAME: it changes when a program that was linked must be linked anew.
 const ABI: &str = "1";
@@ -101,8 +101,8 @@ pub fn run(
 /// Builds it.
 pub fn make(build: &Build, root: &Path, target: &Path) -> Result<(), String> {
     let (lib, include) = (build.out.join(&build.libdir), build.out.join("include"));
-    let workplace = Workplace::new(target, "capi")?;
-    let work = workplace.path();
+    let work_dir = WorkDir::new(target, "capi")?;
+    let work = work_dir.path();
     for folder in [&include, &lib.join("pkgconfig"), &lib.join("cmake/zkclient")] {
         host::folder(folder)?;
     }

@@ -66,7 +66,7 @@ impl Changelog {
 }
 
 fn date(time: &str, format: &str) -> Result<String, String> {
-    let said =
+    let output =
         host::output(Command::new("date").args(["-u", "-d", time, format]).env("LC_ALL", "C"))?;
-    Ok(said.trim().to_owned())
+    Ok(output.trim().to_owned())
 }

@@ -62,8 +62,8 @@ pub fn run(
 }
 
 fn asked(tool: &str, words: &[&str], folder: &Path) -> Result<String, String> {
-    let said = host::output(Command::new(tool).args(words).current_dir(folder))?;
-    Ok(said.trim().to_owned())
+    let output = host::output(Command::new(tool).args(words).current_dir(folder))?;
+    Ok(output.trim().to_owned())
 }
 
 fn pack(source: &Path, seconds: &str) -> Result<(), String> {

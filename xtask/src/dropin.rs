@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::host;
-use crate::library::{self, Library, Workplace};
+use crate::library::{self, Library, WorkDir};
 
 /// Builds everything into a folder, `target/dropin` unless `--out` names another.
 pub fn run(
@@ -41,8 +41,8 @@ pub fn make(
     root: &Path,
     target: &Path,
 ) -> Result<(), String> {
-    let workplace = Workplace::new(target, "dropin")?;
-    let work = workplace.path();
+    let work_dir = WorkDir::new(target, "dropin")?;
+    let work = work_dir.path();
     host::folder(out)?;
     let archive = library::build(root, target, profile, &["zkclient-dropin"])?;
     let archive = archive.join("libzkdropin.a");

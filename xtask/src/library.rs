@@ -117,14 +117,14 @@ fn compiler() -> Result<(String, String), String> {
 
 /// A folder for what one build takes on its way: two builds at a time must not write the same files.
 /// It goes when the build is over.
-pub struct Workplace(PathBuf);
+pub struct WorkDir(PathBuf);
 
-impl Workplace {
+impl WorkDir {
     /// Makes it, below the target folder.
-    pub fn new(target: &Path, name: &str) -> Result<Workplace, String> {
+    pub fn new(target: &Path, name: &str) -> Result<WorkDir, String> {
         let folder = target.join(format!("xtask/{name}-{}", std::process::id()));
         host::folder(&folder)?;
-        Ok(Workplace(folder))
+        Ok(WorkDir(folder))
     }
 
     /// Where it is.
@@ -133,7 +133,7 @@ impl Workplace {
     }
 }
 
-impl Drop for Workplace {
+impl Drop for WorkDir {
     fn drop(&mut self) {
         // What is left is in nobody's way.
         let _ = std::fs::remove_dir_all(&self.0);

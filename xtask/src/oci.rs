@@ -97,7 +97,7 @@ pub fn run(
     let _ = std::fs::remove_dir_all(&work);
     let image = work.join("root");
     lay_out(&image, &binaries)?;
-    let time = Moment::of(root)?;
+    let time = Commit::of(root)?;
     let layer = work.join("layer.tar");
     pack_layer(&image, &layer, &time)?;
     let bytes = size(&layer)?;
@@ -115,14 +115,14 @@ pub fn run(
 }
 
 /// The time and the revision that are written into the image: those of the commit.
-struct Moment {
+struct Commit {
     seconds: String,
     created: String,
     revision: String,
 }
 
-impl Moment {
-    fn of(root: &Path) -> Result<Moment, String> {
+impl Commit {
+    fn of(root: &Path) -> Result<Commit, String> {
         let git = |words: &[&str]| {
             let text = host::output(Command::new("git").args(words).current_dir(root))?;
             Ok::<String, String>(text.trim().to_owned())
@@ -139,7 +139,7 @@ impl Moment {
             "+%Y-%m-%dT%H:%M:%SZ",
         ]))?;
         let revision = git(&["rev-parse", "HEAD"])?;
-        Ok(Moment { seconds, created: created.trim().to_owned(), revision })
+        Ok(Commit { seconds, created: created.trim().to_owned(), revision })
     }
 }
 
@@ -196,7 +196,7 @@ fn needed(program: &Path) -> Result<Vec<PathBuf>, String> {
 fn tar(
     folder: &Path,
     out: &Path,
-    time: &Moment,
+    time: &Commit,
     owner: u32,
     names: &mut [&str],
     append: bool,
@@ -216,7 +216,7 @@ fn tar(
     )
 }
 
-fn pack_layer(image: &Path, layer: &Path, time: &Moment) -> Result<(), String> {
+fn pack_layer(image: &Path, layer: &Path, time: &Commit) -> Result<(), String> {
     let entries = std::fs::read_dir(image).map_err(|e| format!("{}: {e}", image.display()))?;
     let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
     let names: Vec<String> = names.filter(|name| !FOLDERS.contains(&name.as_str())).collect();
@@ -245,7 +245,7 @@ fn blob(blobs: &Path, path: &Path) -> Result<(String, u64), String> {
 }
 
 /// The JSON files around the layer.
-fn describe(archive: &Path, layer: &Path, name: &str, time: &Moment) -> Result<(), String> {
+fn describe(archive: &Path, layer: &Path, name: &str, time: &Commit) -> Result<(), String> {
     let blobs = archive.join("blobs/sha256");
     host::folder(&blobs)?;
     let (layer_sum, layer_bytes) = blob(&blobs, layer)?;

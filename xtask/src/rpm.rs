@@ -57,8 +57,8 @@ pub fn run(
 
 /// What rpm makes of a macro.
 fn evaluated(text: &str) -> Result<String, String> {
-    let said = host::output(Command::new("rpm").args(["--eval", text]))?;
-    Ok(said.trim().to_owned())
+    let output = host::output(Command::new("rpm").args(["--eval", text]))?;
+    Ok(output.trim().to_owned())
 }
 
 fn pack(work: &Path, staged: &Path, changelog: &Changelog, root: &Path) -> Result<(), String> {

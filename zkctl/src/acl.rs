@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::acls;
+use crate::acl_text;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::progress::Progress;
@@ -75,7 +75,7 @@ pub fn get(ctx: &mut Context<'_>, args: &GetAcl) -> Result<()> {
         for path in walk::paths(&conn, &path)? {
             ctx.go_on()?;
             let (acl, _) = conn.get_acl(&path)?;
-            rows.push(vec![json!(path), acls::to_json(&acl)]);
+            rows.push(vec![json!(path), acl_text::to_json(&acl)]);
         }
         return ctx.printer.rows(&["path", "acl"], rows);
     }
@@ -83,18 +83,18 @@ pub fn get(ctx: &mut Context<'_>, args: &GetAcl) -> Result<()> {
     if ctx.printer.json() {
         let mut object = Map::new();
         object.insert("path".to_owned(), json!(path));
-        object.insert("acl".to_owned(), acls::to_json(&acl));
+        object.insert("acl".to_owned(), acl_text::to_json(&acl));
         object.insert("aversion".to_owned(), json!(stat.aversion));
         return ctx.printer.value(&Value::Object(object));
     }
-    ctx.printer.list(acl.iter().map(|acl| json!(acls::entry(acl))).collect())?;
+    ctx.printer.list(acl.iter().map(|acl| json!(acl_text::entry(acl))).collect())?;
     if args.stat { crate::node::print_stat(ctx, &stat) } else { Ok(()) }
 }
 
 /// acl set, setAcl
 pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
     let path = ctx.path(&args.path)?;
-    let acl = acls::parse(&args.acl)?;
+    let acl = acl_text::parse(&args.acl)?;
     let conn = ctx.conn()?;
     if !args.recursive {
         let stat = conn.set_acl(&path, &acl, args.version)?;

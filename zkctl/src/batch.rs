@@ -10,13 +10,13 @@ use zk_wire::Acl;
 use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
-use crate::acls;
+use crate::acl_text;
 use crate::context::Context;
 use crate::encoding::take_data;
 use crate::failure::{Failure, Result};
 use crate::node::read_file;
+use crate::quoting::split;
 use crate::walk::multi_failure;
-use crate::words::split;
 
 /// Does the operations of a file, all or none.
 #[derive(Clone, Debug, clap::Args)]
@@ -98,7 +98,7 @@ fn from_json(object: &Map<String, Value>) -> Result<Operation> {
     };
     match text("op") {
         Some("create") => {
-            let acl = object.get("acl").map(acls::from_json).transpose()?;
+            let acl = object.get("acl").map(acl_text::from_json).transpose()?;
             let mode = mode_of(text("mode").unwrap_or("persistent"), whole("ttl")?)?;
             let data = take_data(object)?;
             Ok(Operation::Create { path, data, acl: acl.unwrap_or_else(Acl::open), mode })
@@ -114,7 +114,7 @@ fn from_json(object: &Map<String, Value>) -> Result<Operation> {
 }
 
 /// The words of a text line, sorted into what stands by itself and options.
-struct Words {
+struct Arguments {
     plain: Vec<String>,
     version: i32,
     ttl: Option<i64>,
@@ -122,9 +122,9 @@ struct Words {
     flags: String,
 }
 
-fn sort(words: Vec<String>) -> Result<Words> {
+fn sort(words: Vec<String>) -> Result<Arguments> {
     let mut sorted =
-        Words { plain: Vec::new(), version: -1, ttl: None, acl: None, flags: String::new() };
+        Arguments { plain: Vec::new(), version: -1, ttl: None, acl: None, flags: String::new() };
     let mut words = words.into_iter();
     while let Some(word) = words.next() {
         let mut value =
@@ -133,7 +133,7 @@ fn sort(words: Vec<String>) -> Result<Words> {
             "-e" | "-s" | "-c" => sorted.flags.push_str(&word[1..]),
             "-v" => sorted.version = number("-v", &value()?)?,
             "-t" => sorted.ttl = Some(number("-t", &value()?)?),
-            "--acl" => sorted.acl = Some(acls::parse(&value()?)?),
+            "--acl" => sorted.acl = Some(acl_text::parse(&value()?)?),
             _ => sorted.plain.push(word),
         }
     }

@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use zk_wire::ensemble::{ConfigError, Ensemble, Rules};
 use zk_wire::request::ReconfigRequest;
 
+use crate::client_addresses::{ClientAddresses, plain};
 use crate::conn::addresses;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{Answer, ask, connections, ephemerals, fields, remedy};
+use crate::no_session::quorum_is_lost;
 use crate::node::{print_stat, read_file};
-use crate::places::{Places, plain};
-use crate::unserved::quorum_is_lost;
 
 /// Where the configuration of an ensemble stands.
 pub const CONFIG: &str = "/zookeeper/config";
@@ -82,7 +82,7 @@ pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
     let conn = ctx.conn()?;
     let (data, _) = conn.get(CONFIG, false)?;
     let config = parse_config(&data.unwrap_or_default())?.unwrap_or_default();
-    let places = Places::new(&named);
+    let places = ClientAddresses::new(&named);
     let found: Vec<String> =
         config.servers.values().filter_map(|server| places.known(server)).collect();
     Ok(if found.is_empty() { named } else { found })
@@ -125,7 +125,7 @@ pub fn members(ctx: &mut Context<'_>) -> Result<()> {
         }
         return ctx.printer.rows(&["id"], Vec::new());
     };
-    let places = Places::new(&addresses(&ctx.target.servers)?);
+    let places = ClientAddresses::new(&addresses(&ctx.target.servers)?);
     let mut rows = Vec::new();
     for (id, server) in &config.servers {
         let client = places.known(server);

@@ -19,7 +19,7 @@ use zkclient::{Client, Error, Sasl, Settings, State, Tls, WatchEvent, Watcher};
 
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::connect;
-use crate::unserved::reasons;
+use crate::no_session::reasons;
 
 /// How long a connection may take before it is looked whether anybody listens at all.
 const QUICK_MS: u64 = 250;
@@ -439,7 +439,7 @@ impl Conn {
     }
 
     /// Whether a znode exists; its next change comes to the feed.
-    pub fn exists_told(&self, path: &str, feed: &Feed) -> Result<bool> {
+    pub fn exists_watched(&self, path: &str, feed: &Feed) -> Result<bool> {
         match self.client.exists_w(checked(path)?, feed.watcher.clone()) {
             Ok(_) => Ok(true),
             Err(Error::Server(Code::NO_NODE)) => Ok(false),
@@ -448,14 +448,14 @@ impl Conn {
     }
 
     /// The data of a znode; its next change comes to the feed.
-    pub fn get_told(&self, path: &str, feed: &Feed) -> Result<Vec<u8>> {
+    pub fn get_watched(&self, path: &str, feed: &Feed) -> Result<Vec<u8>> {
         let got = self.client.get_w(checked(path)?, feed.watcher.clone());
         got.map(|(data, _)| data.unwrap_or_default())
             .map_err(|error| Failure::of("get", path, &error))
     }
 
     /// The number of children; its next change comes to the feed.
-    pub fn children_told(&self, path: &str, feed: &Feed) -> Result<usize> {
+    pub fn children_watched(&self, path: &str, feed: &Feed) -> Result<usize> {
         let got = self.client.children_w(checked(path)?, feed.watcher.clone());
         got.map(|names| names.len()).map_err(|error| Failure::of("ls", path, &error))
     }

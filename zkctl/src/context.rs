@@ -20,7 +20,7 @@ pub struct Context<'a> {
     /// Where answers go.
     pub printer: Printer<'a>,
     /// In the shell, the znode that relative paths begin at.
-    pub place: Option<String>,
+    pub cwd: Option<String>,
     /// Set by SIGINT and SIGTERM.
     pub stop: Arc<AtomicBool>,
     /// When the command began.
@@ -36,7 +36,7 @@ impl<'a> Context<'a> {
         printer: Printer<'a>,
         stop: Arc<AtomicBool>,
     ) -> Context<'a> {
-        Context { target, limit, printer, place: None, stop, started: Instant::now(), conn: None }
+        Context { target, limit, printer, cwd: None, stop, started: Instant::now(), conn: None }
     }
 
     /// The session, opened by the first command that needs one.
@@ -70,8 +70,8 @@ impl<'a> Context<'a> {
 
     /// A path as it was given, made absolute in the shell, without `/` at its end.
     pub fn path(&self, given: &str) -> Result<String> {
-        let path = match &self.place {
-            Some(place) => join(place, given),
+        let path = match &self.cwd {
+            Some(cwd) => join(cwd, given),
             None => given.to_owned(),
         };
         let path = match path.trim_end_matches('/') {
@@ -102,10 +102,10 @@ impl<'a> Context<'a> {
 }
 
 /// A path as it is meant at a place: `..` goes up, `/a` stands for itself.
-pub fn join(place: &str, given: &str) -> String {
+pub fn join(cwd: &str, given: &str) -> String {
     let mut parts: Vec<&str> = match given.starts_with('/') {
         true => Vec::new(),
-        false => place.split('/').filter(|part| !part.is_empty()).collect(),
+        false => cwd.split('/').filter(|part| !part.is_empty()).collect(),
     };
     for part in given.split('/') {
         match part {

@@ -9,7 +9,7 @@ use std::io::{BufRead, BufReader, BufWriter, Write as _};
 
 use serde_json::{Value, json};
 
-use crate::acls;
+use crate::acl_text;
 use crate::conn::{Conn, Target};
 use crate::context::{Context, join};
 use crate::encoding::short;
@@ -47,12 +47,12 @@ pub struct Import {
     #[arg(long, value_name = "PATH")]
     pub to: Option<String>,
     #[command(flatten)]
-    pub how: How,
+    pub how: CopyOptions,
 }
 
 /// What a copy does where something stands already.
 #[derive(Clone, Copy, Debug, clap::Args)]
-pub struct How {
+pub struct CopyOptions {
     /// Set what exists already
     #[arg(long, conflicts_with = "skip")]
     pub overwrite: bool,
@@ -75,7 +75,7 @@ pub struct Copy {
     #[arg(long, value_name = "SERVERS")]
     pub to_servers: Option<String>,
     #[command(flatten)]
-    pub how: How,
+    pub how: CopyOptions,
 }
 
 /// Compares two subtrees.
@@ -96,7 +96,7 @@ pub struct Diff {
     pub ephemerals: bool,
 }
 
-impl How {
+impl CopyOptions {
     fn existing(self) -> Existing {
         match (self.overwrite, self.skip) {
             (true, _) => Existing::Overwrite,
@@ -375,7 +375,7 @@ fn differences(
             push(Kind::Mode, relative, name(&before), name(&node));
         }
         if acl && before.acl != node.acl {
-            push(Kind::Acl, relative, acls::to_json(&before.acl), acls::to_json(&node.acl));
+            push(Kind::Acl, relative, acl_text::to_json(&before.acl), acl_text::to_json(&node.acl));
         }
         Ok(())
     })?;

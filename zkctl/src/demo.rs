@@ -28,12 +28,12 @@ pub enum DemoCommand {
     /// Stop them
     Down(Down),
     /// Show them
-    Status(Place),
+    Status(DemoDir),
 }
 
 /// Where a demo is.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Place {
+pub struct DemoDir {
     /// Its folder; zk-agent/demo in $XDG_STATE_HOME or ~/.local/state
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
@@ -43,7 +43,7 @@ pub struct Place {
 #[derive(Clone, Debug, clap::Args)]
 pub struct Up {
     #[command(flatten)]
-    pub place: Place,
+    pub dir: DemoDir,
     /// How many servers, the first time
     #[arg(long, value_name = "N", default_value_t = 3,
         value_parser = clap::value_parser!(u16).range(1..=9))]
@@ -57,7 +57,7 @@ pub struct Up {
 #[derive(Clone, Debug, clap::Args)]
 pub struct Down {
     #[command(flatten)]
-    pub place: Place,
+    pub dir: DemoDir,
     /// Remove its data too
     #[arg(long)]
     pub purge: bool,
@@ -70,7 +70,7 @@ struct Node {
     address: String,
 }
 
-impl Place {
+impl DemoDir {
     fn folder(&self) -> Result<PathBuf> {
         if let Some(dir) = &self.dir {
             return std::path::absolute(dir).map_err(|error| of_file(dir, &error));
@@ -171,8 +171,8 @@ fn settings(count: usize, port: u16, top: &Path) -> Result<Vec<String>> {
 
 fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
     let agent = agent()?;
-    let top = args.place.folder()?;
-    if args.place.nodes()?.is_empty() {
+    let top = args.dir.folder()?;
+    if args.dir.nodes()?.is_empty() {
         for (at, text) in settings(args.servers.into(), args.port, &top)?.iter().enumerate() {
             let id = at + 1;
             let here = top.join(id.to_string());
@@ -181,7 +181,7 @@ fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
             write(&here.join("zoo.cfg"), text)?;
         }
     }
-    let nodes = args.place.nodes()?;
+    let nodes = args.dir.nodes()?;
     for node in nodes.iter().filter(|node| node.process().is_none()) {
         node.start(&agent)?;
     }
@@ -224,7 +224,7 @@ fn show(ctx: &mut Context<'_>, nodes: &[Node]) -> Result<()> {
 }
 
 fn down(args: &Down) -> Result<()> {
-    let nodes = args.place.nodes()?;
+    let nodes = args.dir.nodes()?;
     // All at once: each would wait for the others to keep a quorum.
     std::thread::scope(|scope| {
         for process in nodes.iter().filter_map(Node::process) {
@@ -249,8 +249,8 @@ pub fn run(ctx: &mut Context<'_>, command: &DemoCommand) -> Result<()> {
     match command {
         DemoCommand::Up(args) => up(ctx, args),
         DemoCommand::Down(args) => down(args),
-        DemoCommand::Status(place) => {
-            let nodes = place.nodes()?;
+        DemoCommand::Status(dir) => {
+            let nodes = dir.nodes()?;
             show(ctx, &nodes)?;
             match nodes.iter().all(|node| node.mode().is_some()) && !nodes.is_empty() {
                 true => Ok(()),

@@ -134,7 +134,7 @@ pub fn watch(ctx: &mut Context<'_>, args: &Watch) -> Result<()> {
     let followed = follow(ctx, &conn, &feed, args);
     // In the shell the session goes on. Servers before 3.9 cannot remove such a watch; nobody
     // listens to it any more all the same.
-    if ctx.place.is_some() {
+    if ctx.cwd.is_some() {
         let _ = conn.unfollow(&path, mode, &feed);
     }
     followed
@@ -182,13 +182,13 @@ impl Wait {
     /// Whether it is as asked; the feed tells when to look again.
     fn holds(&self, conn: &Conn, path: &str, feed: &Feed) -> Result<bool> {
         let found = match (&self.data, self.children) {
-            (Some(text), _) => conn.get_told(path, feed).map(|data| data == text.as_bytes()),
-            (None, Some(least)) => conn.children_told(path, feed).map(|count| count >= least),
-            (None, None) => return Ok(conn.exists_told(path, feed)? != self.gone),
+            (Some(text), _) => conn.get_watched(path, feed).map(|data| data == text.as_bytes()),
+            (None, Some(least)) => conn.children_watched(path, feed).map(|count| count >= least),
+            (None, None) => return Ok(conn.exists_watched(path, feed)? != self.gone),
         };
         match found {
             // The watch for its creation.
-            Err(failure) if failure.is_no_node() => match conn.exists_told(path, feed)? {
+            Err(failure) if failure.is_no_node() => match conn.exists_watched(path, feed)? {
                 true => self.holds(conn, path, feed),
                 false => Ok(false),
             },

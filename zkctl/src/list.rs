@@ -94,7 +94,7 @@ pub struct Ephemerals {
 
 /// The path that is meant: where the shell stands, else the root, when none is given.
 fn start(ctx: &Context<'_>, given: &str) -> Result<String> {
-    match (given, &ctx.place) {
+    match (given, &ctx.cwd) {
         ("", None) => Ok("/".to_owned()),
         _ => ctx.path(given),
     }

@@ -8,14 +8,14 @@
 
 mod failure;
 mod host;
-mod words;
+mod quoting;
 mod output;
 mod encoding;
-mod acls;
+mod acl_text;
 mod progress;
 mod secure;
 mod fourletter;
-mod unserved;
+mod no_session;
 mod conn;
 mod context;
 mod walk;
@@ -27,7 +27,7 @@ mod follow;
 mod batch;
 mod subtree;
 mod copy;
-mod places;
+mod client_addresses;
 mod cluster;
 mod health;
 mod quorum;

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use zk_wire::Acl;
 use zkclient::calls::Mode;
 
-use crate::acls;
+use crate::acl_text;
 use crate::context::Context;
 use crate::encoding::{Show, from_base64, hex_dump, put_data, to_base64};
 use crate::failure::{Failure, Result, exit};
@@ -244,7 +244,7 @@ pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
         _ => ctx.path(&args.path)?,
     };
     let acl = match args.acl.as_ref().or(args.acl_word.as_ref()) {
-        Some(text) => acls::parse(text)?,
+        Some(text) => acl_text::parse(text)?,
         None => Acl::open(),
     };
     // Commands of people mean "without content", which for most readers is no null.

@@ -26,7 +26,7 @@ const BYTES_HARD: &str = "byteHardLimit";
 
 /// Limits or sums; -1 is none.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Track {
+pub struct Quota {
     /// Znodes, a soft limit.
     pub count: i64,
     /// Bytes, a soft limit.
@@ -35,15 +35,15 @@ pub struct Track {
     pub more: std::collections::BTreeMap<String, i64>,
 }
 
-impl Track {
+impl Quota {
     /// No limits.
-    pub fn none() -> Track {
-        Track { count: -1, bytes: -1, more: Default::default() }
+    pub fn none() -> Quota {
+        Quota { count: -1, bytes: -1, more: Default::default() }
     }
 
     /// Reads the text of either znode; fields that are no numbers count as none.
-    pub fn parse(data: &[u8]) -> Track {
-        let mut track = Track::none();
+    pub fn parse(data: &[u8]) -> Quota {
+        let mut track = Quota::none();
         for pair in String::from_utf8_lossy(data).split([',', ';']) {
             let mut parts = pair.split('=');
             let name = parts.next().unwrap_or("");
@@ -79,7 +79,7 @@ impl Track {
     }
 
     /// Takes over what another one limits.
-    fn merge(&mut self, other: &Track) {
+    fn merge(&mut self, other: &Quota) {
         let pick = |old: i64, new: i64| if new > -1 { new } else { old };
         self.count = pick(self.count, other.count);
         self.bytes = pick(self.bytes, other.bytes);
@@ -92,7 +92,7 @@ impl Track {
     }
 }
 
-impl std::fmt::Display for Track {
+impl std::fmt::Display for Quota {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "count={},bytes={}", self.count, self.bytes)?;
         if !self.more.is_empty() {
@@ -168,14 +168,14 @@ pub fn run(ctx: &mut Context<'_>, command: &QuotaCommand) -> Result<()> {
 }
 
 /// The znode below which the quota of a path stands.
-pub fn place(path: &str) -> String {
+pub fn quota_path(path: &str) -> String {
     format!("{ROOT}{}", if path == "/" { "" } else { path })
 }
 
 /// quota set, setquota
 pub fn set(ctx: &mut Context<'_>, args: &SetQuota) -> Result<()> {
     let path = ctx.path(&args.path)?;
-    let mut limits = Track::none();
+    let mut limits = Quota::none();
     limits.count = args.count.map_or(-1, i64::from);
     limits.bytes = args.bytes.unwrap_or(-1);
     if let Some(limit) = args.count_hard {
@@ -184,7 +184,7 @@ pub fn set(ctx: &mut Context<'_>, args: &SetQuota) -> Result<()> {
     if let Some(limit) = args.bytes_hard {
         limits.set_bytes_hard(limit);
     }
-    if limits == Track::none() {
+    if limits == Quota::none() {
         let what = format!("quota set {path}: no limit; give one of -n, -b, -N, -B");
         return Err(Failure::usage(what));
     }
@@ -197,7 +197,7 @@ pub fn set(ctx: &mut Context<'_>, args: &SetQuota) -> Result<()> {
 
 /// Sets limits where none are, or changes those that are; the warnings, when the subtree is above
 /// them already.
-pub fn put(conn: &Conn, path: &str, limits: &Track) -> Result<Vec<String>> {
+pub fn put(conn: &Conn, path: &str, limits: &Quota) -> Result<Vec<String>> {
     if path == ROOT || path.starts_with("/zookeeper/quota/") {
         return Err(Failure::usage(format!("quota {path}: there can be none below {ROOT}")));
     }
@@ -209,22 +209,22 @@ pub fn put(conn: &Conn, path: &str, limits: &Track) -> Result<Vec<String>> {
         );
         return Err(Failure::usage(what));
     }
-    let base = place(path);
+    let base = quota_path(path);
     crate::node::create_parents(conn, &format!("{base}/{LIMITS}"))?;
     let (limits_path, sums_path) = (child(&base, LIMITS), child(&base, SUMS));
     let mut now = limits.clone();
     let open = Acl::open();
     if conn.exists(&limits_path, false)?.is_some() {
-        now = Track::parse(&conn.get(&limits_path, false)?.0.unwrap_or_default());
+        now = Quota::parse(&conn.get(&limits_path, false)?.0.unwrap_or_default());
         now.merge(limits);
         conn.set(&limits_path, Some(now.to_string().as_bytes()), -1)?;
     } else {
         let text = now.to_string();
         conn.create(&limits_path, Some(text.as_bytes()), &open, Mode::Persistent)?;
-        let zero = Track { count: 0, bytes: 0, ..Track::none() };
+        let zero = Quota { count: 0, bytes: 0, ..Quota::none() };
         conn.create(&sums_path, Some(zero.to_string().as_bytes()), &open, Mode::Persistent)?;
     }
-    let sums = Track::parse(&conn.get(&sums_path, false)?.0.unwrap_or_default());
+    let sums = Quota::parse(&conn.get(&sums_path, false)?.0.unwrap_or_default());
     let over = |soft: i64, hard: i64, is: i64| (soft > -1 && soft < is) || (hard > -1 && hard < is);
     let mut warnings = Vec::new();
     if over(now.count, now.count_hard(), sums.count) {
@@ -239,13 +239,13 @@ pub fn put(conn: &Conn, path: &str, limits: &Track) -> Result<Vec<String>> {
 /// A path above or below that has a quota of its own.
 fn other_quota(conn: &Conn, path: &str) -> Result<Option<String>> {
     for (at, _) in path.match_indices('/').filter(|(at, _)| *at > 0) {
-        if conn.exists(&format!("{}/{LIMITS}", place(&path[..at])), false)?.is_some() {
+        if conn.exists(&format!("{}/{LIMITS}", quota_path(&path[..at])), false)?.is_some() {
             return Ok(Some(path[..at].to_owned()));
         }
     }
-    let base = place(path);
+    let base = quota_path(path);
     let own = child(&base, LIMITS);
-    Ok(with_quota(conn, &base)?.into_iter().find(|other| child(&place(other), LIMITS) != own))
+    Ok(with_quota(conn, &base)?.into_iter().find(|other| child(&quota_path(other), LIMITS) != own))
 }
 
 /// The paths that have a quota, from a znode below [`ROOT`] on.
@@ -265,11 +265,11 @@ fn with_quota(conn: &Conn, base: &str) -> Result<Vec<String>> {
 }
 
 /// Limits and sums of a path that has a quota.
-pub fn read(conn: &Conn, path: &str) -> Result<(Track, Track)> {
-    let base = place(path);
+pub fn read(conn: &Conn, path: &str) -> Result<(Quota, Quota)> {
+    let base = quota_path(path);
     let limits = conn.get(&child(&base, LIMITS), false)?.0.unwrap_or_default();
     let sums = conn.get(&child(&base, SUMS), false)?.0.unwrap_or_default();
-    Ok((Track::parse(&limits), Track::parse(&sums)))
+    Ok((Quota::parse(&limits), Quota::parse(&sums)))
 }
 
 fn missing(path: &str, failure: Failure) -> Failure {
@@ -318,7 +318,7 @@ pub fn del(ctx: &mut Context<'_>, args: &DelQuota) -> Result<()> {
 /// Removes the limits of `which` (count, bytes, hard count, hard bytes), or the whole quota when
 /// none is named.
 pub fn remove(conn: &Conn, path: &str, which: [bool; 4]) -> Result<()> {
-    let base = place(path);
+    let base = quota_path(path);
     let limits_path = child(&base, LIMITS);
     let (data, _) = conn.get(&limits_path, false)?;
     if which == [false; 4] {
@@ -330,7 +330,7 @@ pub fn remove(conn: &Conn, path: &str, which: [bool; 4]) -> Result<()> {
         }
         return trim(conn, &base);
     }
-    let mut limits = Track::parse(&data.unwrap_or_default());
+    let mut limits = Quota::parse(&data.unwrap_or_default());
     let [count, bytes, count_hard, bytes_hard] = which;
     if count {
         limits.count = -1;
@@ -367,15 +367,15 @@ mod tests {
     #[test]
     fn the_text_is_that_of_apache() {
         for text in ["count=-1,bytes=-1", "count=4,bytes=5=;byteHardLimit=9;countHardLimit=-1"] {
-            assert_eq!(Track::parse(text.as_bytes()).to_string(), text);
+            assert_eq!(Quota::parse(text.as_bytes()).to_string(), text);
         }
-        let mut track = Track::parse(b"count=4,bytes=5");
-        track.merge(&Track { count: 7, ..Track::none() });
+        let mut track = Quota::parse(b"count=4,bytes=5");
+        track.merge(&Quota { count: 7, ..Quota::none() });
         assert_eq!(track.to_string(), "count=7,bytes=5");
         track.set_count_hard(3);
         assert_eq!(track.to_string(), "count=7,bytes=5=;countHardLimit=3");
-        assert_eq!(Track::parse(b"garbage,=,count=x"), {
-            let mut track = Track::none();
+        assert_eq!(Quota::parse(b"garbage,=,count=x"), {
+            let mut track = Quota::none();
             track.more.insert("garbage".to_owned(), -1);
             track
         });
@@ -383,7 +383,7 @@ mod tests {
 
     #[test]
     fn quotas_have_their_place() {
-        assert_eq!(place("/a/b"), "/zookeeper/quota/a/b");
-        assert_eq!(place("/"), "/zookeeper/quota");
+        assert_eq!(quota_path("/a/b"), "/zookeeper/quota/a/b");
+        assert_eq!(quota_path("/"), "/zookeeper/quota");
     }
 }

@@ -60,30 +60,30 @@ pub struct Elect {
 }
 
 /// What was won.
-enum Won {
+enum Acquired {
     Lock(Held),
     Lead(Leader),
 }
 
-impl Won {
+impl Acquired {
     fn token(&self) -> i64 {
         match self {
-            Won::Lock(held) => held.token(),
-            Won::Lead(leader) => leader.term(),
+            Acquired::Lock(held) => held.token(),
+            Acquired::Lead(leader) => leader.term(),
         }
     }
 
     fn holding(&self) -> Holding {
         match self {
-            Won::Lock(held) => held.holding(),
-            Won::Lead(leader) => leader.holding(),
+            Acquired::Lock(held) => held.holding(),
+            Acquired::Lead(leader) => leader.holding(),
         }
     }
 
     fn release(self, root: &str) -> Result<()> {
         let released = match self {
-            Won::Lock(held) => held.release(),
-            Won::Lead(leader) => leader.resign(),
+            Acquired::Lock(held) => held.release(),
+            Acquired::Lead(leader) => leader.resign(),
         };
         released.map_err(|error| Failure::of("release", root, &error))
     }
@@ -94,8 +94,8 @@ fn wait(
     ctx: &Context<'_>,
     conn: &Conn,
     root: &str,
-    win: impl FnOnce() -> zkclient::Result<Option<Won>> + Send,
-) -> Result<Won> {
+    win: impl FnOnce() -> zkclient::Result<Option<Acquired>> + Send,
+) -> Result<Acquired> {
     let (tell, told) = channel();
     std::thread::scope(|scope| {
         // Nobody listens any more when the session was ended.
@@ -146,7 +146,7 @@ fn run(
     ctx: &Context<'_>,
     conn: &Conn,
     root: &str,
-    won: &Won,
+    won: &Acquired,
     mut child: Child,
 ) -> Result<ExitStatus> {
     // The server ends a session that it has not heard of for the timeout; a client notices the loss
@@ -189,7 +189,7 @@ fn hold(
     ctx: &Context<'_>,
     conn: &Conn,
     root: &str,
-    won: Won,
+    won: Acquired,
     command: &[String],
     name: (&str, String),
 ) -> Result<()> {
@@ -219,10 +219,10 @@ pub fn lock(ctx: &mut Context<'_>, args: &Lock) -> Result<()> {
     let root = place(ctx, &args.path)?;
     let limit = if args.try_once { Some(Duration::ZERO) } else { ctx.left() };
     let recipe = recipes::Lock::new(conn.client(), &root);
-    let won = wait(ctx, &conn, &root, || Ok(recipe.acquire(limit)?.map(Won::Lock)))?;
+    let won = wait(ctx, &conn, &root, || Ok(recipe.acquire(limit)?.map(Acquired::Lock)))?;
     let path = match &won {
-        Won::Lock(held) => held.path().to_owned(),
-        Won::Lead(_) => unreachable!("a lock was asked for"),
+        Acquired::Lock(held) => held.path().to_owned(),
+        Acquired::Lead(_) => unreachable!("a lock was asked for"),
     };
     hold(ctx, &conn, &root, won, &args.command, ("ZKCTL_LOCK", path))
 }
@@ -240,7 +240,7 @@ pub fn elect(ctx: &mut Context<'_>, args: &Elect) -> Result<()> {
     });
     let limit = ctx.left();
     let recipe = recipes::Election::new(conn.client(), &root);
-    let campaign = || Ok(recipe.campaign(value.as_bytes(), limit)?.map(Won::Lead));
+    let campaign = || Ok(recipe.campaign(value.as_bytes(), limit)?.map(Acquired::Lead));
     let won = wait(ctx, &conn, &root, campaign)?;
     hold(ctx, &conn, &root, won, &args.command, ("ZKCTL_ELECTION", root.clone()))
 }

@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 use serde_json::{Map, Value, json};
 use zk_wire::ensemble::Ensemble;
 
+use crate::client_addresses::ClientAddresses;
 use crate::cluster::{CONFIG, parse_config};
 use crate::conn::{Conn, Target, addresses};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{Answer, ask, fields, zxid};
-use crate::places::Places;
 use crate::quorum::is_quorum;
 
 /// Longest wait for one answer: a server that takes longer is not one to count on.
@@ -72,29 +72,29 @@ impl Verdict {
 
 /// What a server says of itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Said {
+pub enum Status {
     /// It has a vote in a quorum that is there, and this is its newest zxid.
     Serves { mode: String, zxid: i64, remark: Option<String> },
     /// It has none, or cannot be asked: why.
     Not(String),
 }
 
-fn said(answer: Answer) -> Said {
+fn status_of(answer: Answer) -> Status {
     let text = match answer {
         Answer::Text(text) => text,
-        Answer::NotServing => return Said::Not("does not serve".to_owned()),
-        Answer::Forbidden => return Said::Not("forbids srvr".to_owned()),
-        Answer::Unreached(why) => return Said::Not(format!("not reached: {why}")),
+        Answer::NotServing => return Status::Not("does not serve".to_owned()),
+        Answer::Forbidden => return Status::Not("forbids srvr".to_owned()),
+        Answer::Unreached(why) => return Status::Not(format!("not reached: {why}")),
     };
     let fields = fields(&text);
     match (fields.get("Mode"), zxid(&fields)) {
-        (Some(mode), Some(zxid)) if mode != "read-only" => Said::Serves {
+        (Some(mode), Some(zxid)) if mode != "read-only" => Status::Serves {
             mode: mode.clone(),
             zxid,
             remark: crate::health::certificate_remark(&fields),
         },
-        (Some(mode), _) => Said::Not(format!("is {mode}")),
-        (None, _) => Said::Not("does not say its mode".to_owned()),
+        (Some(mode), _) => Status::Not(format!("is {mode}")),
+        (None, _) => Status::Not("does not say its mode".to_owned()),
     }
 }
 
@@ -105,14 +105,14 @@ pub fn has(zxid: i64, goal: i64) -> bool {
 }
 
 /// Asks some voters at once.
-pub fn ask_all(peers: &[&(i64, String)], limit: Duration) -> Vec<(i64, Said)> {
+pub fn ask_all(peers: &[&(i64, String)], limit: Duration) -> Vec<(i64, Status)> {
     std::thread::scope(|scope| {
         let ask_one = |peer: &&'_ (i64, String)| {
             let (id, address) = (peer.0, peer.1.clone());
-            (id, scope.spawn(move || said(ask(&address, "srvr", limit))))
+            (id, scope.spawn(move || status_of(ask(&address, "srvr", limit))))
         };
         let asking: Vec<_> = peers.iter().map(ask_one).collect();
-        let fallen = |_| Said::Not("could not be asked".to_owned());
+        let fallen = |_| Status::Not("could not be asked".to_owned());
         asking.into_iter().map(|(id, thread)| (id, thread.join().unwrap_or_else(fallen))).collect()
     })
 }
@@ -125,32 +125,33 @@ pub fn staying(
     limit: Duration,
 ) -> (BTreeSet<i64>, Vec<String>) {
     let until = Instant::now() + CATCH_UP;
-    let mut said: BTreeMap<i64, Said> =
+    let mut status: BTreeMap<i64, Status> =
         ask_all(&peers.iter().collect::<Vec<_>>(), limit).into_iter().collect();
-    let told = said.values().filter_map(|said| match said {
-        Said::Serves { zxid, .. } => Some(*zxid),
-        Said::Not(_) => None,
+    let told = status.values().filter_map(|status| match status {
+        Status::Serves { zxid, .. } => Some(*zxid),
+        Status::Not(_) => None,
     });
     let goal = told.fold(zxid, i64::max);
     loop {
-        let lags = |said: &Said| matches!(said, Said::Serves { zxid, .. } if !has(*zxid, goal));
-        let again: Vec<_> = peers.iter().filter(|(id, _)| lags(&said[id])).collect();
+        let lags =
+            |status: &Status| matches!(status, Status::Serves { zxid, .. } if !has(*zxid, goal));
+        let again: Vec<_> = peers.iter().filter(|(id, _)| lags(&status[id])).collect();
         if again.is_empty() || Instant::now() >= until {
             break;
         }
         std::thread::sleep(PAUSE);
-        said.extend(ask_all(&again, limit));
+        status.extend(ask_all(&again, limit));
     }
     let (mut stay, mut missing) = (BTreeSet::new(), Vec::new());
-    for (id, said) in said {
-        match said {
-            Said::Serves { zxid, .. } if has(zxid, goal) => {
+    for (id, status) in status {
+        match status {
+            Status::Serves { zxid, .. } if has(zxid, goal) => {
                 stay.insert(id);
             }
-            Said::Serves { zxid, .. } => {
+            Status::Serves { zxid, .. } => {
                 missing.push(format!("{id} lags: it has {zxid:#x} of {goal:#x}"));
             }
-            Said::Not(why) => missing.push(format!("{id} {why}")),
+            Status::Not(why) => missing.push(format!("{id} {why}")),
         }
     }
     (stay, missing)
@@ -165,9 +166,9 @@ fn id_of(session: i64, ensemble: &Ensemble) -> Option<i64> {
 }
 
 /// Where this call reaches the other voters.
-pub fn peers(ensemble: &Ensemble, me: i64, places: &Places) -> Vec<(i64, String)> {
+pub fn peers(ensemble: &Ensemble, me: i64, addresses: &ClientAddresses) -> Vec<(i64, String)> {
     let others = ensemble.voters().filter(|id| *id != me);
-    others.map(|id| (id, places.of(&ensemble.servers[&id]))).collect()
+    others.map(|id| (id, addresses.of(&ensemble.servers[&id]))).collect()
 }
 
 /// The configuration that a server tells, and the id of the session that asked for it.
@@ -188,16 +189,16 @@ fn judge(ctx: &Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<Ver
             return Err(Failure::new(exit::NOT_REACHED, what));
         }
         Answer::Forbidden => (None, 0),
-        answer => match said(answer) {
-            Said::Serves { mode, zxid, .. } => (Some(mode), zxid),
+        answer => match status_of(answer) {
+            Status::Serves { mode, zxid, .. } => (Some(mode), zxid),
             // It holds up nobody; but whether the others can do without it only they can say.
-            Said::Not(why) if args.id.is_none() || servers.len() == 1 => {
+            Status::Not(why) if args.id.is_none() || servers.len() == 1 => {
                 let why = format!(
                     "it {why}: it has no quorum; to judge by the others give -s {here},OTHER and --id"
                 );
                 return Ok(Verdict::alone(false, None, &why));
             }
-            Said::Not(_) => (None, 0),
+            Status::Not(_) => (None, 0),
         },
     };
     if mode.as_deref() == Some("standalone") {
@@ -213,8 +214,8 @@ fn judge(ctx: &Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<Ver
         let what = format!("safe-to-stop {here}: it does not tell which member it is; give --id");
         return Err(Failure::usage(what));
     };
-    let places = Places::new(servers);
-    Ok(of_member(&ensemble, id, mode, &places, |peers| staying(peers, zxid, limit)))
+    let addresses = ClientAddresses::new(servers);
+    Ok(of_member(&ensemble, id, mode, &addresses, |peers| staying(peers, zxid, limit)))
 }
 
 /// Judges a member by what the others say.
@@ -222,7 +223,7 @@ fn of_member(
     ensemble: &Ensemble,
     id: i64,
     mode: Option<String>,
-    places: &Places,
+    addresses: &ClientAddresses,
     ask: impl FnOnce(&[(i64, String)]) -> (BTreeSet<i64>, Vec<String>),
 ) -> Verdict {
     let voters: Vec<i64> = ensemble.voters().collect();
@@ -240,7 +241,7 @@ fn of_member(
     if !voters.contains(&id) {
         return verdict(true, Vec::new(), "an observer has no vote".to_owned());
     }
-    let (stay, missing) = ask(&peers(ensemble, id, places));
+    let (stay, missing) = ask(&peers(ensemble, id, addresses));
     let safe = is_quorum(ensemble, &stay);
     let weighed = if ensemble.hierarchical { ", by groups and weights" } else { "" };
     let mut reason = format!("{} of {all} voters stay{weighed}", stay.len());
@@ -311,8 +312,8 @@ mod tests {
         parse_config(THREE.as_bytes()).unwrap().unwrap()
     }
 
-    fn here(server: &str) -> Places {
-        Places::new(&[server.to_owned()])
+    fn here(server: &str) -> ClientAddresses {
+        ClientAddresses::new(&[server.to_owned()])
     }
 
     fn judged(id: i64, stay: &[i64], missing: &[&str]) -> Verdict {
@@ -349,10 +350,10 @@ mod tests {
     fn what_servers_say() {
         let text = "Zookeeper version: 3.9\nZxid: 0x200000007\nMode: follower\n";
         let serves =
-            Said::Serves { mode: "follower".to_owned(), zxid: 0x2_0000_0007, remark: None };
-        assert_eq!(said(Answer::Text(text.to_owned())), serves);
+            Status::Serves { mode: "follower".to_owned(), zxid: 0x2_0000_0007, remark: None };
+        assert_eq!(status_of(Answer::Text(text.to_owned())), serves);
         let apart = "Zxid: 0x2\nMode: read-only\n".to_owned();
-        assert_eq!(said(Answer::Text(apart)), Said::Not("is read-only".to_owned()));
+        assert_eq!(status_of(Answer::Text(apart)), Status::Not("is read-only".to_owned()));
         assert!(has(0x2_0000_0007, 0x2_0000_0007) && !has(0x2_0000_0006, 0x2_0000_0007));
         assert!(has(0x1_0000_0006, 0x2_0000_0000), "an epoch without txns");
     }

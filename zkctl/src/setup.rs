@@ -10,12 +10,12 @@ use std::time::Duration;
 use zk_wire::properties;
 use zk_wire::request::ReconfigRequest;
 
+use crate::client_addresses::ClientAddresses;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::host::{self, agent, must, of_file, wait_for};
-use crate::places::Places;
 use crate::quorum::is_quorum;
-use crate::safe::{Said, ask_all, peers};
+use crate::safe::{Status, ask_all, peers};
 use crate::status::{configuration, status};
 
 /// Keys of the settings that a new membership replaces.
@@ -46,7 +46,7 @@ pub enum ClusterCommand {
 
 /// What is set up on this host.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Place {
+pub struct LocalServer {
     /// The server's settings
     #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
     pub conf: PathBuf,
@@ -81,7 +81,7 @@ pub struct Init {
     #[arg(long)]
     pub reconfig: bool,
     #[command(flatten)]
-    pub place: Place,
+    pub local: LocalServer,
 }
 
 /// A new member.
@@ -97,7 +97,7 @@ pub struct Join {
     #[arg(long)]
     pub observer: bool,
     #[command(flatten)]
-    pub place: Place,
+    pub local: LocalServer,
 }
 
 /// A member to take out.
@@ -139,7 +139,7 @@ fn value(text: &str, key: &str) -> Option<String> {
     Some(value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
-impl Place {
+impl LocalServer {
     fn before(&self) -> Result<String> {
         if self.conf.exists() { host::read(&self.conf) } else { Ok(String::new()) }
     }
@@ -224,24 +224,24 @@ fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
             }
         }
     };
-    let place = &args.place;
-    let before = place.before()?;
+    let local = &args.local;
+    let before = local.before()?;
     let members: Vec<String> =
-        (1..).zip(&args.hosts).map(|(id, host)| place.line(id, host, "participant")).collect();
+        (1..).zip(&args.hosts).map(|(id, host)| local.line(id, host, "participant")).collect();
     let other = before
         .lines()
         .find(|line| line.starts_with("server.") && !members.iter().any(|member| member == line));
     if other.is_some() || value(&before, "dynamicConfigFile").is_some() {
         let what = format!(
             "cluster init: {} has members already; change them by cluster join and remove",
-            place.conf.display()
+            local.conf.display()
         );
         return Err(Failure::new(exit::EXISTS, what));
     }
     let extra: &[&str] = if args.reconfig { &["reconfigEnabled=true"] } else { &[] };
-    let text = settings(&before, &members, extra, &place.data(&before));
-    place.apply(ctx, &before, &text, (id, args.reconfig))?;
-    if !place.dry_run && !ctx.printer.json() {
+    let text = settings(&before, &members, extra, &local.data(&before));
+    local.apply(ctx, &before, &text, (id, args.reconfig))?;
+    if !local.dry_run && !ctx.printer.json() {
         eprintln!("zkctl: server {id} is started; when the others are: zkctl wait --quorum");
     }
     Ok(())
@@ -256,15 +256,15 @@ fn join(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     }
     let name = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
     let role = if args.observer { "observer" } else { "participant" };
-    let own = args.place.line(id, args.host.as_deref().unwrap_or(&name), role);
+    let own = args.local.line(id, args.host.as_deref().unwrap_or(&name), role);
     let mut members: Vec<String> =
         ensemble.servers.iter().map(|(id, server)| format!("server.{id}={server}")).collect();
     members.push(own.clone());
-    let before = args.place.before()?;
-    let data = args.place.data(&before);
+    let before = args.local.before()?;
+    let data = args.local.data(&before);
     let text = settings(&before, &members, &["reconfigEnabled=true"], &data);
-    args.place.apply(ctx, &before, &text, (id, true))?;
-    if args.place.dry_run {
+    args.local.apply(ctx, &before, &text, (id, true))?;
+    if args.local.dry_run {
         return Ok(());
     }
     // Its line is what the others are told; it serves as soon as they have heard of it.
@@ -277,10 +277,10 @@ fn join(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     };
     ctx.conn()?.reconfig(&request)?;
     let limit = ctx.limit.unwrap_or(Duration::from_secs(60));
-    let address = format!("127.0.0.1:{}", args.place.client_port);
+    let address = format!("127.0.0.1:{}", args.local.client_port);
     let serves = || {
         let said = ask_all(&[&(id, address.clone())], ANSWER);
-        matches!(said.first(), Some((_, Said::Serves { .. })))
+        matches!(said.first(), Some((_, Status::Serves { .. })))
     };
     match wait_for(limit, serves) {
         true => Ok(()),
@@ -301,10 +301,10 @@ fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
     }
     left.groups.remove(&args.id);
     left.weights.remove(&args.id);
-    let places = Places::new(&crate::conn::addresses(&ctx.target.servers)?);
-    let others = peers(&left, args.id, &places);
+    let addresses = ClientAddresses::new(&crate::conn::addresses(&ctx.target.servers)?);
+    let others = peers(&left, args.id, &addresses);
     let said = ask_all(&others.iter().collect::<Vec<_>>(), ANSWER);
-    let serving = said.iter().filter(|(_, said)| matches!(said, Said::Serves { .. }));
+    let serving = said.iter().filter(|(_, said)| matches!(said, Status::Serves { .. }));
     let serving = serving.map(|(id, _)| *id).collect();
     if !args.force && !is_quorum(&left, &serving) {
         let what = format!(

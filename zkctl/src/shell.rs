@@ -24,7 +24,7 @@ use crate::context::{Context, join};
 use crate::failure::{Failure, Result, exit};
 use crate::follow::{event_line, print_event};
 use crate::output::Output;
-use crate::words::{quoted, split};
+use crate::quoting::{quoted, split};
 
 /// Lines that are kept.
 const HISTORY_MAX: usize = 2000;
@@ -36,7 +36,7 @@ const OFFERS_MAX: usize = 200;
 #[derive(Default)]
 struct View {
     conn: Option<Rc<Conn>>,
-    place: String,
+    cwd: String,
     commands: Vec<String>,
 }
 
@@ -74,7 +74,7 @@ impl View {
         let (above, begun) = word.split_at(cut);
         let Some(conn) = &self.conn else { return (at, Vec::new()) };
         // A name that is not there offers nothing; no error may disturb the line.
-        let names = conn.children(&join(&self.place, above), false).map(|(names, _)| names);
+        let names = conn.children(&join(&self.cwd, above), false).map(|(names, _)| names);
         let names = names.unwrap_or_default().into_iter().filter(|name| name.starts_with(begun));
         let pair =
             |name: String| Pair { replacement: quoted(&format!("{above}{name}")), display: name };
@@ -93,7 +93,7 @@ struct Shell {
 
 /// shell
 pub fn shell(ctx: &mut Context<'_>) -> Result<()> {
-    ctx.place = Some("/".to_owned());
+    ctx.cwd = Some("/".to_owned());
     let mut shell = Shell {
         history: Vec::new(),
         print_watches: true,
@@ -143,7 +143,7 @@ fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
     loop {
         shell.tap(ctx, above.as_ref())?;
         shell.print_events(ctx)?;
-        let place = ctx.place.clone().unwrap_or_default();
+        let cwd = ctx.cwd.clone().unwrap_or_default();
         let server = match ctx.connected() {
             true => ctx.conn()?.servers().to_owned(),
             false => "closed".to_owned(),
@@ -151,9 +151,9 @@ fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
         {
             let mut view = view.borrow_mut();
             view.conn = if ctx.connected() { Some(ctx.conn()?) } else { None };
-            view.place = place.clone();
+            view.cwd = cwd.clone();
         }
-        let read = editor.readline(&format!("{server} {place}> "));
+        let read = editor.readline(&format!("{server} {cwd}> "));
         view.borrow_mut().conn = None;
         if ctx.connected() {
             ctx.conn()?.tap(None);
@@ -294,12 +294,12 @@ impl Shell {
             Command::Cd(args) => {
                 let path = ctx.path(&args.path)?;
                 ctx.conn()?.stat(&path)?;
-                ctx.place = Some(path);
+                ctx.cwd = Some(path);
                 Ok(())
             }
             Command::Pwd => {
-                let place = ctx.place.clone().unwrap_or_default();
-                ctx.printer.list(vec![serde_json::json!(place)])
+                let cwd = ctx.cwd.clone().unwrap_or_default();
+                ctx.printer.list(vec![serde_json::json!(cwd)])
             }
             Command::History => {
                 let from = self.history.len().saturating_sub(11);

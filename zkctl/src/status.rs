@@ -11,15 +11,15 @@ use serde_json::{Value, json};
 use zk_wire::ensemble::Ensemble;
 use zk_wire::properties;
 
+use crate::client_addresses::ClientAddresses;
 use crate::cluster::{CONFIG, limit, parse_config, parse_members};
 use crate::conn::addresses;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::host;
-use crate::places::Places;
+use crate::no_session::quorum_is_lost;
 use crate::quorum::is_quorum;
-use crate::safe::{Said, ask_all};
-use crate::unserved::quorum_is_lost;
+use crate::safe::{Status, ask_all};
 
 /// The settings of this host's server, as the packages have them.
 const SETTINGS: &str = "/etc/zk-agent/zoo.cfg";
@@ -41,7 +41,7 @@ pub fn configuration(ctx: &mut Context<'_>) -> Result<Ensemble> {
 
 /// Each member's id, and where this call reaches it; `named` are the servers of -s.
 fn members(ensemble: &Ensemble, named: &[String]) -> Vec<(i64, String)> {
-    let places = Places::new(named);
+    let places = ClientAddresses::new(named);
     ensemble.servers.iter().map(|(id, server)| (*id, places.of(server))).collect()
 }
 
@@ -107,7 +107,7 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
         None => (0..).zip(named).collect(),
     };
     let said = ask_all(&all.iter().collect::<Vec<_>>(), ANSWER);
-    let serving = said.iter().filter(|(_, said)| matches!(said, Said::Serves { .. }));
+    let serving = said.iter().filter(|(_, said)| matches!(said, Status::Serves { .. }));
     let serving: BTreeSet<i64> = serving.map(|(id, _)| *id).collect();
     let rows = said.iter().zip(&all).map(|((id, said), (_, address))| {
         let mut others = serving.clone();
@@ -121,10 +121,10 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
             None => (Value::Null, Value::Null, false),
         };
         let (mode, zxid, remark) = match said {
-            Said::Serves { mode, zxid, remark } => {
+            Status::Serves { mode, zxid, remark } => {
                 (json!(mode), json!(crate::output::hex(*zxid)), json!(remark))
             }
-            Said::Not(why) => (Value::Null, Value::Null, json!(why)),
+            Status::Not(why) => (Value::Null, Value::Null, json!(why)),
         };
         vec![shown, role, json!(address), mode, zxid, json!(spared), remark]
     });

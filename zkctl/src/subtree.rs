@@ -9,7 +9,7 @@ use zk_wire::Acl;
 use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
-use crate::acls;
+use crate::acl_text;
 use crate::batch::mode_of;
 use crate::conn::Conn;
 use crate::context::child;
@@ -220,7 +220,7 @@ pub fn to_json(root: &str, node: &Node, with_acl: bool) -> Value {
         _ => {}
     }
     if with_acl {
-        object.insert("acl".to_owned(), acls::to_json(&node.acl));
+        object.insert("acl".to_owned(), acl_text::to_json(&node.acl));
     }
     Value::Object(object)
 }
@@ -235,7 +235,7 @@ pub fn from_json(line: &str) -> Result<(String, Node)> {
     let name = object.get("mode").and_then(Value::as_str).unwrap_or("persistent");
     let mode = mode_of(name, object.get("ttl").and_then(Value::as_i64))?;
     let acl = match object.get("acl") {
-        Some(value) => acls::from_json(value)?,
+        Some(value) => acl_text::from_json(value)?,
         None => Acl::open(),
     };
     let node = Node { relative: String::new(), data: take_data(&object)?, acl, mode };

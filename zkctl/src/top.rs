@@ -41,16 +41,17 @@ pub struct Top {
 }
 
 /// What a server said, and when.
-struct Look {
+struct Sample {
     at: Instant,
     said: BTreeMap<String, String>,
     watches: Option<u64>,
     remark: Option<&'static str>,
 }
 
-fn look(ctx: &Context<'_>, server: &str) -> Look {
+fn look(ctx: &Context<'_>, server: &str) -> Sample {
     let limit = Duration::from_millis(ctx.target.call_timeout_ms);
-    let mut look = Look { at: Instant::now(), said: BTreeMap::new(), watches: None, remark: None };
+    let mut look =
+        Sample { at: Instant::now(), said: BTreeMap::new(), watches: None, remark: None };
     match ask(server, "srvr", limit) {
         Answer::Text(text) => look.said = fields(&text),
         Answer::Forbidden => look.remark = Some("srvr is forbidden"),
@@ -64,7 +65,7 @@ fn look(ctx: &Context<'_>, server: &str) -> Look {
     look
 }
 
-impl Look {
+impl Sample {
     fn number(&self, label: &str) -> Option<i64> {
         let text = self.said.get(label)?;
         match text.strip_prefix("0x") {
@@ -73,7 +74,7 @@ impl Look {
         }
     }
 
-    fn row(&self, server: &str, before: Option<&Look>) -> Vec<Value> {
+    fn row(&self, server: &str, before: Option<&Sample>) -> Vec<Value> {
         let rate = |label: &str| {
             let before = before?;
             let seconds = self.at.duration_since(before.at).as_secs_f64();
@@ -108,15 +109,15 @@ impl Look {
 pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
     let servers = servers(ctx, args.all)?;
     // The session was for the list only.
-    if ctx.place.is_none() {
+    if ctx.cwd.is_none() {
         ctx.close()?;
     }
     let interval = Duration::from_secs_f64(args.interval.clamp(0.05, 3600.0));
     let clear = ctx.printer.output == Output::Table && std::io::stdout().is_terminal();
-    let mut before: Vec<Look> = Vec::new();
+    let mut before: Vec<Sample> = Vec::new();
     let mut round = 0;
     loop {
-        let looks: Vec<Look> = servers.iter().map(|server| look(ctx, server)).collect();
+        let looks: Vec<Sample> = servers.iter().map(|server| look(ctx, server)).collect();
         let rows: Vec<Vec<Value>> = looks
             .iter()
             .enumerate()
@@ -152,7 +153,7 @@ mod tests {
     fn rates_are_of_the_time_between() {
         let at = Instant::now();
         let said = |text: &str| fields(text);
-        let look = |seconds, text| Look {
+        let look = |seconds, text| Sample {
             at: at + Duration::from_secs(seconds),
             said: said(text),
             watches: Some(3),

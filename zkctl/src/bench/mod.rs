@@ -23,7 +23,7 @@ use crate::failure::{Failure, Result, exit};
 use crate::progress::Progress;
 use engine::{Outcome, Pace};
 use link::Link;
-use plan::{Chores, Mix, Names};
+use plan::{Bulk, Mix, Names};
 
 /// Connections at most: each is a session and a file descriptor.
 const CONNECTIONS_MAX: i64 = 10_000;
@@ -128,7 +128,7 @@ fn failed(error: std::io::Error) -> Failure {
 fn chore(
     ctx: &Context<'_>,
     links: &mut [Link],
-    chores: &mut Chores<'_>,
+    chores: &mut Bulk<'_>,
     what: &'static str,
     stop: &AtomicBool,
 ) -> Result<()> {
@@ -211,7 +211,7 @@ pub fn bench(ctx: &mut Context<'_>, args: &Bench) -> Result<()> {
     let created: Vec<(usize, u64)> = mixes.iter().flat_map(Mix::created).collect();
     let never = AtomicBool::new(false);
     let cleaned = open_quietly(ctx).and_then(|mut links| {
-        let mut chores = Chores::delete(&names, args.znodes_of(), created);
+        let mut chores = Bulk::delete(&names, args.znodes_of(), created);
         let done = chore(ctx, &mut links, &mut chores, "cleaning up", &never);
         links.into_iter().for_each(Link::close);
         done
@@ -264,7 +264,7 @@ fn prepare<'a>(
     let count = args.connections as usize;
     let mut links = open(ctx, count)?;
     let data = vec![b'x'; args.bytes as usize];
-    let mut chores = Chores::create(names, args.znodes_of(), &data);
+    let mut chores = Bulk::create(names, args.znodes_of(), &data);
     chore(ctx, &mut links, &mut chores, "preparing", &ctx.stop)?;
     ctx.go_on()?;
     let threads = (args.threads as usize).min(count);

@@ -37,9 +37,9 @@ impl Names {
 }
 
 /// Small and fast chance (xorshift64*): which znode is next need not be unpredictable.
-struct Chance(u64);
+struct Random(u64);
 
-impl Chance {
+impl Random {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
@@ -59,7 +59,7 @@ pub struct Mix<'a> {
     /// For each link how many znodes it has asked for; `None` when the load is not create.
     counts: Option<Vec<u64>>,
     data: Vec<u8>,
-    chance: Chance,
+    random: Random,
 }
 
 impl<'a> Mix<'a> {
@@ -78,7 +78,7 @@ impl<'a> Mix<'a> {
             reads_percent,
             counts: creates.then(|| vec![0; links.len()]),
             data: data.to_vec(),
-            chance: Chance(0x9e37_79b9_7f4a_7c15 ^ (links.start as u64 + 1)),
+            random: Random(0x9e37_79b9_7f4a_7c15 ^ (links.start as u64 + 1)),
             links,
         }
     }
@@ -103,8 +103,8 @@ impl Load for Mix<'_> {
             });
             return true;
         }
-        let path = &self.paths[self.chance.below(self.paths.len() as u64) as usize];
-        if self.chance.below(100) < u64::from(self.reads_percent) {
+        let path = &self.paths[self.random.below(self.paths.len() as u64) as usize];
+        if self.random.below(100) < u64::from(self.reads_percent) {
             link.put(Op::GET_DATA, READ, intended_ns, now_ns, |out| {
                 encode_path_watch(out, path, false);
             });
@@ -122,7 +122,7 @@ impl Load for Mix<'_> {
 }
 
 /// Znodes to make, or to delete.
-pub struct Chores<'a> {
+pub struct Bulk<'a> {
     names: &'a Names,
     /// Prepared znodes.
     znodes: u64,
@@ -133,15 +133,15 @@ pub struct Chores<'a> {
     next: u64,
 }
 
-impl<'a> Chores<'a> {
+impl<'a> Bulk<'a> {
     /// Makes the prepared znodes.
-    pub fn create(names: &'a Names, znodes: u64, data: &'a [u8]) -> Chores<'a> {
-        Chores { names, znodes, created: Vec::new(), data: Some(data), next: 0 }
+    pub fn create(names: &'a Names, znodes: u64, data: &'a [u8]) -> Bulk<'a> {
+        Bulk { names, znodes, created: Vec::new(), data: Some(data), next: 0 }
     }
 
     /// Deletes everything.
-    pub fn delete(names: &'a Names, znodes: u64, created: Vec<(usize, u64)>) -> Chores<'a> {
-        Chores { names, znodes, created, data: None, next: 0 }
+    pub fn delete(names: &'a Names, znodes: u64, created: Vec<(usize, u64)>) -> Bulk<'a> {
+        Bulk { names, znodes, created, data: None, next: 0 }
     }
 
     /// How many there are.
@@ -164,7 +164,7 @@ impl<'a> Chores<'a> {
     }
 }
 
-impl Load for Chores<'_> {
+impl Load for Bulk<'_> {
     fn put(&mut self, _: usize, link: &mut Link, intended_ns: u64, now_ns: u64) -> bool {
         let Some(path) = self.name(self.next) else { return false };
         self.next += 1;
@@ -194,7 +194,7 @@ mod tests {
     #[test]
     fn chores_name_everything_once() {
         let names = Names::new("/r");
-        let chores = Chores::delete(&names, 2, vec![(0, 1), (5, 2)]);
+        let chores = Bulk::delete(&names, 2, vec![(0, 1), (5, 2)]);
         let all: Vec<String> = (0..chores.total()).filter_map(|n| chores.name(n)).collect();
         assert_eq!(all, ["/r/z0", "/r/z1", "/r/c0-0", "/r/c5-0", "/r/c5-1"]);
         assert_eq!(chores.name(5), None);
@@ -202,9 +202,9 @@ mod tests {
 
     #[test]
     fn chance_reaches_everything() {
-        let mut chance = Chance(1);
+        let mut random = Random(1);
         let mut seen = [0; 10];
-        (0..10_000).for_each(|_| seen[chance.below(10) as usize] += 1);
+        (0..10_000).for_each(|_| seen[random.below(10) as usize] += 1);
         assert!(seen.iter().all(|count| (800..1200).contains(count)), "{seen:?}");
     }
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 /// Where our side is, and how both are started and stopped.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Ours {
+pub struct Common {
     /// The settings of zk-agent
     #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
     pub to: PathBuf,
@@ -35,14 +35,14 @@ pub struct From {
     #[arg(long, value_name = "PATH", default_value = "/etc/zookeeper/conf")]
     pub conf: PathBuf,
     #[command(flatten)]
-    pub ours: Ours,
+    pub ours: Common,
 }
 
 /// From ours to Apache's.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Back {
     #[command(flatten)]
-    pub ours: Ours,
+    pub ours: Common,
     /// Apache's server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL
     #[arg(long)]
     pub extended_types: bool,

@@ -242,15 +242,15 @@ mod tests {
     use crate::migrate::scripts::Scripts;
 
     /// A folder that goes with the test.
-    struct Place(PathBuf);
+    struct TestDir(PathBuf);
 
-    impl Place {
-        fn new(name: &str) -> Place {
+    impl TestDir {
+        fn new(name: &str) -> TestDir {
             let name = format!("zkctl-files-{}-{name}", std::process::id());
             let path = std::env::temp_dir().canonicalize().unwrap().join(name);
             fs::create_dir_all(&path).unwrap();
             fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
-            Place(path)
+            TestDir(path)
         }
 
         fn file(&self, name: &str, text: &str, mode: u32) -> PathBuf {
@@ -261,7 +261,7 @@ mod tests {
         }
     }
 
-    impl Drop for Place {
+    impl Drop for TestDir {
         fn drop(&mut self) {
             let _ = fs::remove_dir_all(&self.0);
         }
@@ -280,7 +280,7 @@ mod tests {
             eprintln!("skipped: it needs root, and a user nobody");
             return;
         };
-        let place = Place::new("others");
+        let place = TestDir::new("others");
         let login = "Server { com.sun.security.auth.module.Krb5LoginModule required\n\
                      keyTab=\"HERE/keytab\" principal=\"zookeeper/h@R\"; };";
         let login = login.replace("HERE", &place.0.display().to_string());
@@ -327,7 +327,7 @@ mod tests {
 
     #[test]
     fn paths_are_whole_and_where_the_unit_sees_them() {
-        let place = Place::new("paths");
+        let place = TestDir::new("paths");
         let key = place.file("k.pem", "", 0o644);
         let text = "ssl.keyStore.location=k.pem\nssl.trustStore.location=none.pem\ndataDir=k.pem\n";
         let mut found = Found::parse(text, Scripts::default(), None).unwrap();

@@ -12,7 +12,7 @@ use clap::builder::NonEmptyStringValueParser;
 
 use super::plan::Found;
 use super::scripts::Scripts;
-use super::source::{ANSWER, SCRIPTS, Told};
+use super::source::{ANSWER, SCRIPTS, Srvr};
 use super::steps::{self, Undo, say};
 use crate::conn::addresses;
 use crate::context::Context;
@@ -90,8 +90,8 @@ fn failed(what: String) -> Failure {
     Failure::new(exit::FAILED, what)
 }
 
-fn srvr(address: &str) -> Option<Told> {
-    Told::parse(ask_plain(address, "srvr", ANSWER))
+fn srvr(address: &str) -> Option<Srvr> {
+    Srvr::parse(ask_plain(address, "srvr", ANSWER))
 }
 
 fn check(args: &InPlace) -> Result<Member> {

@@ -22,10 +22,10 @@ use zk_wire::properties::is_secret;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::host::{self, agent};
-use args::{Back, From, Ours};
-use plan::{Judgement, Places, Plan, judgement};
+use args::{Back, Common, From};
+use plan::{Destination, Judgement, Plan, judgement};
 use source::Source;
-use steps::Work;
+use steps::TempDir;
 
 /// Takes over from an Apache server on this host, and goes back.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -61,9 +61,9 @@ fn judged(source: &Source, text: &str, work: &Path) -> Result<Judgement> {
     Ok(judgement(&file, ran.code, &ran.out, &ran.error))
 }
 
-fn planned(source: &Source, ours: &Ours) -> Result<Plan> {
-    let places = Places { data: ours.data_dir.clone(), dynamic: source.dynamic_to(&ours.to) };
-    let work = Work::new()?;
+fn planned(source: &Source, ours: &Common) -> Result<Plan> {
+    let places = Destination { data: ours.data_dir.clone(), dynamic: source.dynamic_to(&ours.to) };
+    let work = TempDir::new()?;
     let mut plan = plan::plan(&source.found, &places, &mut |text| judged(source, text, &work.0))?;
     match files::Reader::find(&ours.data_dir, ours.start.is_none(), &source.data) {
         Some(reader) => files::check(&mut plan, &source.found, &reader)?,
@@ -86,7 +86,7 @@ fn show(ctx: &mut Context<'_>, plan: &Plan) -> Result<()> {
 }
 
 /// Whether to go on: it was said in the call, or is said on the terminal.
-fn confirmed(ours: &Ours, question: &str) -> Result<()> {
+fn confirmed(ours: &Common, question: &str) -> Result<()> {
     if ours.yes || host::confirmed(question)? {
         return Ok(());
     }
@@ -94,7 +94,7 @@ fn confirmed(ours: &Ours, question: &str) -> Result<()> {
 }
 
 /// In an ensemble the others have to be a quorum while this one is away.
-fn may_stop(ctx: &Context<'_>, address: &str, ours: &Ours) -> Result<()> {
+fn may_stop(ctx: &Context<'_>, address: &str, ours: &Common) -> Result<()> {
     if ours.force {
         return Ok(());
     }
@@ -114,7 +114,7 @@ fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     for remark in source.remarks() {
         eprintln!("zkctl: {remark}");
     }
-    let before = source.told();
+    let before = source.srvr();
     if !ctx.printer.json() {
         match &before {
             Some(told) => eprintln!("zkctl: {} serves now ({})", source.address, told.mode),
@@ -141,7 +141,7 @@ fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
     let ours = &args.ours;
     let conf = steps::origin(&ours.to)?;
     let source = Source::read(&conf)?;
-    let before = source.told();
+    let before = source.srvr();
     let aside = source.data.join("version-2");
     let rows = vec![
         vec![json!("export"), json!(ours.data_dir), json!(aside)],

@@ -190,7 +190,7 @@ fn escaped(value: &str) -> String {
 }
 
 /// Where things go on our side.
-pub struct Places {
+pub struct Destination {
     /// The data directory.
     pub data: PathBuf,
     /// The dynamic file, where there is one.
@@ -200,7 +200,7 @@ pub struct Places {
 /// Makes a plan; `judge` is asked until it takes the rest, once for each line that it refuses.
 pub fn plan(
     found: &Found,
-    places: &Places,
+    places: &Destination,
     judge: &mut dyn FnMut(&str) -> Result<Judgement>,
 ) -> Result<Plan> {
     let mut rows: Vec<Row> = Vec::new();
@@ -367,7 +367,7 @@ mod tests {
     fn each_key_has_a_fate() {
         let found = Found::parse(CONFIG, scripts(ENVIRONMENT), None).unwrap();
         assert_eq!(found.client_port(None), Some(2199));
-        let places = Places { data: "/new".into(), dynamic: None };
+        let places = Destination { data: "/new".into(), dynamic: None };
         let mut asked = 0;
         let plan = plan(&found, &places, &mut |text| {
             asked += 1;
@@ -414,7 +414,7 @@ mod tests {
             None,
         )
         .unwrap();
-        let places = Places { data: "/new".into(), dynamic: None };
+        let places = Destination { data: "/new".into(), dynamic: None };
         let warnings = [
             ("ssl.quorum.keyStore.location", "has no effect yet: TLS between servers comes later"),
             ("authProvider.1", "has no effect: this class is not known here"),
@@ -443,7 +443,7 @@ mod tests {
         let flags = "JVMFLAGS=\"-Xmx$HEAP -Djute.maxbuffer=$SIZE -Dfoo=$BAR $MORE\"";
         let config = "dataDir=/d\ndynamicConfigFile=conf/members\n";
         let found = Found::parse(config, scripts(flags), None).unwrap();
-        let places = Places { data: "/new".into(), dynamic: None };
+        let places = Destination { data: "/new".into(), dynamic: None };
         let plan = plan(&found, &places, &mut |_| Ok(Judgement::Taken(Vec::new()))).unwrap();
         assert_eq!(fate(&plan, "-Xmx$HEAP").fate, Fate::Ignored);
         assert_eq!(fate(&plan, "-Dfoo").fate, Fate::Ignored);

@@ -58,13 +58,13 @@ enum End {
     Condition,
 }
 
-struct Source<'a> {
+struct Lexer<'a> {
     file: &'a str,
     line: usize,
     left: Peekable<Chars<'a>>,
 }
 
-impl Source<'_> {
+impl Lexer<'_> {
     fn next(&mut self) -> Option<char> {
         let next = self.left.next();
         self.line += usize::from(next == Some('\n'));
@@ -113,13 +113,13 @@ impl Scripts {
 
     /// Reads a script, which goes on with the variables of those before it.
     pub fn read(&mut self, file: &str, text: &str) {
-        let mut source = Source { file, line: 1, left: text.chars().peekable() };
+        let mut lexer = Lexer { file, line: 1, left: text.chars().peekable() };
         let (mut depth, mut end) = (0, End::Next);
         while end != End::File {
             let after_condition = end == End::Condition;
-            let place = format!("{file}:{}", source.line);
+            let place = format!("{file}:{}", lexer.line);
             let words;
-            (words, end) = self.command(&mut source);
+            (words, end) = self.command(&mut lexer);
             self.carry_out(&place, &words, after_condition, &mut depth);
         }
     }
@@ -153,31 +153,31 @@ impl Scripts {
     }
 
     /// The words of the next command, with their variables replaced, and what ends it.
-    fn command(&mut self, source: &mut Source<'_>) -> (Vec<String>, End) {
+    fn command(&mut self, lexer: &mut Lexer<'_>) -> (Vec<String>, End) {
         let mut words: Vec<String> = Vec::new();
         let mut word: Option<String> = None;
         let end = loop {
-            let Some(c) = source.next() else { break End::File };
+            let Some(c) = lexer.next() else { break End::File };
             match c {
-                '\\' => match source.next() {
+                '\\' => match lexer.next() {
                     None | Some('\n') => {}
                     Some(c) => word.get_or_insert_default().push(c),
                 },
-                '\'' => word.get_or_insert_default().push_str(&source.until('\'')),
+                '\'' => word.get_or_insert_default().push_str(&lexer.until('\'')),
                 '"' => {
-                    let text = self.quoted(source);
+                    let text = self.quoted(lexer);
                     word.get_or_insert_default().push_str(&text);
                 }
                 '$' | '`' => {
-                    let text = self.expanded(c, source);
+                    let text = self.expanded(c, lexer);
                     word.get_or_insert_default().push_str(&text);
                 }
                 '#' if word.is_none() => {
-                    source.until('\n');
+                    lexer.until('\n');
                     break End::Next;
                 }
                 '\n' | ';' | '(' | ')' => break End::Next,
-                '&' | '|' if source.left.next_if_eq(&c).is_some() => break End::Condition,
+                '&' | '|' if lexer.left.next_if_eq(&c).is_some() => break End::Condition,
                 '&' | '|' => break End::Next,
                 c if c.is_whitespace() => words.extend(word.take()),
                 c => word.get_or_insert_default().push(c),
@@ -188,16 +188,16 @@ impl Scripts {
     }
 
     /// The text up to the next double quote.
-    fn quoted(&mut self, source: &mut Source<'_>) -> String {
+    fn quoted(&mut self, lexer: &mut Lexer<'_>) -> String {
         let mut text = String::new();
-        while let Some(c) = source.next().filter(|c| *c != '"') {
+        while let Some(c) = lexer.next().filter(|c| *c != '"') {
             match c {
-                '\\' => match source.next() {
+                '\\' => match lexer.next() {
                     None | Some('\n') => {}
                     Some(c) if "\"\\$`".contains(c) => text.push(c),
                     Some(c) => text.extend(['\\', c]),
                 },
-                '$' | '`' => text.push_str(&self.expanded(c, source)),
+                '$' | '`' => text.push_str(&self.expanded(c, lexer)),
                 c => text.push(c),
             }
         }
@@ -205,23 +205,23 @@ impl Scripts {
     }
 
     /// What a variable or the output of a program is replaced by; `sign` is read already.
-    fn expanded(&mut self, sign: char, source: &mut Source<'_>) -> String {
+    fn expanded(&mut self, sign: char, lexer: &mut Lexer<'_>) -> String {
         const PROGRAM: &str = "a program is run for it at each start; write its output there";
         const ELSEWHERE: &str = "it is not set in these files; write its value there";
-        let place = format!("{}:{}", source.file, source.line);
-        let (name, usual) = match (sign, source.left.peek().copied()) {
+        let place = format!("{}:{}", lexer.file, lexer.line);
+        let (name, usual) = match (sign, lexer.left.peek().copied()) {
             ('`', _) => {
-                let what = format!("`{}`", source.until('`'));
+                let what = format!("`{}`", lexer.until('`'));
                 return self.doubtful(&place, what, PROGRAM);
             }
             (_, Some('(')) => {
-                source.next();
-                let what = format!("$({})", source.between('(', ')'));
+                lexer.next();
+                let what = format!("$({})", lexer.between('(', ')'));
                 return self.doubtful(&place, what, PROGRAM);
             }
             (_, Some('{')) => {
-                source.next();
-                let text = source.between('{', '}');
+                lexer.next();
+                let text = lexer.between('{', '}');
                 match text.split_once(":-").or_else(|| text.split_once('-')) {
                     Some((name, usual)) => (name.to_owned(), Some(usual.to_owned())),
                     None => (text, None),
@@ -229,7 +229,7 @@ impl Scripts {
             }
             _ => {
                 let name = std::iter::from_fn(|| {
-                    source.left.next_if(|c| c.is_ascii_alphanumeric() || *c == '_')
+                    lexer.left.next_if(|c| c.is_ascii_alphanumeric() || *c == '_')
                 });
                 (name.collect::<String>(), None)
             }

@@ -59,19 +59,19 @@ fn scripts_of(folder: &Path) -> Result<Scripts> {
 
 /// What a server tells of itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct Srvr {
     pub mode: String,
     pub znodes: Option<u64>,
     pub zxid: Option<i64>,
 }
 
-impl Told {
+impl Srvr {
     /// Parses the answer to `srvr`; `None` if the server does not serve.
-    pub fn parse(answer: Answer) -> Option<Told> {
+    pub fn parse(answer: Answer) -> Option<Srvr> {
         let Answer::Text(text) = answer else { return None };
         let fields = fields(&text);
         let znodes = fields.get("Node count").and_then(|count| count.parse().ok());
-        Some(Told { mode: fields.get("Mode")?.clone(), znodes, zxid: zxid(&fields) })
+        Some(Srvr { mode: fields.get("Mode")?.clone(), znodes, zxid: zxid(&fields) })
     }
 }
 
@@ -128,9 +128,9 @@ impl Source {
     }
 
     /// What the server at this address tells of itself, Apache's or ours.
-    pub fn told(&self) -> Option<Told> {
+    pub fn srvr(&self) -> Option<Srvr> {
         let ask = if self.tls_alone { ask } else { ask_plain };
-        Told::parse(ask(&self.address, "srvr", ANSWER))
+        Srvr::parse(ask(&self.address, "srvr", ANSWER))
     }
 
     /// Whether the next server can be asked if it serves: without an answer all would be undone.

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::args::{Back, Ours};
+use super::args::{Back, Common};
 use super::files;
 use super::plan::Plan;
-use super::source::{Source, Told};
+use super::source::{Source, Srvr};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::connect;
@@ -25,24 +25,24 @@ const STOP_OURS: &str = "systemctl disable --now --quiet zk-agent.service; syste
 const START_OURS: &str = "systemctl enable --now --quiet zk-agent.service";
 
 /// A folder of our own that goes again.
-pub struct Work(pub PathBuf);
+pub struct TempDir(pub PathBuf);
 
-impl Work {
-    pub fn new() -> Result<Work> {
-        Work::at(std::env::temp_dir().join(format!("zkctl-migrate-{}", std::process::id())))
+impl TempDir {
+    pub fn new() -> Result<TempDir> {
+        TempDir::at(std::env::temp_dir().join(format!("zkctl-migrate-{}", std::process::id())))
     }
 
-    fn at(path: PathBuf) -> Result<Work> {
+    fn at(path: PathBuf) -> Result<TempDir> {
         // Nobody may have laid it there for us, and the settings in it may have passwords.
         std::fs::DirBuilder::new()
             .mode(0o700)
             .create(&path)
             .map_err(|error| of_file(&path, &error))?;
-        Ok(Work(path))
+        Ok(TempDir(path))
     }
 }
 
-impl Drop for Work {
+impl Drop for TempDir {
     fn drop(&mut self) {
         // What stays is in the folder for temporary files.
         let _ = std::fs::remove_dir_all(&self.0);
@@ -122,10 +122,10 @@ pub fn wait_closed(address: &str, limit: Duration) -> Result<()> {
     }
 }
 
-fn wait_serving(source: &Source) -> Result<Told> {
+fn wait_serving(source: &Source) -> Result<Srvr> {
     let mut found = None;
     wait_for(LIMIT, || {
-        found = source.told();
+        found = source.srvr();
         found.is_some()
     });
     found.ok_or_else(|| {
@@ -137,7 +137,7 @@ fn wait_serving(source: &Source) -> Result<Told> {
 }
 
 /// Whether what serves now is what served before. In an ensemble others go on writing.
-fn compare(before: Option<&Told>, after: &Told) -> Result<()> {
+fn compare(before: Option<&Srvr>, after: &Srvr) -> Result<()> {
     let Some(before) = before.filter(|told| told.mode == "standalone") else { return Ok(()) };
     if before.znodes == after.znodes {
         return Ok(());
@@ -179,9 +179,9 @@ pub fn forth(
     ctx: &mut Context<'_>,
     source: &Source,
     plan: &Plan,
-    ours: &Ours,
+    ours: &Common,
     conf: &Path,
-    before: Option<&Told>,
+    before: Option<&Srvr>,
 ) -> Result<()> {
     let mut undo = Undo::default();
     if let Err(failure) = prepare(ctx, source, plan, ours, conf, &mut undo) {
@@ -210,7 +210,7 @@ fn prepare(
     ctx: &Context<'_>,
     source: &Source,
     plan: &Plan,
-    ours: &Ours,
+    ours: &Common,
     conf: &Path,
     undo: &mut Undo,
 ) -> Result<()> {
@@ -305,7 +305,7 @@ pub fn back(
     ctx: &mut Context<'_>,
     source: &Source,
     args: &Back,
-    before: Option<&Told>,
+    before: Option<&Srvr>,
 ) -> Result<()> {
     let ours = &args.ours;
     let mut undo = Undo::default();
@@ -359,7 +359,7 @@ pub fn install_export(
 ) -> Result<()> {
     let stamp = stamp();
     // Removed at the end, with the myid of a member's export: Apache's server has its own.
-    let work = Work::at(data.join(format!("zk-agent-export.{stamp}")))?;
+    let work = TempDir::at(data.join(format!("zk-agent-export.{stamp}")))?;
     let exported = host::run(export.arg(&work.0))?;
     if exported.code != 0 {
         return Err(Failure::new(exit::FAILED, format!("export: {}", exported.error)));
@@ -402,7 +402,7 @@ mod tests {
 
     #[test]
     fn different_counts_are_reported_as_numbers() {
-        let told = |znodes| Told { mode: "standalone".to_owned(), znodes, zxid: None };
+        let told = |znodes| Srvr { mode: "standalone".to_owned(), znodes, zxid: None };
         assert_eq!(compare(Some(&told(Some(7))), &told(Some(7))), Ok(()));
         let failure = compare(Some(&told(Some(7))), &told(Some(5))).unwrap_err();
         assert!(failure.what.contains("was 7 and is now 5;"), "{failure}");

@@ -13,13 +13,13 @@ use serde_json::json;
 use super::args::Enable;
 use super::check;
 use super::files::Conf;
-use super::place::{Member, at_host, members};
+use super::members::{Member, at_host, members};
 use super::rows::{Row, State, changes, in_force, towards};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::host;
 use crate::host::confirmed;
-use crate::safe::{Said, ask_all, of_id, staying};
+use crate::safe::{Status, ask_all, of_id, staying};
 
 /// How long one answer may take.
 const ANSWER: Duration = Duration::from_secs(3);
@@ -65,7 +65,7 @@ impl Enabling<'_, '_> {
         let asked: Vec<(i64, String)> = self.addresses(None);
         let said = ask_all(&asked.iter().collect::<Vec<_>>(), ANSWER);
         let leads =
-            |at: &usize| matches!(&said[*at].1, Said::Serves { mode, .. } if mode == "leader");
+            |at: &usize| matches!(&said[*at].1, Status::Serves { mode, .. } if mode == "leader");
         let mut order = Vec::new();
         for (at, member) in self.members.iter().enumerate() {
             order.push((!State::of(&member.conf.text)?.marked, leads(&at), at));

@@ -12,7 +12,7 @@ mod configured;
 mod check;
 mod remote;
 mod files;
-mod place;
+mod members;
 mod enable;
 
 use std::net::{IpAddr, ToSocketAddrs};

@@ -10,9 +10,9 @@ use zk_secure::store;
 use zk_secure::tls::{Client, Settings};
 
 use super::authority::{failed, now_s};
+use crate::client_addresses::joined;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::connect;
-use crate::places::joined;
 
 /// Time for a server to answer.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -9,7 +9,7 @@ use super::options::Options;
 use super::{Done, Stop, Zkcli, path, said, stop, text};
 use crate::context::child;
 use crate::failure::Failure;
-use crate::quota::{LIMITS, ROOT, SUMS, Track, place};
+use crate::quota::{LIMITS, Quota, ROOT, SUMS, quota_path};
 use crate::walk;
 
 /// Where the configuration stands.
@@ -30,10 +30,10 @@ fn limit<T: std::str::FromStr + Into<i64> + Copy>(
 }
 
 /// The limits of the options; the error is what zkCli says and then does nothing.
-fn limits(options: &Options) -> Result<Track, Option<String>> {
+fn limits(options: &Options) -> Result<Quota, Option<String>> {
     const COUNT: &str = "the num quota must be greater than zero";
     const BYTES: &str = "the bytes quota must be greater than or equal to zero";
-    let mut track = Track::none();
+    let mut track = Quota::none();
     // zkCli always writes the hard limits, set or not.
     track.set_count_hard(-1);
     track.set_bytes_hard(-1);
@@ -107,7 +107,7 @@ impl Zkcli<'_> {
         }
         self.other_quotas(given)?;
         let conn = self.conn();
-        let base = place(given);
+        let base = quota_path(given);
         for (at, _) in
             base.match_indices('/').skip(ROOT.matches('/').count()).chain([(base.len(), "")])
         {
@@ -123,12 +123,12 @@ impl Zkcli<'_> {
         self.write_quota(&child(&base, LIMITS), &child(&base, SUMS), limits)
     }
 
-    fn write_quota(&mut self, limits_path: &str, sums_path: &str, limits: Track) -> Done {
+    fn write_quota(&mut self, limits_path: &str, sums_path: &str, limits: Quota) -> Done {
         let conn = self.conn();
         let failed = |failure: Failure| said(limits_path, &failure);
         let read = |path: &str| {
             let got = conn.get(path, false).map_err(|failure| said(path, &failure))?;
-            Ok::<Track, Stop>(Track::parse(&got.0.unwrap_or_default()))
+            Ok::<Quota, Stop>(Quota::parse(&got.0.unwrap_or_default()))
         };
         let open = Acl::open();
         let fresh = conn.exists(limits_path, false).map_err(failed)?.is_none();
@@ -137,7 +137,7 @@ impl Zkcli<'_> {
             let text = limits.to_string();
             conn.create(limits_path, Some(text.as_bytes()), &open, Mode::Persistent)
                 .map_err(failed)?;
-            let zero = Track { count: 0, bytes: 0, ..Track::none() }.to_string();
+            let zero = Quota { count: 0, bytes: 0, ..Quota::none() }.to_string();
             conn.create(sums_path, Some(zero.as_bytes()), &open, Mode::Persistent)
                 .map_err(|failure| said(sums_path, &failure))?;
         } else {
@@ -172,7 +172,7 @@ impl Zkcli<'_> {
 
     /// Quotas below or above a path exclude one of its own.
     fn other_quotas(&mut self, given: &str) -> Done {
-        let own = place(given);
+        let own = quota_path(given);
         let conn = self.conn();
         let mut below = None;
         let walked = walk::visit(conn, &own, usize::MAX, |visit| {
@@ -191,14 +191,14 @@ impl Zkcli<'_> {
         }
         for (at, _) in given.match_indices('/').filter(|(at, _)| *at > 0) {
             let above = &given[..at];
-            match conn.children(&place(above), false) {
+            match conn.children(&quota_path(above), false) {
                 Ok((names, _)) if names.iter().any(|name| name == LIMITS) => {
                     return stop(format!("{given} has a parent {above} which has a quota"));
                 }
                 Ok((names, _)) if names.is_empty() => return Ok(()),
                 Ok(_) => {}
                 Err(failure) if failure.is_no_node() => return Ok(()),
-                Err(failure) => return Err(said(&place(above), &failure)),
+                Err(failure) => return Err(said(&quota_path(above), &failure)),
             }
         }
         Ok(())
@@ -213,7 +213,7 @@ impl Zkcli<'_> {
         for (path_of, what) in paths.iter().zip(["quota", "stat"]) {
             match self.conn().get(path(path_of)?, false) {
                 Ok((data, _)) => {
-                    let track = Track::parse(&data.unwrap_or_default());
+                    let track = Quota::parse(&data.unwrap_or_default());
                     writeln!(self.out, "Output {what} for {given} {track}")?;
                 }
                 Err(failure) if failure.is_no_node() => {

@@ -5,7 +5,7 @@ use zkclient::calls::{AddWatchMode, Mode, WatcherType};
 
 use super::options::Options;
 use super::{Done, Stop, Zkcli, path, said, stop, text};
-use crate::acls;
+use crate::acl_text;
 use crate::context::child;
 use crate::encoding::{from_base64, to_base64};
 use crate::progress::Progress;
@@ -18,7 +18,7 @@ const TTL_MS_MAX: i64 = 0xff_ffff_ffff;
 fn parse_acl(given: &str) -> Vec<Acl> {
     let mut list = Vec::new();
     for entry in given.split(',') {
-        let Some((scheme, id, letters)) = acls::split(entry) else {
+        let Some((scheme, id, letters)) = acl_text::split(entry) else {
             eprintln!("{entry} does not have the form scheme:id:perm");
             continue;
         };

@@ -11,12 +11,12 @@ use super::authority::{self, now_s};
 use super::files::Conf;
 use super::remote::Remote;
 use super::rows::{State, Wanted};
+use crate::client_addresses::ClientAddresses;
 use crate::cluster::{CONFIG, limit, parse_config};
 use crate::conn::addresses;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{Answer, ask, fields, host, remedy};
-use crate::places::Places;
 
 /// A server.
 #[derive(Clone, Debug)]
@@ -157,7 +157,7 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
         );
         return Err(Failure::new(exit::NO, what));
     }
-    let places = Places::new(&named);
+    let places = ClientAddresses::new(&named);
     let all: Vec<String> = ensemble
         .servers
         .keys()

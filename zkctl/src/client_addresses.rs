@@ -13,7 +13,7 @@ const PORT: &str = "2181";
 
 /// What is known before the configuration is read.
 #[derive(Clone, Debug)]
-pub struct Places {
+pub struct ClientAddresses {
     /// Whether this call speaks TLS.
     tls: bool,
     /// The servers of `-s`, as `host:port`.
@@ -38,10 +38,10 @@ pub fn plain(server: &Server) -> Option<String> {
     Some(joined(host_of(server, Some(place)), &place.port.to_string()))
 }
 
-impl Places {
+impl ClientAddresses {
     /// For a call with these servers.
-    pub fn new(named: &[String]) -> Places {
-        Places { tls: secure::security().has_tls(), named: named.to_vec() }
+    pub fn new(named: &[String]) -> ClientAddresses {
+        ClientAddresses { tls: secure::security().has_tls(), named: named.to_vec() }
     }
 
     /// Where this call reaches a member. `None` where its line says nothing about plain text: it may serve
@@ -79,7 +79,7 @@ mod tests {
     fn of(tls: bool, named: &[&str], line: &str) -> String {
         let rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
         let named = named.iter().map(|text| (*text).to_owned()).collect();
-        Places { tls, named }.of(&Server::parse(line, &rules).unwrap())
+        ClientAddresses { tls, named }.of(&Server::parse(line, &rules).unwrap())
     }
 
     #[test]
@@ -107,7 +107,7 @@ mod tests {
     fn a_member_without_a_plain_port_is_known_by_tls_alone() {
         let rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
         let server = Server::parse("a:1:2", &rules).unwrap();
-        let places = |tls: bool| Places { tls, named: vec!["c:99".to_owned()] };
+        let places = |tls: bool| ClientAddresses { tls, named: vec!["c:99".to_owned()] };
         assert_eq!(places(false).known(&server), None);
         assert_eq!(places(true).known(&server).as_deref(), Some("a:99"));
     }
