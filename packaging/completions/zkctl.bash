@@ -499,6 +499,9 @@ _zkctl() {
             zkctl__subcmd__help__subcmd__migrate,from-zookeeper)
                 cmd="zkctl__subcmd__help__subcmd__migrate__subcmd__from__subcmd__zookeeper"
                 ;;
+            zkctl__subcmd__help__subcmd__migrate,in-place)
+                cmd="zkctl__subcmd__help__subcmd__migrate__subcmd__in__subcmd__place"
+                ;;
             zkctl__subcmd__help__subcmd__quota,del)
                 cmd="zkctl__subcmd__help__subcmd__quota__subcmd__del"
                 ;;
@@ -532,6 +535,9 @@ _zkctl() {
             zkctl__subcmd__migrate,help)
                 cmd="zkctl__subcmd__migrate__subcmd__help"
                 ;;
+            zkctl__subcmd__migrate,in-place)
+                cmd="zkctl__subcmd__migrate__subcmd__in__subcmd__place"
+                ;;
             zkctl__subcmd__migrate__subcmd__help,back-to-zookeeper)
                 cmd="zkctl__subcmd__migrate__subcmd__help__subcmd__back__subcmd__to__subcmd__zookeeper"
                 ;;
@@ -540,6 +546,9 @@ _zkctl() {
                 ;;
             zkctl__subcmd__migrate__subcmd__help,help)
                 cmd="zkctl__subcmd__migrate__subcmd__help__subcmd__help"
+                ;;
+            zkctl__subcmd__migrate__subcmd__help,in-place)
+                cmd="zkctl__subcmd__migrate__subcmd__help__subcmd__in__subcmd__place"
                 ;;
             zkctl__subcmd__quota,del)
                 cmd="zkctl__subcmd__quota__subcmd__del"
@@ -2718,7 +2727,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__help__subcmd__migrate)
-            opts="from-zookeeper back-to-zookeeper"
+            opts="from-zookeeper back-to-zookeeper in-place"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2746,6 +2755,20 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__help__subcmd__migrate__subcmd__from__subcmd__zookeeper)
+            opts=""
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        zkctl__subcmd__help__subcmd__migrate__subcmd__in__subcmd__place)
             opts=""
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
@@ -3436,7 +3459,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__migrate)
-            opts="-o -h --output --timeout --help from-zookeeper back-to-zookeeper help"
+            opts="-o -h --output --timeout --help from-zookeeper back-to-zookeeper in-place help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3550,7 +3573,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__migrate__subcmd__help)
-            opts="from-zookeeper back-to-zookeeper help"
+            opts="from-zookeeper back-to-zookeeper in-place help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3598,6 +3621,66 @@ _zkctl() {
                 return 0
             fi
             case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        zkctl__subcmd__migrate__subcmd__help__subcmd__in__subcmd__place)
+            opts=""
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        zkctl__subcmd__migrate__subcmd__in__subcmd__place)
+            opts="-o -h --members --stop --start --zk-agent --wait --leader-last --force --options-taken --extended-types --output --timeout --help to-zk-agent to-apache"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --members)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --stop)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --start)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --zk-agent)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --wait)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --output)
+                    COMPREPLY=($(compgen -W "table json plain" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table json plain" -- "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 *)
                     COMPREPLY=()
                     ;;

@@ -22,7 +22,7 @@ pub enum AclCommand {
 pub struct GetAcl {
     /// The znode
     pub path: String,
-    /// Of everything below too
+    /// Include all descendants
     #[arg(short = 'R', long)]
     pub recursive: bool,
     /// Print the stat too
@@ -35,12 +35,12 @@ pub struct GetAcl {
 pub struct SetAcl {
     /// The znode
     pub path: String,
-    /// scheme:id:perms,... with perms of c, d, r, w and a
+    /// scheme:id:perms,... where perms are letters of c, d, r, w and a
     pub acl: String,
-    /// Of everything below too
+    /// Include all descendants
     #[arg(short = 'R', long)]
     pub recursive: bool,
-    /// The version that the ACL must have
+    /// Only change it if the ACL still has this version
     #[arg(short = 'v', long, default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true)]
     pub version: i32,
     /// Print the stat
@@ -53,7 +53,7 @@ pub struct SetAcl {
 pub struct AddAuth {
     /// digest, or another scheme of the server
     pub scheme: String,
-    /// For digest user:password
+    /// For digest: user:password
     #[arg(default_value = "")]
     pub auth: String,
 }
@@ -109,7 +109,7 @@ pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
     let paths = walk::paths(&conn, &path)?;
     let progress = Progress::start(ctx.shows_progress(), "setting ACLs", paths.len() as u64);
     let mut changed = 0;
-    // From below, so that an ACL that shuts us out does not stand in our own way.
+    // Children first: the new ACL may deny this session access.
     for path in paths.iter().rev() {
         ctx.go_on()?;
         match conn.set_acl(path, &acl, -1) {

@@ -1,4 +1,4 @@
-//! ACLs as text: `scheme:id:perms`, several between commas, as zkCli.sh has them.
+//! ACLs as text: `scheme:id:perms`, separated by commas, as in zkCli.sh.
 
 use serde_json::{Value, json};
 use zk_wire::{Acl, perms};
@@ -24,7 +24,7 @@ fn bits(text: &str) -> Result<i32> {
     let mut perms = 0;
     for c in text.chars() {
         let Some((_, bit)) = LETTERS.iter().find(|(letter, _)| *letter == c) else {
-            let what = format!("permission {c:?} of {text:?} is none; there are c, d, r, w and a");
+            let what = format!("unknown permission {c:?} in {text:?}; use c, d, r, w and a");
             return Err(Failure::usage(what));
         };
         perms |= bit;
@@ -32,7 +32,7 @@ fn bits(text: &str) -> Result<i32> {
     Ok(perms)
 }
 
-/// Scheme, id and permissions of one entry. The id may hold colons, so that it ends at the last one.
+/// Splits an entry into scheme, id and permissions. The id may contain colons.
 pub fn split(entry: &str) -> Option<(&str, &str, &str)> {
     let (scheme, rest) = entry.split_once(':')?;
     let (id, perms) = rest.rsplit_once(':')?;
@@ -44,7 +44,7 @@ pub fn parse(text: &str) -> Result<Vec<Acl>> {
     let mut list = Vec::new();
     for entry in text.split(',') {
         let Some((scheme, id, perms)) = split(entry) else {
-            let what = format!("acl {entry:?} does not read scheme:id:perms, as world:anyone:r");
+            let what = format!("acl {entry:?} is not scheme:id:perms, such as world:anyone:r");
             return Err(Failure::usage(what));
         };
         list.push(Acl::new(bits(perms)?, scheme, id));
@@ -62,7 +62,7 @@ pub fn to_json(list: &[Acl]) -> Value {
     list.iter().map(|acl| json!(entry(acl))).collect()
 }
 
-/// Reads such an array.
+/// Parses the array that [`to_json`] writes.
 pub fn from_json(value: &Value) -> Result<Vec<Acl>> {
     let wrong = || Failure::usage(format!("acl {value}: not an array of scheme:id:perms"));
     let mut list = Vec::new();

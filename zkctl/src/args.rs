@@ -1,6 +1,6 @@
-//! What was asked for: options of the call and the table of commands.
+//! The command line: global options and the table of commands.
 //!
-//! Help, completions, the man page and the words that the shell knows all come from this table.
+//! Help, completions, the man page and the shell's commands are all generated from this table.
 
 use clap::{Parser, Subcommand};
 
@@ -27,26 +27,26 @@ pub struct Cli {
 #[derive(Clone, Debug, Parser)]
 #[command(name = "", no_binary_name = true, disable_version_flag = true, max_term_width = 100)]
 pub struct Line {
-    /// How answers look
+    /// Output format
     #[arg(short = 'o', long, value_enum, global = true)]
     pub output: Option<Output>,
-    /// Seconds that the command may take
+    /// Time limit for the command
     #[arg(long, value_name = "SECONDS", global = true)]
     pub timeout: Option<f64>,
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// Which program's output is wanted.
+/// Whose commands and output to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// Our own.
+    /// Those of zkctl.
     Zkctl,
-    /// That of Apache's zkCli.sh, to the byte; commands are then read as it reads them.
+    /// Those of Apache's zkCli.sh, byte for byte.
     Zkcli,
 }
 
-/// Options that stand before or behind any command.
+/// The global options.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Globals {
     /// The servers: host:port,...
@@ -59,28 +59,28 @@ pub struct Globals {
         value_name = "SERVERS"
     )]
     pub servers: String,
-    /// How answers look; a table on a terminal, else plain
+    /// Output format (default: table on a terminal, plain otherwise)
     #[arg(short = 'o', long, value_enum, global = true)]
     pub output: Option<Output>,
-    /// Seconds that the command may take; for watch, wait, lock and elect no limit without it
+    /// Time limit for the command; watch, wait, lock and elect have none by default
     #[arg(long, value_name = "SECONDS", global = true)]
     pub timeout: Option<f64>,
-    /// The session timeout to ask for
+    /// The session timeout to request
     #[arg(long, value_name = "MS", default_value_t = 30_000,
         value_parser = clap::value_parser!(i32).range(1..))]
     pub session_timeout: i32,
-    /// An identity, SCHEME:AUTH; for digest digest:user:password, or digest:@FILE to keep the
-    /// password out of the list of processes
+    /// An identity, such as digest:user:password; digest:@FILE reads user:password from a file,
+    /// which keeps it out of the process list
     #[arg(long, value_name = "SCHEME:AUTH", env = "ZKCTL_AUTH", hide_env_values = true)]
     pub auth: Vec<String>,
     #[command(flatten)]
     pub secure: Secure,
-    /// zkcli: commands and output as those of Apache's zkCli.sh
+    /// zkcli: use the commands and output of Apache's zkCli.sh
     #[arg(long, value_enum, default_value = "zkctl", value_name = "PROGRAM")]
     pub format: Format,
 }
 
-/// Where servers are when nobody says.
+/// The default of `--servers`.
 const SERVERS: &str = "localhost:2181";
 
 /// Seconds that a call may take when no limit was given.
@@ -93,7 +93,7 @@ const LIMIT_SECONDS_MAX: f64 = 31_536_000.0;
 pub fn limit(seconds: Option<f64>) -> Result<Option<std::time::Duration>> {
     match seconds {
         Some(s) if !(0.0..=LIMIT_SECONDS_MAX).contains(&s) => {
-            let what = format!("--timeout {s}: seconds from 0 to {LIMIT_SECONDS_MAX}");
+            let what = format!("--timeout {s}: give seconds from 0 to {LIMIT_SECONDS_MAX}");
             Err(Failure::usage(what))
         }
         seconds => Ok(seconds.map(std::time::Duration::from_secs_f64)),
@@ -101,12 +101,12 @@ pub fn limit(seconds: Option<f64>) -> Result<Option<std::time::Duration>> {
 }
 
 impl Globals {
-    /// What sessions are opened with.
+    /// The settings for opening sessions.
     pub fn target(&self) -> Result<Target> {
         let (tls, sasl) = self.secure.open()?;
         let seconds = self.timeout.unwrap_or(CALL_SECONDS).clamp(0.001, LIMIT_SECONDS_MAX);
         Ok(Target {
-            // A variable that is set to nothing says nothing.
+            // An empty variable counts as unset.
             servers: match self.servers.trim() {
                 "" => SERVERS.to_owned(),
                 servers => servers.to_owned(),
@@ -120,13 +120,10 @@ impl Globals {
     }
 }
 
-/// Reads `scheme:auth`, and the file of `scheme:@FILE`. Never repeats what it was given: it may be a
-/// password.
+/// Parses `scheme:auth` or `scheme:@FILE`. Errors never repeat the text: it may be a password.
 fn identity(text: &str) -> Result<(String, Vec<u8>)> {
     let Some((scheme, proof)) = text.split_once(':') else {
-        return Err(Failure::usage(
-            "--auth: it does not read scheme:auth, as digest:user:password",
-        ));
+        return Err(Failure::usage("--auth: expected scheme:auth, such as digest:user:password"));
     };
     let proof = match proof.strip_prefix('@') {
         None => proof.as_bytes().to_vec(),
@@ -141,8 +138,7 @@ fn identity(text: &str) -> Result<(String, Vec<u8>)> {
     Ok((scheme.to_owned(), proof))
 }
 
-/// The commands. Those of zkCli.sh have its names and options; where ours say the same in another
-/// way, both are there.
+/// The commands. Those of zkCli.sh keep its names and options, even where zkctl has its own form.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Command {
     /// List the children of a znode
@@ -157,7 +153,7 @@ pub enum Command {
     Set(node::Set),
     /// Create a znode
     Create(node::Create),
-    /// Delete znodes, with -R everything below
+    /// Delete znodes; with -R also their descendants
     Rm(node::Rm),
     /// Print the stat of a znode
     Stat(node::StatOf),
@@ -169,13 +165,13 @@ pub enum Command {
     Quota(quota::QuotaCommand),
     /// Follow changes below a znode
     Watch(follow::Watch),
-    /// Wait until a znode is as asked, or the servers have a quorum
+    /// Wait until a znode exists, is gone or has given data, or the servers have a quorum
     Wait(follow::Wait),
-    /// Do several writes from a file, all or none
+    /// Run the writes of a file in one transaction
     Multi(batch::Multi),
     /// Write a subtree as JSON lines
     Export(copy::Export),
-    /// Create what an export has written
+    /// Create the znodes of an export
     Import(copy::Import),
     /// Copy a subtree, also to other servers
     Cp(copy::Copy),
@@ -187,15 +183,15 @@ pub enum Command {
     Du(list::Du),
     /// List connected sessions
     Sessions(cluster::Sessions),
-    /// List ephemerals and who owns them
+    /// List ephemerals with their sessions
     Ephemerals(list::Ephemerals),
     /// Run a command while holding a lock
     Lock(recipes::Lock),
-    /// Run a command while leading
+    /// Run a command while being the elected leader
     Elect(recipes::Elect),
-    /// Ask each server whether it is well
+    /// Check the health of each server
     Health(health::Health),
-    /// Tell whether the ensemble keeps its quorum without a server
+    /// Check that the ensemble keeps its quorum without a server
     SafeToStop(safe::SafeToStop),
     /// Set up an ensemble, add and remove its members
     #[command(subcommand)]
@@ -203,10 +199,10 @@ pub enum Command {
     /// Run an ensemble on this machine, to try things
     #[command(subcommand)]
     Demo(demo::DemoCommand),
-    /// Take over from Apache's server on this machine, and go back
+    /// Migrate this machine's server from Apache ZooKeeper, or back
     #[command(subcommand)]
     Migrate(migrate::MigrateCommand),
-    /// Make certificates for TLS, look at them, and switch TLS on
+    /// Create and check TLS certificates, and enable TLS
     #[command(subcommand)]
     Tls(tls::TlsCommand),
     /// List the members of the ensemble
@@ -215,15 +211,15 @@ pub enum Command {
     Reconfig(cluster::Reconfig),
     /// Print the configuration of the ensemble
     Config(cluster::Config),
-    /// Show what the servers are doing, again and again
+    /// Show the load of the servers, refreshed periodically
     Top(top::Top),
     /// Measure throughput and latency
     Bench(bench::Bench),
     /// Send a four-letter word
     Word(cluster::Word),
-    /// Print what the servers say of themselves: word srvr
+    /// Print the servers' statistics: word srvr
     Srvr,
-    /// Wait until the server has what the leader has
+    /// Wait until the server has caught up with the leader
     Sync(node::StatOf),
     /// Print the identities of the session
     Whoami,
@@ -237,7 +233,7 @@ pub enum Command {
     Shell,
     /// Delete a znode without children
     Delete(node::Delete),
-    /// Delete a znode and everything below, without a question
+    /// Delete a znode and its descendants, without confirmation
     Deleteall(node::StatOf),
     /// Print the ACL of a znode: acl get
     #[command(name = "getAcl")]
@@ -247,36 +243,36 @@ pub enum Command {
     SetAcl(acl::SetAcl),
     /// Limit a subtree: quota set
     Setquota(quota::SetQuota),
-    /// Print limits and sums: quota list
+    /// Print limits and usage: quota list
     Listquota(quota::ListQuota),
     /// Remove limits: quota del
     Delquota(quota::DelQuota),
     /// List this session's ephemerals
     #[command(name = "getEphemerals")]
     GetEphemerals(OptionalPath),
-    /// Print how many znodes stand below one
+    /// Print the number of descendants of a znode
     #[command(name = "getAllChildrenNumber")]
     GetAllChildrenNumber(node::StatOf),
     /// Add an identity to the session
     Addauth(acl::AddAuth),
-    /// Leave a watch that stays; the shell shows what it tells
+    /// Set a persistent watch; the shell prints its events
     #[command(name = "addWatch")]
     AddWatch(follow::AddWatch),
     /// Remove watches of the session
     Removewatches(follow::RemoveWatches),
-    /// End the session; the next command of the shell begins another
+    /// Close the session; the next command of the shell opens a new one
     Close,
-    /// Go to other servers (shell)
+    /// Connect to other servers (shell)
     Connect(Connect),
-    /// Make another znode the one that relative paths begin at (shell)
+    /// Change the working znode, where relative paths start (shell)
     Cd(OptionalPath),
-    /// Print that znode (shell)
+    /// Print the working znode (shell)
     Pwd,
-    /// Print the last lines (shell)
+    /// Print the recent commands (shell)
     History,
-    /// Do a line of the history again (shell)
+    /// Repeat a command from the history (shell)
     Redo(Redo),
-    /// Show watch events or not: on, off (shell)
+    /// Turn the printing of watch events on or off (shell)
     Printwatches(Switch),
     /// Leave the shell
     #[command(alias = "exit")]
@@ -302,26 +298,26 @@ pub struct OptionalPath {
 /// Where to connect.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Connect {
-    /// host:port,...; the same as before without it
+    /// host:port,... (default: the current servers)
     pub servers: Option<String>,
 }
 
 /// A line of the history.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Redo {
-    /// Its number
+    /// Its number in the history
     pub number: usize,
 }
 
 /// On or off.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Switch {
-    /// on or off; prints which it is without
+    /// on or off; omit it to print the current setting
     #[arg(value_parser = ["on", "off"])]
     pub to: Option<String>,
 }
 
-/// Options that zkCli.sh writes with one dash and more than one letter.
+/// Converts the long options that zkCli.sh writes with one dash.
 pub fn double_dash(words: Vec<String>) -> Vec<String> {
     let of_reconfig = words.iter().any(|word| word == "reconfig");
     words
@@ -333,8 +329,8 @@ pub fn double_dash(words: Vec<String>) -> Vec<String> {
         .collect()
 }
 
-/// When zkCli's commands and output are wanted: our own options, and zkCli's command behind them,
-/// which clap must not read. Called by the name `zkCli.sh`, its options for the call are taken too.
+/// In zkCli mode, splits the arguments into zkctl's options and zkCli's command, which clap must
+/// not parse. When the program is called `zkCli.sh`, zkCli's connection options are accepted too.
 pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, Vec<String>)> {
     let program = words.first()?;
     let by_name = program.rsplit('/').next().is_some_and(|name| name.starts_with("zkCli"));
@@ -349,7 +345,7 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, Vec<String>)> {
         let name = match name {
             "-server" if by_name => "--servers",
             "-timeout" if by_name => "--session-timeout",
-            // The connection is always waited for, and read-only servers are told by their errors.
+            // zkctl always waits for the connection, and a read-only server shows by its errors.
             "-r" | "-waitforconnection" if by_name => {
                 words.next();
                 continue;

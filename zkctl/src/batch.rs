@@ -1,4 +1,4 @@
-//! multi: several writes from a file, all done or none.
+//! multi: runs the writes of a file in one transaction.
 //!
 //! A line is one operation: `create PATH [DATA] [-e] [-s] [-c] [-t MS] [--acl ACL]`,
 //! `set PATH DATA [-v N]`, `delete PATH [-v N]`, `check PATH -v N`, words quoted as in a shell; or a
@@ -18,14 +18,14 @@ use crate::node::read_file;
 use crate::quoting::split;
 use crate::walk::multi_failure;
 
-/// Does the operations of a file, all or none.
+/// Runs the operations of a file, all or none.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Multi {
     /// The file; - is standard input
     pub file: String,
 }
 
-/// An operation with all that it needs.
+/// One operation with its arguments.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Operation {
     /// Create a znode.
@@ -34,7 +34,7 @@ pub enum Operation {
     Set { path: String, data: Option<Vec<u8>>, version: i32 },
     /// Delete a znode.
     Delete { path: String, version: i32 },
-    /// Fail unless it has this version.
+    /// Fail unless the znode has this version.
     Check { path: String, version: i32 },
 }
 
@@ -61,7 +61,7 @@ impl Operation {
     }
 }
 
-/// A mode by the names that JSON has for them.
+/// The create mode for its name in JSON.
 pub fn mode_of(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
     Ok(match (name, ttl_ms) {
         ("persistent", None) => Mode::Persistent,
@@ -73,8 +73,8 @@ pub fn mode_of(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
         ("container", None) => Mode::Container,
         _ => {
             let what = format!(
-                "mode {name:?}, ttl {ttl_ms:?}: not together; there are persistent, ephemeral, \
-                 sequential, ephemeral-sequential, container, and ttl with the field ttl in ms"
+                "mode {name:?} is unknown or conflicts with the field ttl; use persistent, \
+             ephemeral, sequential, ephemeral-sequential, container, or ttl with a ttl in ms"
             );
             return Err(Failure::usage(what));
         }
@@ -88,13 +88,13 @@ fn from_json(object: &Map<String, Value>) -> Result<Operation> {
         Some(value) => value
             .as_i64()
             .map(Some)
-            .ok_or_else(|| Failure::usage(format!("field {name}: {value} is no whole number"))),
+            .ok_or_else(|| Failure::usage(format!("field {name}: {value} is not an integer"))),
     };
-    let path = text("path").ok_or_else(|| Failure::usage("no field path"))?.to_owned();
+    let path = text("path").ok_or_else(|| Failure::usage("the field path is missing"))?.to_owned();
     let version = match whole("version")? {
         None => -1,
         Some(number) => i32::try_from(number)
-            .map_err(|_| Failure::usage(format!("field version: {number} does not fit")))?,
+            .map_err(|_| Failure::usage(format!("field version: {number} is out of range")))?,
     };
     match text("op") {
         Some("create") => {
@@ -107,13 +107,13 @@ fn from_json(object: &Map<String, Value>) -> Result<Operation> {
         Some("delete") => Ok(Operation::Delete { path, version }),
         Some("check") => Ok(Operation::Check { path, version }),
         other => {
-            let what = format!("field op: {other:?}; there are create, set, delete and check");
+            let what = format!("field op: {other:?}; use create, set, delete and check");
             Err(Failure::usage(what))
         }
     }
 }
 
-/// The words of a text line, sorted into what stands by itself and options.
+/// The words of a text line, split into positional arguments and options.
 struct Arguments {
     plain: Vec<String>,
     version: i32,
@@ -141,7 +141,8 @@ fn sort(words: Vec<String>) -> Result<Arguments> {
 }
 
 fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<T> {
-    text.parse().map_err(|_| Failure::usage(format!("{name} {text}: not a number that fits")))
+    text.parse()
+        .map_err(|_| Failure::usage(format!("{name} {text}: not a number, or out of range")))
 }
 
 fn from_words(words: Vec<String>) -> Result<Operation> {
@@ -153,7 +154,7 @@ fn from_words(words: Vec<String>) -> Result<Operation> {
         (false, true, false) => "sequential",
         (true, true, false) => "ephemeral-sequential",
         (false, false, true) => "container",
-        _ => return Err(Failure::usage("-c goes with neither -e nor -s")),
+        _ => return Err(Failure::usage("-c cannot be combined with -e or -s")),
     };
     let plain = std::mem::take(&mut words.plain);
     let mut plain = plain.into_iter();
@@ -161,7 +162,7 @@ fn from_words(words: Vec<String>) -> Result<Operation> {
     let path = plain.next().ok_or_else(|| Failure::usage(format!("{verb} needs a path")))?;
     let data = plain.next().map(String::into_bytes);
     if let Some(more) = plain.next() {
-        return Err(Failure::usage(format!("{verb} {path}: {more:?} is too much; quote the data")));
+        return Err(Failure::usage(format!("{verb} {path}: unexpected {more:?}; quote the data")));
     }
     match (verb.as_str(), data) {
         ("create", data) => Ok(Operation::Create {
@@ -180,7 +181,7 @@ fn from_words(words: Vec<String>) -> Result<Operation> {
             Err(Failure::usage(format!("{verb} {path} takes no data; a version is -v N")))
         }
         _ => Err(Failure::usage(format!(
-            "{verb:?} is no operation; there are create, set, delete and check"
+            "unknown operation {verb:?}; use create, set, delete and check"
         ))),
     }
 }
@@ -195,7 +196,7 @@ pub fn parse(text: &str) -> Result<Vec<Operation>> {
         }
         let operation = match line.starts_with('{') {
             true => serde_json::from_str::<Map<String, Value>>(line)
-                .map_err(|error| Failure::usage(format!("no JSON object: {error}")))
+                .map_err(|error| Failure::usage(format!("not a JSON object: {error}")))
                 .and_then(|object| from_json(&object)),
             false => split(line).and_then(from_words),
         };
@@ -208,10 +209,10 @@ pub fn parse(text: &str) -> Result<Vec<Operation>> {
 /// multi
 pub fn multi(ctx: &mut Context<'_>, args: &Multi) -> Result<()> {
     let text = String::from_utf8(read_file(&args.file)?)
-        .map_err(|_| Failure::usage(format!("file {}: it is no UTF-8", args.file)))?;
+        .map_err(|_| Failure::usage(format!("file {}: not valid UTF-8", args.file)))?;
     let mut list = parse(&text)?;
     if list.is_empty() {
-        return Err(Failure::usage(format!("file {}: it holds no operations", args.file)));
+        return Err(Failure::usage(format!("file {} contains no operations", args.file)));
     }
     for operation in &mut list {
         let (Operation::Create { path, .. }

@@ -1,56 +1,57 @@
-//! Where the members of an ensemble take clients, as this call reaches them: in plain text or by TLS.
+//! The client addresses of an ensemble's members: the plain ones, or those for TLS if zkctl uses
+//! it.
 //!
-//! A member's line in the configuration names its port for plain text, and hardly ever one for TLS: servers
-//! older than 3.10 refuse such a line. Where it names no port, the one of `-s` is taken.
+//! A member's line names its plain port, but rarely a TLS port, which servers before 3.10 refuse.
+//! If the line names no port, the port of `-s` is used.
 
 use zk_wire::ensemble::{HostPort, Server};
 
 use crate::fourletter::host;
 use crate::secure;
 
-/// The port of a server that nobody has named.
+/// The default client port.
 const PORT: &str = "2181";
 
-/// What is known before the configuration is read.
+/// Finds the address of a member from its line and the command line.
 #[derive(Clone, Debug)]
 pub struct ClientAddresses {
-    /// Whether this call speaks TLS.
+    /// Whether zkctl uses TLS.
     tls: bool,
     /// The servers of `-s`, as `host:port`.
     named: Vec<String>,
 }
 
-/// An address for people and connections: IPv6 in brackets.
+/// `host:port`, with an IPv6 address in brackets.
 pub fn joined(host: &str, port: &str) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// The host that clients find a server at: one that listens everywhere has that of its other ports.
+/// The host for clients. A wildcard address is replaced by the host of the quorum port.
 fn host_of<'a>(server: &'a Server, place: Option<&'a HostPort>) -> &'a str {
     let place = place.map(|place| place.host.as_str());
     let everywhere = |host: &&str| ["0.0.0.0", "::", "0:0:0:0:0:0:0:0", ""].contains(host);
     place.filter(|host| !everywhere(host)).unwrap_or(&server.addresses[0].host)
 }
 
-/// Where a server takes clients in plain text, if its line says so.
+/// The plain client address in a server's line, if any.
 pub fn plain(server: &Server) -> Option<String> {
     let place = server.client.as_ref()?;
     Some(joined(host_of(server, Some(place)), &place.port.to_string()))
 }
 
 impl ClientAddresses {
-    /// For a call with these servers.
+    /// `named` are the servers of `-s`.
     pub fn new(named: &[String]) -> ClientAddresses {
         ClientAddresses { tls: secure::security().has_tls(), named: named.to_vec() }
     }
 
-    /// Where this call reaches a member. `None` where its line says nothing about plain text: it may serve
-    /// no clients.
+    /// Like [`Self::of`], but `None` without TLS if the line names no client port: the member may
+    /// not serve clients.
     pub fn known(&self, server: &Server) -> Option<String> {
         if self.tls { Some(self.of(server)) } else { plain(server) }
     }
 
-    /// Where this call reaches a member, with the port of `-s` if its line names none.
+    /// A member's address, with the port of `-s` if its line names none.
     pub fn of(&self, server: &Server) -> String {
         let listed = if self.tls { &server.secure_client } else { &server.client };
         match listed {

@@ -15,7 +15,7 @@ use crate::fourletter::{Answer, ask, connections, ephemerals, fields, remedy};
 use crate::no_session::quorum_is_lost;
 use crate::node::{print_stat, read_file};
 
-/// Where the configuration of an ensemble stands.
+/// The znode with the ensemble's configuration.
 pub const CONFIG: &str = "/zookeeper/config";
 
 /// Changes the members of the ensemble.
@@ -27,10 +27,10 @@ pub struct Reconfig {
     /// Ids of servers to remove
     #[arg(long, value_name = "IDS")]
     pub remove: Option<String>,
-    /// The whole new membership, server.N=... between commas
+    /// The whole new membership: server.N=..., separated by commas
     #[arg(long, value_name = "SERVERS", conflicts_with_all = ["add", "remove", "file"])]
     pub members: Option<String>,
-    /// The same from a file
+    /// Read the whole new membership from a file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["add", "remove"])]
     pub file: Option<String>,
     /// Only if the configuration has this version (hex)
@@ -44,7 +44,7 @@ pub struct Reconfig {
 /// Prints the configuration as the servers keep it.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Config {
-    /// Its version and the addresses for clients only
+    /// Print only the version and the client addresses
     #[arg(short = 'c', long)]
     pub clients: bool,
     /// Print the stat too
@@ -55,7 +55,7 @@ pub struct Config {
 /// Lists the sessions that are connected to the servers of -s.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Sessions {
-    /// Of all members of the ensemble
+    /// Ask all members of the ensemble
     #[arg(short = 'a', long)]
     pub all: bool,
 }
@@ -67,16 +67,14 @@ pub struct Word {
     pub word: String,
 }
 
-/// The servers that are asked: those of the call, or all that the configuration names.
+/// The servers to ask: those of `-s`, or with `all` the members in the configuration.
 pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
     let named = addresses(&ctx.target.servers)?;
     if !all {
         return Ok(named);
     }
     if quorum_is_lost(&named, limit(ctx)) {
-        eprintln!(
-            "zkctl: without a quorum no server names the members: only those of -s are asked"
-        );
+        eprintln!("zkctl: the members are unknown without a quorum; asking only the servers of -s");
         return Ok(named);
     }
     let conn = ctx.conn()?;
@@ -88,7 +86,7 @@ pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
     Ok(if found.is_empty() { named } else { found })
 }
 
-/// The lines of an ensemble; `None` when they name no server.
+/// Parses the `server.N` lines; `None` if there are none.
 pub fn parse_members(text: &str) -> std::result::Result<Option<Ensemble>, ConfigError> {
     if !text.contains("server.") {
         return Ok(None);
@@ -100,7 +98,7 @@ pub fn parse_members(text: &str) -> std::result::Result<Option<Ensemble>, Config
 /// The configuration of an ensemble; `None` on a standalone server.
 pub fn parse_config(data: &[u8]) -> Result<Option<Ensemble>> {
     parse_members(&String::from_utf8_lossy(data)).map_err(|error| {
-        Failure::new(exit::FAILED, format!("{CONFIG}: {error}; read it by zkctl get {CONFIG}"))
+        Failure::new(exit::FAILED, format!("{CONFIG}: {error}; read it with zkctl get {CONFIG}"))
     })
 }
 
@@ -110,7 +108,7 @@ fn clients(config: &Option<Ensemble>) -> Vec<String> {
     config.servers.values().filter_map(plain).collect()
 }
 
-/// How long one answer may take.
+/// Time limit for one answer.
 pub fn limit(ctx: &Context<'_>) -> Duration {
     Duration::from_millis(ctx.target.call_timeout_ms)
 }
@@ -121,7 +119,7 @@ pub fn members(ctx: &mut Context<'_>) -> Result<()> {
     let (data, _) = conn.get(CONFIG, false)?;
     let Some(config) = parse_config(&data.unwrap_or_default())? else {
         if !ctx.printer.json() {
-            eprintln!("zkctl: {} is standalone: an ensemble of one has no members", conn.servers());
+            eprintln!("zkctl: {} is standalone and has no member list", conn.servers());
         }
         return ctx.printer.rows(&["id"], Vec::new());
     };
@@ -160,7 +158,7 @@ pub fn reconfig(ctx: &mut Context<'_>, args: &Reconfig) -> Result<()> {
     let config_id = match &args.version {
         None => -1,
         Some(text) => i64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
-            Failure::usage(format!("reconfig -v {text}: no version; it is hex, see zkctl config"))
+            Failure::usage(format!("reconfig -v {text}: not a hex version; see zkctl config"))
         })?,
     };
     let members = match (&args.members, &args.file) {
@@ -229,7 +227,7 @@ pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
                 answered = true;
                 eprintln!("zkctl: sessions {server}: {}", remedy("cons"));
             }
-            Answer::NotServing => eprintln!("zkctl: sessions {server}: it does not serve"),
+            Answer::NotServing => eprintln!("zkctl: sessions {server}: the server does not serve"),
             Answer::Unreached(why) => eprintln!("zkctl: sessions {server}: not reached: {why}"),
         }
         if let Answer::Text(text) = ask(server, "dump", limit(ctx)) {
@@ -239,10 +237,10 @@ pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
     if !answered {
         return Err(Failure::new(
             exit::NOT_REACHED,
-            format!("sessions {}: no server answered; give others by -s", servers.join(",")),
+            format!("sessions {}: no server answered; choose others with -s", servers.join(",")),
         ));
     }
-    // A connection without a session is the one that asks.
+    // Connections without a session, such as this one, are not listed.
     rows.retain(|(_, connection)| connection.fields.contains_key("sid"));
     let rows = rows.into_iter().map(|(server, connection)| {
         let field = |name: &str| match connection.fields.get(name) {
@@ -306,11 +304,11 @@ pub fn word(ctx: &mut Context<'_>, args: &Word) -> Result<()> {
                 failed = Some(Failure::new(exit::FAILED, what));
             }
             Answer::NotServing => {
-                let what = format!("word {server}: it runs and does not serve: no quorum");
+                let what = format!("word {server}: running, but has no quorum");
                 failed = Some(Failure::new(exit::FAILED, what));
             }
             Answer::Unreached(why) => {
-                let what = format!("word {server}: not reached: {why}; give another by -s");
+                let what = format!("word {server}: not reached: {why}; choose another with -s");
                 failed = Some(Failure::new(exit::NOT_REACHED, what));
             }
         }

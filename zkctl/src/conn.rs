@@ -1,7 +1,7 @@
-//! The one door to the client library: a session, and every call with errors that name the path.
+//! The wrapper of the client library: a session whose errors name the operation and the path.
 //!
-//! All commands talk through [`Conn`]. Paths are checked before they travel. Watch events wait in a
-//! queue until [`Conn::next_event`] takes them, which also tells when the session is lost.
+//! All commands use [`Conn`]. Paths are validated before they are sent. Watch events are queued
+//! until [`Conn::next_event`] takes them, which also reports a lost session.
 
 use std::cell::Cell;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -21,10 +21,10 @@ use crate::failure::{Failure, Result, exit};
 use crate::fourletter::connect;
 use crate::no_session::reasons;
 
-/// How long a connection may take before it is looked whether anybody listens at all.
+/// After this time without a session, check whether any server listens at all.
 const QUICK_MS: u64 = 250;
 
-/// What a session is opened with.
+/// The settings for opening a session.
 #[derive(Clone, Debug)]
 pub struct Target {
     /// `host:port,host:port/chroot`.
@@ -33,7 +33,7 @@ pub struct Target {
     pub session_timeout_ms: i32,
     /// How long a connect or a call may take, in ms.
     pub call_timeout_ms: u64,
-    /// Identities: scheme and what proves it.
+    /// Identities: scheme and credentials.
     pub auth: Vec<(String, Vec<u8>)>,
     /// TLS, for servers that speak it.
     pub tls: Option<Tls>,
@@ -46,29 +46,29 @@ pub struct Target {
 pub struct Event {
     /// See `zk_wire::watch::event`.
     pub kind: i32,
-    /// Where.
+    /// The znode.
     pub path: String,
-    /// The zxid of the change; -1 when the server did not say.
+    /// The zxid of the change; -1 if the server sent none.
     pub zxid: i64,
 }
 
 /// A session.
 pub struct Conn {
     client: Client,
-    /// What comes of watches that have no feed of their own.
+    /// The events of watches that have no feed of their own.
     feed: Feed,
     servers: String,
 }
 
-/// Takes an event from the library's thread for callbacks instead of the one who waits.
+/// Receives events on the library's callback thread, instead of queueing them.
 pub type Tap = Box<dyn FnMut(&Event) + Send>;
 
-/// Where the events of some watches wait to be taken.
+/// A queue of watch events.
 pub struct Feed {
     watcher: Watcher,
     events: Receiver<WatchEvent>,
     tap: Arc<Mutex<Option<Tap>>>,
-    /// Since when there is no connection.
+    /// When the connection was lost.
     away: Cell<Option<Instant>>,
 }
 
@@ -78,12 +78,12 @@ impl Default for Feed {
         let tap: Arc<Mutex<Option<Tap>>> = Arc::default();
         let open = Arc::clone(&tap);
         let watcher = Watcher::new(move |event| {
-            let mut tap = open.lock().expect("whoever taps does not panic");
+            let mut tap = open.lock().expect("a tap does not panic");
             match (event, &mut *tap) {
                 (WatchEvent::Node { kind, path, zxid }, Some(take)) => {
                     take(&Event { kind: *kind, path: path.clone(), zxid: *zxid });
                 }
-                // Nobody listens to what comes when the command has ended.
+                // The receiver is gone once the command has ended.
                 _ => drop(tell.send(event.clone())),
             }
         });
@@ -92,8 +92,7 @@ impl Default for Feed {
 }
 
 impl Feed {
-    /// The next event within `wait`; an error when the session is lost, or away for longer than the
-    /// server waits for it.
+    /// The next event within `wait`. Fails if the session is lost, or disconnected for `bearable`.
     fn next(&self, wait: Duration, bearable: Duration) -> Result<Option<Event>> {
         let until = Instant::now() + wait;
         loop {
@@ -129,7 +128,7 @@ impl Feed {
     }
 }
 
-/// An answer that is still to come.
+/// An outstanding reply.
 pub struct Pending<R> {
     verb: &'static str,
     path: String,
@@ -137,14 +136,14 @@ pub struct Pending<R> {
 }
 
 impl<R> Pending<R> {
-    /// Waits for it. Every call is answered, at the latest when its time is over.
+    /// Waits for the reply, at most until the call's time limit.
     pub fn wait(self) -> Result<R> {
         let answer = self.told.recv().unwrap_or(Err(Error::Closing));
         answer.map_err(|error| Failure::of(self.verb, &self.path, &error))
     }
 }
 
-/// The addresses of a list of servers, with the usual port where none stands, without the chroot.
+/// The addresses in a connect string, with the default port filled in and without the chroot.
 pub fn addresses(servers: &str) -> Result<Vec<String>> {
     let parsed = ConnectString::parse(servers)
         .map_err(|error| Failure::usage(format!("{error}; give host:port,...")))?;
@@ -156,7 +155,7 @@ fn checked(path: &str) -> Result<&str> {
     Ok(path)
 }
 
-/// Why nobody can be reached; `None` when somebody listens.
+/// The last connect error; `None` if any server accepts a connection.
 fn nobody(servers: &[String], limit: Duration) -> Option<String> {
     let mut last = String::new();
     for server in servers {
@@ -169,7 +168,7 @@ fn nobody(servers: &[String], limit: Duration) -> Option<String> {
 }
 
 impl Conn {
-    /// Connects to one of the servers, and says who we are.
+    /// Connects to one of the servers and authenticates.
     pub fn open(target: &Target) -> Result<Conn> {
         let hosts = addresses(&target.servers)?;
         let wrong = |error: Error| Failure::of("servers", &target.servers, &error);
@@ -186,8 +185,10 @@ impl Conn {
         let client = Client::open(settings).map_err(wrong)?;
         let limit = Duration::from_millis(target.call_timeout_ms);
         let unreached = |code: u8, why: &str| {
-            let what =
-                format!("servers {}: {why}; give others by -s or in ZKCTL_SERVERS", target.servers);
+            let what = format!(
+                "servers {}: {why}; choose others with -s or ZKCTL_SERVERS",
+                target.servers
+            );
             Failure::new(code, what)
         };
         let mut connected = client.wait_connected(target.call_timeout_ms.min(QUICK_MS));
@@ -195,7 +196,7 @@ impl Conn {
         let is_hopeless = matches!(connected, Err(Error::NoSession { .. })) && hosts.len() == 1;
         let is_late = |error: &Error| error.code() == Code::OPERATION_TIMEOUT;
         if connected.as_ref().is_err_and(is_late) && !is_hopeless {
-            // The library tries for as long as it may; people want to know at once.
+            // The library retries until the time limit; report unreachable servers at once.
             if let Some(why) = nobody(&hosts, limit) {
                 return Err(unreached(exit::NOT_REACHED, &format!("none reached: {why}")));
             }
@@ -239,12 +240,12 @@ impl Conn {
         self.client.identity().id
     }
 
-    /// What stands before every path on the server.
+    /// The prefix of every path on the server.
     pub fn chroot(&self) -> &str {
         self.client.chroot()
     }
 
-    /// Creates; the path that it got.
+    /// Creates a znode and returns its final path.
     pub fn create(
         &self,
         path: &str,
@@ -252,7 +253,7 @@ impl Conn {
         acl: &[Acl],
         mode: Mode,
     ) -> Result<String> {
-        // The name of a sequential znode may end with what it is given.
+        // The server appends a number, so the given path may end with a slash.
         match mode.is_sequential() {
             true => checked(&format!("{path}0")).map(|_| ())?,
             false => checked(path).map(|_| ())?,
@@ -336,13 +337,13 @@ impl Conn {
         call: Call<'_, R, E>,
     ) -> Result<Pending<R>> {
         let (tell, told) = channel();
-        // Nobody listens to what comes when the command has ended.
+        // The receiver is gone once the command has ended.
         let started = self.client.start(call, move |answer| drop(tell.send(answer)));
         started.map_err(|error| Failure::of(verb, path, &error))?;
         Ok(Pending { verb, path: path.to_owned(), told })
     }
 
-    /// Waits until the server has what the leader has.
+    /// Waits until the server has caught up with the leader.
     pub fn sync(&self, path: &str) -> Result<()> {
         let done = self.client.sync(checked(path)?);
         done.map_err(|error| Failure::of("sync", path, &error))
@@ -354,7 +355,7 @@ impl Conn {
         done.map_err(|error| refused(scheme, &error))
     }
 
-    /// Leaves a watch that stays.
+    /// Sets a persistent watch.
     pub fn add_watch(&self, path: &str, mode: AddWatchMode) -> Result<()> {
         let done = self.client.add_watch(checked(path)?, mode);
         done.map_err(|error| Failure::of("watch", path, &error))
@@ -386,14 +387,14 @@ impl Conn {
         got.map_err(|error| Failure::of("whoami", "", &error))
     }
 
-    /// Changes the members; the new configuration and its stat.
+    /// Changes the members. Returns the new configuration and its stat.
     pub fn reconfig(&self, request: &ReconfigRequest<'_>) -> Result<(Vec<u8>, Stat)> {
         let got = self.client.reconfig(request);
         let (data, stat) = got.map_err(|error| Failure::of("reconfig", "", &error))?;
         Ok((data.unwrap_or_default(), stat))
     }
 
-    /// Does all or none; what each gave.
+    /// Runs the writes in one transaction, and returns the outcome of each.
     pub fn multi(&self, writes: &[Write<'_>]) -> Result<Vec<Outcome>> {
         for write in writes {
             match write {
@@ -412,19 +413,18 @@ impl Conn {
         self.next_of(&self.feed, wait)
     }
 
-    /// From now on events of watches without a feed of their own go there as they come, or with
-    /// `None` wait again to be taken.
+    /// Passes the events of the default feed to `tap` as they arrive; `None` queues them again.
     pub fn tap(&self, tap: Option<Tap>) {
-        *self.feed.tap.lock().expect("whoever taps does not panic") = tap;
+        *self.feed.tap.lock().expect("a tap does not panic") = tap;
     }
 
-    /// The next event of a feed within `wait`, if there is one; an error when the session is lost,
-    /// or away for so long that the server must have ended it.
+    /// The next event of a feed within `wait`. Fails if the session is lost, or has been
+    /// disconnected for longer than its timeout.
     pub fn next_of(&self, feed: &Feed, wait: Duration) -> Result<Option<Event>> {
         feed.next(wait, Duration::from_millis(self.session_timeout_ms()))
     }
 
-    /// Leaves a watch that stays, with a feed of its own.
+    /// Sets a persistent watch with its own feed.
     pub fn follow(&self, path: &str, mode: AddWatchMode) -> Result<Feed> {
         let feed = Feed::default();
         let done = self.client.watch(checked(path)?, mode, feed.watcher.clone());
@@ -432,7 +432,7 @@ impl Conn {
         Ok(feed)
     }
 
-    /// Removes it.
+    /// Removes a watch that [`Conn::follow`] has set.
     pub fn unfollow(&self, path: &str, mode: AddWatchMode, feed: &Feed) -> Result<()> {
         let done = self.client.unwatch(path, mode, &feed.watcher);
         done.map_err(|error| Failure::of("watch", path, &error))
@@ -460,7 +460,8 @@ impl Conn {
         got.map(|names| names.len()).map_err(|error| Failure::of("ls", path, &error))
     }
 
-    /// Ends the session: its ephemerals go. A server that is gone has ended it already.
+    /// Closes the session, which deletes its ephemerals. A session that has already ended is no
+    /// error.
     pub fn close(self) -> Result<()> {
         match self.client.close() {
             Ok(()) | Err(Error::SessionExpired | Error::AuthFailed | Error::Closing) => Ok(()),
@@ -472,7 +473,7 @@ impl Conn {
 fn refused(scheme: &str, error: &Error) -> Failure {
     match error {
         Error::AuthFailed | Error::Server(_) => {
-            let what = format!("auth {scheme}: the server refuses it; digest takes user:password");
+            let what = format!("auth {scheme}: refused by the server; digest takes user:password");
             Failure { exit: exit::NO_AUTH, what, code: Some(Code::AUTH_FAILED) }
         }
         error => Failure::of("auth", scheme, error),

@@ -1,5 +1,5 @@
-//! What a command has at hand: the settings of the call, a session when it asks for one, a printer,
-//! and the word that people want it to stop.
+//! The context of a command: its options, a session that is opened on demand, the printer, and the
+//! interrupt flag.
 
 use std::io::IsTerminal;
 use std::rc::Rc;
@@ -11,15 +11,15 @@ use crate::conn::{Conn, Target};
 use crate::failure::{Failure, Result, exit};
 use crate::output::Printer;
 
-/// What a command has at hand.
+/// The context of a command.
 pub struct Context<'a> {
-    /// Where the servers are, and who we are.
+    /// The servers and the credentials.
     pub target: Target,
     /// The limit that was given for the whole command.
     pub limit: Option<Duration>,
     /// Where answers go.
     pub printer: Printer<'a>,
-    /// In the shell, the znode that relative paths begin at.
+    /// In the shell, the working znode, where relative paths start.
     pub cwd: Option<String>,
     /// Set by SIGINT and SIGTERM.
     pub stop: Arc<AtomicBool>,
@@ -54,12 +54,12 @@ impl<'a> Context<'a> {
         self.conn.is_some()
     }
 
-    /// Gives up the session without a word: the server is gone.
+    /// Drops a lost session without closing it.
     pub fn drop_conn(&mut self) {
         self.conn = None;
     }
 
-    /// Ends the session, if there is one: its ephemerals go.
+    /// Closes the session, if there is one, which deletes its ephemerals.
     pub fn close(&mut self) -> Result<()> {
         match self.conn.take().map(Rc::try_unwrap) {
             Some(Ok(conn)) => conn.close(),
@@ -82,7 +82,7 @@ impl<'a> Context<'a> {
         Ok(path.to_owned())
     }
 
-    /// An error once somebody has pressed Ctrl-C.
+    /// Fails after SIGINT or SIGTERM.
     pub fn go_on(&self) -> Result<()> {
         match self.stop.load(Ordering::Relaxed) {
             true => Err(Failure::new(exit::INTERRUPTED, "interrupted")),
@@ -95,13 +95,13 @@ impl<'a> Context<'a> {
         self.limit.map(|limit| limit.saturating_sub(self.started.elapsed()))
     }
 
-    /// True when people look at standard error, so that it may show how far long work has come.
+    /// True if standard error is a terminal.
     pub fn shows_progress(&self) -> bool {
         std::io::stderr().is_terminal()
     }
 }
 
-/// A path as it is meant at a place: `..` goes up, `/a` stands for itself.
+/// Resolves a path against the working znode, including `.` and `..`.
 pub fn join(cwd: &str, given: &str) -> String {
     let mut parts: Vec<&str> = match given.starts_with('/') {
         true => Vec::new(),

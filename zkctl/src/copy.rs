@@ -1,4 +1,4 @@
-//! Subtrees from one place to another: export, import, cp, mv, and diff.
+//! Commands on whole subtrees: export, import, cp, mv and diff.
 //!
 //! None of these is atomic: others may write meanwhile. mv deletes the source only after the whole
 //! copy was read back equal.
@@ -26,40 +26,40 @@ const LINE_BYTES_MAX: u64 = 400 << 20;
 pub struct Export {
     /// The root of the subtree
     pub path: String,
-    /// Into a file; it must not exist
+    /// Write to this file, which must not exist
     #[arg(short = 'f', long, value_name = "FILE")]
     pub file: Option<String>,
-    /// Without ACLs
+    /// Leave out ACLs
     #[arg(long)]
     pub no_acl: bool,
-    /// With ephemerals
+    /// Include ephemerals
     #[arg(long)]
     pub ephemerals: bool,
 }
 
-/// Creates what an export has written.
+/// Creates the znodes of an export.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Import {
-    /// The file; - or nothing is standard input
+    /// The file (default or -: standard input)
     #[arg(default_value = "-")]
     pub file: String,
-    /// Put the first line's znode here, and the others below it
+    /// Use this path for the root of the imported subtree
     #[arg(long, value_name = "PATH")]
     pub to: Option<String>,
     #[command(flatten)]
     pub how: CopyOptions,
 }
 
-/// What a copy does where something stands already.
+/// How a copy treats existing znodes and ACLs.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct CopyOptions {
-    /// Set what exists already
+    /// Overwrite existing znodes
     #[arg(long, conflicts_with = "skip")]
     pub overwrite: bool,
-    /// Leave what exists already as it is
+    /// Leave existing znodes unchanged
     #[arg(long)]
     pub skip: bool,
-    /// Without ACLs: what is created is open
+    /// Do not copy ACLs: new znodes are open to everyone
     #[arg(long)]
     pub no_acl: bool,
 }
@@ -69,9 +69,9 @@ pub struct CopyOptions {
 pub struct Copy {
     /// The root of the subtree
     pub from: String,
-    /// What its copy is called
+    /// The path of the copy
     pub to: String,
-    /// The copy is made on these servers
+    /// Write the copy to these servers
     #[arg(long, value_name = "SERVERS")]
     pub to_servers: Option<String>,
     #[command(flatten)]
@@ -81,17 +81,17 @@ pub struct Copy {
 /// Compares two subtrees.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Diff {
-    /// One
+    /// The first subtree
     pub left: String,
-    /// The other
+    /// The second subtree
     pub right: String,
-    /// The other stands on these servers
+    /// Read the second subtree from these servers
     #[arg(long, value_name = "SERVERS")]
     pub to_servers: Option<String>,
     /// Compare ACLs too
     #[arg(long)]
     pub acl: bool,
-    /// With ephemerals
+    /// Include ephemerals
     #[arg(long)]
     pub ephemerals: bool,
 }
@@ -119,7 +119,7 @@ pub fn export(ctx: &mut Context<'_>, args: &Export) -> Result<()> {
         }
         None => None,
     };
-    // Lines on standard output say themselves how far it has come.
+    // On standard output the exported lines show the progress.
     let progress = Progress::start(file.is_some() && ctx.shows_progress(), "exporting", 0);
     read(&conn, &root, !args.no_acl, args.ephemerals, |node| {
         ctx.go_on()?;
@@ -198,7 +198,7 @@ pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
     done(ctx, writer.written, writer.skipped)
 }
 
-/// Says how much was copied.
+/// Prints the counts.
 fn done(ctx: &mut Context<'_>, written: u64, skipped: u64) -> Result<()> {
     let fields = json!({ "written": written, "skipped": skipped });
     match fields {
@@ -218,7 +218,7 @@ fn other(ctx: &mut Context<'_>, servers: Option<&String>) -> Result<std::rc::Rc<
     }
 }
 
-/// Ends the other session, if it is one of its own.
+/// Closes the second session, if there is one.
 fn close_other(servers: Option<&String>, conn: std::rc::Rc<Conn>) -> Result<()> {
     match (servers, std::rc::Rc::try_unwrap(conn)) {
         (Some(_), Ok(conn)) => conn.close(),
@@ -226,14 +226,14 @@ fn close_other(servers: Option<&String>, conn: std::rc::Rc<Conn>) -> Result<()> 
     }
 }
 
-/// Copies; the paths of what was copied, and how many were skipped.
+/// Copies the subtree. Returns how many znodes were written and how many skipped.
 fn transfer(ctx: &Context<'_>, from: &Conn, to: &Conn, args: &Copy) -> Result<(u64, u64)> {
     let (source, target) = (ctx.path(&args.from)?, ctx.path(&args.to)?);
     let inside = |outer: &str, inner: &str| {
         outer == "/" || inner == outer || inner.starts_with(&format!("{outer}/"))
     };
     if args.to_servers.is_none() && inside(&source, &target) {
-        let what = format!("{target} lies within {source}: the copy would copy itself");
+        let what = format!("{target} is inside {source}: the copy would copy itself");
         return Err(Failure::usage(what));
     }
     from.stat(&source)?;
@@ -242,7 +242,7 @@ fn transfer(ctx: &Context<'_>, from: &Conn, to: &Conn, args: &Copy) -> Result<(u
     let mut writer = Writer::new(to, args.how.existing(), !args.how.no_acl);
     read(from, &source, !args.how.no_acl, false, |node| {
         ctx.go_on()?;
-        // What servers keep there is theirs.
+        // /zookeeper belongs to the servers.
         if source == "/"
             && (node.relative == "zookeeper" || node.relative.starts_with("zookeeper/"))
         {
@@ -272,7 +272,7 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
         return Err(Failure::usage("mv --skip would lose what it skips; use --overwrite or cp"));
     }
     if source == "/" {
-        return Err(Failure::usage("mv /: the root cannot go; use cp"));
+        return Err(Failure::usage("mv /: the root cannot be moved; use cp"));
     }
     let from = ctx.conn()?;
     let ephemeral = {
@@ -292,7 +292,7 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
     let to = other(ctx, args.to_servers.as_ref())?;
     let (written, skipped) = transfer(ctx, &from, &to, args)?;
     let mut lost = differences(ctx, (&from, &source), (&to, &target), false, false)?;
-    // What was in the target before does no harm.
+    // Additional znodes in the target do no harm.
     lost.retain(|difference| difference.kind != Kind::Added);
     if let Some(first) = lost.first() {
         let what = format!(
@@ -327,7 +327,7 @@ struct Difference {
     right: Value,
 }
 
-/// What is remembered of one side. Memory: all data of one subtree.
+/// Reads one subtree, with all its data, into memory.
 fn side(
     ctx: &Context<'_>,
     conn: &Conn,

@@ -1,7 +1,7 @@
-//! demo: three servers of this machine's own, for whoever wants to see an ensemble.
+//! demo: a local ensemble for trying things out.
 //!
-//! Settings, data, logs and ids of processes stand in one folder of the user's; the servers listen on
-//! loopback only and need neither root nor systemd. What is there is used again.
+//! Settings, data, logs and process ids are stored in one directory of the user, and reused by the
+//! next `up`. The servers listen on loopback only and need neither root nor systemd.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,10 +14,10 @@ use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{Answer, ask_plain, fields};
 use crate::host::{Process, agent, folder, free_ports, of_file, read, wait_for, write};
 
-/// How long a server may take to end in order.
+/// Time limit for a clean shutdown.
 const END: Duration = Duration::from_secs(20);
 
-/// How long one answer may take.
+/// Time limit for one answer.
 const ANSWER: Duration = Duration::from_secs(2);
 
 /// Starts, stops and shows an ensemble on this machine.
@@ -25,16 +25,16 @@ const ANSWER: Duration = Duration::from_secs(2);
 pub enum DemoCommand {
     /// Start the servers, and wait until they serve
     Up(Up),
-    /// Stop them
+    /// Stop the servers
     Down(Down),
-    /// Show them
+    /// Show the state of the servers
     Status(DemoDir),
 }
 
-/// Where a demo is.
+/// The directory of a demo.
 #[derive(Clone, Debug, clap::Args)]
 pub struct DemoDir {
-    /// Its folder; zk-agent/demo in $XDG_STATE_HOME or ~/.local/state
+    /// The demo's directory (default: zk-agent/demo in $XDG_STATE_HOME or ~/.local/state)
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
 }
@@ -44,11 +44,11 @@ pub struct DemoDir {
 pub struct Up {
     #[command(flatten)]
     pub dir: DemoDir,
-    /// How many servers, the first time
+    /// Number of servers of a new demo
     #[arg(long, value_name = "N", default_value_t = 3,
         value_parser = clap::value_parser!(u16).range(1..=9))]
     pub servers: u16,
-    /// The first client port, the first time; others where it or a next one is taken
+    /// First client port of a new demo; ports that are taken are replaced by free ones
     #[arg(long, value_name = "PORT", default_value_t = 2181)]
     pub port: u16,
 }
@@ -58,7 +58,7 @@ pub struct Up {
 pub struct Down {
     #[command(flatten)]
     pub dir: DemoDir,
-    /// Remove its data too
+    /// Also remove the data
     #[arg(long)]
     pub purge: bool,
 }
@@ -80,11 +80,11 @@ impl DemoDir {
         let state = state.or_else(|| Some(PathBuf::from(variable("HOME")?).join(".local/state")));
         match state {
             Some(state) => Ok(state.join("zk-agent/demo")),
-            None => Err(Failure::usage("demo: there is no $HOME; give a folder by --dir")),
+            None => Err(Failure::usage("demo: $HOME is not set; give a directory with --dir")),
         }
     }
 
-    /// The servers that stand in the folder.
+    /// The servers that are configured in the directory.
     fn nodes(&self) -> Result<Vec<Node>> {
         let top = self.folder()?;
         let mut nodes = Vec::new();
@@ -101,11 +101,8 @@ impl DemoDir {
                 None => Some(line.strip_prefix(&own)?.rsplit_once(';')?.1.to_owned()),
             });
             let address = client.ok_or_else(|| {
-                let what = format!(
-                    "{}: it names no client port; remove {}",
-                    config.display(),
-                    top.display()
-                );
+                let what =
+                    format!("{}: no client port; remove {}", config.display(), top.display());
                 Failure::new(exit::FAILED, what)
             })?;
             nodes.push(Node { id, folder, address });
@@ -134,14 +131,14 @@ impl Node {
         write(&self.folder.join("pid"), &process.line())
     }
 
-    /// The end of its log, for an error.
+    /// The last line of the server's log, for an error.
     fn last_words(&self) -> String {
         let text = std::fs::read_to_string(self.folder.join("log")).unwrap_or_default();
-        text.lines().last().unwrap_or("it said nothing").to_owned()
+        text.lines().last().unwrap_or("its log is empty").to_owned()
     }
 }
 
-/// Settings of so many servers, with ports of their own.
+/// The settings of `count` servers, each with its own ports.
 fn settings(count: usize, port: u16, top: &Path) -> Result<Vec<String>> {
     let wished: Vec<u16> = (0..count).map(|at| port.saturating_add(at as u16)).collect();
     let (clients, others) = free_ports(&wished, count * 2)?;
@@ -193,19 +190,21 @@ fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
     });
     ctx.go_on()?;
     if let Some(node) = fallen {
-        let what = format!("demo: server {} has ended: {}", node.id, node.last_words());
+        let what = format!("demo: server {} has exited: {}", node.id, node.last_words());
         return Err(Failure::new(exit::FAILED, what));
     }
     if !all {
-        let what =
-            format!("demo: not all serve within {} s; see zkctl demo status", limit.as_secs());
+        let what = format!(
+            "demo: not all servers serve after {} s; see zkctl demo status",
+            limit.as_secs()
+        );
         return Err(Failure::new(exit::TIMEOUT, what));
     }
     show(ctx, &nodes)?;
     if !ctx.printer.json() {
         let list: Vec<&str> = nodes.iter().map(|node| node.address.as_str()).collect();
         eprintln!("zkctl: try: zkctl -s {} create /greeting hello", list.join(","));
-        eprintln!("zkctl: the end: zkctl demo down; data and logs are in {}", top.display());
+        eprintln!("zkctl: stop it with: zkctl demo down; data and logs are in {}", top.display());
     }
     Ok(())
 }
@@ -225,18 +224,18 @@ fn show(ctx: &mut Context<'_>, nodes: &[Node]) -> Result<()> {
 
 fn down(args: &Down) -> Result<()> {
     let nodes = args.dir.nodes()?;
-    // All at once: each would wait for the others to keep a quorum.
+    // Stop all at once: one by one, each would wait for the others to keep a quorum.
     std::thread::scope(|scope| {
         for process in nodes.iter().filter_map(Node::process) {
             scope.spawn(move || process.end(END));
         }
     });
     if let Some(node) = nodes.iter().find(|node| node.process().is_some()) {
-        let what = format!("demo: server {} does not end; see {}", node.id, node.folder.display());
+        let what = format!("demo: server {} does not stop; see {}", node.id, node.folder.display());
         return Err(Failure::new(exit::FAILED, what));
     }
     if args.purge {
-        // The folders of the servers only: the one above may be the user's own.
+        // Remove only the servers' directories: the parent may contain the user's files.
         for node in &nodes {
             std::fs::remove_dir_all(&node.folder).map_err(|e| of_file(&node.folder, &e))?;
         }
@@ -254,7 +253,9 @@ pub fn run(ctx: &mut Context<'_>, command: &DemoCommand) -> Result<()> {
             show(ctx, &nodes)?;
             match nodes.iter().all(|node| node.mode().is_some()) && !nodes.is_empty() {
                 true => Ok(()),
-                false => Err(Failure::new(exit::NO, "demo: it is not up; zkctl demo up starts it")),
+                false => {
+                    Err(Failure::new(exit::NO, "demo: not all servers serve; run zkctl demo up"))
+                }
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Data of znodes as text, hex, base64 and JSON, and back.
 //!
-//! What is UTF-8 is shown as it is; what is not is base64, and says so.
+//! UTF-8 data is shown as text. In JSON other data is base64, in the field `data64`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -14,7 +14,7 @@ pub enum Show {
     /// UTF-8 as it is; other data as a hex dump.
     #[default]
     Auto,
-    /// As text; what is no UTF-8 becomes U+FFFD.
+    /// As text; invalid UTF-8 becomes U+FFFD.
     Text,
     /// The bytes and nothing else, without a newline.
     Raw,
@@ -22,7 +22,7 @@ pub enum Show {
     Hex,
     /// Base64.
     Base64,
-    /// As JSON, indented; an error when the data is none.
+    /// As indented JSON; an error if the data is not JSON.
     Json,
 }
 
@@ -70,16 +70,16 @@ pub fn put_data(object: &mut Map<String, Value>, data: Option<&[u8]>) {
     };
 }
 
-/// Takes the data out of such an object; null and nothing are both null data.
+/// The reverse of [`put_data`]; a null and a missing field both mean null data.
 pub fn take_data(object: &Map<String, Value>) -> Result<Option<Vec<u8>>, Failure> {
     match (object.get("data"), object.get("data64")) {
-        (Some(_), Some(_)) => Err(Failure::usage("data and data64 stand in one object; keep one")),
+        (Some(_), Some(_)) => Err(Failure::usage("both data and data64 are given; keep one")),
         (None | Some(Value::Null), None) => Ok(None),
         (Some(Value::String(text)), None) => Ok(Some(text.clone().into_bytes())),
         (None, Some(Value::String(text))) => from_base64(text).map(Some),
         (data, data64) => {
             let value = data.or(data64).map(ToString::to_string).unwrap_or_default();
-            Err(Failure::usage(format!("data {value} is no string; put it in quotes")))
+            Err(Failure::usage(format!("data {value} is not a string; put it in quotes")))
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Why a command did not do what was asked: one line for people, an exit code for programs.
+//! Errors: one line for people, and an exit code for programs.
 //!
-//! A line names what was asked, the value, and the remedy. The exit codes are a promise to scripts:
-//! a number never changes its meaning.
+//! The line names the operation, the value and the remedy. Scripts rely on the exit codes: a number
+//! never changes its meaning.
 
 use zk_wire::Code;
 use zk_wire::path::PathError;
@@ -9,9 +9,9 @@ use zkclient::Error;
 
 /// The exit codes.
 pub mod exit {
-    /// It failed in a way that has no code of its own.
+    /// A failure without a more specific code.
     pub const FAILED: u8 = 1;
-    /// The call is wrong.
+    /// Invalid arguments.
     pub const USAGE: u8 = 2;
     /// There is no such znode.
     pub const NO_NODE: u8 = 3;
@@ -23,21 +23,21 @@ pub mod exit {
     pub const NO_AUTH: u8 = 6;
     /// No server was reached, or the connection was lost.
     pub const NOT_REACHED: u8 = 7;
-    /// It did not happen in time.
+    /// Timed out.
     pub const TIMEOUT: u8 = 8;
     /// Not done, because it was not confirmed.
     pub const UNCONFIRMED: u8 = 9;
-    /// The answer is no: trees differ, a server is not well.
+    /// A check failed: trees differ, a server is unhealthy.
     pub const NO: u8 = 10;
     /// The znode has children.
     pub const NOT_EMPTY: u8 = 11;
     /// The server runs, and has no quorum.
     pub const NO_QUORUM: u8 = 12;
-    /// The server serves, and has not what the leader has.
+    /// The server serves, but lags behind the leader.
     pub const BEHIND: u8 = 13;
     /// Ended by an interrupt.
     pub const INTERRUPTED: u8 = 130;
-    /// Whoever reads the output has gone.
+    /// Broken pipe on standard output.
     pub const PIPE: u8 = 141;
 }
 
@@ -46,7 +46,7 @@ pub const EXIT_CODES: &str = "\
 Exit codes:
   0    done
   1    failed
-  2    wrong call
+  2    invalid arguments
   3    no such znode
   4    the znode exists already
   5    the version differs
@@ -54,21 +54,21 @@ Exit codes:
   7    no server reached, or the connection was lost
   8    timed out
   9    not done, because it was not confirmed
-  10   the answer is no: trees differ, a server is not well, nobody leads
+  10   a check failed: trees differ, a server is unhealthy, there is no leader
   11   the znode has children
   12   the server runs without a quorum
   13   the server serves and lags behind the leader
   130  interrupted
-  141  whoever read the output has gone
+  141  broken pipe
 lock and elect end with the exit code of their command.";
 
-/// Shorthand of this program.
+/// The result of a command or of one of its steps.
 pub type Result<T> = std::result::Result<T, Failure>;
 
-/// Why a command did not do what was asked.
+/// Why a command failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// One line; empty when there is nothing to say.
+    /// One line; empty if nothing should be printed.
     pub what: String,
     /// The exit code.
     pub exit: u8,
@@ -82,12 +82,12 @@ impl Failure {
         Failure { what: what.into(), exit, code: None }
     }
 
-    /// A wrong call.
+    /// Invalid arguments.
     pub fn usage(what: impl Into<String>) -> Failure {
         Failure::new(exit::USAGE, what)
     }
 
-    /// An error of the client library while `verb` was done to `path`.
+    /// An error of the client library during `verb` on `path`.
     pub fn of(verb: &str, path: &str, error: &Error) -> Failure {
         let asked = if path.is_empty() { verb.to_owned() } else { format!("{verb} {path}") };
         match error.of_server() {
@@ -103,13 +103,13 @@ impl Failure {
                     Error::AuthFailed => exit::NO_AUTH,
                     _ => exit::FAILED,
                 };
-                let what = format!("{asked}: {error}; is the server well? see zkctl health");
+                let what = format!("{asked}: {error}; check the server with zkctl health");
                 Failure::new(exit, what)
             }
         }
     }
 
-    /// The server's error number as answer to what was asked.
+    /// An error code that the server returned for the operation `asked`.
     pub fn server(asked: &str, path: &str, code: Code) -> Failure {
         let (exit, what) = match code {
             Code::NO_NODE => {
@@ -117,28 +117,28 @@ impl Failure {
                 (exit::NO_NODE, format!("no such znode; see what is there: zkctl ls {near}"))
             }
             Code::NODE_EXISTS => {
-                (exit::EXISTS, "it exists already; change it by set, or rm it first".to_owned())
+                (exit::EXISTS, "the znode exists already; use set, or rm it first".to_owned())
             }
             Code::BAD_VERSION => (
                 exit::VERSION,
-                format!("it has another version; see the present one: zkctl stat {path}"),
+                format!("the version differs; see the current one: zkctl stat {path}"),
             ),
             Code::NO_AUTH => (
                 exit::NO_AUTH,
-                format!("not permitted; give an identity by --auth, see zkctl acl get {path}"),
+                format!("not permitted; authenticate with --auth, see zkctl acl get {path}"),
             ),
             Code::NOT_EMPTY => {
-                (exit::NOT_EMPTY, "it has children; rm -R takes them too".to_owned())
+                (exit::NOT_EMPTY, "the znode has children; rm -R deletes them too".to_owned())
             }
             Code::NO_CHILDREN_FOR_EPHEMERALS => {
                 (exit::FAILED, "its parent is ephemeral and cannot have children".to_owned())
             }
             Code::INVALID_ACL => (
                 exit::USAGE,
-                "the server refuses this ACL; it should read scheme:id:perms".to_owned(),
+                "the server refuses this ACL; check its scheme and id (scheme:id:perms)".to_owned(),
             ),
             Code::QUOTA_EXCEEDED => {
-                (exit::FAILED, "a hard quota forbids it; see zkctl quota list".to_owned())
+                (exit::FAILED, "a hard quota is exceeded; see zkctl quota list".to_owned())
             }
             Code::UNIMPLEMENTED => (
                 exit::FAILED,
@@ -155,17 +155,17 @@ impl Failure {
         Failure { what: format!("{asked}: {what}"), exit, code: Some(code) }
     }
 
-    /// A path that no znode can have.
+    /// An invalid path.
     pub fn path(path: &str, error: PathError) -> Failure {
-        Failure::usage(format!("path {path:?}: {error}; a path reads /a/b"))
+        Failure::usage(format!("path {path:?}: {error}; a path looks like /a/b"))
     }
 
-    /// True when the server said that there is no such znode.
+    /// True if the server returned NONODE.
     pub fn is_no_node(&self) -> bool {
         self.code == Some(Code::NO_NODE)
     }
 
-    /// True when the server said that the znode exists already.
+    /// True if the server returned NODEEXISTS.
     pub fn is_exists(&self) -> bool {
         self.code == Some(Code::NODE_EXISTS)
     }
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_has_gone_is_no_word_worth() {
+    fn a_broken_pipe_prints_nothing() {
         let gone = Failure::from(std::io::Error::from(std::io::ErrorKind::BrokenPipe));
         assert_eq!((gone.exit, gone.what.as_str()), (exit::PIPE, ""));
     }

@@ -1,4 +1,4 @@
-//! What happens: watch follows a subtree, wait waits for one thing.
+//! watch follows the changes of a subtree; wait waits for one condition.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::encoding::{put_data, short};
 use crate::failure::{Failure, Result, exit};
 
-/// How long one look at the connection lasts, so that an interrupt is heard.
+/// Longest wait for an event before checking for an interrupt.
 const SLICE: Duration = Duration::from_millis(200);
 
 /// Follows changes below a znode, line by line, until interrupted.
@@ -19,16 +19,16 @@ const SLICE: Duration = Duration::from_millis(200);
 pub struct Watch {
     /// The znode; it need not exist yet
     pub path: String,
-    /// The znode and its list of children only, not everything below
+    /// Watch only the znode and its list of children, not all descendants
     #[arg(short = '1', long)]
     pub one: bool,
-    /// End after so many changes
+    /// Exit after N changes
     #[arg(short = 'c', long, value_name = "N")]
     pub count: Option<u64>,
-    /// Show the data of what was created or changed
+    /// Show the data of created and changed znodes
     #[arg(short = 'd', long)]
     pub data: bool,
-    /// Run a shell command for each change; it finds ZKCTL_EVENT and ZKCTL_PATH
+    /// Run a shell command for each change, with ZKCTL_EVENT and ZKCTL_PATH set
     #[arg(long, value_name = "COMMAND")]
     pub exec: Option<String>,
 }
@@ -39,24 +39,24 @@ pub struct Wait {
     /// The znode
     #[arg(required_unless_present_any = ["quorum", "synced"])]
     pub path: Option<String>,
-    /// For no znode: until the servers of -s serve in a quorum
+    /// Instead of a znode: wait until the servers of -s serve in a quorum
     #[arg(long, conflicts_with_all = ["path", "gone", "data", "children"])]
     pub quorum: bool,
-    /// For no znode: until they have what the leader has, too
+    /// Instead of a znode: wait until the servers of -s have caught up with the leader
     #[arg(long, conflicts_with_all = ["path", "gone", "data", "children"])]
     pub synced: bool,
-    /// Until it is gone
+    /// Wait until the znode is gone
     #[arg(long, conflicts_with_all = ["data", "children"])]
     pub gone: bool,
-    /// Until its data is this
+    /// Wait until the znode has this data
     #[arg(long, value_name = "TEXT")]
     pub data: Option<String>,
-    /// Until it has at least so many children
+    /// Wait until the znode has at least N children
     #[arg(long, value_name = "N", conflicts_with = "data")]
     pub children: Option<usize>,
 }
 
-/// Leaves a watch that stays on a znode; the shell shows what it tells.
+/// Sets a persistent watch on a znode; the shell prints its events.
 #[derive(Clone, Debug, clap::Args)]
 pub struct AddWatch {
     /// The znode
@@ -72,24 +72,24 @@ pub struct AddWatch {
 pub struct RemoveWatches {
     /// The znode
     pub path: String,
-    /// Those of children
+    /// Child watches
     #[arg(short = 'c', group = "which")]
     pub children: bool,
-    /// Those of data
+    /// Data watches
     #[arg(short = 'd', group = "which")]
     pub data: bool,
-    /// Persistent ones
+    /// Persistent watches
     #[arg(short = 'p', group = "which")]
     pub persistent: bool,
-    /// Persistent recursive ones
+    /// Persistent recursive watches
     #[arg(short = 'r', group = "which")]
     pub recursive: bool,
-    /// All
+    /// All watches
     #[arg(short = 'a', group = "which")]
     pub all: bool,
 }
 
-/// The name of what happened.
+/// The name of an event type.
 pub fn kind_name(kind: i32) -> &'static str {
     match kind {
         event::CREATED => "created",
@@ -132,8 +132,8 @@ pub fn watch(ctx: &mut Context<'_>, args: &Watch) -> Result<()> {
     let mode = if args.one { AddWatchMode::Persistent } else { AddWatchMode::PersistentRecursive };
     let feed = conn.follow(&path, mode)?;
     let followed = follow(ctx, &conn, &feed, args);
-    // In the shell the session goes on. Servers before 3.9 cannot remove such a watch; nobody
-    // listens to it any more all the same.
+    // In the shell the session continues. Servers before 3.9 cannot remove such a watch, but its
+    // events are dropped anyway.
     if ctx.cwd.is_some() {
         let _ = conn.unfollow(&path, mode, &feed);
     }
@@ -149,7 +149,7 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Resu
             return match args.count {
                 None => Ok(()),
                 Some(count) => {
-                    let what = format!("watch {}: {seen} of {count} changes came", args.path);
+                    let what = format!("watch {}: {seen} of {count} changes seen", args.path);
                     Err(Failure::new(exit::TIMEOUT, what))
                 }
             };
@@ -158,7 +158,7 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Resu
         seen += 1;
         let has_data = matches!(event.kind, event::CREATED | event::DATA_CHANGED);
         let data = match args.data && has_data {
-            // It may be gone again.
+            // The znode may have been deleted since.
             true => conn.get(&event.path, false).ok().map(|(data, _)| data.unwrap_or_default()),
             false => None,
         };
@@ -179,7 +179,7 @@ fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Resu
 }
 
 impl Wait {
-    /// Whether it is as asked; the feed tells when to look again.
+    /// Whether the condition holds. Leaves a watch, so that the feed reports when to check again.
     fn holds(&self, conn: &Conn, path: &str, feed: &Feed) -> Result<bool> {
         let found = match (&self.data, self.children) {
             (Some(text), _) => conn.get_watched(path, feed).map(|data| data == text.as_bytes()),
@@ -199,7 +199,7 @@ impl Wait {
     fn wanted(&self) -> String {
         match (&self.data, self.children) {
             (Some(text), _) => format!("its data is not {text:?}"),
-            (None, Some(least)) => format!("it has not {least} children"),
+            (None, Some(least)) => format!("it has fewer than {least} children"),
             (None, None) if self.gone => "it is still there".to_owned(),
             (None, None) => "it does not exist".to_owned(),
         }
@@ -212,7 +212,7 @@ pub fn wait(ctx: &mut Context<'_>, args: &Wait) -> Result<()> {
     let conn = ctx.conn()?;
     let feed = Feed::default();
     while !args.holds(&conn, &path, &feed)? {
-        // Until something happens there; then it is looked at again.
+        // Wait for an event, then check again.
         loop {
             ctx.go_on()?;
             let wait = ctx.left().map_or(SLICE, |left| left.min(SLICE));

@@ -1,8 +1,8 @@
-//! Four-letter words: what a server says of itself without a session. They go by TLS when the options
-//! of the call say so.
+//! Four-letter words: queries to a server that need no session. They use TLS if the options enable
+//! it.
 //!
-//! A word may be forbidden by the server's `4lw.commands.whitelist`; Apache allows `srvr` only unless
-//! told otherwise. That is an answer, not a failure. The admin server is not needed.
+//! `4lw.commands.whitelist` may forbid a word; Apache's default allows only `srvr`. That is an
+//! answer, not a failure. The admin server is not needed.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -17,7 +17,7 @@ use crate::secure;
 /// Longest answer that is read, in bytes; `cons` and `dump` of a large server are long.
 const ANSWER_BYTES_MAX: u64 = 256 << 20;
 
-/// What came of asking.
+/// The result of a four-letter word.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The text.
@@ -26,11 +26,11 @@ pub enum Answer {
     Forbidden,
     /// The server runs and does not serve: it has no quorum.
     NotServing,
-    /// No connection, or no answer: why.
+    /// No connection or no answer, with the reason.
     Unreached(String),
 }
 
-/// What a label of the settings has to read for the word to be allowed.
+/// The message for a forbidden word, with the remedy.
 pub fn remedy(word: &str) -> String {
     format!("{word} is forbidden there; add it to 4lw.commands.whitelist of the server")
 }
@@ -79,12 +79,12 @@ fn exchange(
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Sends a word and takes everything until the server closes.
+/// Sends a word and reads until the server closes the connection.
 pub fn ask(address: &str, word: &str, limit: Duration) -> Answer {
     ask_with(&secure::security(), address, word, limit)
 }
 
-/// As [`ask`], in plain text whatever the options are: for servers that zkctl itself has set up.
+/// Like [`ask`], but never with TLS: for ports that are known to be plain.
 pub fn ask_plain(address: &str, word: &str, limit: Duration) -> Answer {
     ask_with(&Security::default(), address, word, limit)
 }
@@ -123,18 +123,18 @@ pub fn zxid(fields: &BTreeMap<String, String>) -> Option<i64> {
     u64::from_str_radix(digits, 16).ok().map(|zxid| zxid as i64)
 }
 
-/// A full disk in words for people.
+/// The message for a full disk.
 pub const DISK_IS_FULL: &str = "the disk is full: writes and new sessions are refused";
 
-/// Whether the fields of `srvr` report that the log has no room. Apache's server never reports it.
+/// Whether the fields of `srvr` report a full disk. Apache's server never reports it.
 pub fn disk_is_full(fields: &BTreeMap<String, String>) -> bool {
     fields.get("Disk").is_some_and(|state| state == "full")
 }
 
-/// A connection as `cons` tells of it.
+/// A connection in the output of `cons`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Connection {
-    /// Where the client is.
+    /// The client's address.
     pub client: String,
     /// Fields by name: sid, to, est, queued, recved, sent, lop, avglat, maxlat...
     pub fields: BTreeMap<String, String>,

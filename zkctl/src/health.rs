@@ -1,4 +1,4 @@
-//! health, and waiting for it: whether servers serve, have a quorum, and have what the leader has.
+//! health and `wait --quorum`: whether servers serve, have a quorum, and have caught up.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,46 +11,46 @@ use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{Answer, DISK_IS_FULL, ask, disk_is_full, fields, remedy};
 
-/// Between two looks.
+/// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Requests that wait in a server above which it is not well.
+/// A server with more outstanding requests is unhealthy.
 const OUTSTANDING_MAX: u64 = 1000;
 
-/// Days before a server's certificate ends from which on that is remarked.
+/// A certificate that expires within this many days gets a remark.
 const CERTIFICATE_DAYS: i64 = 30;
 
-/// Asks each server whether it is well; exit code 7, 10, 12 or 13 when one is not.
+/// Checks each server; exit code 7, 10, 12 or 13 if one is unhealthy.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Health {
     /// All members of the ensemble, not only the servers of -s
     #[arg(short = 'a', long)]
     pub all: bool,
-    /// Only well when it has what the leader has, too
+    /// Also require that the server has caught up with the leader
     #[arg(long)]
     pub synced: bool,
-    /// Well as soon as it answers, also without a quorum: for a probe that restarts what hangs
+    /// Only require an answer, even without a quorum (for liveness probes)
     #[arg(long, conflicts_with = "synced")]
     pub alive: bool,
 }
 
-/// How a server is.
+/// The health of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     /// It serves, in a quorum or standalone.
     Well,
-    /// Nobody answers.
+    /// It does not answer.
     Away,
     /// It runs and has no quorum: it does not serve, or only reads.
     Apart,
-    /// It serves, and has not what the leader has.
+    /// It serves, but lags behind the leader.
     Behind,
-    /// It serves badly.
+    /// It is overloaded, has a full disk, or reports no mode or leader.
     Sick,
 }
 
 impl State {
-    /// The exit code of a server that is like that.
+    /// The exit code for this state.
     fn exit(self) -> u8 {
         match self {
             State::Well => 0,
@@ -71,18 +71,18 @@ struct Finding {
     remark: String,
 }
 
-/// Does something in a session of its own with one server.
+/// Runs `work` in a new session with one server.
 fn session(ctx: &Context<'_>, server: &str, work: impl FnOnce(&Conn) -> Result<()>) -> Result<()> {
     let conn = Conn::open(&Target { servers: server.to_owned(), ..ctx.target.clone() })?;
     work(&conn)?;
     conn.close()
 }
 
-/// Looks at a server, with `synced` also whether it comes to where the leader is.
+/// Checks a server; with `synced` also that it catches up with the leader.
 fn examine(ctx: &Context<'_>, server: &str, synced: bool) -> Finding {
     let mut finding = look(ctx, server);
     if synced && finding.state == State::Well {
-        // It is answered by the leader, in the order of what the leader has sent before.
+        // The leader answers a sync after everything that it has sent before.
         if let Err(failure) = session(ctx, server, |conn| conn.sync("/")) {
             finding.state = State::Behind;
             finding.remark = format!("not synchronised: {failure}");
@@ -110,7 +110,7 @@ fn look(ctx: &Context<'_>, server: &str) -> Finding {
             finding.remark = format!("not reached: {why}");
             return finding;
         }
-        // What it forbids to tell can be seen by a session.
+        // `srvr` is forbidden: a session shows whether the server serves.
         Answer::Forbidden => {
             match session(ctx, server, |conn| conn.stat("/").map(|_| ())) {
                 Ok(()) => {
@@ -150,19 +150,19 @@ fn look(ctx: &Context<'_>, server: &str) -> Finding {
     finding
 }
 
-/// Whom the server's certificates are for, and the days that are left of each; none without TLS.
+/// The purpose and the remaining days of each certificate; empty without TLS.
 fn certificates(said: &BTreeMap<String, String>) -> Vec<(&str, i64)> {
     let text = said.get("Certificate days left").map_or("", String::as_str);
     let parts = text.split(", ").filter_map(|part| part.split_once(' '));
     parts.filter_map(|(whom, days)| Some((whom, days.parse().ok()?))).collect()
 }
 
-/// The remark on a server's certificates, by the fields of its `srvr`; none while they last.
+/// A remark on certificates that expire soon, from the fields of `srvr`.
 pub fn certificate_remark(said: &BTreeMap<String, String>) -> Option<String> {
     Some(remark_on(&certificates(said))).filter(|remark| !remark.is_empty())
 }
 
-/// What is remarked of a server that is well: the certificate that ends first, if that is soon.
+/// The remark for the certificate that expires first; empty unless that is soon.
 fn remark_on(certificates: &[(&str, i64)]) -> String {
     match certificates.iter().min_by_key(|(_, days)| *days) {
         Some((whom, ..0)) => {
@@ -231,7 +231,7 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     judged
 }
 
-/// The exit code that all of the sick ones have, 10 when they differ.
+/// Fails with the exit code that all unhealthy servers share, or with 10 if they differ.
 fn judged(sick: &[&Finding]) -> Result<()> {
     let Some(first) = sick.first() else { return Ok(()) };
     let same = sick.iter().all(|finding| finding.state == first.state);
@@ -240,7 +240,7 @@ fn judged(sick: &[&Finding]) -> Result<()> {
     Err(Failure::new(code, format!("health: not well: {}", names.join(", "))))
 }
 
-/// wait --quorum, wait --synced: until the servers of the call are well.
+/// wait --quorum, wait --synced: waits until the servers of `-s` are healthy.
 pub fn wait(ctx: &mut Context<'_>, synced: bool) -> Result<()> {
     let servers = servers(ctx, false)?;
     let mut left = servers;

@@ -1,7 +1,7 @@
 //! This machine, for the commands that set servers up on it: programs, processes, names, files.
 //!
-//! Everything that runs another program or asks the kernel goes through here. Ends processes only by
-//! an id that this program wrote down, and only if that is still the same process.
+//! The commands run other programs through this module. It signals a process only by an id that
+//! zkctl has recorded, and only if that id still belongs to the same process.
 
 use std::net::{IpAddr, TcpListener};
 use std::os::unix::process::CommandExt;
@@ -14,7 +14,7 @@ use nix::unistd::Pid;
 
 use crate::failure::{Failure, Result, exit};
 
-/// Between two looks at something that is waited for.
+/// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// An error of a file.
@@ -39,14 +39,14 @@ pub fn read(path: &Path) -> Result<String> {
 pub fn read_settings(path: &Path) -> Result<String> {
     let bytes = std::fs::read(path).map_err(|error| of_file(path, &error))?;
     if bytes.contains(&0) {
-        let what = format!("{}: it is UTF-16 or no text; save it as UTF-8", path.display());
+        let what = format!("{}: the file is UTF-16 or binary; save it as UTF-8", path.display());
         return Err(Failure::new(exit::FAILED, what));
     }
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
     Ok(bytes.iter().copied().map(char::from).collect())
 }
 
-/// Writes a text whole: under another name first.
+/// Writes a file atomically, by renaming a temporary one.
 pub fn write(path: &Path, text: &str) -> Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
@@ -56,24 +56,24 @@ pub fn write(path: &Path, text: &str) -> Result<()> {
         .map_err(|error| of_file(path, &error))
 }
 
-/// Where the dynamic file is. Apache's server takes a relative path from the directory that it was
-/// started in, which is mostly the folder above the settings.
+/// Finds the dynamic file. Apache's server resolves a relative path against its working directory,
+/// which is usually the parent of the settings' directory.
 pub fn dynamic_file(path: &Path, folder: &Path) -> Result<Option<PathBuf>> {
     let folder = std::path::absolute(folder).map_err(|error| of_file(folder, &error))?;
     let above = folder.parent().unwrap_or(&folder);
     let beside = path.file_name().map(|name| folder.join(name));
-    // Joined to a folder an absolute path stays what it is.
+    // `join` leaves an absolute path unchanged.
     let places = [Some(folder.join(path)), Some(above.join(path)), beside];
     Ok(places.into_iter().flatten().find(|place| place.is_file()))
 }
 
-/// A folder, with those above it.
+/// Creates a directory and its parents.
 pub fn folder(path: &Path) -> Result<()> {
     std::fs::create_dir_all(path).map_err(|error| of_file(path, &error))
 }
 
-/// Makes paths a user's and its group's, who may be missing on a host without the packages: then
-/// nothing changes.
+/// Gives paths to a user and its group. Does nothing if the user does not exist, as on a host
+/// without the packages.
 pub fn give_to(user: &str, paths: &[&Path]) -> Result<()> {
     let Ok(Some(user)) = nix::unistd::User::from_name(user) else { return Ok(()) };
     for path in paths {
@@ -98,7 +98,7 @@ pub fn agent() -> Result<PathBuf> {
 /// What a program printed, and with which code it ended.
 #[derive(Clone, Debug)]
 pub struct Ran {
-    /// The exit code; 128 and the signal when one ended it.
+    /// The exit code; 128 plus the signal if it was killed.
     pub code: i32,
     /// Standard output.
     pub out: String,
@@ -117,7 +117,7 @@ pub fn run(command: &mut Command) -> Result<Ran> {
     Ok(Ran { code, out: text(&output.stdout), error: text(&output.stderr).trim().to_owned() })
 }
 
-/// Runs a program that has to succeed; gives what it printed.
+/// Runs a program that must succeed, and returns its standard output.
 pub fn must(command: &mut Command) -> Result<String> {
     let shown = shown(command);
     let ran = run(command)?;
@@ -137,7 +137,7 @@ fn shown(command: &Command) -> String {
     words.join(" ")
 }
 
-/// Waits until something holds.
+/// Polls until `holds` is true. Returns false after `limit`.
 pub fn wait_for(limit: Duration, mut holds: impl FnMut() -> bool) -> bool {
     let until = Instant::now() + limit;
     while !holds() {
@@ -149,7 +149,7 @@ pub fn wait_for(limit: Duration, mut holds: impl FnMut() -> bool) -> bool {
     true
 }
 
-/// A process that was started here, as it is written down: its id, and when it began.
+/// A process that zkctl has started, identified by its id and its start time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
     pid: i32,
@@ -163,7 +163,7 @@ impl Process {
         let out = out.map_err(|error| of_file(log, &error))?;
         let error = out.try_clone().map_err(|error| of_file(log, &error))?;
         let name = command.get_program().to_string_lossy().into_owned();
-        // A group of its own: Ctrl-C on the terminal is not meant for it.
+        // Its own process group, so that Ctrl-C on the terminal does not reach it.
         command.stdin(Stdio::null()).stdout(out).stderr(error).process_group(0);
         let child = command.spawn();
         let child = child.map_err(|e| Failure::new(exit::FAILED, format!("{name}: {e}")))?;
@@ -177,17 +177,17 @@ impl Process {
         Some(Process { pid: pid.parse().ok().filter(|pid| *pid > 1)?, began: began.to_owned() })
     }
 
-    /// As it is written down.
+    /// The line for the pid file.
     pub fn line(&self) -> String {
         format!("{} {}\n", self.pid, self.began)
     }
 
-    /// Whether it runs, and is not another process by now.
+    /// Whether the process runs, and its id has not been reused.
     pub fn runs(&self) -> bool {
         began(self.pid).is_some_and(|began| began == self.began)
     }
 
-    /// Has it end in order, and after the limit at once.
+    /// Sends SIGTERM, and SIGKILL after `limit`.
     pub fn end(&self, limit: Duration) {
         for (signal, limit) in [(Signal::SIGTERM, limit), (Signal::SIGKILL, Duration::from_secs(5))]
         {
@@ -203,11 +203,10 @@ impl Process {
     }
 }
 
-/// When a process began, in ticks since the boot; `None` when there is none, or it has ended and
-/// nobody has asked how.
+/// The start time of a process, in ticks since boot; `None` if it does not exist or is a zombie.
 fn began(pid: i32) -> Option<String> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // Its name stands in brackets and may hold anything.
+    // The name is in parentheses and may contain any character.
     let (_, rest) = text.rsplit_once(')')?;
     let mut fields = rest.split_whitespace();
     if fields.next()? == "Z" {
@@ -216,7 +215,7 @@ fn began(pid: i32) -> Option<String> {
     fields.nth(18).map(str::to_owned)
 }
 
-/// Ports of the loopback that nobody listens on: as wished where that is free.
+/// Free loopback ports: the `wished` ones, each replaced if it is taken, and `more` others.
 pub fn free_ports(wished: &[u16], more: usize) -> Result<(Vec<u16>, Vec<u16>)> {
     let bind = |port: u16| TcpListener::bind(("127.0.0.1", port));
     let mut held = Vec::new();
@@ -280,7 +279,7 @@ mod tests {
         let again = Process::parse(&process.line()).unwrap();
         assert_eq!(again, process);
         assert!(again.runs());
-        // Another process with the same id is none of ours.
+        // Another process that reuses the id.
         let other = Process { began: "1".to_owned(), ..process.clone() };
         assert!(!other.runs());
         other.end(Duration::ZERO);

@@ -1,4 +1,4 @@
-//! Many znodes: ls, tree, find, du, and the ephemerals of everybody.
+//! Commands that list znodes: ls, tree, find, du and ephemerals.
 
 use serde_json::{Map, Value, json};
 
@@ -16,10 +16,10 @@ pub struct Ls {
     /// The znode
     #[arg(default_value = "")]
     pub path: String,
-    /// All paths below
+    /// List all descendants
     #[arg(short = 'R', long)]
     pub recursive: bool,
-    /// Kind, size, version, children and time of each
+    /// Show kind, size, version, child count and modification time
     #[arg(short = 'l', long)]
     pub long: bool,
     /// Print the stat of the znode too
@@ -30,42 +30,42 @@ pub struct Ls {
 /// Shows a subtree.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Tree {
-    /// The znode that it begins at
+    /// The root of the subtree
     #[arg(default_value = "")]
     pub path: String,
-    /// So many levels only
+    /// Show at most this many levels
     #[arg(short = 'd', long, value_name = "LEVELS")]
     pub depth: Option<usize>,
-    /// Show how many bytes each holds
+    /// Show the size of each znode's data
     #[arg(long)]
     pub sizes: bool,
-    /// Show the data of each, cut to a line
+    /// Show the start of each znode's data
     #[arg(long)]
     pub data: bool,
 }
 
-/// Finds znodes by name, data, kind or size; without a condition all.
+/// Finds znodes by name, data, kind or size; all znodes if no condition is given.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Find {
-    /// The znode that it begins at
+    /// The root of the subtree
     #[arg(default_value = "")]
     pub path: String,
     /// The name, with * for any characters and ? for one
     #[arg(short = 'n', long, value_name = "PATTERN")]
     pub name: Option<String>,
-    /// The data holds this text
+    /// The data contains this text
     #[arg(long, value_name = "TEXT")]
     pub data: Option<String>,
     /// persistent or ephemeral
     #[arg(short = 'k', long, value_name = "KIND", value_parser = ["persistent", "ephemeral"])]
     pub kind: Option<String>,
-    /// At least so many bytes of data
+    /// The data has at least this many bytes
     #[arg(long, value_name = "BYTES")]
     pub bytes: Option<i32>,
-    /// At least so many children
+    /// The znode has at least N children
     #[arg(long, value_name = "N")]
     pub children: Option<i32>,
-    /// So many levels only
+    /// Search at most this many levels
     #[arg(short = 'd', long, value_name = "LEVELS")]
     pub depth: Option<usize>,
 }
@@ -76,7 +76,7 @@ pub struct Du {
     /// The znode
     #[arg(default_value = "")]
     pub path: String,
-    /// So many lines only
+    /// Show only the N largest subtrees
     #[arg(short = 'l', long, default_value_t = 50, value_name = "N")]
     pub limit: usize,
 }
@@ -84,15 +84,15 @@ pub struct Du {
 /// Lists the ephemerals of all sessions.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Ephemerals {
-    /// The znode that it begins at
+    /// The root of the subtree
     #[arg(default_value = "")]
     pub path: String,
-    /// Those of this session only, by its id (0x...)
+    /// Only those of this session (0x...)
     #[arg(long, value_name = "ID")]
     pub session: Option<String>,
 }
 
-/// The path that is meant: where the shell stands, else the root, when none is given.
+/// The given path; by default the shell's working znode, or the root.
 fn start(ctx: &Context<'_>, given: &str) -> Result<String> {
     match (given, &ctx.cwd) {
         ("", None) => Ok("/".to_owned()),
@@ -244,7 +244,7 @@ pub fn fits(pattern: &str, name: &str) -> bool {
     let pattern: Vec<char> = pattern.chars().collect();
     let name: Vec<char> = name.chars().collect();
     let (mut p, mut n) = (0, 0);
-    // Where to go on when what stands behind the last star does not fit.
+    // Where to retry when the part after the last star does not match.
     let mut back: Option<(usize, usize)> = None;
     while n < name.len() {
         match pattern.get(p) {
@@ -277,7 +277,7 @@ impl Find {
             && self.bytes.is_none_or(|least| visit.stat.data_length >= least)
             && self.children.is_none_or(|least| visit.stat.num_children >= least);
         let (true, Some(text)) = (kept, &self.data) else { return Ok(kept) };
-        // Only what is left is read.
+        // Read the data only if all other conditions match.
         let data = match conn.get(&visit.path, false) {
             Ok((data, _)) => data.unwrap_or_default(),
             Err(failure) if failure.is_no_node() || failure.exit == exit::NO_AUTH => {
@@ -336,11 +336,11 @@ pub fn du(ctx: &mut Context<'_>, args: &Du) -> Result<()> {
     denied.check("du")
 }
 
-/// A session id as people write it: hex with or without 0x.
+/// Parses a session id: hex with or without 0x.
 pub fn session_id(text: &str) -> Result<i64> {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     u64::from_str_radix(digits, 16).map(|id| id as i64).map_err(|_| {
-        Failure::usage(format!("session {text:?} is no id; it reads 0x100000000000001"))
+        Failure::usage(format!("{text:?} is not a session id, such as 0x100000000000001"))
     })
 }
 

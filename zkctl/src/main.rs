@@ -1,9 +1,8 @@
 //! The command line for ZooKeeper-compatible servers.
 //!
-//! One call, one answer: a table for people, plain lines or JSON for programs, and an exit code that
-//! says what happened. Talks to servers through the client library; what a server says of itself it
-//! asks by four-letter words. Never writes where it was not told to, and deletes much only when
-//! somebody said yes.
+//! Prints a table for people, or plain lines or JSON for programs, and ends with an exit code. Uses
+//! the client library for sessions, and four-letter words for a server's state. Writes only where
+//! it is asked to, and deletes large subtrees only after confirmation.
 #![forbid(unsafe_code)]
 
 mod failure;
@@ -68,7 +67,7 @@ fn main() -> ExitCode {
     let cli = match Cli::try_parse_from(words) {
         Ok(cli) => cli,
         Err(error) => {
-            // Nobody is left to be told when this cannot be printed.
+            // If printing fails, there is nowhere to report that.
             let _ = error.print();
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(failure::exit::USAGE));
         }
@@ -110,13 +109,12 @@ fn call(cli: &Cli, out: &mut dyn Write) -> Result<()> {
         Command::Shell => shell::shell(&mut ctx),
         command => run::run(&mut ctx, &command),
     };
-    // What the command says comes first; a session that does not end in order is told when nothing
-    // else was.
+    // The command's error takes precedence over an error in closing the session.
     let closed = ctx.close();
     done.and(closed)
 }
 
-/// Has SIGINT and SIGTERM asked for an end in order; the second one ends at once.
+/// The first SIGINT or SIGTERM asks for a clean exit; the second one exits at once.
 fn listen(stop: &Arc<AtomicBool>) -> Result<()> {
     use signal_hook::consts::{SIGINT, SIGTERM};
     use signal_hook::flag::{register, register_conditional_shutdown};

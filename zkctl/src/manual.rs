@@ -44,12 +44,12 @@ pub fn page() -> Result<Vec<u8>> {
           .TP\n\\fBZKCTL_AUTH\\fR\nAn identity, when \\fB\\-\\-auth\\fR is not given.\n\
           .TP\n\\fBZKCTL_TLS\\fR, \\fBZKCTL_CA\\fR, \\fBZKCTL_USER\\fR and others\n\
           Each option for TLS and SASL has a variable of its name.\n\
-          .SH FILES\n.TP\n\\fB~/.zkctl_history\\fR\nThe lines of the shell, readable by their owner only.\n",
+          .SH FILES\n.TP\n\\fB~/.zkctl_history\\fR\nThe history of the shell, readable only by its owner.\n",
     );
     Ok(out)
 }
 
-/// What roff must not take for a command.
+/// Escapes text for roff.
 fn escape(text: &str) -> String {
     let text = text.replace('\\', "\\\\").replace('-', "\\-");
     match text.starts_with(['.', '\'']) {

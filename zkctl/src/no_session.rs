@@ -1,16 +1,16 @@
-//! Why there is no session: what each server answers to `srvr`, which needs none.
+//! Explains why no session could be opened, from each server's answer to `srvr`.
 
 use std::time::{Duration, Instant};
 
 use crate::fourletter::{Answer, DISK_IS_FULL, ask, disk_is_full, fields};
 
-/// Longest wait for one answer: a server that takes longer explains nothing.
+/// Time limit for one answer.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 
-/// Between two looks.
+/// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Asks all servers at once; the answers stand in their order.
+/// Asks all servers in parallel, and returns the answers in the same order.
 fn ask_each(servers: &[String], limit: Duration) -> Vec<Answer> {
     let limit = limit.min(ANSWER_MAX);
     std::thread::scope(|scope| {
@@ -29,8 +29,7 @@ fn has_no_quorum(answer: &Answer) -> bool {
     }
 }
 
-/// Whether servers run and none of them gets a quorum within the limit, so that no session will be
-/// granted. An election is over sooner.
+/// Whether servers run but none has a quorum during `limit`, which is longer than an election.
 pub fn quorum_is_lost(servers: &[String], limit: Duration) -> bool {
     let until = Instant::now() + limit;
     while is_lost_now(servers, limit) {
@@ -54,9 +53,7 @@ fn reason(answer: &Answer) -> String {
         answer if has_no_quorum(answer) => "runs but has no quorum".to_owned(),
         Answer::Text(text) if disk_is_full(&fields(text)) => format!("runs, but {DISK_IS_FULL}"),
         Answer::Unreached(why) => format!("was not reached ({why})"),
-        _ => {
-            "runs and grants no session; its log has the reason, a full disk for example".to_owned()
-        }
+        _ => "runs but opens no session; its log has the reason, such as a full disk".to_owned(),
     }
 }
 

@@ -17,7 +17,7 @@ use crate::walk;
 /// Largest data that is read from a file or standard input, in bytes. No server takes more.
 const DATA_BYTES_MAX: u64 = 256 << 20;
 
-/// Znodes that `rm -R` deletes without being asked to be sure.
+/// `rm -R` asks for confirmation above this many znodes.
 const REMOVE_LIMIT: usize = 100;
 
 /// Prints the data of a znode.
@@ -40,7 +40,7 @@ pub struct Set {
     pub path: String,
     #[command(flatten)]
     pub data: Data,
-    /// The version that it must have
+    /// Only change it if it still has this version
     #[arg(short = 'v', long, default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true)]
     pub version: i32,
     /// Print the stat
@@ -53,7 +53,7 @@ pub struct Set {
 pub struct Data {
     /// The data
     pub data: Option<String>,
-    /// Read it from a file; - is standard input
+    /// Read the data from a file (-: standard input)
     #[arg(short = 'f', long, value_name = "FILE", conflicts_with = "data")]
     pub file: Option<String>,
     /// The data is base64
@@ -68,25 +68,25 @@ pub struct Create {
     pub path: String,
     #[command(flatten)]
     pub data: Data,
-    /// Its ACL, scheme:id:perms,...; open to everybody without it
+    /// ACL of the new znode, as scheme:id:perms,... (default: open to everyone)
     #[arg(value_name = "ACL")]
     pub acl_word: Option<String>,
-    /// The same, where no data is given
+    /// The ACL as an option, for a znode without data
     #[arg(long, value_name = "ACL", conflicts_with = "acl_word")]
     pub acl: Option<String>,
-    /// Ephemeral: gone when the session ends, outside the shell when zkctl does
+    /// Ephemeral: deleted when the session ends; outside the shell, when this command ends
     #[arg(short = 'e', long)]
     pub ephemeral: bool,
-    /// Sequential: with a number behind the name
+    /// Sequential: append a counter to the name
     #[arg(short = 's', long)]
     pub sequential: bool,
-    /// A container: goes when its last child is deleted
+    /// Container: deleted after its last child is deleted
     #[arg(short = 'c', long, conflicts_with_all = ["ephemeral", "sequential"])]
     pub container: bool,
-    /// Goes when it was not set for so many ms and has no children
+    /// Deleted after this many milliseconds without a change, if it has no children
     #[arg(short = 't', long, value_name = "MS", conflicts_with_all = ["ephemeral", "container"])]
     pub ttl: Option<i64>,
-    /// Create what is missing above it, persistent and without data
+    /// Create missing parents, persistent and without data
     #[arg(short = 'p', long)]
     pub parents: bool,
 }
@@ -104,16 +104,16 @@ pub struct Rm {
     /// The znodes
     #[arg(required = true)]
     pub paths: Vec<String>,
-    /// With everything below
+    /// Also delete all descendants
     #[arg(short = 'R', long)]
     pub recursive: bool,
-    /// The version that it must have
+    /// Only delete it if it still has this version
     #[arg(short = 'v', long, default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, conflicts_with = "recursive")]
     pub version: i32,
-    /// Ask no questions
+    /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
-    /// Ask when there are more znodes than this
+    /// Ask for confirmation above N znodes
     #[arg(long, default_value_t = REMOVE_LIMIT, value_name = "N")]
     pub limit: usize,
     /// Print what would be deleted, and delete nothing
@@ -126,7 +126,7 @@ pub struct Rm {
 pub struct Delete {
     /// The znode
     pub path: String,
-    /// The version that it must have
+    /// Only delete it if it still has this version
     #[arg(short = 'v', default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true)]
     pub version: i32,
 }
@@ -152,7 +152,7 @@ impl Data {
 /// All of a file, or of standard input for `-`.
 pub fn read_file(name: &str) -> Result<Vec<u8>> {
     let failed = |error: std::io::Error| {
-        Failure::new(exit::FAILED, format!("file {name}: {error}; give one that can be read"))
+        Failure::new(exit::FAILED, format!("file {name}: {error}; give a readable file"))
     };
     let mut bytes = Vec::new();
     let read = match name {
@@ -212,7 +212,7 @@ pub fn print_stat(ctx: &mut Context<'_>, stat: &zk_wire::Stat) -> Result<()> {
 pub fn set(ctx: &mut Context<'_>, args: &Set) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let Some(data) = args.data.read()? else {
-        let what = format!("set {path}: no data; give it behind the path, or --file FILE");
+        let what = format!("set {path}: no data; give it after the path, or --file FILE");
         return Err(Failure::usage(what));
     };
     let stat = ctx.conn()?.set(&path, Some(&data), args.version)?;
@@ -247,7 +247,7 @@ pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
         Some(text) => acl_text::parse(text)?,
         None => Acl::open(),
     };
-    // Commands of people mean "without content", which for most readers is no null.
+    // No data means empty data: many readers do not expect null.
     let data = args.data.read()?.unwrap_or_default();
     let conn = ctx.conn()?;
     if args.parents {
@@ -257,13 +257,13 @@ pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
     ctx.printer.list(vec![json!(made)]).map(|_| ())
 }
 
-/// Creates what is missing above a path.
+/// Creates the missing ancestors of a path.
 pub fn create_parents(conn: &crate::conn::Conn, path: &str) -> Result<()> {
     for (at, _) in path.match_indices('/').skip(1) {
         match conn.create(&path[..at], Some(b""), &Acl::open(), Mode::Persistent) {
             Ok(_) => {}
             Err(failure) if failure.is_exists() => {}
-            // Who may not create there may still find it there.
+            // The parent may exist although this session may not create it.
             Err(failure) if failure.exit == exit::NO_AUTH => {
                 if conn.exists(&path[..at], false)?.is_none() {
                     return Err(failure);
@@ -299,7 +299,7 @@ pub fn rm(ctx: &mut Context<'_>, args: &Rm) -> Result<()> {
             false => found.push(path),
         }
         if found.last().is_some_and(|path| path == "/") || found.iter().any(|path| path == "/") {
-            return Err(Failure::usage("rm /: the root cannot be deleted; name what is below"));
+            return Err(Failure::usage("rm /: the root cannot be deleted; name its children"));
         }
     }
     if args.dry_run {
@@ -327,9 +327,9 @@ fn confirm(what: &str, count: usize) -> Result<()> {
         Failure::new(exit::UNCONFIRMED, what)
     };
     if !std::io::stdin().is_terminal() {
-        return Err(no("and nobody to ask"));
+        return Err(no("and no terminal to confirm"));
     }
-    eprint!("delete {count} znodes from {what} on? [y/N] ");
+    eprint!("delete {count} znodes at and below {what}? [y/N] ");
     std::io::stderr().flush()?;
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;

@@ -1,8 +1,7 @@
 //! Answers as a table, as JSON and as plain lines.
 //!
-//! Rooms hand over fields and rows; how they look is decided here alone, so that every command looks
-//! the same. Plain is for scripts: fields between tabs, no headings. JSON is one value, or one a
-//! line where an answer has no end.
+//! Commands supply fields and rows, and only this module formats them. Plain is for scripts:
+//! tab-separated fields, no headings. JSON is one value, or one per line for a stream.
 
 use std::io::Write;
 
@@ -11,20 +10,20 @@ use zk_wire::Stat;
 
 use crate::failure::Result;
 
-/// How answers look.
+/// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Output {
     /// Aligned columns with headings, for people.
     Table,
-    /// One JSON value; one a line for what goes on.
+    /// JSON; for watch and export one object per line.
     Json,
-    /// Fields between tabs, one record a line, for scripts.
+    /// Tab-separated fields, one record per line, for scripts.
     Plain,
 }
 
-/// Where answers go.
+/// Prints answers in one format.
 pub struct Printer<'a> {
-    /// How they look.
+    /// The format.
     pub output: Output,
     out: &'a mut dyn Write,
 }
@@ -50,13 +49,13 @@ impl<'a> Printer<'a> {
         Ok(self.out.write_all(bytes)?)
     }
 
-    /// One line, flushed: for what goes on while others read it.
+    /// Prints one line and flushes it, for output that is read while the command runs.
     pub fn line(&mut self, line: &str) -> Result<()> {
         writeln!(self.out, "{line}")?;
         Ok(self.out.flush()?)
     }
 
-    /// Hands on what was printed so far.
+    /// Flushes the output.
     pub fn flush(&mut self) -> Result<()> {
         Ok(self.out.flush()?)
     }
@@ -191,7 +190,7 @@ pub fn stat_shown(stat: &Stat) -> Map<String, Value> {
     fields
 }
 
-/// A zxid or session id as everybody writes them.
+/// A zxid or session id in hex.
 pub fn hex(number: i64) -> String {
     format!("{number:#x}")
 }
@@ -201,8 +200,8 @@ pub fn date(ms: i64) -> String {
     date_as(ms, "%Y-%m-%d %H:%M:%S")
 }
 
-/// Ms since 1970 in the local time zone, by strftime's letters; the number itself where no calendar
-/// reaches.
+/// Formats ms since 1970 in the local time zone, by strftime. A time out of range is printed as a
+/// number.
 pub fn date_as(ms: i64, format: &str) -> String {
     match jiff::Timestamp::from_millisecond(ms) {
         Ok(time) => {
@@ -213,8 +212,7 @@ pub fn date_as(ms: i64, format: &str) -> String {
     }
 }
 
-/// What a znode is, as far as servers tell: containers and TTL znodes have no owner, and look like
-/// persistent ones.
+/// The kind of a znode. Containers and TTL znodes look persistent: their stat shows no owner.
 pub fn kind(stat: &Stat) -> &'static str {
     if stat.ephemeral_owner == 0 { "persistent" } else { "ephemeral" }
 }

@@ -1,4 +1,4 @@
-//! How far long work has come, on standard error, and only when that is a terminal.
+//! A progress bar on standard error, shown only on a terminal.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
@@ -6,7 +6,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 pub struct Progress(Option<ProgressBar>);
 
 impl Progress {
-    /// Begins; `total` is 0 when nobody knows how much there is.
+    /// Starts the bar; a `total` of 0 means unknown.
     pub fn start(shown: bool, what: &'static str, total: u64) -> Progress {
         if !shown {
             return Progress(None);
@@ -25,7 +25,7 @@ impl Progress {
         Progress(Some(bar))
     }
 
-    /// So many more are done.
+    /// Advances the bar by `count`.
     pub fn add(&self, count: u64) {
         if let Some(bar) = &self.0 {
             bar.inc(count);

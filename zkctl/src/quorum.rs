@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::ensemble::Ensemble;
 
-/// Whether these servers are a quorum of the ensemble. Observers and strangers don't count.
+/// Whether these servers are a quorum of the ensemble. Observers and non-members do not count.
 pub fn is_quorum(ensemble: &Ensemble, servers: &BTreeSet<i64>) -> bool {
     let voters: Vec<i64> = ensemble.voters().collect();
     let here = |id: &i64| servers.contains(id);
     if !ensemble.hierarchical {
         return voters.iter().filter(|id| here(id)).count() > voters.len() / 2;
     }
-    // Of each group: the weight that is there, and all of it.
+    // For each group: the weight present, and the total weight.
     let mut groups: BTreeMap<i64, (i64, i64)> = BTreeMap::new();
     for id in &voters {
         let Some(group) = ensemble.groups.get(id) else { continue };

@@ -1,8 +1,8 @@
 //! Quotas: how many znodes and bytes a subtree may hold.
 //!
-//! A quota is two znodes below `/zookeeper/quota`: limits, which we write, and sums, which the
-//! servers keep. Both hold `count=N,bytes=N`, and limits that are hard behind `=;`, a form that old
-//! servers can still read.
+//! A quota is two znodes below `/zookeeper/quota`: the limits, which zkctl writes, and the sums,
+//! which the servers maintain. Both hold `count=N,bytes=N`. Hard limits follow after `=;`, a form
+//! that old servers can still read.
 
 use serde_json::{Value, json};
 use zk_wire::Acl;
@@ -13,18 +13,18 @@ use crate::context::{Context, child};
 use crate::failure::{Failure, Result};
 use crate::walk;
 
-/// Where quotas stand.
+/// The root of all quotas.
 pub const ROOT: &str = "/zookeeper/quota";
 /// The znode of limits.
 pub const LIMITS: &str = "zookeeper_limits";
 /// The znode of sums.
 pub const SUMS: &str = "zookeeper_stats";
 
-/// Names of the two limits that are hard, as they stand in the text.
+/// The names of the hard limits in the text.
 const COUNT_HARD: &str = "countHardLimit";
 const BYTES_HARD: &str = "byteHardLimit";
 
-/// Limits or sums; -1 is none.
+/// Limits or sums; -1 means no limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quota {
     /// Znodes, a soft limit.
@@ -41,7 +41,7 @@ impl Quota {
         Quota { count: -1, bytes: -1, more: Default::default() }
     }
 
-    /// Reads the text of either znode; fields that are no numbers count as none.
+    /// Parses the text of either znode; a field that is not a number becomes -1.
     pub fn parse(data: &[u8]) -> Quota {
         let mut track = Quota::none();
         for pair in String::from_utf8_lossy(data).split([',', ';']) {
@@ -78,7 +78,7 @@ impl Quota {
         self.more.insert(BYTES_HARD.to_owned(), limit);
     }
 
-    /// Takes over what another one limits.
+    /// Takes over the limits that `other` sets.
     fn merge(&mut self, other: &Quota) {
         let pick = |old: i64, new: i64| if new > -1 { new } else { old };
         self.count = pick(self.count, other.count);
@@ -107,7 +107,7 @@ impl std::fmt::Display for Quota {
 pub enum QuotaCommand {
     /// Limit a subtree
     Set(SetQuota),
-    /// Print limits and sums of a subtree, or of all that have a quota
+    /// Print limits and usage of one subtree, or of all subtrees with a quota
     List(ListQuota),
     /// Remove limits of a subtree
     Del(DelQuota),
@@ -116,16 +116,16 @@ pub enum QuotaCommand {
 /// Limits a subtree.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SetQuota {
-    /// Znodes, the subtree's root included; more are only logged
+    /// Soft limit on the number of znodes, including the root; exceeding it is only logged
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub count: Option<i32>,
-    /// Bytes; more are only logged
+    /// Soft limit on the bytes of data; exceeding it is only logged
     #[arg(short = 'b', long, value_name = "BYTES", value_parser = clap::value_parser!(i64).range(0..))]
     pub bytes: Option<i64>,
-    /// Znodes; more are refused where the server has enforceQuota=true
+    /// Hard limit on the number of znodes; needs enforceQuota=true on the server
     #[arg(short = 'N', long = "hard-count", value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub count_hard: Option<i32>,
-    /// Bytes; more are refused where the server has enforceQuota=true
+    /// Hard limit on the bytes of data; needs enforceQuota=true on the server
     #[arg(short = 'B', long = "hard-bytes", value_name = "BYTES", value_parser = clap::value_parser!(i64).range(0..))]
     pub bytes_hard: Option<i64>,
     /// The root of the subtree
@@ -135,7 +135,7 @@ pub struct SetQuota {
 /// Prints limits and sums.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ListQuota {
-    /// The root of the subtree; all without it
+    /// The root of the subtree (default: all quotas)
     pub path: Option<String>,
 }
 
@@ -167,7 +167,7 @@ pub fn run(ctx: &mut Context<'_>, command: &QuotaCommand) -> Result<()> {
     }
 }
 
-/// The znode below which the quota of a path stands.
+/// The znode that holds the quota of a path.
 pub fn quota_path(path: &str) -> String {
     format!("{ROOT}{}", if path == "/" { "" } else { path })
 }
@@ -195,17 +195,15 @@ pub fn set(ctx: &mut Context<'_>, args: &SetQuota) -> Result<()> {
     Ok(())
 }
 
-/// Sets limits where none are, or changes those that are; the warnings, when the subtree is above
-/// them already.
+/// Creates or changes limits. Returns warnings if the subtree already exceeds them.
 pub fn put(conn: &Conn, path: &str, limits: &Quota) -> Result<Vec<String>> {
     if path == ROOT || path.starts_with("/zookeeper/quota/") {
-        return Err(Failure::usage(format!("quota {path}: there can be none below {ROOT}")));
+        return Err(Failure::usage(format!("quota {path}: no quota can be set below {ROOT}")));
     }
     conn.stat(path)?;
     if let Some(other) = other_quota(conn, path)? {
         let what = format!(
-            "quota {path}: {other} has one; of a path from root to leaf only one \
-             znode may have a quota, delete that one first"
+            "quota {path}: {other} has one, and quotas cannot be nested; delete that one first"
         );
         return Err(Failure::usage(what));
     }
@@ -275,7 +273,7 @@ pub fn read(conn: &Conn, path: &str) -> Result<(Quota, Quota)> {
 fn missing(path: &str, failure: Failure) -> Failure {
     match failure.is_no_node() {
         true => {
-            let what = format!("quota {path}: it has none; set one by zkctl quota set");
+            let what = format!("quota {path}: it has none; set one with zkctl quota set");
             Failure { what, ..failure }
         }
         false => failure,
@@ -323,7 +321,7 @@ pub fn remove(conn: &Conn, path: &str, which: [bool; 4]) -> Result<()> {
     let (data, _) = conn.get(&limits_path, false)?;
     if which == [false; 4] {
         for name in conn.children(&base, false)?.0 {
-            // A quota of the root shares its place with those of others.
+            // The children may include the quotas of other paths.
             if name == LIMITS || name == SUMS {
                 conn.delete(&child(&base, &name), -1)?;
             }

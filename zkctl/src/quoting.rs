@@ -1,4 +1,4 @@
-//! Lines of the shell and of files into words, with quotes as in a shell.
+//! Splits lines into words and quotes words, as a shell does.
 
 use crate::failure::{Failure, Result};
 
@@ -36,7 +36,7 @@ pub fn split(line: &str) -> Result<Vec<String>> {
     }
 }
 
-/// A word as it must be written to be one word again.
+/// Quotes a word so that [`split`] returns it unchanged.
 pub fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_alphanumeric() || "/_-.:,@%+=*?".contains(c);
     match !word.is_empty() && word.chars().all(plain) {

@@ -1,12 +1,11 @@
 //! lock and elect: run a command while this session holds a lock, or leads.
 //!
-//! The waiting is the library's: its recipes, which all its users share. Here is what a command line
-//! needs beside that: the command ends when the lock is lost, the lock is released when the command
-//! has ended, and an interrupt ends both.
+//! The library's recipes do the waiting. This module ends the command when the lock is lost,
+//! releases the lock when the command exits, and ends both on an interrupt.
 //!
-//! What holds: two sessions never hold it at once. What does not: a command that was stopped for
-//! longer than the session timeout may go on for a moment while another has begun. The fencing
-//! token, which grows from holder to holder, is there for that: `ZKCTL_TOKEN`.
+//! Two sessions never hold the lock at once. But a command that was suspended for longer than the
+//! session timeout may run for a moment after the next one has started. The fencing token
+//! `ZKCTL_TOKEN`, which grows with each holder, guards against that.
 
 use std::process::{Child, Command, ExitStatus};
 use std::sync::mpsc::channel;
@@ -21,13 +20,13 @@ use crate::conn::Conn;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 
-/// Candidates of an election that are looked at, to be counted.
+/// Most candidates that `elect --who` counts.
 const CANDIDATES_MAX: usize = 1000;
 
 /// How long a command may take to end after SIGTERM before it gets SIGKILL.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// How often a running command is looked at.
+/// Poll interval for the running command.
 const LOOK: Duration = Duration::from_millis(50);
 
 /// Runs a command while holding a lock; ends with its exit code.
@@ -35,10 +34,10 @@ const LOOK: Duration = Duration::from_millis(50);
 pub struct Lock {
     /// The znode of the lock; it is created when it is missing
     pub path: String,
-    /// Give up at once when somebody else holds it
+    /// Fail at once if another session holds the lock
     #[arg(long)]
     pub try_once: bool,
-    /// The command; it finds ZKCTL_LOCK and ZKCTL_TOKEN
+    /// The command, run with ZKCTL_LOCK and ZKCTL_TOKEN set
     #[arg(last = true, required = true)]
     pub command: Vec<String>,
 }
@@ -48,18 +47,18 @@ pub struct Lock {
 pub struct Elect {
     /// The znode of the election; it is created when it is missing
     pub path: String,
-    /// What others see of the leader; this host's name and process without it
+    /// The value that identifies this leader (default: HOST:PID)
     #[arg(long, value_name = "TEXT")]
     pub value: Option<String>,
-    /// Print who leads, and do not stand
+    /// Print the current leader and do not take part
     #[arg(long, conflicts_with = "command")]
     pub who: bool,
-    /// The command; it finds ZKCTL_ELECTION and ZKCTL_TOKEN
+    /// The command, run with ZKCTL_ELECTION and ZKCTL_TOKEN set
     #[arg(last = true, required_unless_present = "who")]
     pub command: Vec<String>,
 }
 
-/// What was won.
+/// A held lock or leadership.
 enum Acquired {
     Lock(Held),
     Lead(Leader),
@@ -89,7 +88,7 @@ impl Acquired {
     }
 }
 
-/// Waits for what `win` waits for, and for an interrupt: that ends the session, and so the waiting.
+/// Waits for `win`. An interrupt closes the session, which ends the wait.
 fn wait(
     ctx: &Context<'_>,
     conn: &Conn,
@@ -98,13 +97,14 @@ fn wait(
 ) -> Result<Acquired> {
     let (tell, told) = channel();
     std::thread::scope(|scope| {
-        // Nobody listens any more when the session was ended.
+        // The receiver is gone after an interrupt.
         scope.spawn(move || drop(tell.send(win())));
         loop {
             match told.recv_timeout(LOOK) {
                 Ok(Ok(Some(won))) => return Ok(won),
                 Ok(Ok(None)) => {
-                    let what = format!("{root}: others hold it; wait longer by --timeout");
+                    let what =
+                        format!("{root}: another session holds it; wait longer with --timeout");
                     return Err(Failure::new(exit::TIMEOUT, what));
                 }
                 Ok(Err(error)) => return Err(Failure::of("acquire", root, &error)),
@@ -123,7 +123,7 @@ fn spawn(command: &[String], envs: &[(&str, String)]) -> Result<Child> {
     })
 }
 
-/// Asks a command to end, and ends it when it does not.
+/// Sends SIGTERM to the command, and SIGKILL after [`GRACE`].
 fn end(child: &mut Child) -> Result<ExitStatus> {
     let pid = Pid::from_raw(i32::try_from(child.id()).expect("a process id fits"));
     // It may have ended by itself just now.
@@ -141,7 +141,7 @@ fn end(child: &mut Child) -> Result<ExitStatus> {
     }
 }
 
-/// Runs a command as long as it is certain that nobody else holds what we do.
+/// Lets the command run as long as no other session can hold the lock.
 fn run(
     ctx: &Context<'_>,
     conn: &Conn,
@@ -149,8 +149,8 @@ fn run(
     won: &Acquired,
     mut child: Child,
 ) -> Result<ExitStatus> {
-    // The server ends a session that it has not heard of for the timeout; a client notices the loss
-    // of a connection after two thirds of that.
+    // The server expires a session after a full timeout of silence; the client notices a lost
+    // connection after two thirds of it.
     let bearable = Duration::from_millis(conn.session_timeout_ms()) / 3;
     let mut suspect: Option<Instant> = None;
     loop {
@@ -170,7 +170,7 @@ fn run(
         };
         if lost {
             end(&mut child)?;
-            let what = format!("{root}: lost, the command was ended; is the server well?");
+            let what = format!("{root}: lost, the command was ended; see zkctl health");
             return Err(Failure::new(exit::FAILED, what));
         }
         std::thread::sleep(LOOK);
@@ -184,7 +184,7 @@ fn code(status: ExitStatus) -> u8 {
     u8::try_from(code & 0xff).expect("masked to a byte")
 }
 
-/// Runs a command while holding what was won, and releases it.
+/// Runs the command, then releases the lock or the leadership.
 fn hold(
     ctx: &Context<'_>,
     conn: &Conn,
@@ -204,11 +204,11 @@ fn hold(
     }
 }
 
-/// The znode of a recipe, which makes it and what stands above it.
+/// The root znode of a recipe. The recipe creates it and its parents.
 fn place(ctx: &Context<'_>, given: &str) -> Result<String> {
     let root = ctx.path(given)?;
     if root == "/" {
-        return Err(Failure::usage("path /: the root is no lock; name a znode below it"));
+        return Err(Failure::usage("path /: the root cannot be a lock; name a znode below it"));
     }
     Ok(root)
 }
@@ -245,7 +245,7 @@ pub fn elect(ctx: &mut Context<'_>, args: &Elect) -> Result<()> {
     hold(ctx, &conn, &root, won, &args.command, ("ZKCTL_ELECTION", root.clone()))
 }
 
-/// Prints who leads.
+/// Prints the current leader.
 fn who(ctx: &mut Context<'_>, conn: &Conn, given: &str) -> Result<()> {
     let root = ctx.path(given)?;
     let recipe = recipes::Election::new(conn.client(), &root);

@@ -1,4 +1,4 @@
-//! From a command to the room that does it.
+//! Dispatches a command to its module.
 
 use std::io::IsTerminal;
 
@@ -12,7 +12,7 @@ use crate::{
     recipes, safe, setup, tls, top,
 };
 
-/// Does a command. Those of the shell alone are a wrong call here.
+/// Runs a command. Commands that exist only in the shell are a usage error here.
 pub fn run(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
     match command {
         Command::Ls(args) => list::ls(ctx, args),
@@ -55,12 +55,12 @@ pub fn run(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Completions(args) => manual::completions(ctx, args),
         Command::Man => manual::man(ctx),
         // `main` starts the shell, so this was typed inside it.
-        Command::Shell => Err(Failure::usage("shell: this is one already")),
+        Command::Shell => Err(Failure::usage("shell: already in the shell")),
         other => run_zkcli(ctx, other),
     }
 }
 
-/// Those that stand in the table for the sake of zkCli's names.
+/// The commands that exist for compatibility with zkCli.
 fn run_zkcli(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
     match command {
         Command::Sync(args) => {
@@ -101,12 +101,12 @@ fn run_zkcli(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Removewatches(args) => follow::remove_watches(ctx, args),
         Command::Close => ctx.close(),
         Command::Quit => Ok(()),
-        _ => Err(Failure::usage("this is a command of the shell; begin it by zkctl shell")),
+        _ => Err(Failure::usage("this command works only in the shell; run zkctl shell")),
     }
 }
 
-/// Whether a command may go on for long, so that it must end in order when it is interrupted. All
-/// others end at once by the signal itself.
+/// Whether a command may run long and must exit cleanly on an interrupt. The signal kills all other
+/// commands at once.
 pub fn is_long(command: &Command) -> bool {
     matches!(
         command,
@@ -134,10 +134,10 @@ pub fn is_long(command: &Command) -> bool {
     )
 }
 
-/// What is meant when no command was given: the shell, if people are there.
+/// The command to run if none is given: the shell, on a terminal.
 pub fn default_command() -> Result<Command> {
     match std::io::stdin().is_terminal() {
         true => Ok(Command::Shell),
-        false => Err(Failure::usage("no command; see zkctl --help, or begin zkctl shell")),
+        false => Err(Failure::usage("no command; see zkctl --help, or run zkctl shell")),
     }
 }

@@ -1,8 +1,8 @@
 //! safe-to-stop: whether an ensemble keeps its quorum, and all it has acknowledged, without a server.
 //!
-//! Asks the other voters by `srvr` and the server itself for the configuration, so that it works with
-//! Apache's servers too. It only looks: what is stopped then, and when, is for the caller, who had
-//! better not stop two at once.
+//! Sends `srvr` to the other voters and reads the configuration from the server itself, so it also
+//! works with Apache's servers. It stops nothing and takes no lock: the caller must not stop two
+//! servers at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -18,19 +18,19 @@ use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{Answer, ask, fields, zxid};
 use crate::quorum::is_quorum;
 
-/// Longest wait for one answer: a server that takes longer is not one to count on.
+/// Time limit for one answer: a slower server does not count for the quorum.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 
-/// How long servers that serve may lag behind what was there when the question was put.
+/// Time for serving members to reach the newest zxid that was seen at the start.
 const CATCH_UP: Duration = Duration::from_secs(2);
 
-/// Between two looks.
+/// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Whether the ensemble keeps its quorum without a server; exit code 10 when not.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SafeToStop {
-    /// The server's id, where it cannot tell
+    /// The server's id, if the server cannot report it
     #[arg(long, value_name = "ID")]
     pub id: Option<i64>,
     /// Seconds to wait until it is safe
@@ -38,13 +38,13 @@ pub struct SafeToStop {
     pub wait: f64,
 }
 
-/// What was found out.
+/// The result of the check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Verdict {
     safe: bool,
     id: Option<i64>,
     mode: Option<String>,
-    /// Voters that go on without the server, and all voters.
+    /// The voters that keep serving without the server.
     staying: Vec<i64>,
     voters: usize,
     reason: String,
@@ -70,12 +70,12 @@ impl Verdict {
     }
 }
 
-/// What a server says of itself.
+/// A server's state, from `srvr`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// It has a vote in a quorum that is there, and this is its newest zxid.
+    /// It serves; `zxid` is its newest.
     Serves { mode: String, zxid: i64, remark: Option<String> },
-    /// It has none, or cannot be asked: why.
+    /// It does not serve or cannot be asked, with the reason.
     Not(String),
 }
 
@@ -98,8 +98,8 @@ fn status_of(answer: Answer) -> Status {
     }
 }
 
-/// Whether a server that tells `zxid` has what was there at `goal`. One that has been brought up in
-/// an epoch without txns goes on telling the zxid before it.
+/// Whether a server that reports `zxid` has reached `goal`. A follower that was synchronised in an
+/// epoch without txns still reports the last zxid of the epoch before.
 pub fn has(zxid: i64, goal: i64) -> bool {
     zxid >= goal || goal & 0xffff_ffff == 0
 }
@@ -117,8 +117,8 @@ pub fn ask_all(peers: &[&(i64, String)], limit: Duration) -> Vec<(i64, Status)> 
     })
 }
 
-/// The servers that serve and have what was there at first (and at least `zxid`), and a reason for each
-/// other one. Those that lag are asked again for a while.
+/// Returns the servers that serve and have the newest zxid of the first round (at least `zxid`),
+/// and a reason for each other one. Servers that lag are polled for [`CATCH_UP`].
 pub fn staying(
     peers: &[(i64, String)],
     zxid: i64,
@@ -157,7 +157,7 @@ pub fn staying(
     (stay, missing)
 }
 
-/// The server's id: sessions begin with the last byte of the id of the server that made them.
+/// The server's id: the first byte of a session id is the last byte of its server's id.
 fn id_of(session: i64, ensemble: &Ensemble) -> Option<i64> {
     let byte = (session >> 56) & 0xff;
     let mut like = ensemble.servers.keys().filter(|id| **id & 0xff == byte);
@@ -165,13 +165,13 @@ fn id_of(session: i64, ensemble: &Ensemble) -> Option<i64> {
     if like.next().is_some() { None } else { id }
 }
 
-/// Where this call reaches the other voters.
+/// The client addresses of the other voters.
 pub fn peers(ensemble: &Ensemble, me: i64, addresses: &ClientAddresses) -> Vec<(i64, String)> {
     let others = ensemble.voters().filter(|id| *id != me);
     others.map(|id| (id, addresses.of(&ensemble.servers[&id]))).collect()
 }
 
-/// The configuration that a server tells, and the id of the session that asked for it.
+/// A server's configuration, and the id of the session that read it.
 fn configuration(ctx: &Context<'_>, server: &str) -> Result<(Option<Ensemble>, i64)> {
     let conn = Conn::open(&Target { servers: server.to_owned(), ..ctx.target.clone() })?;
     let (data, _) = conn.get(CONFIG, false)?;
@@ -191,7 +191,7 @@ fn judge(ctx: &Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<Ver
         Answer::Forbidden => (None, 0),
         answer => match status_of(answer) {
             Status::Serves { mode, zxid, .. } => (Some(mode), zxid),
-            // It holds up nobody; but whether the others can do without it only they can say.
+            // This server is not part of a quorum; only the others can show whether they have one.
             Status::Not(why) if args.id.is_none() || servers.len() == 1 => {
                 let why = format!(
                     "it {why}: it has no quorum; to judge by the others give -s {here},OTHER and --id"
@@ -211,14 +211,14 @@ fn judge(ctx: &Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<Ver
         return Ok(Verdict::alone(true, mode, "it is no member of an ensemble"));
     };
     let Some(id) = args.id.or_else(|| id_of(session, &ensemble)) else {
-        let what = format!("safe-to-stop {here}: it does not tell which member it is; give --id");
+        let what = format!("safe-to-stop {here}: the server's id is unknown; give --id");
         return Err(Failure::usage(what));
     };
     let addresses = ClientAddresses::new(servers);
     Ok(of_member(&ensemble, id, mode, &addresses, |peers| staying(peers, zxid, limit)))
 }
 
-/// Judges a member by what the others say.
+/// Decides from the answers of the other voters.
 fn of_member(
     ensemble: &Ensemble,
     id: i64,
@@ -254,8 +254,8 @@ fn of_member(
     verdict(safe, stay.into_iter().collect(), reason)
 }
 
-/// Whether a member may be stopped, and why or why not. It is the first of the servers; when it does not
-/// serve, the others judge.
+/// Whether a member may be stopped, with the reason. The member is the first of `servers`; if it
+/// does not serve, the others are asked.
 pub fn of_id(ctx: &Context<'_>, id: i64, servers: &[String]) -> Result<(bool, String)> {
     let verdict = judge(ctx, &SafeToStop { id: Some(id), wait: 0.0 }, servers)?;
     Ok((verdict.safe, verdict.reason))
@@ -270,10 +270,10 @@ pub fn of_server(ctx: &Context<'_>, address: &str) -> Result<(bool, String)> {
 /// safe-to-stop
 pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
     if !(0.0..=86_400.0).contains(&args.wait) {
-        return Err(Failure::usage(format!("--wait {}: seconds from 0 to 86400", args.wait)));
+        return Err(Failure::usage(format!("--wait {}: give seconds from 0 to 86400", args.wait)));
     }
-    // Both are set for what a unit runs at its stop (systemd.exec(5)) when its server has ended by
-    // itself: nothing is left to be stopped, and to wait would only delay the next start.
+    // systemd sets both variables for ExecStop= when the server has exited by itself
+    // (systemd.exec(5)). Nothing is left to stop, and waiting would only delay the restart.
     if ["SERVICE_RESULT", "EXIT_CODE"].iter().all(|name| std::env::var_os(name).is_some()) {
         return Ok(());
     }

@@ -1,7 +1,7 @@
-//! TLS and SASL, as the options of a call ask for them.
+//! The options for TLS and SASL.
 //!
-//! Sessions have them from the client library. Four-letter words use the same TLS: it is kept here for
-//! the whole process, because each call has one set of options.
+//! Sessions get them through the client library. Four-letter words use the same TLS settings, which
+//! are global because a process has one set of options.
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -12,7 +12,7 @@ use zkclient::{Sasl, Tls};
 
 use crate::failure::{Failure, Result};
 
-/// Where systems keep the authorities that they trust.
+/// Usual paths of the system's CA bundle.
 const SYSTEM_CAS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
@@ -25,41 +25,41 @@ static SECURITY: OnceLock<Security> = OnceLock::new();
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "Security")]
 pub struct Secure {
-    /// Speak TLS; without --ca the system's authorities are trusted
+    /// Use TLS; without --ca the system's CAs are trusted
     #[arg(long, env = "ZKCTL_TLS", value_parser = FalseyValueParser::new())]
     pub tls: bool,
-    /// Speak TLS, and trust the authorities in this file (PEM, PKCS#12 or JKS)
+    /// Use TLS, and trust the CAs in this file (PEM, PKCS#12 or JKS)
     #[arg(long, value_name = "FILE", env = "ZKCTL_CA")]
     pub ca: Option<PathBuf>,
-    /// The password of the --ca file, where it has one, stands in this file
+    /// Read the password of the --ca file from this file
     #[arg(long, value_name = "FILE", env = "ZKCTL_CA_PASSWORD_FILE")]
     pub ca_password_file: Option<PathBuf>,
-    /// Show the certificate in this file, for servers that ask for one
+    /// The client certificate, for servers that require one
     #[arg(long, value_name = "FILE", env = "ZKCTL_CERT")]
     pub cert: Option<PathBuf>,
-    /// The private key of --cert, when it stands in a file of its own
+    /// The private key of --cert, if it is in a separate file
     #[arg(long, value_name = "FILE", env = "ZKCTL_KEY")]
     pub key: Option<PathBuf>,
-    /// The password of the private key stands in this file
+    /// Read the password of the private key from this file
     #[arg(long, value_name = "FILE", env = "ZKCTL_KEY_PASSWORD_FILE")]
     pub key_password_file: Option<PathBuf>,
-    /// Take any name in a server's certificate, not only the one in --servers
+    /// Accept any host name in a server's certificate, not only the one in --servers
     #[arg(long, env = "ZKCTL_ANY_NAME", value_parser = FalseyValueParser::new())]
     pub any_name: bool,
     /// Authenticate by SASL (DIGEST-MD5) as this user
     #[arg(long, value_name = "NAME", env = "ZKCTL_USER", requires = "password_file")]
     pub user: Option<String>,
-    /// The user's password stands in this file
+    /// Read the user's password from this file
     #[arg(long, value_name = "FILE", env = "ZKCTL_PASSWORD_FILE")]
     pub password_file: Option<PathBuf>,
     /// Authenticate by SASL with Kerberos
     #[arg(long, env = "ZKCTL_KERBEROS", conflicts_with = "user",
         value_parser = FalseyValueParser::new())]
     pub kerberos: bool,
-    /// The keys for Kerberos; without it the tickets of kinit are used
+    /// The Kerberos keytab (default: the tickets from kinit)
     #[arg(long, value_name = "FILE", env = "ZKCTL_KEYTAB")]
     pub keytab: Option<PathBuf>,
-    /// The client's principal; without it the first of the keytab or of the tickets
+    /// The client's principal (default: the first one in the keytab or the tickets)
     #[arg(long, value_name = "NAME", env = "ZKCTL_PRINCIPAL")]
     pub principal: Option<String>,
     /// The name of the servers' service in Kerberos
@@ -67,7 +67,7 @@ pub struct Secure {
     pub service: String,
 }
 
-/// The options above that have a value, for those who read a command line without clap.
+/// The options above that take a value, for `split_zkcli`, which parses without clap.
 pub const WITH_VALUE: [&str; 10] = [
     "--ca",
     "--ca-password-file",
@@ -82,7 +82,7 @@ pub const WITH_VALUE: [&str; 10] = [
 ];
 
 impl Secure {
-    /// TLS and SASL for sessions. From here on four-letter words go by the same TLS.
+    /// Returns TLS and SASL for sessions, and stores the TLS settings for four-letter words.
     pub fn open(&self) -> Result<(Option<Tls>, Option<Sasl>)> {
         let (tls, sasl) = (self.tls()?, self.sasl()?);
         let opened = Security::open(tls.as_ref(), sasl.as_ref());
@@ -98,13 +98,11 @@ impl Secure {
             None if self.tls => {
                 let known = SYSTEM_CAS.iter().map(PathBuf::from).find(|path| path.is_file());
                 known.ok_or_else(|| {
-                    Failure::usage(
-                        "--tls: this system has no list of authorities; name one by --ca",
-                    )
+                    Failure::usage("--tls: this system has no CA bundle; name one with --ca")
                 })?
             }
             None if self.cert.is_some() => {
-                return Err(Failure::usage("--cert: it is for TLS; give --ca or --tls too"));
+                return Err(Failure::usage("--cert needs TLS; give --ca or --tls too"));
             }
             None => return Ok(None),
         };
@@ -132,18 +130,18 @@ impl Secure {
     }
 }
 
-/// The first line of a file; nothing without a file.
+/// The first line of a file; empty without a file.
 fn password(path: Option<&Path>) -> Result<String> {
     let Some(path) = path else { return Ok(String::new()) };
     let wrong = |why: &str| Failure::usage(format!("password file {}: {why}", path.display()));
     let text = std::fs::read_to_string(path).map_err(|error| wrong(&error.to_string()))?;
     match text.lines().next() {
         Some(line) if !line.is_empty() && line.len() <= PASSWORD_BYTES_MAX => Ok(line.to_owned()),
-        _ => Err(wrong("its first line is no password; write the password there")),
+        _ => Err(wrong("the first line must be the password")),
     }
 }
 
-/// What sessions and words of this process use.
+/// The security settings of this process.
 pub fn security() -> Security {
     SECURITY.get().cloned().unwrap_or_default()
 }

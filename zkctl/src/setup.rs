@@ -1,7 +1,7 @@
-//! cluster: makes this host's server a member of an ensemble, takes members out, shows them all.
+//! cluster: makes this host's server a member of an ensemble, and removes members.
 //!
-//! Writes the settings and `myid` of the server on this host, and changes the membership of a running
-//! ensemble by its own reconfiguration. Other hosts are not touched: the same line is run on each.
+//! Writes the settings and `myid` of the local server, and changes a running ensemble by reconfig.
+//! Other hosts are not touched: run the same command on each.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -21,45 +21,45 @@ use crate::status::{configuration, status};
 /// Keys of the settings that a new membership replaces.
 const REPLACED: &[&str] = &["clientPort", "clientPortAddress", "dynamicConfigFile"];
 
-/// How a server is started with other ports: not by a restart, over which systemd keeps them.
+/// Stop and start, because systemd keeps the old ports open over a restart.
 const START: &str = "systemctl stop zk-agent && systemctl start zk-agent";
 
-/// The folder of settings of the packages, and whom their units run as.
+/// The configuration directory and the user of the packages.
 const PACKAGED: &str = "/etc/zk-agent";
 const USER: &str = "zk-agent";
 
-/// How long one answer may take.
+/// Time limit for one answer.
 const ANSWER: Duration = Duration::from_secs(3);
 
 /// Sets up and changes an ensemble.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ClusterCommand {
-    /// Make this host's server a member of a new ensemble; the same line on each host
+    /// Make this host's server a member of a new ensemble; run the same command on each host
     Init(Init),
-    /// Make this host's server a member of the ensemble of -s
+    /// Add this host's server to the ensemble of -s
     Join(Join),
-    /// Take a member out of the ensemble of -s
+    /// Remove a member from the ensemble of -s
     Remove(Remove),
     /// Show the members, and whether each may be stopped
     Status,
 }
 
-/// What is set up on this host.
+/// The server on this host.
 #[derive(Clone, Debug, clap::Args)]
 pub struct LocalServer {
     /// The server's settings
     #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
     pub conf: PathBuf,
-    /// Its data, where the settings name none
+    /// The data directory, if the settings name none
     #[arg(long, value_name = "DIR", default_value = "/var/lib/zk-agent")]
     pub data_dir: PathBuf,
-    /// Its port for clients
+    /// The port for clients
     #[arg(long, value_name = "PORT", default_value_t = 2181)]
     pub client_port: u16,
-    /// Its ports for other servers: proposals and votes
+    /// The ports for other servers: quorum and election
     #[arg(long, value_name = "PORT:PORT", default_value = "2888:3888")]
     pub ports: String,
-    /// The command that starts it with new settings
+    /// The command that starts the server with the new settings
     #[arg(long, value_name = "COMMAND", default_value = START)]
     pub start: String,
     /// Only print the settings
@@ -73,11 +73,11 @@ pub struct Init {
     /// All hosts, in the same order everywhere; the first has id 1
     #[arg(required = true)]
     pub hosts: Vec<String>,
-    /// Which of them this one is, where its name and addresses do not tell
+    /// This host's id, if its name and addresses match none or several of the hosts
     #[arg(long, value_name = "ID")]
     pub id: Option<i64>,
-    /// Let members be changed while the ensemble runs; the server then writes beside its settings, so
-    /// in /etc/zk-agent they become the user's zk-agent
+    /// Allow adding and removing members later. The server then rewrites its configuration, so
+    /// /etc/zk-agent will belong to the user zk-agent
     #[arg(long)]
     pub reconfig: bool,
     #[command(flatten)]
@@ -87,30 +87,30 @@ pub struct Init {
 /// A new member.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Join {
-    /// Its id; the next one without it
+    /// The new member's id (default: the highest id plus one)
     #[arg(long, value_name = "ID")]
     pub id: Option<i64>,
-    /// Where others find it; its host name without it
+    /// The name at which other members reach this host (default: its host name)
     #[arg(long, value_name = "HOST")]
     pub host: Option<String>,
-    /// Without a vote
+    /// Join as an observer, without a vote
     #[arg(long)]
     pub observer: bool,
     #[command(flatten)]
     pub local: LocalServer,
 }
 
-/// A member to take out.
+/// A member to remove.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Remove {
-    /// Its id
+    /// The member's id
     pub id: i64,
-    /// Even if no quorum of the others serves
+    /// Remove it even if the remaining members have no quorum
     #[arg(long)]
     pub force: bool,
 }
 
-/// Settings with other members: what stood there otherwise stays.
+/// Replaces the members in the settings and keeps all other lines.
 fn settings(before: &str, members: &[String], extra: &[&str], data: &Path) -> String {
     let member =
         |key: &str| ["server.", "group.", "weight."].iter().any(|start| key.starts_with(start));
@@ -156,8 +156,8 @@ impl LocalServer {
         format!("server.{id}={host}:{}:{role};{}", self.ports, self.client_port)
     }
 
-    /// Writes settings and id, has the server judge them, and starts it. Nothing stays changed when
-    /// it refuses them.
+    /// Writes the settings and the id, runs `check-config`, and starts the server. Restores the
+    /// files if the check fails.
     fn apply(
         &self,
         ctx: &mut Context<'_>,
@@ -173,8 +173,8 @@ impl LocalServer {
         let known = std::fs::read_to_string(&file).ok();
         if let Some(other) = known.as_deref().map(str::trim).filter(|t| *t != id.to_string()) {
             let what = format!(
-                "{}: it is {other}, and this would be server {id}; its data are another member's: \
-                 give --id {other}, or remove it",
+                "{}: the data belongs to another member, {other} and not {id}; \
+             give --id {other}, or remove it",
                 file.display()
             );
             return Err(Failure::new(exit::FAILED, what));
@@ -233,7 +233,7 @@ fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
         .find(|line| line.starts_with("server.") && !members.iter().any(|member| member == line));
     if other.is_some() || value(&before, "dynamicConfigFile").is_some() {
         let what = format!(
-            "cluster init: {} has members already; change them by cluster join and remove",
+            "cluster init: {} has members already; change them with cluster join and remove",
             local.conf.display()
         );
         return Err(Failure::new(exit::EXISTS, what));
@@ -242,7 +242,7 @@ fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     let text = settings(&before, &members, extra, &local.data(&before));
     local.apply(ctx, &before, &text, (id, args.reconfig))?;
     if !local.dry_run && !ctx.printer.json() {
-        eprintln!("zkctl: server {id} is started; when the others are: zkctl wait --quorum");
+        eprintln!("zkctl: server {id} is started; start the others, then run: zkctl wait --quorum");
     }
     Ok(())
 }
@@ -251,7 +251,7 @@ fn join(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     let ensemble = configuration(ctx)?;
     let id = args.id.unwrap_or_else(|| ensemble.servers.keys().max().map_or(1, |id| id + 1));
     if ensemble.servers.contains_key(&id) {
-        let what = format!("cluster join --id {id}: there is a server {id}; take another number");
+        let what = format!("cluster join --id {id}: server {id} exists; choose another id");
         return Err(Failure::new(exit::EXISTS, what));
     }
     let name = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
@@ -267,7 +267,7 @@ fn join(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     if args.local.dry_run {
         return Ok(());
     }
-    // Its line is what the others are told; it serves as soon as they have heard of it.
+    // The new server serves as soon as the others have its line.
     let joining = own.strip_prefix("server.").unwrap_or(&own);
     let request = ReconfigRequest {
         joining: Some(joining.into()),
@@ -308,7 +308,7 @@ fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
     let serving = serving.map(|(id, _)| *id).collect();
     if !args.force && !is_quorum(&left, &serving) {
         let what = format!(
-            "cluster remove {}: no quorum of the others serves, {serving:?} of {}",
+            "cluster remove {}: no quorum would remain: of {} others only {serving:?} serve",
             args.id,
             others.len()
         );

@@ -1,8 +1,8 @@
-//! The interactive shell: the same commands, one session, a place that relative paths begin at,
-//! completion of commands and paths, and a history.
+//! The interactive shell: the same commands in one session, with a working znode, completion of
+//! commands and paths, and a history.
 //!
-//! Standard input that is no terminal is read line by line, without a prompt and a history file; the
-//! exit code is then that of the first line that failed.
+//! If standard input is not a terminal, it is read line by line, without prompt or history file.
+//! The exit code is then that of the first line that failed.
 
 use std::cell::RefCell;
 use std::io::{BufRead, IsTerminal};
@@ -29,10 +29,10 @@ use crate::quoting::{quoted, split};
 /// Lines that are kept.
 const HISTORY_MAX: usize = 2000;
 
-/// Names that completion offers at most: nobody reads more.
+/// Most names that a completion offers.
 const OFFERS_MAX: usize = 200;
 
-/// What completion looks at.
+/// The state that completion uses.
 #[derive(Default)]
 struct View {
     conn: Option<Rc<Conn>>,
@@ -57,7 +57,7 @@ impl Completer for Complete {
 }
 
 impl View {
-    /// What may stand at the end of a line, and where that begins.
+    /// The start of the last word of a line, and its completions.
     fn offers(&self, line: &str) -> (usize, Vec<Pair>) {
         let at = line.rfind(char::is_whitespace).map_or(0, |at| at + 1);
         let word = &line[at..];
@@ -73,7 +73,7 @@ impl View {
         let cut = word.rfind('/').map_or(0, |at| at + 1);
         let (above, begun) = word.split_at(cut);
         let Some(conn) = &self.conn else { return (at, Vec::new()) };
-        // A name that is not there offers nothing; no error may disturb the line.
+        // Errors are ignored: they must not disturb the line.
         let names = conn.children(&join(&self.cwd, above), false).map(|(names, _)| names);
         let names = names.unwrap_or_default().into_iter().filter(|name| name.starts_with(begun));
         let pair =
@@ -101,7 +101,7 @@ pub fn shell(ctx: &mut Context<'_>) -> Result<()> {
         call_timeout_ms: ctx.target.call_timeout_ms,
         first_failure: None,
     };
-    // Whoever cannot be reached is told of now, not at the first command.
+    // Report unreachable servers now, not at the first command.
     ctx.conn()?;
     match std::io::stdin().is_terminal() {
         true => interactive(ctx, &mut shell),
@@ -138,7 +138,7 @@ fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
         // The first time there is none.
         let _ = editor.load_history(&file);
     }
-    // Where the terminal cannot do it, events wait for the end of the line.
+    // If the terminal cannot print above the line, events wait until the line is entered.
     let above = editor.create_external_printer().ok().map(|printer| Arc::new(Mutex::new(printer)));
     loop {
         shell.tap(ctx, above.as_ref())?;
@@ -164,7 +164,7 @@ fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
             Err(ReadlineError::Eof) => break,
             Err(error) => return Err(trouble(error)),
         };
-        // A password has no place in a file.
+        // Keep passwords out of the history file.
         if !line.trim().is_empty() && !line.contains("addauth") {
             let _ = editor.add_history_entry(&line);
         }
@@ -181,7 +181,7 @@ fn interactive(ctx: &mut Context<'_>, shell: &mut Shell) -> Result<()> {
 }
 
 impl Shell {
-    /// What comes while a line is typed is printed above it.
+    /// Prints events that arrive during typing above the line.
     fn tap<P: ExternalPrinter + Send + 'static>(
         &self,
         ctx: &mut Context<'_>,
@@ -191,14 +191,14 @@ impl Shell {
         let (print, json) = (self.print_watches, self.output == Output::Json);
         ctx.conn()?.tap(Some(Box::new(move |event| {
             if let (true, Ok(mut above)) = (print, above.lock()) {
-                // A terminal that has gone ends the shell by its next line.
+                // If the terminal is gone, the next read ends the shell.
                 let _ = above.print(format!("{}\n", event_line(json, event, None)));
             }
         })));
         Ok(())
     }
 
-    /// Watch events that have come since the last look.
+    /// Prints the watch events that have arrived.
     fn print_events(&mut self, ctx: &mut Context<'_>) -> Result<()> {
         if !ctx.connected() {
             return Ok(());
@@ -220,13 +220,13 @@ impl Shell {
     fn lost(&mut self, ctx: &mut Context<'_>, failure: &Failure) -> Result<()> {
         ctx.drop_conn();
         eprintln!(
-            "zkctl: {failure}; the session is lost with its ephemerals and watches, the next \
-             command begins another"
+            "zkctl: {failure}; the session and its ephemerals and watches are lost; the next \
+             command opens a new one"
         );
         Ok(())
     }
 
-    /// Does a line; false when it was the last.
+    /// Runs a line. Returns false after `quit`.
     fn line(&mut self, ctx: &mut Context<'_>, line: &str) -> Result<bool> {
         if line.trim().is_empty() || line.trim_start().starts_with('#') {
             return Ok(true);
@@ -236,7 +236,7 @@ impl Shell {
         let line = match parsed {
             Ok(Ok(line)) => line,
             Ok(Err(error)) => {
-                // Help is an answer; what is wrong goes to standard error.
+                // Help goes to standard output, errors to standard error.
                 if error.use_stderr() {
                     self.failed(&Failure::usage(""));
                     eprint!("{error}");
@@ -284,7 +284,7 @@ impl Shell {
     fn command(&mut self, ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         match command {
             Command::Connect(args) => {
-                // What is gone already needs no farewell.
+                // The old session may be lost already.
                 let _ = ctx.close();
                 if let Some(servers) = &args.servers {
                     ctx.target.servers = servers.clone();
@@ -324,7 +324,7 @@ impl Shell {
     }
 
     fn redo(&mut self, ctx: &mut Context<'_>, number: usize) -> Result<()> {
-        // The redo itself stands at the end.
+        // The last entry is this redo.
         let last = self.history.len() - 1;
         let Some(line) = self.history[..last].get(number).cloned() else {
             let what = format!("redo {number}: no such line; see history");

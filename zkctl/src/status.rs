@@ -1,7 +1,7 @@
 //! cluster status: whether each member serves, and whether it may be stopped.
 //!
-//! The ensemble itself names its members. Without a quorum it grants no session to ask in: then the
-//! settings of this host name them, or only the servers of -s are shown.
+//! The members are read from the ensemble. Without a quorum there is no session for that: then they
+//! are read from this host's settings, or only the servers of -s are shown.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ use crate::safe::{Status, ask_all};
 /// The settings of this host's server, as the packages have them.
 const SETTINGS: &str = "/etc/zk-agent/zoo.cfg";
 
-/// How long one answer may take.
+/// Time limit for one answer.
 const ANSWER: Duration = Duration::from_secs(3);
 
 /// The configuration that the ensemble of -s has.
@@ -32,7 +32,7 @@ pub fn configuration(ctx: &mut Context<'_>) -> Result<Ensemble> {
     let (data, _) = ctx.conn()?.get(CONFIG, false)?;
     parse_config(&data.unwrap_or_default())?.ok_or_else(|| {
         let what = format!(
-            "cluster: {} is standalone; begin an ensemble by cluster init",
+            "cluster: {} is standalone; set up an ensemble with cluster init",
             ctx.target.servers
         );
         Failure::new(exit::NO, what)
@@ -45,7 +45,7 @@ fn members(ensemble: &Ensemble, named: &[String]) -> Vec<(i64, String)> {
     ensemble.servers.iter().map(|(id, server)| (*id, places.of(server))).collect()
 }
 
-/// The members in the text of settings; `dynamic` finds the file that they may stand in instead.
+/// The members in the text of a zoo.cfg; `dynamic` reads the dynamic file, if one is named.
 fn in_settings(text: &str, dynamic: impl Fn(&str) -> Result<String>) -> Result<Option<Ensemble>> {
     let wrong = |error: &dyn std::fmt::Display| {
         Failure::new(exit::FAILED, format!("the settings of this host: {error}"))

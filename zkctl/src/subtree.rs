@@ -1,8 +1,8 @@
 //! A subtree as a stream of znodes, read from one place and written to another: what export,
 //! import, cp, mv and diff share.
 //!
-//! Servers do not tell clients what is a container or has a TTL: a copy of either is persistent. A
-//! line of an import may say otherwise.
+//! Servers do not show clients which znodes are containers or have a TTL, so their copies are
+//! persistent. A line of an import may set such a mode.
 
 use serde_json::{Map, Value, json};
 use zk_wire::Acl;
@@ -24,19 +24,19 @@ const READ_BATCH: usize = 64;
 /// Znodes that are written in one transaction.
 const WRITE_BATCH: usize = 100;
 
-/// Bytes of them, after which no more are put to them: servers refuse requests of 1 MB.
+/// A batch ends at this many bytes: servers refuse requests of 1 MB.
 const WRITE_BYTES: usize = 200 << 10;
 
 /// A znode with all that a copy of it needs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Node {
-    /// Where it stands, from the subtree's root, which is empty.
+    /// The path relative to the subtree's root; empty for the root.
     pub relative: String,
     /// Its data.
     pub data: Option<Vec<u8>>,
     /// Its ACL.
     pub acl: Vec<Acl>,
-    /// What it is. Sequential names are names like others.
+    /// The create mode. Sequential znodes are copied with their full names.
     pub mode: Mode,
 }
 
@@ -51,7 +51,7 @@ pub enum Existing {
     Skip,
 }
 
-/// A path from the path of the root and the way from there.
+/// Joins a root and a relative path.
 pub fn at(root: &str, relative: &str) -> String {
     match relative {
         "" => root.to_owned(),
@@ -59,8 +59,8 @@ pub fn at(root: &str, relative: &str) -> String {
     }
 }
 
-/// Reads a subtree, parents before their children. Ephemerals are left out unless asked for, since
-/// a copy would belong to somebody else.
+/// Reads a subtree, parents before children. Ephemerals are left out unless requested, because a
+/// copy would belong to another session.
 pub fn read(
     conn: &Conn,
     root: &str,
@@ -85,7 +85,7 @@ pub fn read(
     read_batch(conn, root, with_acl, batch, &mut each)
 }
 
-/// Reads data and ACLs of some znodes, all asked for before the first answer is waited for.
+/// Reads the data and ACLs of a batch, with pipelined requests.
 fn read_batch(
     conn: &Conn,
     root: &str,
@@ -109,7 +109,7 @@ fn read_batch(
                 let relative = path[root.len()..].trim_start_matches('/').to_owned();
                 each(Node { relative, data, acl, mode })?;
             }
-            // It went away meanwhile.
+            // The znode was deleted meanwhile.
             Err(failure) if failure.is_no_node() && path != root => {}
             Err(failure) => return Err(failure),
         }
@@ -117,8 +117,7 @@ fn read_batch(
     Ok(())
 }
 
-/// Znodes that are still to be written, and how they are: many in one transaction where nothing
-/// stands in the way.
+/// Writes znodes in batches, each as one multi if possible.
 pub struct Writer<'a> {
     conn: &'a Conn,
     existing: Existing,
@@ -138,7 +137,7 @@ impl<'a> Writer<'a> {
         Writer { conn, existing, with_acl, batch, bytes, written, skipped }
     }
 
-    /// Takes a znode, by its full path.
+    /// Adds a znode, with its full path.
     pub fn put(&mut self, path: String, node: Node) -> Result<()> {
         self.bytes += path.len() + node.data.as_ref().map_or(0, Vec::len);
         self.batch.push((path, node));
@@ -151,14 +150,14 @@ impl<'a> Writer<'a> {
     /// Writes what is left.
     pub fn flush(&mut self) -> Result<()> {
         let batch = std::mem::take(&mut self.batch);
-        // A single large one may be too large beside others, and needs no transaction.
+        // A large znode could make the multi exceed the request limit.
         let together = batch.len() > 1 && self.bytes < 2 * WRITE_BYTES;
         self.bytes = 0;
         if together && self.create_all(&batch)? {
             self.written += batch.len() as u64;
             return Ok(());
         }
-        // Something stands in the way of one of them: one by one tells of which.
+        // One of the creates failed, or the batch is too large: write the znodes one by one.
         for (path, node) in &batch {
             match write(self.conn, path, node, self.existing, self.with_acl)? {
                 true => self.written += 1,
@@ -168,7 +167,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Creates all or none; true for all.
+    /// Creates the batch in one multi. Returns whether that succeeded.
     fn create_all(&self, batch: &[(String, Node)]) -> Result<bool> {
         let open = Acl::open();
         let creates: Vec<Write<'_>> = batch
@@ -225,12 +224,12 @@ pub fn to_json(root: &str, node: &Node, with_acl: bool) -> Value {
     Value::Object(object)
 }
 
-/// Reads such a line: the path as it stands there, and the znode with an empty `relative`.
+/// Parses a line of an export. Returns its path, and the znode with an empty `relative`.
 pub fn from_json(line: &str) -> Result<(String, Node)> {
     let object: Map<String, Value> = serde_json::from_str(line)
-        .map_err(|error| Failure::usage(format!("no JSON object: {error}")))?;
+        .map_err(|error| Failure::usage(format!("not a JSON object: {error}")))?;
     let path = object.get("path").and_then(Value::as_str);
-    let path = path.ok_or_else(|| Failure::usage("no field path with a string"))?;
+    let path = path.ok_or_else(|| Failure::usage("the field path is missing or not a string"))?;
     zk_wire::path::check(path).map_err(|error| Failure::path(path, error))?;
     let name = object.get("mode").and_then(Value::as_str).unwrap_or("persistent");
     let mode = mode_of(name, object.get("ttl").and_then(Value::as_i64))?;

@@ -1,4 +1,4 @@
-//! top: what the servers are doing, again and again.
+//! top: load and latency of the servers, refreshed periodically.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
@@ -29,10 +29,10 @@ const COLUMNS: [&str; 11] = [
 /// Shows load and latency of the servers, refreshed until interrupted.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Top {
-    /// Seconds between two looks
+    /// Refresh interval in seconds
     #[arg(short = 'i', long, default_value_t = 1.0, value_name = "SECONDS")]
     pub interval: f64,
-    /// End after so many looks
+    /// Stop after N refreshes
     #[arg(short = 'c', long, value_name = "N")]
     pub count: Option<u64>,
     /// All members of the ensemble
@@ -40,7 +40,7 @@ pub struct Top {
     pub all: bool,
 }
 
-/// What a server said, and when.
+/// One server's statistics at one time.
 struct Sample {
     at: Instant,
     said: BTreeMap<String, String>,
@@ -58,7 +58,7 @@ fn look(ctx: &Context<'_>, server: &str) -> Sample {
         Answer::NotServing => look.remark = Some("does not serve"),
         Answer::Unreached(_) => look.remark = Some("not reached"),
     }
-    // Only mntr tells the watches, and it is often forbidden; the rest does without.
+    // Only mntr reports watches, and it is often forbidden.
     if let (None, Answer::Text(text)) = (look.remark, ask(server, "mntr", limit)) {
         look.watches = fields(&text).get("zk_watch_count").and_then(|text| text.parse().ok());
     }
@@ -79,7 +79,7 @@ impl Sample {
             let before = before?;
             let seconds = self.at.duration_since(before.at).as_secs_f64();
             let count = self.number(label)?.checked_sub(before.number(label)?)?;
-            // A server that started anew counts from zero; a new epoch is no number of writes.
+            // A restart resets the counters, and a new epoch makes the zxid jump.
             match (count, seconds > 0.0) {
                 (0..=0xffff_ffff, true) => Some((count as f64 / seconds).round() as u64),
                 _ => None,
@@ -108,7 +108,7 @@ impl Sample {
 /// top
 pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
     let servers = servers(ctx, args.all)?;
-    // The session was for the list only.
+    // The session was needed only for the list of members.
     if ctx.cwd.is_none() {
         ctx.close()?;
     }
@@ -124,7 +124,7 @@ pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
             .map(|(at, look)| look.row(&servers[at], before.get(at)))
             .collect();
         match clear {
-            // Home, the table, and nothing below it.
+            // Move the cursor home and clear the screen.
             true => ctx.printer.line(&format!("\x1b[H\x1b[2J{}", table(&COLUMNS, &rows)))?,
             false => ctx.printer.rows(&COLUMNS, rows)?,
         }

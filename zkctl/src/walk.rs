@@ -1,7 +1,7 @@
 //! Walks over subtrees, and removes them.
 //!
-//! A subtree is read znode by znode while others change it: what goes away meanwhile is left out.
-//! Memory is bounded by the paths that are still to be visited, or for a removal by all its paths.
+//! Other clients may change a subtree during a walk: znodes deleted meanwhile are skipped. A walk
+//! holds the paths still to be visited in memory, a removal all paths.
 
 use zkclient::multi::{Outcome, Write};
 
@@ -15,7 +15,7 @@ use crate::progress::Progress;
 /// Deletes of one multi. Small enough for a request of 1 MB with paths of 4 KB.
 const BATCH: usize = 200;
 
-/// Znodes that are asked for before they are visited.
+/// Znodes that are prefetched.
 const AHEAD: usize = 64;
 
 /// A znode that is still to be visited.
@@ -25,11 +25,11 @@ struct Open {
     asked: Option<Pending<(Vec<String>, Stat)>>,
 }
 
-/// A znode on the way.
+/// A visited znode.
 pub struct Visit {
     /// Its path.
     pub path: String,
-    /// How deep it stands below the start, which is 0.
+    /// The depth below the root of the walk, which has 0.
     pub depth: usize,
     /// Its stat.
     pub stat: Stat,
@@ -37,8 +37,8 @@ pub struct Visit {
     pub children: Vec<String>,
 }
 
-/// Visits `root` and everything below to a depth, parents before their children, siblings by name.
-/// A start that is not there is an error, and so is what may not be read.
+/// Visits `root` and its descendants down to `depth_max`: parents before children, siblings by
+/// name. A missing root or an unreadable znode is an error.
 pub fn visit(
     conn: &Conn,
     root: &str,
@@ -48,7 +48,7 @@ pub fn visit(
     walk(conn, root, depth_max, Err, each)
 }
 
-/// What a walk had to leave out, because the session may not read it.
+/// The znodes that a walk skipped because the session may not read them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Denied(Vec<Failure>);
 
@@ -66,7 +66,7 @@ impl Denied {
     }
 }
 
-/// As [`visit`], and goes on where it may not read: for commands that only look.
+/// Like [`visit`], but skips unreadable znodes: for commands that only read.
 pub fn visit_seen(
     conn: &Conn,
     root: &str,
@@ -91,8 +91,7 @@ fn walk(
 ) -> Result<()> {
     let mut open = vec![Open { path: root.to_owned(), depth: 0, asked: None }];
     loop {
-        // What is visited next is asked for already: a walk takes as long as the answers, not as
-        // long as the ways.
+        // Prefetch, so that the walk does not pay one round trip per znode.
         for next in open.iter_mut().rev().take(AHEAD).filter(|next| next.asked.is_none()) {
             next.asked = Some(conn.start_children(&next.path)?);
         }
@@ -133,8 +132,8 @@ pub fn paths(conn: &Conn, root: &str) -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// Deletes these paths, the last first, many at a time. What is gone already is fine; children that
-/// came meanwhile are an error. Returns how many were deleted.
+/// Deletes the paths in reverse order, in batches, and returns the count. A missing znode is fine;
+/// a child created meanwhile is an error.
 pub fn delete(
     conn: &Conn,
     paths: &[String],
@@ -164,7 +163,7 @@ pub fn delete(
     Ok(deleted)
 }
 
-/// The failure that stands in the outcomes of a multi, by the paths of its operations.
+/// The first failed operation of a multi; `asked` holds each operation's verb and path.
 pub fn multi_failure(outcomes: &[Outcome], asked: &[(String, String)]) -> Option<Failure> {
     let failed = outcomes.iter().enumerate().find_map(|(at, outcome)| match outcome {
         Outcome::Failed(code) if *code != Code::OK && *code != Code::RUNTIME_INCONSISTENCY => {

@@ -1,9 +1,8 @@
-//! The loop that drives connections: closed, where an answer makes room for the next request, or
-//! open, where requests go out by the clock.
+//! The loop that drives the connections. Closed loop: each reply triggers the next request. Open
+//! loop: requests are sent on a schedule.
 //!
-//! In an open loop the latency is counted from the moment at which a request was due, whether it
-//! could be sent then or not: a server that stalls for a second has a second of latency, not one
-//! slow request (no coordinated omission).
+//! An open loop measures latency from the time a request was due, even if it was sent later. A
+//! stall of one second therefore affects all requests of that second (no coordinated omission).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,40 +14,39 @@ use zk_wire::Code;
 
 use crate::bench::link::{CHUNK, Done, Link};
 
-/// Largest latency that is told apart, in ns: an hour.
+/// Largest latency that the histogram records, in ns: an hour.
 const LATENCY_NS_MAX: u64 = 3_600_000_000_000;
 
-/// How near the next due request must be for the loop to spin rather than sleep: what sleeps wakes
-/// up to a ms late.
+/// The loop spins when the next request is due within this time: a sleep can end up to 1 ms late.
 const SPIN: Duration = Duration::from_micros(1500);
 
-/// Longest sleep, so that an interrupt and the end are seen.
+/// Longest sleep, so that an interrupt or the end of the run is noticed.
 const NAP: Duration = Duration::from_millis(50);
 
-/// What is sent.
+/// A source of requests.
 pub trait Load {
     /// Puts the next request on a link; false when there are no more.
     fn put(&mut self, at: usize, link: &mut Link, intended_ns: u64, now_ns: u64) -> bool;
-    /// Whether this answer is fine.
+    /// Whether this result code counts as success.
     fn fine(&self, code: Code) -> bool;
 }
 
-/// How a run goes.
+/// Rate and duration of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    /// Requests without an answer on one link, at most.
+    /// Most outstanding requests on one link.
     pub depth: usize,
-    /// Requests a second of all links; `None` is a closed loop.
+    /// Requests per second over all links; `None` means a closed loop.
     pub rate: Option<f64>,
-    /// What is not measured at the beginning.
+    /// Time at the start that is not measured.
     pub warmup: Duration,
-    /// What is measured behind it; `None` until the load ends.
+    /// Measured time after the warm-up; `None` means until the load ends.
     pub measured: Option<Duration>,
-    /// How long answers may take after the end.
+    /// How long to wait for replies after the end.
     pub patience: Duration,
 }
 
-/// What came of one class of requests.
+/// Results of one class of requests.
 #[derive(Clone, Debug)]
 pub struct Class {
     /// Latencies in ns.
@@ -57,14 +55,14 @@ pub struct Class {
     pub answered: u64,
 }
 
-/// What came of a run.
+/// Results of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// By class.
     pub classes: Vec<Class>,
-    /// What was measured, in seconds.
+    /// The measured time.
     pub seconds: f64,
-    /// Answers that were not fine, by code, and faults of connections, by text.
+    /// Counts of error replies by code, and of connection failures by text.
     pub errors: BTreeMap<String, u64>,
     /// Requests that were due and never sent.
     pub unsent: u64,
@@ -81,7 +79,7 @@ impl Outcome {
         }
     }
 
-    /// Adds what another thread saw of the same run.
+    /// Adds another thread's results of the same run.
     pub fn add(&mut self, other: &Outcome) {
         for (mine, theirs) in self.classes.iter_mut().zip(&other.classes) {
             mine.latency.add(&theirs.latency).expect("the bounds are the same");
@@ -101,11 +99,11 @@ struct Run<'a> {
     pace: Pace,
     start: Instant,
     outcome: Outcome,
-    /// Requests sent so far, of an open loop also their place in the plan.
+    /// Requests sent so far; in an open loop also the position in the schedule.
     sent: u64,
-    /// The load has no more.
+    /// The load has no more requests.
     spent: bool,
-    /// What all links read into.
+    /// The read buffer of all links.
     shared: Vec<u8>,
 }
 
@@ -165,7 +163,7 @@ impl Run<'_> {
         self.start.elapsed().as_nanos() as u64
     }
 
-    /// True when nothing more can come.
+    /// True when no more replies can arrive.
     fn over(&self) -> bool {
         let idle = |link: &Link| link.fault.is_some() || (self.spent && link.pending.is_empty());
         self.links.iter().all(idle)
@@ -208,7 +206,7 @@ impl Run<'_> {
         }
     }
 
-    /// Open loop: sends what is due on links that have room.
+    /// Open loop: sends the due requests on links that are below their depth.
     fn due(&mut self) {
         let Some(rate) = self.pace.rate else { return };
         let now_ns = self.now_ns();
@@ -252,8 +250,8 @@ impl Run<'_> {
                 continue;
             }
             let class = &mut self.outcome.classes[done.sent.class];
-            // By the end of its waiting, not by its beginning: what was due before the measured time
-            // and is answered in it has waited in it.
+            // A request that was due during the warm-up counts if its reply arrives after the
+            // warm-up.
             if now_ns >= from_ns && done.sent.intended_ns < to_ns {
                 class.latency.saturating_record(now_ns - done.sent.intended_ns.min(now_ns));
             }
@@ -262,13 +260,13 @@ impl Run<'_> {
             }
         }
         if let (true, Some(fault)) = (alive, &self.links[at].fault) {
-            // What was under way is lost with it.
+            // The outstanding requests are lost with the connection.
             let lost = self.links[at].pending.len().max(1) as u64;
             *self.outcome.errors.entry(fault.clone()).or_default() += lost;
         }
     }
 
-    /// Takes the answers that are still to come.
+    /// Collects the remaining replies.
     fn finish(
         &mut self,
         poll: &mut Poll,
@@ -277,7 +275,7 @@ impl Run<'_> {
     ) -> std::io::Result<()> {
         let elapsed = self.start.elapsed();
         if !stop.load(Ordering::Relaxed) {
-            // What was due while the loop slept.
+            // Requests that became due during the last sleep.
             self.due();
         }
         self.spent = true;

@@ -1,7 +1,7 @@
-//! One connection of the load generator: requests out, replies in, the time between.
+//! One connection of the load generator.
 //!
-//! Not the client library: the generator must be lighter than the server that it measures, so that a
-//! request is bytes appended to a buffer, and a reply is a header that is checked and skipped.
+//! It bypasses the client library, because the generator must be cheaper than the server it
+//! measures: a request is appended to a buffer, and of a reply only the header is checked.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
@@ -20,48 +20,48 @@ use crate::conn::Target;
 use crate::fourletter::{host, open};
 use crate::secure;
 
-/// Largest reply, in bytes. Longer ones are a fault: data of a benchmark is not larger.
+/// Largest reply, in bytes. A longer one is an error: no benchmark writes that much data.
 const REPLY_BYTES_MAX: usize = 16 << 20;
 
 /// Bytes that one read takes.
 pub const CHUNK: usize = 64 << 10;
 
-/// What was sent and has no answer yet.
+/// An outstanding request.
 #[derive(Clone, Copy, Debug)]
 pub struct Sent {
     /// The xid.
     pub xid: i32,
     /// Which histogram.
     pub class: usize,
-    /// When it was to be sent, in ns of the run.
+    /// When it was due, in ns since the start of the run.
     pub intended_ns: u64,
 }
 
 /// An answer.
 #[derive(Clone, Copy, Debug)]
 pub struct Done {
-    /// What it answers.
+    /// The request.
     pub sent: Sent,
-    /// How.
+    /// The result.
     pub code: Code,
 }
 
 /// A session on a connection.
 pub struct Link {
-    /// The socket, without blocking.
+    /// The non-blocking socket.
     pub stream: mio::net::TcpStream,
     sealed: Option<Box<Sealed>>,
     /// Bytes that are still to be written.
     out: Vec<u8>,
     written: usize,
     input: Vec<u8>,
-    /// Requests without an answer, in their order.
+    /// Outstanding requests, oldest first.
     pub pending: VecDeque<Sent>,
     next_xid: i32,
     timeout_ms: i32,
     /// When the last request went out, in ns of the run.
     pub sent_ns: u64,
-    /// Why it is dead.
+    /// Why the connection failed.
     pub fault: Option<String>,
 }
 
@@ -201,7 +201,7 @@ impl Link {
         }
     }
 
-    /// Reads once; true with it when more may be there.
+    /// Reads once. Returns the byte count, and whether more may be available.
     fn read(&mut self, to: &mut [u8]) -> io::Result<(usize, bool)> {
         let Some(sealed) = &mut self.sealed else {
             return self.stream.read(to).map(|count| (count, count == to.len()));
@@ -210,7 +210,7 @@ impl Link {
         Ok((count, sealed.has_more() || !sealed.is_drained()))
     }
 
-    /// Sends what the socket takes.
+    /// Writes as much as the socket accepts.
     pub fn flush(&mut self) {
         while self.written < self.out.len() && self.fault.is_none() {
             match self.write() {
@@ -224,12 +224,12 @@ impl Link {
         self.out.clear();
         self.written = 0;
         if let Some(sealed) = self.sealed.as_mut().filter(|sealed| sealed.owed() > 0) {
-            // A socket that is broken is seen by the next read.
+            // The next read detects a broken socket.
             let _ = sealed.flush(&mut self.stream);
         }
     }
 
-    /// Takes what has arrived, through a buffer that all links of a thread share.
+    /// Reads the available replies, through a buffer that all links of a thread share.
     pub fn receive(&mut self, shared: &mut [u8], done: &mut Vec<Done>) {
         loop {
             match self.read(shared) {
@@ -254,7 +254,7 @@ impl Link {
         }
     }
 
-    /// Cuts replies off what was read.
+    /// Parses the complete replies in the input buffer.
     fn cut(&mut self, done: &mut Vec<Done>) {
         let mut from = 0;
         while self.fault.is_none() {
@@ -291,7 +291,7 @@ impl Link {
         self.input.drain(..from);
     }
 
-    /// Ends the session, as far as that goes without waiting long.
+    /// Sends closeSession without waiting for the reply.
     pub fn close(mut self) {
         if self.fault.is_some() {
             return;

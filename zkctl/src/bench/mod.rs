@@ -1,10 +1,10 @@
-//! bench: a load generator that is fair to every server of the protocol.
+//! bench: a load generator for any server of the ZooKeeper protocol.
 //!
-//! Closed loop (the default): so many connections with so many requests under way on each; the next
-//! goes out when an answer comes. It tells what a server can do. Open loop (`--rate`): requests go
-//! out by the clock, and latency is counted from when they were due. It tells what users would feel.
+//! Closed loop (the default): each connection keeps a fixed number of requests outstanding. This
+//! measures the server's capacity. Open loop (`--rate`): requests are sent on a schedule, and
+//! latency counts from when they were due. This measures the latency that users would see.
 //!
-//! All work happens below one znode of this run, which is deleted at the end, also after Ctrl-C.
+//! All znodes of a run are below one root, which is deleted at the end, also after Ctrl-C.
 
 mod engine;
 mod link;
@@ -25,13 +25,13 @@ use engine::{Outcome, Pace};
 use link::Link;
 use plan::{Bulk, Mix, Names};
 
-/// Connections at most: each is a session and a file descriptor.
+/// Most connections: each needs a session and a file descriptor.
 const CONNECTIONS_MAX: i64 = 10_000;
 
-/// Requests under way on one connection of an open loop, when no depth is given.
+/// Default limit of outstanding requests per connection in an open loop.
 const OPEN_DEPTH: usize = 1000;
 
-/// Requests under way while znodes are made and deleted.
+/// Outstanding requests while znodes are prepared and cleaned up.
 const CHORE_DEPTH: usize = 64;
 
 /// What is measured.
@@ -50,22 +50,22 @@ pub enum Kind {
 /// Measures throughput and latency of the servers, and cleans up.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Bench {
-    /// What to do
+    /// The workload
     #[arg(value_enum, default_value = "mixed")]
     pub kind: Kind,
     /// Connections, each with a session, spread over the servers
     #[arg(short = 'n', long, default_value_t = 8, value_name = "N", value_parser = clap::value_parser!(i64).range(1..=CONNECTIONS_MAX))]
     pub connections: i64,
-    /// Requests under way on each connection; in an open loop at most so many (1000)
+    /// Outstanding requests per connection (default: 1; with --rate at most 1000)
     #[arg(short = 'd', long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub depth: Option<u32>,
-    /// Open loop: requests a second of all connections together
+    /// Open loop: requests per second over all connections
     #[arg(short = 'r', long, value_name = "PER_SECOND", value_parser = rate)]
     pub rate: Option<f64>,
-    /// Seconds that are measured
+    /// Seconds to measure
     #[arg(short = 't', long, default_value_t = 10.0, value_name = "SECONDS", value_parser = rate)]
     pub seconds: f64,
-    /// Seconds before, which are not
+    /// Seconds to run before measuring
     #[arg(long, default_value_t = 1.0, value_name = "SECONDS")]
     pub warmup: f64,
     /// Bytes of data of each znode
@@ -74,13 +74,13 @@ pub struct Bench {
     /// Znodes that are read and written
     #[arg(short = 'z', long, default_value_t = 1000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     pub znodes: u32,
-    /// Of 100 requests of mixed so many are reads
+    /// Percentage of reads in the mixed workload
     #[arg(long, default_value_t = 90, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(0..=100))]
     pub reads: u32,
     /// Threads of the generator
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub threads: u32,
-    /// The znode below which the run has its own
+    /// The parent of the run's temporary znodes
     #[arg(long, default_value = "/", value_name = "PATH")]
     pub below: String,
 }
@@ -103,13 +103,13 @@ fn open(ctx: &Context<'_>, count: usize) -> Result<Vec<Link>> {
         let at = links.len() % servers.len();
         match Link::open(&servers[at], &ctx.target) {
             Ok(link) => links.push(link),
-            // The others take its share.
+            // The other servers get its connections.
             Err(error) if servers.len() > 1 => {
-                eprintln!("zkctl: bench {}: {error}; it is left out", servers.remove(at));
+                eprintln!("zkctl: bench {}: {error}; skipping this server", servers.remove(at));
             }
             Err(error) => {
                 let what = format!(
-                    "bench {}: connection {} of {count}: {error}; fewer by -n, others by -s",
+                    "bench {}: connection {} of {count}: {error}; lower -n, or change -s",
                     servers[at],
                     links.len() + 1
                 );
@@ -124,7 +124,7 @@ fn failed(error: std::io::Error) -> Failure {
     Failure::new(exit::FAILED, format!("bench: {error}"))
 }
 
-/// Does a list of requests as fast as it goes: making znodes before, deleting them behind.
+/// Creates or deletes the znodes of a run, as fast as possible.
 fn chore(
     ctx: &Context<'_>,
     links: &mut [Link],
@@ -207,7 +207,7 @@ pub fn bench(ctx: &mut Context<'_>, args: &Bench) -> Result<()> {
     let names = Names::new(&format!("{}{root}", conn.chroot()));
     let mut mixes = Vec::new();
     let measured = prepare(ctx, args, &names, &mut mixes);
-    // Whatever happened: nothing of the run may stay.
+    // Clean up even after a failure.
     let created: Vec<(usize, u64)> = mixes.iter().flat_map(Mix::created).collect();
     let never = AtomicBool::new(false);
     let cleaned = open_quietly(ctx).and_then(|mut links| {
@@ -219,14 +219,14 @@ pub fn bench(ctx: &mut Context<'_>, args: &Bench) -> Result<()> {
     let removed = cleaned.and_then(|()| conn.delete(&root, -1));
     let outcome = measured?;
     removed.map_err(|failure| {
-        let what = format!("bench: {root} stays behind: {failure}; zkctl rm -R it");
+        let what = format!("bench: cannot delete {root}: {failure}; use zkctl rm -R");
         Failure { what, ..failure }
     })?;
     report(ctx, args, &outcome)?;
     ctx.go_on()
 }
 
-/// A few connections for cleaning up, also after an interrupt.
+/// One connection for cleaning up, also after an interrupt.
 fn open_quietly(ctx: &Context<'_>) -> Result<Vec<Link>> {
     let servers = addresses(&ctx.target.servers)?;
     let mut last = None;
@@ -245,7 +245,7 @@ impl Bench {
         if self.kind == Kind::Create { 0 } else { self.znodes.into() }
     }
 
-    /// Of 100 requests so many are reads.
+    /// The percentage of reads.
     fn percent(&self) -> u32 {
         match self.kind {
             Kind::Read => 100,
@@ -330,8 +330,8 @@ fn report(ctx: &mut Context<'_>, args: &Bench, outcome: &Outcome) -> Result<()> 
     }
     if outcome.unsent > 0 {
         eprintln!(
-            "zkctl: bench: {} requests were due and never sent: the rate is above what the servers \
-             take with this depth",
+            "zkctl: bench: {} requests were due and never sent: the servers cannot keep up \
+             with this rate at this depth",
             outcome.unsent
         );
     }

@@ -1,4 +1,4 @@
-//! What the load generator sends: names, random reads and writes, and the chores before and behind.
+//! The requests of the load generator: the measured mix, and the preparation and clean-up.
 
 use std::ops::Range;
 
@@ -36,7 +36,7 @@ impl Names {
     }
 }
 
-/// Small and fast chance (xorshift64*): which znode is next need not be unpredictable.
+/// A fast generator (xorshift64*): the choice of znodes need not be unpredictable.
 struct Random(u64);
 
 impl Random {
@@ -56,7 +56,7 @@ pub struct Mix<'a> {
     /// Paths of the prepared znodes, made once: a request should cost the generator little.
     paths: Vec<String>,
     reads_percent: u32,
-    /// For each link how many znodes it has asked for; `None` when the load is not create.
+    /// The number of creates sent on each link; `None` for other workloads.
     counts: Option<Vec<u64>>,
     data: Vec<u8>,
     random: Random,
@@ -83,7 +83,7 @@ impl<'a> Mix<'a> {
         }
     }
 
-    /// What it may have created: numbers of links, and how many of each.
+    /// The znodes that may have been created: a count for each link number.
     pub fn created(&self) -> Vec<(usize, u64)> {
         match &self.counts {
             Some(counts) => self.links.clone().zip(counts.iter().copied()).collect(),
@@ -128,7 +128,7 @@ pub struct Bulk<'a> {
     znodes: u64,
     /// Created ones.
     created: Vec<(usize, u64)>,
-    /// What each gets; `None` to delete.
+    /// The data of new znodes; `None` to delete.
     data: Option<&'a [u8]>,
     next: u64,
 }
@@ -144,7 +144,7 @@ impl<'a> Bulk<'a> {
         Bulk { names, znodes, created, data: None, next: 0 }
     }
 
-    /// How many there are.
+    /// The number of znodes.
     pub fn total(&self) -> u64 {
         self.znodes + self.created.iter().map(|(_, count)| count).sum::<u64>()
     }

@@ -2,28 +2,28 @@
 
 use std::path::PathBuf;
 
-/// Where our side is, and how both are started and stopped.
+/// The options of both directions.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Common {
     /// The settings of zk-agent
     #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
     pub to: PathBuf,
-    /// Its data
+    /// The data directory of zk-agent
     #[arg(long, value_name = "DIR", default_value = "/var/lib/zk-agent")]
     pub data_dir: PathBuf,
-    /// The command that stops the server that runs now, and returns when it has ended
+    /// The command that stops the running server and waits for its exit
     #[arg(long, value_name = "COMMAND")]
     pub stop: Option<String>,
-    /// The command that starts the other one
+    /// The command that starts the other server
     #[arg(long, value_name = "COMMAND")]
     pub start: Option<String>,
     /// Only show what would be done
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-    /// Ask nothing
+    /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
-    /// Even if the ensemble loses its quorum meanwhile
+    /// Continue even if the ensemble loses its quorum meanwhile
     #[arg(long)]
     pub force: bool,
 }
@@ -31,7 +31,7 @@ pub struct Common {
 /// From Apache's server to ours.
 #[derive(Clone, Debug, clap::Args)]
 pub struct From {
-    /// The settings of Apache's server: its zoo.cfg, or the folder with it and `environment`
+    /// The zoo.cfg of Apache's server, or the directory that contains it
     #[arg(long, value_name = "PATH", default_value = "/etc/zookeeper/conf")]
     pub conf: PathBuf,
     #[command(flatten)]

@@ -1,8 +1,8 @@
-//! Files that the settings name: key stores, their passwords, the JAAS file and its keytab; and whether
-//! the user that zk-agent runs as can read them.
+//! Checks that zk-agent's user can read the files that the settings name: key stores, their
+//! passwords, the JAAS file and its keytab.
 //!
-//! The kernel decides: a process of that user tries each file, so that groups, access lists and the
-//! folders above count as they will later. Changes nothing.
+//! A process of that user tests each file, so that groups, ACLs and parent directories apply as
+//! they will for the server.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -27,7 +27,7 @@ const HIDDEN: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 /// The property of Java that names the JAAS file.
 const JAAS: &str = "java.security.auth.login.config";
 
-/// A larger JAAS file is something else.
+/// At most this much of a JAAS file is read.
 const JAAS_BYTES_MAX: u64 = 4 << 20;
 
 /// Whether the value of a key or property is the path of a file that the server reads.
@@ -36,7 +36,7 @@ fn names_a_file(key: &str) -> bool {
     key == JAAS || key.starts_with("ssl.") && of_tls.iter().any(|end| key.ends_with(end))
 }
 
-/// The key that a property of the Java machine stands for.
+/// The zoo.cfg key for a Java property.
 fn key_of(name: &str) -> &str {
     let name = name.strip_prefix("-D").unwrap_or(name);
     name.strip_prefix("zookeeper.").unwrap_or(name)
@@ -52,8 +52,7 @@ fn path_of(key: &str, value: &str) -> PathBuf {
     PathBuf::from(path.strip_prefix("//").unwrap_or(path))
 }
 
-/// Makes relative paths whole: Apache's server takes them from the folder that it was started in, and ours
-/// is started in another one.
+/// Makes relative paths absolute: zk-agent has another working directory than Apache's server.
 pub fn complete(found: &mut Found, started_in: &Path) {
     for (name, value) in found.keys.iter_mut().chain(&mut found.properties) {
         let path = started_in.join(&*value);
@@ -68,13 +67,13 @@ pub struct Reader {
     user: User,
     /// It is started by our unit, which hides some folders.
     by_unit: bool,
-    /// The owner of the data of Apache's server, which is its user.
+    /// The user of Apache's server: the owner of its data.
     theirs: Option<u32>,
 }
 
 impl Reader {
-    /// The unit's user; where the caller starts the server by a command, the owner of its data. `None`
-    /// when that user has no name here, or this process may not try in its place.
+    /// The unit's user or, with `--start`, the owner of the data. `None` if that user has no name,
+    /// or this process may not switch to it.
     pub fn find(data: &Path, by_unit: bool, their_data: &Path) -> Option<Reader> {
         let owner = |path: &Path| std::fs::metadata(path).ok().map(|meta| meta.uid());
         let of_unit = User::from_name(USER).ok().flatten().filter(|_| by_unit);
@@ -106,7 +105,7 @@ impl Reader {
         }
     }
 
-    /// Why the server would not get at a file, and the command that changes it.
+    /// Why the server could not read a file, with the command that fixes it.
     fn trouble(&self, path: &Path) -> Result<Option<String>> {
         if !path.is_absolute() {
             let why = "it is relative, and zk-agent starts in another folder; write the whole path";
@@ -128,7 +127,7 @@ impl Reader {
         if self.may("-r", path)? {
             return Ok(None);
         }
-        // From the top; a link leads through two rows of folders.
+        // Check the parents from the top, both of the path and of its link target.
         let above = |path: &Path| -> Vec<PathBuf> {
             let folders: Vec<PathBuf> = path.ancestors().skip(1).map(Path::to_owned).collect();
             folders.into_iter().rev().collect()
@@ -142,7 +141,7 @@ impl Reader {
         Ok(Some(format!("{name} may not read it: {}", self.remedy(&real, 'r', 0o040))))
     }
 
-    /// The command that lets the user in.
+    /// The command that grants the user access.
     fn remedy(&self, path: &Path, letter: char, bit: u32) -> String {
         let (name, shown) = (&self.user.name, quoted(path));
         let group = Group::from_gid(self.user.gid).ok().flatten();
@@ -153,7 +152,8 @@ impl Reader {
             && Some(meta.uid()) != self.theirs
             && let Ok(Some(theirs)) = Group::from_gid(meta.gid().into())
         {
-            // Apache's server may get at it by this group, and needs it for the way back.
+            // Apache's server may read it through this group, which it needs after a migration
+            // back.
             return format!("usermod -aG {} {name}", theirs.name);
         }
         format!("chgrp {group} {shown} && chmod g+{letter} {shown}")
@@ -169,7 +169,7 @@ pub fn write_settings(to: &Path, text: &str, reader: Option<&Reader>) -> Result<
     let mut name = to.as_os_str().to_owned();
     name.push(".new");
     let fresh = PathBuf::from(name);
-    // One that an earlier call has left may be open to others.
+    // A leftover from an earlier run may be readable by others.
     let _ = std::fs::remove_file(&fresh);
     let write = || -> std::io::Result<()> {
         let options = File::options().write(true).create_new(true).mode(0o640).open(&fresh);
@@ -214,8 +214,7 @@ pub fn check(plan: &mut Plan, found: &Found, reader: &Reader) -> Result<()> {
     Ok(())
 }
 
-/// The keytab that the server's section of a JAAS file names. A file that is not understood is refused by
-/// `check-config`.
+/// The keytab in the server's section of a JAAS file. `check-config` reports an invalid file.
 fn keytab(path: &Path, found: &Found) -> Option<PathBuf> {
     let mut bytes = Vec::new();
     File::open(path).ok()?.take(JAAS_BYTES_MAX).read_to_end(&mut bytes).ok()?;
@@ -241,7 +240,7 @@ mod tests {
     use super::*;
     use crate::migrate::scripts::Scripts;
 
-    /// A folder that goes with the test.
+    /// A directory that is removed after the test.
     struct TestDir(PathBuf);
 
     impl TestDir {

@@ -1,8 +1,9 @@
-//! migrate: this host's server becomes a zk-agent with the settings and the data of Apache's, and back.
+//! migrate: replaces Apache's server on this host by zk-agent, and back.
 //!
-//! Looks first, changes nothing before it was confirmed, and moves aside what it replaces. Knows
-//! settings as keys and data as files to copy; what they mean it asks `zk-agent check-config`,
-//! `verify` and `export`. What fails before zk-agent serves is undone.
+//! `from-zookeeper` and `back-to-zookeeper` copy settings and data. They change nothing before
+//! confirmation, move aside what they replace, and undo their steps if the new server does not
+//! serve. `in-place` keeps zoo.cfg and the data directory. Settings and data are interpreted only
+//! by `zk-agent check-config`, `verify` and `export`.
 
 mod running;
 mod scripts;
@@ -30,15 +31,15 @@ use steps::TempDir;
 /// Takes over from an Apache server on this host, and goes back.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum MigrateCommand {
-    /// Take over settings and data of Apache's server, and serve in its place
+    /// Copy the settings and data of Apache's server, and start zk-agent in its place
     FromZookeeper(From),
-    /// Give the data back to Apache's server, with all that was written since
+    /// Export the current data for Apache's server, and start that again
     BackToZookeeper(Back),
     /// Switch one ensemble member to the other program; it keeps its zoo.cfg and data directory
     InPlace(in_place::InPlace),
 }
 
-/// Has the server judge a text, in a folder of its own where its data would be.
+/// Runs `check-config` on a text, with a temporary directory as its dataDir.
 fn judged(source: &Source, text: &str, work: &Path) -> Result<Judgement> {
     let file = work.join("zoo.cfg");
     let mut lines: Vec<String> = Vec::new();
@@ -75,7 +76,7 @@ fn planned(source: &Source, ours: &Common) -> Result<Plan> {
 fn show(ctx: &mut Context<'_>, plan: &Plan) -> Result<()> {
     let rows = plan.rows.iter().map(|row| {
         let or_null = |text: &str| if text.is_empty() { Value::Null } else { json!(text) };
-        // The table is what people show to others who are to help them.
+        // People share this table when they ask for help.
         let secret = is_secret(&row.key) && !row.value.is_empty();
         let value = if secret { json!("(not shown)") } else { or_null(&row.value) };
         vec![json!(row.key), value, json!(row.fate.name()), or_null(&row.remark)]
@@ -85,15 +86,15 @@ fn show(ctx: &mut Context<'_>, plan: &Plan) -> Result<()> {
     ctx.printer.flush()
 }
 
-/// Whether to go on: it was said in the call, or is said on the terminal.
+/// Requires `--yes` or a confirmation on the terminal.
 fn confirmed(ours: &Common, question: &str) -> Result<()> {
     if ours.yes || host::confirmed(question)? {
         return Ok(());
     }
-    Err(Failure::new(exit::UNCONFIRMED, "migrate: nothing was changed; say --yes to do it"))
+    Err(Failure::new(exit::UNCONFIRMED, "migrate: nothing was changed; add --yes to proceed"))
 }
 
-/// In an ensemble the others have to be a quorum while this one is away.
+/// In an ensemble the other members must keep a quorum while this one is down.
 fn may_stop(ctx: &Context<'_>, address: &str, ours: &Common) -> Result<()> {
     if ours.force {
         return Ok(());
@@ -102,7 +103,7 @@ fn may_stop(ctx: &Context<'_>, address: &str, ours: &Common) -> Result<()> {
     if safe {
         return Ok(());
     }
-    let what = format!("migrate: {address} may not be stopped now: {reason}; wait, or say --force");
+    let what = format!("migrate: {address} may not be stopped now: {reason}; wait, or add --force");
     Err(Failure::new(exit::NO, what))
 }
 

@@ -1,7 +1,7 @@
-//! What becomes of the settings of an Apache server: pure, but for the judge that is handed in.
+//! Plans the conversion of an Apache server's settings. Pure, except for the `judge` callback.
 //!
-//! Keys are kept as they stand. Those that name places are renamed, properties of the Java machine
-//! become keys, and what the server says of each of them is written beside it.
+//! Keys are kept unchanged, except for those that name directories. Java properties become keys.
+//! The warning of `check-config` for a key is added to its row.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,8 +11,8 @@ use zk_wire::properties::{self, is_secret};
 use super::scripts::Scripts;
 use crate::failure::{Failure, Result, exit};
 
-/// Keys without which clients or servers would be less protected than before, as far as their names
-/// go; when the server lacks what they ask for, nothing is migrated.
+/// Parts of the names of security keys. If zk-agent lacks the feature of such a key, nothing is
+/// migrated.
 const PROTECTION: &[&str] = &[
     "ssl",
     "secureClientPort",
@@ -24,15 +24,15 @@ const PROTECTION: &[&str] = &[
     "java.security.auth.login.config",
 ];
 
-/// What the server's warnings contain where it lacks something. A key that merely has no use here, or none
-/// in these settings, protected nothing.
+/// Fragments of the warnings for features that zk-agent lacks. A key that is merely unused
+/// protected nothing.
 const LACKS: &[&str] = &["no effect yet", "later", "not known", "no such key", "unknown"];
 
 /// Properties without the prefix `zookeeper.` that Apache's server reads.
 const UNPREFIXED: &[&str] =
     &["jute.maxbuffer", "readonlymode.enabled", "java.security.auth.login.config"];
 
-/// How properties begin that Apache's start script sets for the logs of Java.
+/// Prefixes of the logging properties that Apache's start script sets.
 const LOGS: &[&str] = &["log.", "root.logger", "console.", "tracelog.", "jmx.", "logback."];
 
 /// What becomes of a key.
@@ -40,7 +40,7 @@ const LOGS: &[&str] = &["log.", "root.logger", "console.", "tracelog.", "jmx.", 
 pub enum Fate {
     /// It stays.
     Kept,
-    /// It stays with another value, or comes from elsewhere.
+    /// It gets another value, or was a Java property.
     Renamed,
     /// It has no effect.
     Ignored,
@@ -51,7 +51,7 @@ pub enum Fate {
 }
 
 impl Fate {
-    /// As it is shown.
+    /// The name in the table.
     pub fn name(self) -> &'static str {
         match self {
             Fate::Kept => "kept",
@@ -72,28 +72,28 @@ pub struct Row {
     pub value: String,
     /// What becomes of it.
     pub fate: Fate,
-    /// Its new value, or why.
+    /// The new value, or the reason.
     pub remark: String,
 }
 
 /// The settings of an Apache server as they were found.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
-    /// The keys of zoo.cfg in order, the last of equal ones.
+    /// The keys of zoo.cfg in order; of duplicates the last one.
     pub keys: Vec<(String, String)>,
-    /// `-Dname=value` from the scripts, the last of equal ones.
+    /// The `-Dname=value` options; of duplicates the last one.
     pub properties: Vec<(String, String)>,
-    /// Other options of the Java machine.
+    /// Other JVM options.
     pub options: Vec<String>,
-    /// Where they come from.
+    /// The scripts that set the options.
     pub scripts: Scripts,
     /// The members of the dynamic file, if there is one.
     pub dynamic: Option<String>,
 }
 
 impl Found {
-    /// Reads the text of zoo.cfg. The options of Java are those of the server that runs, or else what
-    /// the `scripts` give to it.
+    /// Parses zoo.cfg. The Java options are those of the running server, or else those of the
+    /// `scripts`.
     pub fn parse(config: &str, scripts: Scripts, running: Option<&[String]>) -> Result<Found> {
         let entries = properties::parse(config)
             .map_err(|error| Failure::new(exit::FAILED, format!("zoo.cfg: {error}")))?;
@@ -122,7 +122,7 @@ impl Found {
         found.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
     }
 
-    /// Whether it is a member of an ensemble, which needs a number of its own.
+    /// Whether the server is a member of an ensemble, and so needs a myid.
     pub fn is_member(&self) -> bool {
         let lines = self.keys.iter().filter(|(key, _)| key.starts_with("server.")).count();
         let dynamic = self.dynamic.as_deref().unwrap_or("").lines();
@@ -156,11 +156,11 @@ impl Found {
     }
 }
 
-/// What the server's `check-config` says of a text: refused with a line, or warnings by key.
+/// The result of `check-config`.
 pub enum Judgement {
-    /// The number of the line it refuses, 0 for all of it, and its words.
+    /// The refused line (0 for the whole file), and the message.
     Refused(usize, String),
-    /// Taken; key and words of each warning.
+    /// Accepted, with key and text of each warning.
     Taken(Vec<(String, String)>),
 }
 
@@ -189,7 +189,7 @@ fn escaped(value: &str) -> String {
     value.replace('\\', "\\\\")
 }
 
-/// Where things go on our side.
+/// The paths that zk-agent will use.
 pub struct Destination {
     /// The data directory.
     pub data: PathBuf,
@@ -197,7 +197,7 @@ pub struct Destination {
     pub dynamic: Option<PathBuf>,
 }
 
-/// Makes a plan; `judge` is asked until it takes the rest, once for each line that it refuses.
+/// Makes a plan. Each line that `judge` refuses is removed, until it accepts the rest.
 pub fn plan(
     found: &Found,
     places: &Destination,
@@ -217,7 +217,8 @@ pub fn plan(
                     (Fate::Renamed, Some(path.clone()), path)
                 }
                 None => {
-                    // Without the members it would come up alone, and take writes beside the others.
+                    // Without the member list the server would start standalone and accept its own
+                    // writes.
                     let why = "no such file, neither beside zoo.cfg nor in the folder above; write \
                                its whole path into zoo.cfg";
                     (Fate::Unsupported, None, why.to_owned())
@@ -263,11 +264,11 @@ pub fn plan(
         }
         row.remark.clone_from(text);
     }
-    // What has no effect stays in the file, for the way back of whoever reads it.
+    // Keys without effect stay in the file, for a migration back by hand.
     Ok(Plan { lines: lines.into_iter().map(|(line, _)| line).collect(), rows })
 }
 
-/// What becomes of a key that has no effect by the words of the server's warning; `None` for one that has.
+/// The fate of a key whose warning means "no effect"; `None` for other warnings.
 fn without_effect(key: &str, warning: &str) -> Option<Fate> {
     let no_effect = ["no effect", "later", "is none of", "not known", "unknown"];
     if !no_effect.iter().any(|words| warning.contains(words)) {
@@ -278,7 +279,7 @@ fn without_effect(key: &str, warning: &str) -> Option<Fate> {
     Some(if protects && lacks { Fate::Unsupported } else { Fate::Ignored })
 }
 
-/// Properties of the Java machine as keys; what the file sets wins, as in Apache's server.
+/// Turns Java properties into keys. zoo.cfg takes precedence, as in Apache's server.
 fn add_properties(found: &Found, rows: &mut Vec<Row>, lines: &mut Vec<(String, usize)>) {
     for (name, value) in &found.properties {
         let key = name.strip_prefix("zookeeper.").unwrap_or(name);
@@ -309,7 +310,7 @@ fn add_properties(found: &Found, rows: &mut Vec<Row>, lines: &mut Vec<(String, u
             true => shown.split('=').next().unwrap_or_default().to_owned(),
             false => shown,
         };
-        // What is no option by itself may hold any, and -D any property.
+        // An unresolved word may expand to any option, and an unresolved -D to any property.
         let may_set = !option.starts_with('-') || option.starts_with("-D");
         let (fate, remark) = match found.scripts.doubt(option).filter(|_| may_set) {
             Some(doubt) => (Fate::Unsupported, doubt.to_string()),
@@ -319,8 +320,8 @@ fn add_properties(found: &Found, rows: &mut Vec<Row>, lines: &mut Vec<(String, u
     }
 }
 
-/// Reads what `zk-agent check-config FILE` printed: `FILE:LINE: key..` on standard error when it
-/// refuses, `# warning: FILE:LINE: key: text` among what it prints when it takes the settings.
+/// Parses the output of `zk-agent check-config FILE`: a refusal is `FILE:LINE: key..` on standard
+/// error, a warning is `# warning: FILE:LINE: key: text` on standard output.
 pub fn judgement(file: &Path, code: i32, out: &str, error: &str) -> Judgement {
     let place = format!("{}:", file.display());
     if code != 0 {

@@ -1,11 +1,11 @@
-//! Apache's server as it runs now: its options of Java and its directory.
+//! The running Apache server: its Java options and its working directory.
 //!
 //! Options come from more places than the files beside `zoo.cfg`: units, their drop-ins, containers.
 //! The command line of the process has them all, as they were at its start.
 
 use std::path::{Path, PathBuf};
 
-/// How the names of the classes begin that serve; the settings follow as an argument.
+/// The prefix of the server's main classes; the next argument is the path of zoo.cfg.
 const SERVER: &str = "org.apache.zookeeper.server.";
 
 /// A process of Apache's server.
@@ -13,9 +13,9 @@ const SERVER: &str = "org.apache.zookeeper.server.";
 pub struct Running {
     /// Its id.
     pub pid: u32,
-    /// The directory that it takes relative paths from; `None` when this user may not see it.
+    /// The working directory; `None` if this user may not see it.
     pub folder: Option<PathBuf>,
-    /// Its options of the Java machine.
+    /// The JVM options.
     pub options: Vec<String>,
 }
 
@@ -43,7 +43,7 @@ impl Running {
         let processes = std::fs::read_dir("/proc").ok()?.flatten();
         processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).find_map(
             |pid: u32| {
-                // A process may end while it is looked at.
+                // The process may have exited meanwhile.
                 let line = std::fs::read(format!("/proc/{pid}/cmdline")).ok()?;
                 let (options, given) = parse(&String::from_utf8_lossy(&line))?;
                 let folder = std::fs::read_link(format!("/proc/{pid}/cwd")).ok();

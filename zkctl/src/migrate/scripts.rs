@@ -1,18 +1,16 @@
-//! What the scripts beside Apache's `zoo.cfg` give to the Java machine.
+//! Reads the JVM options from the scripts beside Apache's `zoo.cfg`.
 //!
-//! Apache's `bin/zkEnv.sh` runs `zookeeper-env.sh` and `java.env` before each start, Debian's wrapper
-//! runs `environment`. They are read here and never run: assignments, with quotes that go on over
-//! several lines and variables that name each other. What only a run would show (a condition, the
-//! output of a program, a variable from elsewhere) becomes a [`Doubt`] in the value, so that nothing
-//! is lost in silence.
+//! Apache's `bin/zkEnv.sh` runs `zookeeper-env.sh` and `java.env` before each start; Debian's
+//! wrapper runs `environment`. They are parsed here, never run: assignments, multi-line quotes and
+//! references to variables. A part that only a run could resolve (a condition, a program's output,
+//! an unknown variable) becomes a [`Doubt`] in the value, so that no option is silently lost.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// Variables with options of the Java machine, those that win last. `zkServer.sh` puts
-/// SERVER_JVMFLAGS before JVMFLAGS; the others are read by the Java machine itself and by Debian's
-/// wrapper.
+/// The variables with JVM options; later ones take precedence. `zkServer.sh` puts SERVER_JVMFLAGS
+/// before JVMFLAGS; the others are read by the JVM itself and by Debian's wrapper.
 const OPTIONS: &[&str] = &[
     "JAVA_TOOL_OPTIONS",
     "JDK_JAVA_OPTIONS",
@@ -22,7 +20,7 @@ const OPTIONS: &[&str] = &[
     "_JAVA_OPTIONS",
 ];
 
-/// Stands around the number of a doubt in a value. No file of settings holds these characters.
+/// Delimiters around the index of a doubt in a value. No script contains these characters.
 const DOUBT: (char, char) = ('\u{1}', '\u{2}');
 
 /// A part of a value that cannot be read from the file.
@@ -75,7 +73,7 @@ impl Lexer<'_> {
         std::iter::from_fn(|| self.next().filter(|c| *c != end)).collect()
     }
 
-    /// What stands between brackets, the first of which is read already.
+    /// Reads up to the matching bracket; the opening one is already consumed.
     fn between(&mut self, open: char, close: char) -> String {
         let mut depth = 1;
         let mut text = String::new();
@@ -105,13 +103,13 @@ fn assignment(word: &str) -> Option<(&str, bool, &str)> {
 }
 
 impl Scripts {
-    /// No script was read yet; `folder` is where the settings are, which scripts call ZOOCFGDIR.
+    /// Starts without any script. `folder` is the settings' directory, ZOOCFGDIR in the scripts.
     pub fn new(folder: &str) -> Scripts {
         let variables = BTreeMap::from([("ZOOCFGDIR".to_owned(), folder.to_owned())]);
         Scripts { variables, doubts: Vec::new() }
     }
 
-    /// Reads a script, which goes on with the variables of those before it.
+    /// Reads a script, which sees the variables of the earlier ones.
     pub fn read(&mut self, file: &str, text: &str) {
         let mut lexer = Lexer { file, line: 1, left: text.chars().peekable() };
         let (mut depth, mut end) = (0, End::Next);
@@ -124,13 +122,13 @@ impl Scripts {
         }
     }
 
-    /// The options of the Java machine, one by one; of equal ones the last wins.
+    /// The JVM options in order; of duplicates the last one takes effect.
     pub fn options(&self) -> Vec<String> {
         let texts = OPTIONS.iter().filter_map(|name| self.variables.get(*name));
         texts.flat_map(|text| text.split_whitespace()).map(str::to_owned).collect()
     }
 
-    /// What cannot be read of a value, if there is such a part.
+    /// The first unresolved part of a value, if any.
     pub fn doubt(&self, text: &str) -> Option<&Doubt> {
         let (_, rest) = text.split_once(DOUBT.0)?;
         self.doubts.get(rest.split(DOUBT.1).next()?.parse::<usize>().ok()?)
@@ -204,7 +202,7 @@ impl Scripts {
         text
     }
 
-    /// What a variable or the output of a program is replaced by; `sign` is read already.
+    /// Expands a variable or a command substitution; `sign` is already consumed.
     fn expanded(&mut self, sign: char, lexer: &mut Lexer<'_>) -> String {
         const PROGRAM: &str = "a program is run for it at each start; write its output there";
         const ELSEWHERE: &str = "it is not set in these files; write its value there";
@@ -238,14 +236,14 @@ impl Scripts {
             (Some(value), _) if !value.is_empty() => value.clone(),
             (_, Some(usual)) if !usual.contains(['$', '`']) => usual,
             (Some(_), None) => String::new(),
-            // `JVMFLAGS="$JVMFLAGS ..."` is how options are added, also to none.
+            // `JVMFLAGS="$JVMFLAGS ..."` is common even when the variable is unset.
             (None, None) if OPTIONS.contains(&name.as_str()) => String::new(),
             (None, None) if name.is_empty() => sign.to_string(),
             _ => self.doubtful(&place, format!("${name}"), ELSEWHERE),
         }
     }
 
-    /// Does what a command does to variables. `depth` counts the conditions and loops that are open.
+    /// Applies a command's assignments. `depth` counts the open conditions and loops.
     fn carry_out(&mut self, place: &str, words: &[String], condition: bool, depth: &mut usize) {
         const CONDITION: &str = "it is set on a condition or in a loop; set it without one";
         const OTHER_FILE: &str = "it may set options; write them into this file instead";
@@ -276,7 +274,7 @@ impl Scripts {
         }
         let words: Vec<Option<_>> = words.map(assignment).collect();
         if !exports && words.contains(&None) {
-            // A program: what stands before its name is set for it alone.
+            // Assignments before a program's name apply only to that program.
             return;
         }
         for assigned in words.into_iter().flatten() {

@@ -15,11 +15,11 @@ use crate::host::{self, of_file};
 /// What Debian's init script reads besides the folder of settings.
 const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
 
-/// The scripts beside zoo.cfg that set options of the Java machine, in the order in which they run:
-/// that of Debian's package, then those of Apache's bin/zkEnv.sh.
+/// The scripts beside zoo.cfg that set JVM options, in the order in which they run: Debian's, then
+/// those of Apache's bin/zkEnv.sh.
 pub const SCRIPTS: [&str; 3] = ["environment", "zookeeper-env.sh", "java.env"];
 
-/// How long one answer may take.
+/// Time limit for one answer.
 pub const ANSWER: Duration = Duration::from_secs(3);
 
 /// Apache's server as it was found.
@@ -30,13 +30,13 @@ pub struct Source {
     pub id: Option<i64>,
     dynamic: Option<PathBuf>,
     pub address: String,
-    /// Every port for clients takes TLS alone, and is asked with the TLS of this call.
+    /// All client ports require TLS, so `srvr` is sent with zkctl's TLS options.
     tls_alone: bool,
     /// The process, when it runs.
     pid: Option<u32>,
 }
 
-/// What the scripts of a folder of settings give to the Java machine.
+/// Reads the scripts in a settings directory.
 fn scripts_of(folder: &Path) -> Result<Scripts> {
     let mut scripts = Scripts::new(&folder.display().to_string());
     let mut files: Vec<PathBuf> = SCRIPTS.iter().map(|name| folder.join(name)).collect();
@@ -57,7 +57,7 @@ fn scripts_of(folder: &Path) -> Result<Scripts> {
     Ok(scripts)
 }
 
-/// What a server tells of itself.
+/// The fields of `srvr` that a migration uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Srvr {
     pub mode: String,
@@ -92,7 +92,7 @@ impl Source {
             files::complete(&mut found, started_in);
         }
         let Some(data) = found.value("dataDir").map(PathBuf::from) else {
-            let what = format!("{}: it has no dataDir; give the server's zoo.cfg", file.display());
+            let what = format!("{} has no dataDir; give the server's zoo.cfg", file.display());
             return Err(Failure::new(exit::FAILED, what));
         };
         let log = found.value("dataLogDir").map_or_else(|| data.clone(), PathBuf::from);
@@ -110,14 +110,15 @@ impl Source {
         if let Some(path) = &dynamic {
             found.dynamic = Some(host::read(path)?);
         }
-        // It may be a link into /etc, as in Debian's package, where the text says what to write.
+        // In Debian's package myid is a link into /etc, and contains instructions instead of a
+        // number.
         let id = std::fs::read_to_string(data.join("myid")).unwrap_or_default();
         let id = id.trim_start_matches('\u{feff}').lines().next();
         let id = id.and_then(|line| line.trim().parse().ok());
         if id.is_none() && found.is_member() {
             let file = data.join("myid");
             let what = format!(
-                "migrate: {}: holds no number; write the one of this server's line into it",
+                "migrate: {}: holds no number; write this server's id (N of server.N) into it",
                 file.display()
             );
             return Err(Failure::new(exit::NO, what));
@@ -127,48 +128,49 @@ impl Source {
         Ok(Source { found, data, log, id, dynamic, address, tls_alone, pid })
     }
 
-    /// What the server at this address tells of itself, Apache's or ours.
+    /// Asks the server at this address, Apache's or zk-agent.
     pub fn srvr(&self) -> Option<Srvr> {
         let ask = if self.tls_alone { ask } else { ask_plain };
         Srvr::parse(ask(&self.address, "srvr", ANSWER))
     }
 
-    /// Whether the next server can be asked if it serves: without an answer all would be undone.
+    /// Checks that zkctl can reach the new server: without an answer the migration would be undone.
     pub fn may_be_asked(&self, ctx: &Context<'_>) -> Result<()> {
         if !self.tls_alone || ctx.target.tls.is_some() {
             return Ok(());
         }
         let what = format!(
-            "migrate: {} takes TLS alone; give --ca, --cert and, for a certificate without this \
+            "migrate: {} accepts only TLS; give --ca, --cert and, for a certificate without this \
              address, --any-name",
             self.address
         );
         Err(Failure::usage(what))
     }
 
-    /// Warnings of what is found, for people.
+    /// Notes and warnings for the operator.
     pub fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         for path in [&self.data, &self.log] {
             if path.starts_with("/tmp") || path.starts_with("/var/tmp") {
-                let what = "a reboot or a cleaner may empty it; the data move to a safe place";
+                let what =
+                    "a reboot or a cleaner may empty it; the data will be copied to a safe place";
                 remarks.push(format!("{}: {what}", path.display()));
                 break;
             }
         }
         if let Some(pid) = self.pid {
-            remarks.push(format!("the options of Java are those of process {pid}, which runs now"));
+            remarks.push(format!("the Java options are taken from the running process {pid}"));
         }
         if let Some(path) = &self.dynamic {
             remarks.push(format!("the members come from {}", path.display()));
         }
         if !self.data.join("version-2").is_dir() {
-            remarks.push(format!("{}: no version-2: there are no data yet", self.data.display()));
+            remarks.push(format!("{}: no version-2: there is no data yet", self.data.display()));
         }
         remarks
     }
 
-    /// The names of the dynamic file on our side: its version stands at the end.
+    /// The path of zk-agent's dynamic file, which ends with its version.
     pub fn dynamic_to(&self, to: &Path) -> Option<PathBuf> {
         let name = self.dynamic.as_ref()?.file_name()?.to_string_lossy().into_owned();
         let version = name.rsplit_once('.').map_or("", |(_, version)| version);

@@ -1,4 +1,4 @@
-//! The steps of a migration, in the order in which each can be undone until the next server serves.
+//! The steps of a migration. Each can be undone until the new server serves.
 
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -17,14 +17,14 @@ use crate::host::{self, agent, must, of_file, wait_for};
 /// How long a server may take to stop, and the other one to serve.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// What is done without `--stop` and `--start`: units of Debian's package and of ours, switched off
-/// and on for the next boot too. Debian's is an init script, for which `--now` does nothing.
+/// The defaults of `--stop` and `--start`. They also disable or enable the unit for the next boot.
+/// Debian's unit is an init script, for which `--now` does nothing.
 const STOP_APACHE: &str = "systemctl stop zookeeper && systemctl disable --quiet zookeeper";
 const START_APACHE: &str = "systemctl start zookeeper && systemctl enable --quiet zookeeper";
 const STOP_OURS: &str = "systemctl disable --now --quiet zk-agent.service; systemctl stop zk-agent.socket 2> /dev/null; true";
 const START_OURS: &str = "systemctl enable --now --quiet zk-agent.service";
 
-/// A folder of our own that goes again.
+/// A private directory that is removed on drop.
 pub struct TempDir(pub PathBuf);
 
 impl TempDir {
@@ -33,7 +33,7 @@ impl TempDir {
     }
 
     fn at(path: PathBuf) -> Result<TempDir> {
-        // Nobody may have laid it there for us, and the settings in it may have passwords.
+        // Fails if another user has created it. Mode 700: it may hold passwords.
         std::fs::DirBuilder::new()
             .mode(0o700)
             .create(&path)
@@ -44,22 +44,22 @@ impl TempDir {
 
 impl Drop for TempDir {
     fn drop(&mut self) {
-        // What stays is in the folder for temporary files.
+        // A leftover does no harm.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
-/// The file beside our settings that says where they came from, for the way back.
+/// The file beside zk-agent's settings that records the path of Apache's, for the way back.
 fn origin_file(to: &Path) -> PathBuf {
     with_suffix(to, ".migrated-from")
 }
 
-/// Where the settings of Apache's server are, as the way forth wrote it down.
+/// The path of Apache's settings, as `from-zookeeper` recorded it.
 pub fn origin(to: &Path) -> Result<PathBuf> {
     let file = origin_file(to);
     if !file.exists() {
         let what =
-            format!("migrate: {} is not there: nothing was migrated to here", file.display());
+            format!("migrate: {} does not exist: this server was not migrated", file.display());
         return Err(Failure::new(exit::FAILED, what));
     }
     Ok(PathBuf::from(host::read(&file)?.trim_end()))
@@ -87,7 +87,7 @@ pub fn say(ctx: &Context<'_>, what: &str) {
     }
 }
 
-/// Moves what is there out of the way, within its folder. Nothing is removed.
+/// Renames a path, if it exists, by appending `stamp`.
 pub fn move_aside(ctx: &Context<'_>, path: &Path, stamp: &str, undo: &mut Undo) -> Result<()> {
     if !path.exists() {
         return Ok(());
@@ -110,7 +110,7 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     .map(|_| ())
 }
 
-/// Gives a tree to whom a folder belongs.
+/// Gives a tree the owner of `like`.
 fn give(tree: &Path, like: &Path) -> Result<()> {
     must(Command::new("chown").args(["-R", "-h", "--reference"]).arg(like).arg(tree)).map(|_| ())
 }
@@ -118,7 +118,7 @@ fn give(tree: &Path, like: &Path) -> Result<()> {
 pub fn wait_closed(address: &str, limit: Duration) -> Result<()> {
     match wait_for(limit, || connect(address, Duration::from_secs(1)).is_err()) {
         true => Ok(()),
-        false => Err(Failure::new(exit::TIMEOUT, format!("{address}: it does not stop"))),
+        false => Err(Failure::new(exit::TIMEOUT, format!("{address} did not stop"))),
     }
 }
 
@@ -131,12 +131,12 @@ fn wait_serving(source: &Source) -> Result<Srvr> {
     found.ok_or_else(|| {
         Failure::new(
             exit::TIMEOUT,
-            format!("{}: it does not serve within {} s", source.address, LIMIT.as_secs()),
+            format!("{} did not serve within {} s", source.address, LIMIT.as_secs()),
         )
     })
 }
 
-/// Whether what serves now is what served before. In an ensemble others go on writing.
+/// Compares the znode counts of a standalone server. In an ensemble the others keep writing.
 fn compare(before: Option<&Srvr>, after: &Srvr) -> Result<()> {
     let Some(before) = before.filter(|told| told.mode == "standalone") else { return Ok(()) };
     if before.znodes == after.znodes {
@@ -150,7 +150,7 @@ fn compare(before: Option<&Srvr>, after: &Srvr) -> Result<()> {
     Err(Failure::new(exit::FAILED, what))
 }
 
-/// What has been changed so far, newest last, as what undoes it.
+/// The actions that undo the changes so far, newest last.
 #[derive(Default)]
 pub struct Undo(Vec<Box<dyn FnOnce() -> Result<()>>>);
 
@@ -163,7 +163,7 @@ impl Undo {
         self.with(move || std::fs::rename(&from, &to).map_err(|error| of_file(&from, &error)));
     }
 
-    /// Undoes all of it; gives the failure with what became of that.
+    /// Undoes everything, and adds the result of that to the failure.
     fn because(self, failure: Failure) -> Failure {
         let undone: Result<()> = self.0.into_iter().rev().try_for_each(|step| step());
         let how = match undone {
@@ -187,7 +187,7 @@ pub fn forth(
     if let Err(failure) = prepare(ctx, source, plan, ours, conf, &mut undo) {
         return Err(undo.because(failure));
     }
-    say(ctx, "starts zk-agent");
+    say(ctx, "starting zk-agent");
     let start = ours.start.clone().unwrap_or_else(|| START_OURS.to_owned());
     let after = match shell(&start).and_then(|()| wait_serving(source)) {
         Ok(after) => after,
@@ -205,7 +205,7 @@ pub fn forth(
     Ok(())
 }
 
-/// Everything before the start: the old server down, its data and settings ours.
+/// Stops the old server, and copies its data and settings.
 fn prepare(
     ctx: &Context<'_>,
     source: &Source,
@@ -219,7 +219,7 @@ fn prepare(
         // The package may have started it, empty and on the same port.
         shell(STOP_OURS)?;
     }
-    say(ctx, &format!("stops {}", source.address));
+    say(ctx, &format!("stopping {}", source.address));
     if ours.stop.is_none() {
         undo.with(|| shell(START_APACHE));
     }
@@ -243,7 +243,7 @@ fn prepare(
     host::write(&origin_file(to), &format!("{}\n", conf.display()))
 }
 
-/// Copies snapshots and logs, and has our server judge the copy.
+/// Copies snapshots and logs, and runs `zk-agent verify` on the copy.
 fn take_data(
     ctx: &Context<'_>,
     source: &Source,
@@ -258,7 +258,7 @@ fn take_data(
         folders.push(&source.log);
     }
     for from in folders.iter().map(|folder| folder.join("version-2")).filter(|f| f.is_dir()) {
-        say(ctx, &format!("copies {}", from.display()));
+        say(ctx, &format!("copying {}", from.display()));
         copy_into(&from, &copied)?;
     }
     if let Some(id) = source.id {
@@ -267,16 +267,16 @@ fn take_data(
     }
     if copied.exists() {
         undo.rename(copied.clone(), aside);
-        // Whoever may read the directory may read what is in it.
+        // The copy gets the owner of the data directory.
         give(&copied, data)?;
         let found = must(Command::new(agent()?).arg("verify").arg(data))?;
-        // A file that a start passes over stops nothing, and is named all the same.
+        // Files that a start would skip are reported, but do not stop the migration.
         let odd = |line: &&str| !line.starts_with("good") || line.contains("passed over");
         let odd: Vec<&str> = found.lines().filter(odd).collect();
         match odd.is_empty() {
             true => say(ctx, "all files of the copy are good: checksums, txns and digests"),
             false => {
-                say(ctx, "the copy makes one history; of its files these are odd:");
+                say(ctx, "the copy is a complete history, but these files have problems:");
                 odd.iter().for_each(|line| say(ctx, line));
             }
         }
@@ -312,7 +312,7 @@ pub fn back(
     if let Err(failure) = give_back(ctx, source, args, &mut undo) {
         return Err(undo.because(failure));
     }
-    say(ctx, "starts Apache's server");
+    say(ctx, "starting Apache's server");
     let start = ours.start.clone().unwrap_or_else(|| START_APACHE.to_owned());
     let after = match shell(&start).and_then(|()| wait_serving(source)) {
         Ok(after) => after,
@@ -331,7 +331,7 @@ pub fn back(
 
 fn give_back(ctx: &Context<'_>, source: &Source, args: &Back, undo: &mut Undo) -> Result<()> {
     let ours = &args.ours;
-    say(ctx, &format!("stops zk-agent at {}", source.address));
+    say(ctx, &format!("stopping zk-agent at {}", source.address));
     if ours.stop.is_none() {
         undo.with(|| shell(START_OURS));
     }
@@ -385,7 +385,7 @@ pub fn install_export(
         give(&logs, log)?;
     }
     let owner = std::fs::metadata(data).map_err(|error| of_file(data, &error))?;
-    say(ctx, &format!("gives the data to user {}", owner.uid()));
+    say(ctx, &format!("giving the data to user {}", owner.uid()));
     give(&fresh, data)
 }
 

@@ -8,10 +8,10 @@ pub struct Init {
     /// The servers' hosts, by the names that clients and servers connect to
     #[arg(required = true)]
     pub hosts: Vec<String>,
-    /// Where the files go
+    /// The directory for the new files
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
-    /// Days for which certificates are valid; the CA is for ten years
+    /// Validity of the certificates in days; the CA is valid for ten years
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..3650))]
     pub days: u32,
 }
@@ -19,7 +19,7 @@ pub struct Init {
 /// Another client.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Client {
-    /// Its name; its id in ACLs is x509:CN=NAME
+    /// The client's name; its id in ACLs is x509:CN=NAME
     pub name: String,
     /// The folder of the CA
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
@@ -32,7 +32,7 @@ pub struct Client {
 /// New certificates for the same names.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Renew {
-    /// Only these hosts or clients; all without any
+    /// Only these hosts or clients (default: all)
     pub names: Vec<String>,
     /// The folder of the CA
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
@@ -45,7 +45,7 @@ pub struct Renew {
 /// Switches TLS on.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Enable {
-    /// The folder of tls init
+    /// The directory that tls init has created
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
     /// The port for clients with TLS
@@ -54,7 +54,7 @@ pub struct Enable {
     /// The servers' settings, on each host
     #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
     pub conf: String,
-    /// What gets a host's name and a command and runs it there; without it ssh, and this host directly
+    /// Run commands on a host by COMMAND HOST SCRIPT (default: ssh, and directly on this host)
     #[arg(long, value_name = "COMMAND")]
     pub ssh: Option<String>,
     /// Become root on the hosts by sudo, which must not ask for a password
@@ -69,7 +69,7 @@ pub struct Enable {
     /// Only print the steps
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-    /// Restart a server that stands alone without asking: its clients wait meanwhile
+    /// Restart a standalone server without asking; its clients wait meanwhile
     #[arg(short = 'y', long)]
     pub yes: bool,
 }

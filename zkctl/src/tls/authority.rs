@@ -18,19 +18,19 @@ use crate::failure::{Failure, Result, exit};
 
 const DAY: Duration = Duration::from_secs(86_400);
 const CA_DAYS: u32 = 3650;
-/// Who may read what: a server's or client's file its group too, the CA's key its owner alone.
+/// Issued files are readable by their group too, the CA's key only by its owner.
 const ISSUED_MODE: u32 = 0o640;
 const KEY_MODE: u32 = 0o600;
 const PUBLIC_MODE: u32 = 0o644;
 
-/// For whom a certificate is.
+/// The subject of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subject {
     /// Its common name, and the name of its file.
     pub name: String,
     /// Host names and addresses.
     pub hosts: Vec<String>,
-    /// Whether a server shows it, to clients and to other servers; else a client does.
+    /// Whether it is a server's certificate, for clients and peers; otherwise a client's.
     pub server: bool,
 }
 
@@ -47,7 +47,7 @@ impl Authority {
             return Err(Failure::new(
                 exit::EXISTS,
                 format!(
-                    "{} has a CA already; zkctl tls renew issues its certificates anew, --dir names another folder",
+                    "{} has a CA already; use zkctl tls renew, or another --dir",
                     dir.display()
                 ),
             ));
@@ -55,7 +55,7 @@ impl Authority {
         let mut folder = fs::DirBuilder::new();
         folder.recursive(true).mode(0o750).create(dir).map_err(|error| failed(dir, error))?;
         let key = new_key()?;
-        // Two of the same day differ: a certificate shows by the name which of them has issued it.
+        // The suffix tells apart two CAs that were created on the same day.
         let mark = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
         let name =
             format!("zk-agent CA {} {}", certificate::day(now_s()), mark.collect::<String>());
@@ -75,7 +75,7 @@ impl Authority {
         let name = facts.subject.strip_prefix("CN=").unwrap_or_default().to_owned();
         let issuer = Issuer::new(ca_params(&name), key);
         let authority = Authority { dir: dir.to_owned(), issuer };
-        // A CA that another program has made may have a name that is encoded in another way.
+        // Another program may have encoded the CA's name differently.
         let trial =
             authority.certificate(&Subject { name, hosts: Vec::new(), server: false }, 1)?;
         let trial = certificate::read(trial.0.der()).map_err(|error| failed(&path, error))?;
@@ -111,7 +111,7 @@ impl Authority {
         Ok((made, key))
     }
 
-    /// Issues a certificate, and writes it with its key. `again`: in the place of an older one.
+    /// Issues a certificate and writes it with its key. `again` allows replacing an older one.
     pub fn issue(&self, subject: &Subject, days: u32, again: bool) -> Result<PathBuf> {
         let (made, key) = self.certificate(subject, days)?;
         let path = self.dir.join(format!("{}.pem", subject.name));
@@ -120,7 +120,7 @@ impl Authority {
     }
 }
 
-/// All that the CA of a folder has issued, with the time at which each ends.
+/// The certificates that the folder's CA has issued, with their expiry times.
 pub fn issued(dir: &Path) -> Result<Vec<(Subject, i64)>> {
     let ca = read(&dir.join("ca.pem"))?;
     let mut issued = Vec::new();
@@ -169,16 +169,16 @@ fn ca_params(name: &str) -> CertificateParams {
     params
 }
 
-/// P-256: the quickest for servers.
+/// P-256 is the cheapest for servers.
 fn new_key() -> Result<KeyPair> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
         .map_err(|error| Failure::new(exit::FAILED, format!("tls: no new key: {error}")))
 }
 
-/// Writes a whole file or none. Nothing that is there is replaced unless that is wanted.
+/// Writes a file atomically. Fails if it exists, unless `replace` is set.
 fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
     if !replace && path.exists() {
-        let what = format!("{} is there already; zkctl tls renew replaces it", path.display());
+        let what = format!("{} exists already; zkctl tls renew replaces it", path.display());
         return Err(Failure::new(exit::EXISTS, what));
     }
     let beside = path.with_extension("new");

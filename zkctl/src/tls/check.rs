@@ -1,4 +1,4 @@
-//! What is wrong with a certificate, before anything depends on it.
+//! tls check: finds problems of certificates before they are used.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,7 @@ use super::probe::{self, Found, judged};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 
-/// What is looked at.
+/// The arguments of `tls check`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Check {
     /// Files with certificate and key, a server's settings as NAME.cfg, or servers as host:port
@@ -23,12 +23,12 @@ pub struct Check {
     /// A client's certificate with its key, for servers that ask for one
     #[arg(long, value_name = "FILE")]
     pub cert: Option<PathBuf>,
-    /// The password of the file
+    /// Read the password of the checked files from this file
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
 }
 
-/// Looks at each, and fails when something is wrong with one.
+/// Checks each argument, and fails if any has a problem.
 pub fn run(ctx: &mut Context<'_>, args: &Check) -> Result<()> {
     let mut rows = Vec::new();
     let mut bad = 0;
@@ -61,7 +61,7 @@ fn names(facts: &Facts) -> String {
     certificate::printable(&names.join(" "))
 }
 
-/// The results for one argument, each with what it is about.
+/// The results for one argument, each with its label.
 fn check(args: &Check, what: &str) -> Vec<(String, Found)> {
     let path = Path::new(what);
     let one = |found| vec![(what.to_owned(), found)];
@@ -95,13 +95,13 @@ fn settings(args: &Check, own: Option<&Path>) -> Result<Settings> {
     open("").or_else(|_| open(&password))
 }
 
-/// What is wrong with the certificate that a server shows to this client; `None`: nothing.
+/// The problem of the certificate that a server presents to this client, if any.
 pub fn server(ca: PathBuf, cert: PathBuf, address: &str) -> Result<Option<String>> {
     let args = Check { what: Vec::new(), ca, cert: Some(cert), password_file: None };
     check_server(&args, address).map(|(_, fault)| fault)
 }
 
-/// Connects, and sees whether the server's certificate is good for this name.
+/// Connects, and checks that the server's certificate is valid for this name.
 fn check_server(args: &Check, what: &str) -> Found {
     let Some((host, Ok(port))) = what.rsplit_once(':').map(|(host, port)| (host, port.parse()))
     else {

@@ -1,4 +1,4 @@
-//! `tls check zoo.cfg`: the stores that a server's settings name, and the way from its host to each other member.
+//! `tls check zoo.cfg`: checks the stores that the settings name, and TLS to each other member.
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ const SERVERS: &str = "ssl.quorum.";
 /// The lines of a `zoo.cfg`.
 struct Configured(Vec<Entry>);
 
-/// Checks all that the file names. Each result has the key that it is about.
+/// Checks everything that the file names. Each result is labelled with its key.
 pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
     let text = host::read_settings(path)?;
     let (file, state) = (Configured(rows::entries(&text)?), State::of(&text)?);
@@ -73,14 +73,15 @@ impl Configured {
         Ok(Settings { names: Names::Unchecked, ..settings })
     }
 
-    /// The trust store is not asked about this certificate: clients have their own.
+    /// The certificate is not checked against the trust store: clients have their own.
     fn check_for_clients(&self) -> Found {
         let settings = self.open(CLIENTS)?;
         let fault = Server::new(&settings).err().map(|refusal| refusal.to_string());
         judged(probe::leaf(&settings.chain)?, fault)
     }
 
-    /// The own certificate; and once this server takes TLS, those at the other members' ports for votes.
+    /// Checks this server's certificate and, once it accepts TLS, those at the other members'
+    /// election ports.
     fn check_members(
         &self,
         path: &Path,
@@ -116,7 +117,7 @@ impl Configured {
         Ok(found)
     }
 
-    /// The fault of a certificate that names none of these hosts, unless the settings ignore names.
+    /// The fault if a certificate names none of these hosts, unless the settings ignore names.
     fn unnamed(&self, facts: &Facts, hosts: &[&str]) -> Option<String> {
         let switch = self.value(SERVERS, "members").map_or("hostnameVerification", |_| "members");
         // Servers use the common name of a certificate that has no alternative names.

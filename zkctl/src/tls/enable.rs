@@ -1,9 +1,8 @@
-//! tls enable: an ensemble that runs goes from plain text to TLS, and its clients do not notice.
+//! tls enable: switches a running ensemble from plain text to TLS without downtime.
 //!
-//! All servers get one row of settings before any gets the next, so that each understands the others at any
-//! time. One server is restarted at a time, and only while the others keep the quorum without it. What a server
-//! has is read from its `zoo.cfg`; nothing is kept anywhere else, so the command may end at any point and be
-//! run again.
+//! All servers get one row of settings before any gets the next, so that they can always talk to
+//! each other. One server is restarted at a time, and only while the others keep the quorum. The
+//! only state is each server's `zoo.cfg`, so the command can be interrupted and run again.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -21,12 +20,12 @@ use crate::fourletter::host;
 use crate::host::confirmed;
 use crate::safe::{Status, ask_all, of_id, staying};
 
-/// How long one answer may take.
+/// Time limit for one answer.
 const ANSWER: Duration = Duration::from_secs(3);
-/// Between two looks.
+/// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// A call under way.
+/// The state of the running command.
 struct Enabling<'a, 'b> {
     ctx: &'a mut Context<'b>,
     args: &'a Enable,
@@ -46,10 +45,10 @@ pub fn run(ctx: &mut Context<'_>, args: &Enable) -> Result<()> {
     } else {
         let address = &call.members[0].address;
         let question =
-            format!("{address} stands alone: its clients wait while it restarts. Go on?");
+            format!("{address} is standalone: its clients wait while it restarts. Continue?");
         if !args.dry_run && !args.yes && !confirmed(&question)? {
             let what = format!(
-                "tls enable: {address} stands alone, and its clients wait while it restarts; --yes does it"
+                "tls enable: {address} is standalone, and its clients wait while it restarts; add --yes"
             );
             return Err(Failure::new(exit::UNCONFIRMED, what));
         }
@@ -59,8 +58,9 @@ pub fn run(ctx: &mut Context<'_>, args: &Enable) -> Result<()> {
 }
 
 impl Enabling<'_, '_> {
-    /// The order of restarts. First a server whose settings are ahead of it: it may be down, and then no other
-    /// one can be spared. The leader is the last, so that there is one election for each row.
+    /// The order of restarts. A server whose file is changed but not yet in effect comes first: it
+    /// may be down, and then no other can be spared. The leader comes last, so that each row costs
+    /// one election.
     fn order(&self) -> Result<Vec<usize>> {
         let asked: Vec<(i64, String)> = self.addresses(None);
         let said = ask_all(&asked.iter().collect::<Vec<_>>(), ANSWER);
@@ -74,7 +74,7 @@ impl Enabling<'_, '_> {
         Ok(order.into_iter().map(|(.., at)| at).collect())
     }
 
-    /// All servers by id; one of them first.
+    /// The addresses of all servers by id, except that `first` comes first.
     fn addresses(&self, first: Option<usize>) -> Vec<(i64, String)> {
         let others = (0..self.members.len()).filter(|at| Some(*at) != first);
         let all = first.into_iter().chain(others).map(|at| &self.members[at]);
@@ -102,7 +102,7 @@ impl Enabling<'_, '_> {
         self.ctx.go_on()?;
         let member = &self.members[at];
         let remote = member.conf.remote.clone();
-        // A server whose members change writes the file itself.
+        // Read it again: after a reconfig the server rewrites the file.
         let mut conf = match self.args.dry_run {
             true => member.conf.clone(),
             false => Conf::read(&remote, &self.args.conf)?,
@@ -125,7 +125,7 @@ impl Enabling<'_, '_> {
             Err(interrupted) => interrupted,
             Ok(()) => Failure {
                 what: format!(
-                    "tls enable: {}; the servers after it stay as they are: when this one is well, run the same command again",
+                    "tls enable: {}; the remaining servers are unchanged: repair this one, then run the same command again",
                     failure.what
                 ),
                 ..failure
@@ -146,7 +146,7 @@ impl Enabling<'_, '_> {
         self.tell(at, row, "serves, and has what the others have")
     }
 
-    /// Puts certificate and CA beside the settings, where these name none yet.
+    /// Copies certificate and CA beside the settings, if these name none yet.
     fn copy_files(&mut self, at: usize, conf: &Conf) -> Result<()> {
         let member = &mut self.members[at];
         let Some(file) = &member.copied else { return Ok(()) };
@@ -158,8 +158,8 @@ impl Enabling<'_, '_> {
         Ok(())
     }
 
-    /// Asks until nothing is wrong, and prints each new reason to wait. `late` is what it means that there still
-    /// is one when the time is over.
+    /// Polls until `ask` returns `None`, and prints each new reason to wait. `late` is the error
+    /// text for a timeout.
     fn wait(
         &mut self,
         at: usize,
@@ -198,7 +198,7 @@ impl Enabling<'_, '_> {
         })
     }
 
-    /// It serves, and has what the others had when they were asked.
+    /// Waits until the server serves and has caught up with the others.
     fn wait_until_back(&mut self, at: usize, row: Option<Row>) -> Result<()> {
         let id = self.members[at].id;
         let all = self.addresses(Some(at));
@@ -209,7 +209,7 @@ impl Enabling<'_, '_> {
         })
     }
 
-    /// Sees whether clients get in by TLS, and prints how.
+    /// Checks that clients can connect with TLS, and prints the command for it.
     fn finish(&mut self) -> Result<()> {
         let file = |name: &str| self.args.dir.join(name);
         let (mut open, mut faults) = (Vec::new(), Vec::new());

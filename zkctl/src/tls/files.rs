@@ -1,7 +1,8 @@
-//! What `tls enable` does on a host: small steps, each of which happens whole or not at all.
+//! The file operations of `tls enable` on a host. Each is atomic.
 //!
-//! A file is written beside its place and renamed once all its bytes have come: a connection that breaks leaves
-//! the old one. Owner and mode of `zoo.cfg` stay; the server's key belongs to the user whose the data are.
+//! A file is written under a temporary name and renamed once it is complete, so a broken connection
+//! leaves the old one. `zoo.cfg` keeps its owner and mode; the server's key belongs to the owner of
+//! the data.
 
 use std::path::Path;
 
@@ -13,13 +14,13 @@ use crate::failure::{Failure, Result, exit};
 pub struct Conf {
     /// The host.
     pub remote: Remote,
-    /// Where the file is; whole, and no link.
+    /// The absolute path, with links resolved.
     pub path: String,
     /// Its text.
     pub text: String,
 }
 
-/// Takes standard input into `$n`, and goes on only if all of it has come.
+/// A script that copies standard input to `$n`, and fails unless it has `bytes` bytes.
 fn taken(bytes: usize) -> String {
     format!(
         "cat > \"$n\" && {{ [ \"$(wc -c < \"$n\")\" -eq {bytes} ] || {{ echo the connection broke >&2; false; }}; }}"
@@ -41,18 +42,18 @@ impl Conf {
                 Ok(Conf { remote: remote.clone(), path, text })
             }
             None => {
-                let what = format!("{}: {path} is no text in UTF-8; convert it first", remote.name);
+                let what = format!("{}: {path} is not valid UTF-8; convert it first", remote.name);
                 Err(Failure::new(exit::FAILED, what))
             }
         }
     }
 
-    /// The place of a file beside the settings.
+    /// The path of a file beside the settings.
     pub fn beside(&self, name: &str) -> String {
         Path::new(&self.path).with_file_name(name).display().to_string()
     }
 
-    /// Replaces the settings, if the server takes them.
+    /// Replaces the settings, if `check-config` accepts them.
     pub fn write(&mut self, text: &str) -> Result<()> {
         let script = format!(
             "f={} && n=$f.new && rm -f \"$n\" && cp -p \"$f\" \"$n\" && {} && \
@@ -79,7 +80,7 @@ impl Conf {
         self.remote.run(&script, bytes).map(|_| ())
     }
 
-    /// Writes the CA's certificate. One of another CA stays, and is an error: other programs may use it.
+    /// Writes the CA's certificate. Fails if the file holds another CA: other programs may use it.
     pub fn write_ca(&self, path: &str, bytes: &[u8]) -> Result<()> {
         let there =
             self.remote.run(&format!("f={}; [ ! -e \"$f\" ] || cat \"$f\"", quoted(path)), b"")?;
@@ -88,7 +89,7 @@ impl Conf {
         }
         if !there.is_empty() {
             let what = format!(
-                "{}: {path} is another CA's; give its folder by --dir, or remove the file if nothing uses it",
+                "{}: {path} belongs to another CA; give its folder with --dir, or remove the file if nothing uses it",
                 self.remote.name
             );
             return Err(Failure::new(exit::EXISTS, what));

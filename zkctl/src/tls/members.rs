@@ -1,4 +1,4 @@
-//! The servers that get TLS: what has to be known of each before any of them is changed.
+//! Collects and checks all servers for `tls enable`, before any of them is changed.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -21,19 +21,19 @@ use crate::fourletter::{Answer, ask, fields, host, remedy};
 /// A server.
 #[derive(Clone, Debug)]
 pub struct Member {
-    /// Its id; 0 for a server without others.
+    /// The id; 0 for a standalone server.
     pub id: i64,
-    /// Where this call reaches it as a client.
+    /// The client address.
     pub address: String,
     /// Its settings.
     pub conf: Conf,
     /// The settings that it gets.
     pub wanted: Wanted,
-    /// The file with its certificate and key here, if it has to be copied there.
+    /// The local file with its certificate and key, if that must be copied to the host.
     pub copied: Option<PathBuf>,
 }
 
-/// All servers of the ensemble, or the one without others.
+/// All servers of the ensemble, or the standalone server.
 pub struct Members {
     /// Whether there are others.
     pub is_ensemble: bool,
@@ -41,11 +41,11 @@ pub struct Members {
     pub list: Vec<Member>,
 }
 
-/// The certificate in a folder that names all of these hosts: its name there.
+/// The name of the certificate in a folder that covers all of these hosts.
 fn certificate(dir: &Path, hosts: &[&str], all: &[String]) -> Result<String> {
     let make = format!("zkctl tls init {} --dir {}", all.join(" "), dir.display());
     if !dir.join("ca.pem").exists() {
-        let what = format!("{}: no certificates are there; make them: {make}", dir.display());
+        let what = format!("{}: no certificates; create them: {make}", dir.display());
         return Err(Failure::new(exit::FAILED, what));
     }
     let same = |a: &str, b: &str| match (a.parse::<IpAddr>(), b.parse::<IpAddr>()) {
@@ -62,7 +62,7 @@ fn certificate(dir: &Path, hosts: &[&str], all: &[String]) -> Result<String> {
         Some((subject, _)) => {
             let name = &subject.name;
             let what = format!(
-                "{}/{name}.pem has expired; issue it anew: zkctl tls renew {name} --dir {0}",
+                "{}/{name}.pem has expired; renew it: zkctl tls renew {name} --dir {0}",
                 dir.display()
             );
             Err(Failure::new(exit::FAILED, what))
@@ -78,18 +78,18 @@ fn certificate(dir: &Path, hosts: &[&str], all: &[String]) -> Result<String> {
     }
 }
 
-/// Refuses a server of Apache's: it has other files and another unit.
+/// Refuses an Apache server: it has other files and another unit.
 fn check_kind(ctx: &Context<'_>, address: &str) -> Result<()> {
     let what = match ask(address, "srvr", limit(ctx)) {
         Answer::Text(text) => match fields(&text).get("Zookeeper version") {
             Some(version) if !version.contains("zk-agent") => {
-                "it is no zk-agent; change this ensemble by hand, see docs/SECURITY.md, section 7"
+                "not a zk-agent; change this ensemble by hand, see docs/SECURITY.md, section 7"
                     .to_owned()
             }
             _ => return Ok(()),
         },
         Answer::Forbidden => remedy("srvr"),
-        // Whether the others can do without it is looked at before each restart.
+        // The quorum is checked before each restart.
         Answer::NotServing | Answer::Unreached(_) => return Ok(()),
     };
     Err(Failure::new(exit::FAILED, format!("tls enable {address}: {what}")))
@@ -132,16 +132,16 @@ fn hosts_of(ensemble: &Ensemble, id: i64) -> Vec<&str> {
     hosts.filter(|host| known.insert(*host)).collect()
 }
 
-/// Finds them all, and refuses what could not be finished.
+/// Finds all servers, and refuses a change that could not be completed.
 pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
     let named = addresses(&ctx.target.servers)?;
     let (data, _) = ctx.conn()?.get(CONFIG, false)?;
-    // Its server will be restarted.
+    // The session's server will be restarted.
     ctx.close()?;
     let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
         check_kind(ctx, &named[0])?;
         let name = match host(&named[0]) {
-            // Other machines have another name for it.
+            // Other machines cannot use "localhost".
             "localhost" => nix::unistd::gethostname().unwrap_or_default().display().to_string(),
             name => name.to_owned(),
         };
@@ -153,7 +153,7 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
     if voters < 3 {
         let what = format!(
             "tls enable: the ensemble has {voters} voters, and stops when one of them is restarted; add \
-             one by zkctl cluster join, or change it by hand, see docs/SECURITY.md, section 7"
+             one with zkctl cluster join, or change it by hand, see docs/SECURITY.md, section 7"
         );
         return Err(Failure::new(exit::NO, what));
     }

@@ -1,8 +1,8 @@
 //! tls: certificates for servers and clients, without a CA program, a daemon or the network.
 //!
-//! A folder holds a CA with its key and everything that it has issued; nothing in it is overwritten but by
-//! `renew`. The files for hosts and clients are to be copied there; the CA's key stays. `enable` alone speaks with
-//! servers: it copies the files, and switches TLS on.
+//! A folder holds a CA, its key and everything it has issued; only `renew` overwrites files in it.
+//! The files for hosts and clients are copied to them, but the CA's key is not. Only `enable`
+//! changes servers: it copies the files and switches TLS on.
 
 mod args;
 mod authority;
@@ -28,19 +28,19 @@ use authority::{Authority, Subject};
 /// Certificates for TLS.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum TlsCommand {
-    /// Make a CA, a certificate for each host and one for clients
+    /// Create a CA, a certificate for each host and one for clients
     Init(Init),
-    /// Switch TLS on in an ensemble that runs, for clients and between its servers
+    /// Switch on TLS in a running ensemble, for clients and between servers
     Enable(Enable),
     /// Issue a certificate for another client
     Client(Client),
-    /// Issue the certificates of a folder anew, with the same names
+    /// Reissue the certificates of a folder, with the same names
     Renew(Renew),
-    /// Look at certificates: of a file, of a zoo.cfg, or of a server as host:port
+    /// Check the certificates of a file, a zoo.cfg, or a server (host:port)
     Check(check::Check),
 }
 
-/// Does one of them.
+/// Runs a subcommand.
 pub fn run(ctx: &mut Context<'_>, command: &TlsCommand) -> Result<()> {
     match command {
         TlsCommand::Init(args) => init(ctx, args),
@@ -61,7 +61,9 @@ fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
         subjects.push(subject);
     }
     if subjects.iter().any(|subject| subject.name == "client") {
-        return Err(Failure::usage("tls init: client is the file of the client's certificate"));
+        return Err(Failure::usage(
+            "tls init: the name client is reserved for the client's certificate",
+        ));
     }
     subjects.push(Subject { name: "client".to_owned(), hosts: Vec::new(), server: false });
     let authority = Authority::create(&args.dir)?;
@@ -112,18 +114,18 @@ fn renew(ctx: &mut Context<'_>, args: &Renew) -> Result<()> {
     ctx.printer.rows(&["file", "ended", "ends"], rows)
 }
 
-/// A name that is a file's, too.
+/// Checks that a name can be used as a file name.
 fn plain_name(name: &str) -> Result<String> {
     let known = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     match !name.is_empty() && !name.starts_with('.') && name.chars().all(known) && name != "ca" {
         true => Ok(name.to_owned()),
         false => Err(Failure::usage(format!(
-            "tls: {name:?} is no name for a certificate; use letters, digits, dots and dashes"
+            "tls: {name:?} is not a valid certificate name; use letters, digits, dots and dashes"
         ))),
     }
 }
 
-/// The host itself, and the addresses that it has here.
+/// The host's name, and the addresses that it resolves to on this machine.
 fn hosts_of(host: &str) -> Vec<String> {
     let mut hosts = vec![host.to_owned()];
     if host.parse::<IpAddr>().is_err()

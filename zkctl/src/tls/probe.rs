@@ -1,4 +1,4 @@
-//! Gets hold of a certificate, in a store or at a port, for `tls check`.
+//! Reads a certificate from a store or from a port, for `tls check`.
 
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
@@ -16,9 +16,9 @@ use crate::fourletter::connect;
 
 /// Time for a server to answer.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Time for a server that was asked nothing to refuse our certificate.
+/// How long to wait for a refusal of our certificate when no word is sent.
 const REFUSAL: Duration = Duration::from_secs(1);
-/// Days before its end from which a certificate counts as ending.
+/// A certificate that expires within this many days is reported.
 const SOON_DAYS: i64 = 14;
 const DAY_S: i64 = 86_400;
 
@@ -28,7 +28,7 @@ pub type Found = Result<(Facts, Option<String>)>;
 /// A file with its password.
 pub type Store<'a> = (&'a Path, String);
 
-/// What `parse` makes of a file.
+/// Reads a file and parses it.
 pub fn read<T, E: Display>(
     path: &Path,
     parse: impl FnOnce(&[u8]) -> std::result::Result<T, E>,
@@ -64,7 +64,7 @@ pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<Facts> {
     certificate::read(first.as_ref()).map_err(|error| Failure::new(exit::FAILED, error.to_string()))
 }
 
-/// A certificate with this fault, or else with what its dates mean today.
+/// Pairs a certificate with `fault`, or else with a warning about its expiry.
 pub fn judged(facts: Facts, fault: Option<String>) -> Found {
     let ending = match (facts.not_after - now_s()).div_euclid(DAY_S) {
         ..0 => Some("it has expired".to_owned()),

@@ -1,7 +1,7 @@
-//! A host on which a server runs, and commands on it: by `ssh`, by what the caller has in its place, or here.
+//! Runs commands on a server's host: by `ssh`, by the command of `--ssh`, or locally.
 //!
-//! A command is a script for `sh`, with its input. Nothing is installed there and nothing stays running.
-//! Scripts hold no backslash: shells of login read quotes in different ways where there is one.
+//! A command is a script for `sh`, with its input. Nothing is installed or left running on the
+//! host. Scripts contain no backslash, because login shells treat it differently inside quotes.
 
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
@@ -11,9 +11,10 @@ use crate::host;
 
 /// Longest answer of a script, in bytes: a file with settings.
 const ANSWER_BYTES_MAX: u64 = 4 << 20;
-/// What is kept of its errors, in bytes.
+/// Bytes of standard error that are kept.
 const ERROR_BYTES_MAX: u64 = 4 << 10;
-/// The line that each script prints first. What stands before it is from the login shell, such as a greeting.
+/// The first line that each script prints. Earlier output, such as a greeting, is from the login
+/// shell.
 const BEGIN: &str = "zkctl-script-begins";
 
 /// A host.
@@ -21,7 +22,7 @@ const BEGIN: &str = "zkctl-script-begins";
 pub struct Remote {
     /// Its name or address, as the configuration of the ensemble has it.
     pub name: String,
-    /// What gets its name and a command; `None`: it is this host.
+    /// The command that is called with the name and a script; `None` for this host.
     transport: Option<String>,
     sudo: bool,
 }
@@ -38,7 +39,7 @@ impl Remote {
         // A host's name from the ensemble's configuration must not be taken by ssh for an option.
         if name.is_empty() || name.starts_with('-') || !name.chars().all(known) {
             let what =
-                format!("tls enable: {name:?} is no name of a host; correct its server line");
+                format!("tls enable: {name:?} is not a valid host name; correct its server line");
             return Err(Failure::new(exit::FAILED, what));
         }
         let is_here = name == "localhost" || host::is_here(name);
@@ -61,7 +62,7 @@ impl Remote {
         command
     }
 
-    /// Runs a script to its end; what it has printed.
+    /// Runs a script and returns its standard output.
     pub fn run(&self, script: &str, input: &[u8]) -> Result<String> {
         let failed = |why: &str| Failure::new(exit::FAILED, format!("{}: {why}", self.name));
         let mut command = self.command(&format!("echo {BEGIN}; {script}"));
@@ -88,10 +89,10 @@ impl Remote {
     }
 }
 
-/// The beginning of what comes; the rest is read and forgotten, so that nobody waits.
+/// Returns the first `bytes_max` bytes. The rest is discarded, so that the writer does not block.
 fn first(mut from: impl Read, bytes_max: u64) -> String {
     let mut bytes = Vec::new();
-    // What ends early shows in the exit code.
+    // The exit code shows a failure.
     let _ = from.by_ref().take(bytes_max).read_to_end(&mut bytes);
     let _ = std::io::copy(&mut from, &mut std::io::sink());
     String::from_utf8_lossy(&bytes).into_owned()

@@ -1,15 +1,14 @@
-//! The settings of a server on its way from plain text to TLS, as text. Pure.
+//! Edits the text of a `zoo.cfg` step by step from plain text to TLS. Pure.
 //!
-//! Between servers there are four rows (docs/SECURITY.md, section 7), of which all servers have one before any
-//! gets the next; clients get a second port together with the second row. Everything is read from `zoo.cfg`,
-//! also whether the server has been restarted since: a comment marks the file until then. All other lines stay
-//! as they are.
+//! TLS between servers takes four rows of settings (docs/SECURITY.md, section 7). All servers get
+//! one row before any gets the next; the TLS port for clients comes with the second row. All state
+//! is in `zoo.cfg`: a comment marks a file that is not yet in effect. Other lines stay unchanged.
 
 use zk_wire::properties::{self, Entry};
 
 use crate::failure::{Failure, Result, exit};
 
-/// Stands in the file from the change until the server serves with it.
+/// Is in the file from the change until the restarted server serves.
 const MARK: &str = "# zkctl tls enable: the server has to be restarted for this file";
 
 const DIALS: &str = "sslQuorum";
@@ -21,11 +20,11 @@ const SECURE_PORT: &str = "secureClientPort";
 pub enum Row {
     /// In plain text.
     Plain = 1,
-    /// It takes TLS, too.
+    /// It also accepts TLS.
     TakesBoth = 2,
-    /// It connects by TLS and takes both.
+    /// It connects with TLS and accepts both.
     Dials = 3,
-    /// By TLS alone.
+    /// Only with TLS.
     Only = 4,
 }
 
@@ -34,25 +33,25 @@ impl Row {
     pub const STEPS: [Row; 3] = [Row::TakesBoth, Row::Dials, Row::Only];
 }
 
-/// What a server gets.
+/// The TLS settings for a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
     /// The port for clients with TLS.
     pub port: u16,
-    /// On its host the file with its certificate and key.
+    /// The path of its certificate and key, on its host.
     pub own: String,
-    /// On its host the CA's certificate.
+    /// The path of the CA's certificate, on its host.
     pub ca: String,
 }
 
-/// What a file says.
+/// The TLS state of a `zoo.cfg`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
     /// How it speaks with other servers.
     pub row: Row,
     /// Whether clients have a port that takes TLS.
     pub clients: bool,
-    /// The one for TLS alone.
+    /// The port that accepts only TLS.
     pub port: Option<String>,
     /// Where the certificate for clients is.
     pub shown: Option<String>,
@@ -100,7 +99,7 @@ impl State {
     }
 }
 
-/// The text with other lines for a key: the last one gets the value, without a value all go.
+/// Sets a key on its last line and removes its other lines; without a value removes all of them.
 fn with(text: &str, key: &str, value: Option<&str>) -> Result<String> {
     let mut found: Vec<usize> =
         entries(text)?.iter().filter(|entry| entry.key == key).map(|entry| entry.line).collect();
@@ -108,7 +107,7 @@ fn with(text: &str, key: &str, value: Option<&str>) -> Result<String> {
     let mut next = String::with_capacity(text.len() + 64);
     for (line, number) in text.split_inclusive('\n').zip(1..) {
         let goes = found.contains(&number);
-        // The rest of its value stands on the next line.
+        // The value continues on the next line.
         if (goes || kept == Some(number)) && line.trim_end().ends_with('\\') {
             return Err(not_understood(key));
         }
@@ -148,8 +147,8 @@ fn stores(text: &str, family: &str, wanted: &Wanted) -> Result<String> {
     with(&text, &names[1], Some(&wanted.ca))
 }
 
-/// The file that brings a server to a row, and its clients to a port with TLS; marked when anything changes.
-/// `None` for the row: a server without others.
+/// The text for a row, with a TLS port for clients; marked if anything changes. `row` is `None` for
+/// a standalone server.
 pub fn towards(text: &str, row: Option<Row>, wanted: &Wanted) -> Result<String> {
     let before = State::of(text)?;
     let row = row.unwrap_or(Row::Plain).max(before.row);
@@ -170,7 +169,7 @@ pub fn towards(text: &str, row: Option<Row>, wanted: &Wanted) -> Result<String> 
     if !before.marked {
         add(&mut next, MARK);
     }
-    // Lines may end in a way that only Java knows.
+    // Check the result: Java's syntax has more line endings than the edits above handle.
     let after = State::of(&next)?;
     match after.row == row && after.clients && after.marked && after.data == before.data {
         true => Ok(next),
@@ -183,13 +182,13 @@ fn not_understood(key: &str) -> Failure {
     Failure::new(exit::FAILED, what)
 }
 
-/// The file of a server that serves with it.
+/// The text without the mark.
 pub fn in_force(text: &str) -> String {
     let lines = text.split_inclusive('\n');
     lines.filter(|line| line.trim_end_matches(['\r', '\n']) != MARK).collect()
 }
 
-/// The lines that come and go, for people.
+/// The removed and added lines, for display.
 pub fn changes(before: &str, after: &str) -> Vec<String> {
     let settings = |line: &&str| !line.starts_with('#') && !line.trim().is_empty();
     let gone = before.lines().filter(|line| !after.lines().any(|other| other == *line));

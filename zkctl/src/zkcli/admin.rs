@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::quota::{LIMITS, Quota, ROOT, SUMS, quota_path};
 use crate::walk;
 
-/// Where the configuration stands.
+/// The znode with the ensemble's configuration.
 const CONFIG: &str = "/zookeeper/config";
 
 fn limit<T: std::str::FromStr + Into<i64> + Copy>(
@@ -29,7 +29,7 @@ fn limit<T: std::str::FromStr + Into<i64> + Copy>(
     }
 }
 
-/// The limits of the options; the error is what zkCli says and then does nothing.
+/// The limits in the options. The error is the message that zkCli prints instead of acting.
 fn limits(options: &Options) -> Result<Quota, Option<String>> {
     const COUNT: &str = "the num quota must be greater than zero";
     const BYTES: &str = "the bytes quota must be greater than or equal to zero";
@@ -170,7 +170,7 @@ impl Zkcli<'_> {
         Ok(())
     }
 
-    /// Quotas below or above a path exclude one of its own.
+    /// Refuses a quota if an ancestor or a descendant has one.
     fn other_quotas(&mut self, given: &str) -> Done {
         let own = quota_path(given);
         let conn = self.conn();

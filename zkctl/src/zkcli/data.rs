@@ -14,7 +14,7 @@ use crate::walk;
 /// The longest TTL, in ms: 40 bits.
 const TTL_MS_MAX: i64 = 0xff_ffff_ffff;
 
-/// Reads an ACL as zkCli does: what is wrong is told and left out.
+/// Parses an ACL as zkCli does: invalid parts are reported and skipped.
 fn parse_acl(given: &str) -> Vec<Acl> {
     let mut list = Vec::new();
     for entry in given.split(',') {
@@ -87,7 +87,7 @@ impl Zkcli<'_> {
         let mode = mode(options)?;
         let given = &options.words[1];
         match options.has("s") {
-            // The name of a sequential znode may end with what it is given.
+            // The server appends a number, so the given path may end with a slash.
             true => drop(path(&format!("{given}1"))?),
             false => drop(path(given)?),
         }

@@ -1,9 +1,9 @@
 //! `--format zkcli`: Apache's zkCli.sh 3.9, for scripts that know its output.
 //!
-//! Reads lines and options as it does, and prints the same to the byte: what it prints to standard
-//! error goes there, and watch events stand where they are printed when a command has ended. What
-//! is different: `version` names zkctl; what ends zkCli.sh with a stack trace is an error here; and
-//! the session is closed when the input ends.
+//! Parses lines and options as zkCli does, and prints the same bytes to standard output and
+//! standard error. Watch events are printed after each command. Differences: `version` names zkctl;
+//! where zkCli.sh dies with a stack trace this prints an error; the session is closed when the
+//! input ends.
 
 mod admin;
 mod data;
@@ -21,10 +21,10 @@ use crate::conn::{Conn, Event, Target};
 use crate::failure::{Failure, Result, exit};
 use options::{Options, Spec};
 
-/// How long events may be under way behind the answer of a command.
+/// How long to wait for events after the reply to a command.
 const SETTLE: Duration = Duration::from_millis(30);
 
-/// Commands with their usage and options; those without options of ours are done here.
+/// Each command with its usage line and its options.
 const COMMANDS: &[(&str, &str, Spec)] = &[
     (
         "addWatch",
@@ -88,7 +88,7 @@ pub struct Stop {
     code: u8,
 }
 
-/// What a command gives.
+/// The result of a command.
 pub type Done = std::result::Result<(), Stop>;
 
 fn stop<T>(said: impl Into<String>) -> std::result::Result<T, Stop> {
@@ -101,7 +101,7 @@ impl From<std::io::Error> for Stop {
     }
 }
 
-/// The watches that this session has left, as Java's client keeps them.
+/// The session's watches, as Java's client tracks them.
 #[derive(Default)]
 struct Watches {
     data: BTreeSet<String>,
@@ -112,7 +112,7 @@ struct Watches {
 }
 
 impl Watches {
-    /// Forgets those that an event has used up.
+    /// Removes the one-shot watches that an event has triggered.
     fn fired(&mut self, event: &Event) {
         let (of_data, of_children) = match event.kind {
             event::CREATED | event::DATA_CHANGED => (true, false),
@@ -145,7 +145,7 @@ pub struct Zkcli<'a> {
 pub struct Call {
     /// Where to connect, and its limits.
     pub target: Target,
-    /// The command; none reads lines.
+    /// The command; if empty, commands are read from standard input.
     pub words: Vec<String>,
 }
 
@@ -176,7 +176,7 @@ pub fn run(call: Call, out: &mut dyn Write) -> Result<()> {
         cli.process(&words)?;
     }
     if let Some(conn) = cli.conn.take() {
-        // The server ends it anyway.
+        // If this fails, the session expires.
         let _ = conn.close();
     }
     match cli.code {
@@ -202,14 +202,14 @@ impl Zkcli<'_> {
 
     fn close(&mut self) -> Result<()> {
         if let Some(conn) = self.conn.take() {
-            // The server ends it anyway.
+            // If this fails, the session expires.
             let _ = conn.close();
             self.tell(&text::watched("Closed", "None", None, -1))?;
         }
         Ok(())
     }
 
-    /// Events that have come.
+    /// Prints the events that have arrived.
     fn events(&mut self) -> Result<()> {
         loop {
             let Some(conn) = &self.conn else { return Ok(()) };
@@ -220,14 +220,14 @@ impl Zkcli<'_> {
         }
     }
 
-    /// A line of standard input; false when it was the last.
+    /// Runs a line of standard input. Returns false after `quit`.
     fn line(&mut self, line: &str) -> Result<bool> {
         let words = options::split(line);
         self.history.push(line.to_owned());
         self.process(&words)
     }
 
-    /// A command; false when it was quit.
+    /// Runs a command. Returns false after `quit`.
     fn process(&mut self, words: &[String]) -> Result<bool> {
         let done = match words.first().map(String::as_str) {
             Some("quit") => {
@@ -252,7 +252,7 @@ impl Zkcli<'_> {
     }
 
     fn redo(&mut self, number: &str) -> Done {
-        // The redo itself stands at the end.
+        // The last entry is this redo.
         let last = self.history.len().saturating_sub(1);
         let found = number.parse::<usize>().ok().filter(|number| *number < last);
         let Some(number) = found else { return stop("Command index out of range") };
@@ -315,7 +315,7 @@ impl Zkcli<'_> {
         };
         let usage = usage.as_str();
         match name {
-            // They take no options at all.
+            // These commands take no options.
             "close" => self.close().or_else(|failure| stop(failure.what)),
             "whoami" => self.who_am_i(),
             "history" | "printwatches" | "redo" => Ok(()),
@@ -414,13 +414,13 @@ impl Zkcli<'_> {
         options::parse(spec, &words).or_else(stop)
     }
 
-    /// The session; commands that need one are not reached without.
+    /// The session. `command` has checked that there is one.
     fn conn(&self) -> &Conn {
         self.conn.as_ref().expect("looked at before the command")
     }
 }
 
-/// What zkCli says of a failed call.
+/// zkCli's message for a failed call.
 fn said(path: &str, failure: &Failure) -> Stop {
     let code = failure.code.unwrap_or(match failure.exit {
         exit::TIMEOUT => Code::OPERATION_TIMEOUT,
@@ -429,7 +429,7 @@ fn said(path: &str, failure: &Failure) -> Stop {
     Stop { said: text::wrapped(code, path), code: 1 }
 }
 
-/// A path that Java's client takes, or what it says.
+/// Validates a path, with the messages of Java's client.
 fn path(path: &str) -> std::result::Result<&str, Stop> {
     match text::path_error(path) {
         None => Ok(path),

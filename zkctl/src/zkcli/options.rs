@@ -1,14 +1,14 @@
-//! Options as commons-cli's parser takes them, of which zkCli.sh's commands are made: anywhere in the
-//! line, one letter or more behind one dash, letters together (`-sw`), values behind a blank, at once
-//! (`-v3`) or behind `=`. The texts of its exceptions are what people see.
+//! Parses options as commons-cli does for zkCli.sh: anywhere in the line, one or more letters after
+//! one dash, combined letters (`-sw`), values after a space, attached (`-v3`) or after `=`. Errors
+//! have the texts of its exceptions.
 
 /// An option: its name, and whether it has a value.
 pub type Spec = &'static [(&'static str, bool)];
 
-/// What was read.
+/// A parsed command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
-    /// What is no option; the command's name first.
+    /// The positional arguments, starting with the command's name.
     pub words: Vec<String>,
     found: Vec<(&'static str, Option<String>)>,
 }
@@ -32,7 +32,7 @@ fn unrecognized(word: &str) -> String {
 struct Parser {
     spec: Spec,
     options: Options,
-    /// The option whose value is due.
+    /// The option that still needs its value.
     open: Option<&'static str>,
 }
 
@@ -99,7 +99,7 @@ impl Parser {
                 _ => Err(unrecognized(word)),
             };
         }
-        // Letters together; behind one that has a value stands the value.
+        // Combined letters; the rest after a letter that takes a value is that value.
         for (at, c) in text.char_indices() {
             match self.find(&c.to_string()) {
                 Some((name, has_value)) => {
@@ -132,8 +132,8 @@ pub fn parse(spec: Spec, words: &[String]) -> Result<Options, String> {
     Ok(parser.options)
 }
 
-/// Breaks a line into words as zkCli does: quotes of either kind around a whole word keep it
-/// together, and nothing else means anything.
+/// Splits a line as zkCli does: quotes of either kind around a whole word keep it together, and no
+/// other character is special.
 pub fn split(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();

@@ -1,5 +1,4 @@
-//! How Java writes things: dates, stats, hex dumps, events, exceptions, and what is wrong with a
-//! path.
+//! Java's formats for dates, stats, hex dumps, events, exceptions and path errors.
 
 use zk_wire::watch::event;
 use zk_wire::{Acl, Code, Stat};
@@ -50,7 +49,7 @@ pub fn hex_dump(bytes: &[u8]) -> String {
     out
 }
 
-/// `WatchedEvent.toString` of something that happened to a znode or to the session.
+/// `WatchedEvent.toString` of a znode event or a session event.
 pub fn watched(state: &str, kind: &str, path: Option<&str>, zxid: i64) -> String {
     let path = path.unwrap_or("null");
     format!("WatchedEvent state:{state} type:{kind} path:{path} zxid: {zxid}")
@@ -110,7 +109,7 @@ pub fn exception(code: Code, path: &str) -> String {
     }
 }
 
-/// What zkCli says of an error number.
+/// zkCli's message for an error code.
 pub fn wrapped(code: Code, path: &str) -> String {
     let said = match code {
         Code::NO_NODE => "Node does not exist: ",
@@ -139,7 +138,7 @@ pub fn wrapped(code: Code, path: &str) -> String {
     format!("{said}{path}")
 }
 
-/// What Java's client says of a path that no znode can have. Positions count UTF-16 units.
+/// The message of Java's client for an invalid path. Positions count UTF-16 units.
 pub fn path_error(path: &str) -> Option<String> {
     let units: Vec<u16> = path.encode_utf16().collect();
     let unit = |c: char| c as u16;
