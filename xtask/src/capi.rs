@@ -1,22 +1,24 @@
-//! `cargo xtask header` and `cargo xtask capi`: the C library, its header and what finds them.
+//! `cargo xtask header` and `cargo xtask capi`: the C library, its header, and its files for
+//! pkg-config and CMake.
 //!
-//! The header is made by cbindgen from `libzkclient/src/ffi`, committed, and with `--check` compared.
-//! The library is one static archive; linked so that only the names of `libzkclient/capi/symbols.txt` come out.
+//! cbindgen generates the header from `libzkclient/src/ffi`. It is committed, and `--check`
+//! compares it. The library is linked from one static archive, and exports only the names in
+//! `libzkclient/capi/symbols.txt`.
 
 use std::path::{Path, PathBuf};
 
 use crate::host;
 use crate::library::{self, Library, WorkDir};
 
-/// The number in the SONAME: it changes when a program that was linked must be linked anew.
+/// The number in the SONAME. It changes when linked programs must be relinked.
 const ABI: &str = "1";
 
-/// Makes `include/zkclient.h`, or with `--check` says whether it is stale.
+/// Writes `include/zkclient.h`, or with `--check` fails if it is stale.
 pub fn header(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), String> {
     let check = match arguments.next().as_deref() {
         None => false,
         Some("--check") => true,
-        Some(word) => return Err(format!("{word} is no option")),
+        Some(word) => return Err(format!("unknown option {word}")),
     };
     let file = root.join("include/zkclient.h");
     let made = make_header(root)?;
@@ -36,7 +38,7 @@ fn make_header(root: &Path) -> Result<String, String> {
     let config = cbindgen::Config::from_file(room.join("cbindgen.toml"))
         .map_err(|error| format!("libzkclient/cbindgen.toml: {error}"))?;
     let mut builder = cbindgen::Builder::new().with_config(config);
-    // The rooms in the order in which a reader wants them.
+    // The modules in reading order.
     for name in [
         "codes", "types", "result", "registry", "client", "call", "data", "several", "watch",
         "lock", "logs",
@@ -49,13 +51,13 @@ fn make_header(root: &Path) -> Result<String, String> {
     String::from_utf8(bytes).map_err(|error| format!("cbindgen: {error}"))
 }
 
-/// What a build of the C library leaves where.
+/// The options of a build of the C library.
 pub struct Build {
-    /// The folder that stands for the prefix.
+    /// The output folder, laid out like a prefix.
     pub out: PathBuf,
     /// Cargo's profile.
     pub profile: String,
-    /// What the files that find the library say for the prefix.
+    /// The prefix in the files for pkg-config and CMake.
     pub prefix: String,
     /// The folder of libraries below it: `lib`, or with a triplet.
     pub libdir: String,
@@ -63,9 +65,9 @@ pub struct Build {
     pub debug: bool,
 }
 
-/// Builds libzkclient for C into a folder laid out as a prefix: `include`, `lib`, `lib/pkgconfig`,
-/// `lib/cmake`. `target/capi` unless `--out` names another; `--prefix` is what the files that find
-/// it say (`/usr`), `--libdir` the folder of libraries below it.
+/// Builds libzkclient for C into `--out` (`target/capi`): `include`, `lib`, `lib/pkgconfig`,
+/// `lib/cmake`. `--prefix` is written into the files for pkg-config and CMake; `--libdir` is the
+/// library folder below it.
 pub fn run(
     arguments: impl Iterator<Item = String>,
     root: &Path,
@@ -87,7 +89,7 @@ pub fn run(
             "--profile" => build.profile.clone_from(value),
             "--prefix" => build.prefix.clone_from(value),
             "--libdir" => build.libdir.clone_from(value),
-            _ => return Err(format!("{word} is no option")),
+            _ => return Err(format!("unknown option {word}")),
         }
     }
     if build.prefix.is_empty() {
@@ -98,7 +100,7 @@ pub fn run(
     Ok(())
 }
 
-/// Builds it.
+/// Builds and links the library, and writes its files.
 pub fn make(build: &Build, root: &Path, target: &Path) -> Result<(), String> {
     let (lib, include) = (build.out.join(&build.libdir), build.out.join("include"));
     let work_dir = WorkDir::new(target, "capi")?;

@@ -1,26 +1,26 @@
-//! The packages' changelog, in Debian's format: which version they are, and of which day.
+//! The packages' changelog, in Debian's format: the source of their version and date.
 
 use std::path::Path;
 use std::process::Command;
 
 use crate::host;
 
-/// What it says.
+/// The parsed changelog.
 pub struct Changelog {
     /// Its text, in Debian's format.
     pub text: String,
     /// The version of the source.
     pub version: String,
-    /// The number of the packaging behind it.
+    /// The packaging revision.
     pub release: String,
-    /// When the newest entry was written, in seconds since 1970: the only clock in a package.
+    /// The time of the newest entry, in seconds since 1970: the only timestamp in a package.
     pub seconds: String,
     /// The same as a day, for manuals.
     pub day: String,
 }
 
 impl Changelog {
-    /// Reads it; `version` puts one more entry above, of the same time.
+    /// Reads the changelog. `version` adds an entry on top, with the same time.
     pub fn load(root: &Path, version: Option<&str>) -> Result<Changelog, String> {
         let mut text = host::read(&root.join("packaging/deb/changelog"))?;
         let odd = |what: &str| format!("packaging/deb/changelog: {what}");
@@ -43,7 +43,7 @@ impl Changelog {
         Ok(Changelog { text, version, release, seconds, day })
     }
 
-    /// The same in the format of a spec.
+    /// The changelog in the format of an rpm spec.
     pub fn of_a_spec(&self) -> Result<String, String> {
         let (mut spec, mut points, mut version) = (String::new(), String::new(), "");
         for line in self.text.lines() {

@@ -1,7 +1,6 @@
 //! `cargo xtask deb`: Debian packages, by debhelper, from what cargo has fetched.
 //!
-//! Two builds of the same source are the same bytes: nothing of the folder, the clock or the user goes
-//! into them.
+//! Builds are reproducible: the packages do not depend on the folder, the clock or the user.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,7 +9,7 @@ use crate::changelog::Changelog;
 use crate::stage::{self, Layout};
 use crate::{host, licences};
 
-/// The crates whose code stands in each package with a binary.
+/// The crate that is linked into each package with a binary.
 const HOLDS: &[(&str, &str)] = &[
     ("zk-agent", "zk-agent"),
     ("zkctl", "zkctl"),
@@ -19,8 +18,8 @@ const HOLDS: &[(&str, &str)] = &[
     ("libzkclient-compat", "zkclient-dropin"),
 ];
 
-/// Builds the packages into `target/deb` unless `--out` names another folder. `--version` gives them
-/// another version than the changelog's, which is what an upgrade is tried with.
+/// Builds the packages into `--out` (`target/deb`). `--version` overrides the changelog's version,
+/// for testing upgrades.
 pub fn run(
     arguments: impl Iterator<Item = String>,
     root: &Path,
@@ -28,7 +27,7 @@ pub fn run(
 ) -> Result<(), String> {
     let (out, version) = stage::options(arguments, target.join("deb"))?;
     let work = target.join("xtask/deb");
-    // What an earlier build has left would be packed again.
+    // Leftovers of an earlier build would be packed again.
     let _ = std::fs::remove_dir_all(&work);
     let source = work.join("zk-agent");
     let debian = source.join("debian");
@@ -68,7 +67,7 @@ fn asked(tool: &str, words: &[&str], folder: &Path) -> Result<String, String> {
 
 fn pack(source: &Path, seconds: &str) -> Result<(), String> {
     let mut pack = Command::new("dpkg-buildpackage");
-    // What it needs is checked by name: cargo need not be a package.
+    // `-d` skips the check of build dependencies: cargo need not be a package.
     pack.args(["-b", "-us", "-uc", "-d", "-nc"]).current_dir(source);
     pack.env("LC_ALL", "C.UTF-8").env("TZ", "UTC").env("SOURCE_DATE_EPOCH", seconds);
     for name in ["DEB_BUILD_OPTIONS", "DEB_BUILD_PROFILES", "DEB_BUILD_MAINT_OPTIONS", "DH_OPTIONS"]

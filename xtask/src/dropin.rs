@@ -1,8 +1,7 @@
 //! `cargo xtask dropin`: links the drop-in for Apache's C client, with threads and without.
 //!
-//! The code is one static library; a version script keeps all names in but Apache's, and the
-//! SONAMEs are Apache's. Names bind as in any shared object (no `-Bsymbolic`): programs hold copies
-//! of the data objects.
+//! The code is one static library. A version script exports only Apache's names, and the SONAMEs
+//! are Apache's. There is no `-Bsymbolic`, because programs hold copies of the data objects.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -25,7 +24,7 @@ pub fn run(
         match word.as_str() {
             "--out" => out = PathBuf::from(value),
             "--profile" => profile.clone_from(value),
-            _ => return Err(format!("{word} is no option")),
+            _ => return Err(format!("unknown option {word}")),
         }
     }
     make(&out, &profile, false, root, target)?;
@@ -65,7 +64,7 @@ pub fn make(
     Ok(())
 }
 
-/// What is written in C, as objects.
+/// Compiles the C sources.
 fn compile(root: &Path, work: &Path, name: &str, threads: bool) -> Result<Vec<PathBuf>, String> {
     let mut objects = Vec::new();
     for source in ["shim", "jute"] {
@@ -73,7 +72,7 @@ fn compile(root: &Path, work: &Path, name: &str, threads: bool) -> Result<Vec<Pa
         host::run(
             Command::new("cc")
                 .args(["-std=gnu11", "-g1", "-O2", "-fPIC", "-Wall", "-Wextra", "-Werror"])
-                // The C compiler as the Rust one: no folder of this machine in what it makes.
+                // As for Rust: keep this machine's paths out of the objects.
                 .arg("-ffile-prefix-map=.=/usr/src/zk-agent")
                 .arg(format!("-ffile-prefix-map={}=/usr/src/zk-agent", root.display()))
                 .arg(format!("-DZKD_THREADED={}", u8::from(threads)))
@@ -87,7 +86,7 @@ fn compile(root: &Path, work: &Path, name: &str, threads: bool) -> Result<Vec<Pa
     Ok(objects)
 }
 
-/// The names that a library exports; without threads those that wait are left out.
+/// The names that a library exports; the single-threaded one lacks the blocking calls.
 fn exported(symbols: &str, threads: bool) -> Vec<&str> {
     let lines = library::names(symbols).into_iter();
     lines

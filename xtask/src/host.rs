@@ -9,7 +9,7 @@ pub fn run(command: &mut Command) -> Result<(), String> {
     if status.success() { Ok(()) } else { Err(format!("{name}: {status}")) }
 }
 
-/// What a command prints.
+/// Runs a command and returns its standard output.
 pub fn output(command: &mut Command) -> Result<String, String> {
     let name = command.get_program().to_string_lossy().into_owned();
     let output = command.stderr(Stdio::inherit()).output();
@@ -20,7 +20,7 @@ pub fn output(command: &mut Command) -> Result<String, String> {
     String::from_utf8(output.stdout).map_err(|error| format!("{name}: {error}"))
 }
 
-/// A folder, with those above it.
+/// Creates a folder and its parents.
 pub fn folder(path: &Path) -> Result<(), String> {
     std::fs::create_dir_all(path).map_err(|error| format!("{}: {error}", path.display()))
 }
@@ -38,10 +38,10 @@ pub fn copy(from: &Path, to: &Path) -> Result<(), String> {
     copied.map(|_| ()).map_err(|error| format!("{} to {}: {error}", from.display(), to.display()))
 }
 
-/// A symbolic link in a folder, made anew.
+/// Creates or replaces a symbolic link.
 pub fn alias(folder: &Path, to: &str, name: &str) -> Result<(), String> {
     let link = folder.join(name);
-    // It is not there the first time.
+    // The link may not exist yet.
     let _ = std::fs::remove_file(&link);
     std::os::unix::fs::symlink(to, &link).map_err(|error| format!("{}: {error}", link.display()))
 }

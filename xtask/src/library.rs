@@ -1,8 +1,8 @@
-//! What all builds share: `cargo build` with the flags of a release, and the linking of a Rust archive
-//! into a shared and a static library that let chosen names out.
+//! Shared by all builds: `cargo build` with the release flags, and the linking of a Rust archive
+//! into shared and static libraries that export chosen names.
 //!
-//! Nothing of the machine goes into what is built: paths are mapped, so that the same source gives
-//! the same bytes in any folder. Debug builds are cargo's own, and share its cache with the tests.
+//! Paths are remapped, so that the same source gives the same bytes in any folder. Debug builds get
+//! no extra flags, and share cargo's cache with the tests.
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
@@ -11,21 +11,21 @@ use std::process::Command;
 
 use crate::host;
 
-/// Where the sources of the workspace and of its crates seem to stand, for debuggers.
+/// The source path that debuggers see.
 const SOURCES: &str = "/usr/src/zk-agent";
 
 /// The profile of everything that is packaged or measured.
 pub const DIST: &str = "dist";
 
-/// Cargo, as whoever called us has it.
+/// The cargo that runs xtask.
 pub fn cargo() -> OsString {
     std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into())
 }
 
-/// Builds crates in a profile, and says in which folder the results are.
+/// Builds crates in a profile, and returns the output folder.
 ///
-/// Crates that are named together share the features of what they import, so the same words must
-/// be used wherever the same bytes are wanted.
+/// Crates that are built together share the features of their dependencies, so identical bytes need
+/// an identical list of crates.
 pub fn build(
     root: &Path,
     target: &Path,
@@ -45,14 +45,12 @@ pub fn build(
     Ok(target.join(if profile == "dev" { "debug" } else { profile }))
 }
 
-/// The binaries as they are packaged. Named together wherever they are built, so that they are built
-/// once.
+/// Builds the packaged programs. They are always built together, so that cargo's cache is reused.
 pub fn release(root: &Path, target: &Path) -> Result<PathBuf, String> {
     build(root, target, DIST, &["zk-agent", "zkctl"])
 }
 
-/// The flags of a release, as cargo wants them in `CARGO_ENCODED_RUSTFLAGS`: those that the caller
-/// has set, then ours.
+/// The value of `CARGO_ENCODED_RUSTFLAGS` for a release: the caller's flags, then ours.
 fn flags(root: &Path, target: &Path) -> Result<String, String> {
     let separator = "\u{1f}";
     let mut flags: Vec<String> = match std::env::var("CARGO_ENCODED_RUSTFLAGS") {
@@ -62,25 +60,25 @@ fn flags(root: &Path, target: &Path) -> Result<String, String> {
             text.split_whitespace().map(str::to_owned).collect()
         }
     };
-    // A folder that stands in the flags of the linker would stand in the names of all symbols, so
-    // it is a relative one: cargo links what is ours from the root of the workspace.
+    // The path is relative, because linker flags go into the hashes of all symbol names. cargo
+    // links workspace crates from the workspace root.
     for flag in ["-Clink-arg=-Lpackaging/link", "-Clink-arg=-Wl,--build-id=sha1"] {
         flags.push(flag.to_owned());
     }
-    // Of several that fit the last one counts.
+    // The last matching prefix wins.
     flags.push(format!("--remap-path-prefix={}={SOURCES}", root.display()));
     flags.push(format!("--remap-path-prefix={}={SOURCES}/target", target.display()));
     for registry in registries()? {
         flags.push(format!("--remap-path-prefix={}={SOURCES}/crates", registry.display()));
     }
     let (sysroot, commit) = compiler()?;
-    // Where a toolchain has the sources of std, paths into them are shown; elsewhere these are.
+    // Give the sources of std the same path, whether the toolchain has them or not.
     flags.push(format!("--remap-path-prefix={sysroot}/lib/rustlib/src/rust=/rustc/{commit}"));
     flags.retain(|flag| !flag.is_empty());
     Ok(flags.join(separator))
 }
 
-/// The flags for the C that crates bring, with the same paths as above.
+/// The flags for the C code of dependencies, with the same remapping.
 fn c_flags(target: &Path) -> Result<String, String> {
     let mut flags = std::env::var("CFLAGS").unwrap_or_default();
     let _ = write!(flags, " -ffile-prefix-map={}={SOURCES}/target", target.display());
@@ -115,19 +113,19 @@ fn compiler() -> Result<(String, String), String> {
     Ok((sysroot.trim().to_owned(), commit.unwrap_or("unknown").to_owned()))
 }
 
-/// A folder for what one build takes on its way: two builds at a time must not write the same files.
-/// It goes when the build is over.
+/// A private folder for the intermediate files of one build, so that builds can run in parallel. It
+/// is removed on drop.
 pub struct WorkDir(PathBuf);
 
 impl WorkDir {
-    /// Makes it, below the target folder.
+    /// Creates it below the target folder.
     pub fn new(target: &Path, name: &str) -> Result<WorkDir, String> {
         let folder = target.join(format!("xtask/{name}-{}", std::process::id()));
         host::folder(&folder)?;
         Ok(WorkDir(folder))
     }
 
-    /// Where it is.
+    /// Its path.
     pub fn path(&self) -> &Path {
         &self.0
     }
@@ -135,33 +133,33 @@ impl WorkDir {
 
 impl Drop for WorkDir {
     fn drop(&mut self) {
-        // What is left is in nobody's way.
+        // A leftover does no harm.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
-/// A Rust archive, and what becomes of it.
+/// A library to be linked from a Rust archive.
 pub struct Library<'a> {
     /// `zkclient` for `libzkclient.so`.
     pub name: &'a str,
     /// The number in the SONAME.
     pub abi: &'a str,
-    /// What follows it in the name of the file.
+    /// The rest of the file name after the SONAME.
     pub version: &'a str,
-    /// The version that the names carry; none leaves them without.
+    /// The symbol version; `None` for unversioned symbols.
     pub node: Option<&'a str>,
-    /// The names that are let out, and no others.
+    /// The only exported names.
     pub names: &'a [&'a str],
-    /// The archive, and objects that stand beside it.
+    /// The Rust archive.
     pub archive: &'a Path,
-    /// What a C compiler made.
+    /// Additional objects, compiled from C.
     pub objects: &'a [PathBuf],
-    /// Whether debug information stays in the shared object, for somebody who splits it off.
+    /// Whether the shared object keeps its debug information, for the packaging to split off.
     pub debug: bool,
 }
 
 impl Library<'_> {
-    /// Links the shared object and its two links into `out`; what it takes on the way lies in `work`.
+    /// Links the shared object and its two links into `out`; intermediate files go to `work`.
     pub fn link_shared(&self, out: &Path, work: &Path) -> Result<(), String> {
         let soname = format!("lib{}.so.{}", self.name, self.abi);
         let file = format!("{soname}.{}", self.version);
@@ -182,8 +180,8 @@ impl Library<'_> {
         host::alias(out, &soname, &format!("lib{}.so", self.name))
     }
 
-    /// The library as one object in which only its names are global: nothing of Rust's can meet a
-    /// second copy in a program that is partly Rust.
+    /// Links the static library as one object in which only the exported names are global, so that
+    /// Rust's symbols cannot clash in a program that contains other Rust code.
     pub fn link_static(&self, out: &Path, work: &Path) -> Result<(), String> {
         let whole = work.join(format!("{}.o", self.name));
         let mut cc = Command::new("cc");
@@ -198,17 +196,17 @@ impl Library<'_> {
             Command::new("objcopy")
                 .arg(format!("--keep-global-symbols={}", list.display()))
                 .arg("--strip-debug")
-                // The compiler's bitcode, which makes other tools look for a plugin.
+                // Embedded bitcode makes other tools look for a plugin.
                 .args(["--remove-section=.llvmbc", "--remove-section=.llvmcmd"])
                 .arg(&whole),
         )?;
         let library = out.join(format!("lib{}.a", self.name));
-        // `ar` adds to what is there.
+        // `ar` would add to an existing archive.
         let _ = std::fs::remove_file(&library);
         host::run(Command::new("ar").arg("rcsD").arg(&library).arg(&whole))
     }
 
-    /// The names that stay visible, for the linker.
+    /// The linker's version script.
     fn version_script(&self) -> String {
         let node = self.node.map(|node| format!("{node} ")).unwrap_or_default();
         let mut script = format!("{node}{{\n  global:\n");

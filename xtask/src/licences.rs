@@ -1,4 +1,4 @@
-//! The licences of what is linked into our binaries, as their authors want them shown.
+//! The licence texts of the crates that are linked into our binaries.
 //!
 //! Made from what cargo has unpacked; the same lock file gives the same text.
 
@@ -9,16 +9,15 @@ use std::process::Command;
 
 use crate::{host, library};
 
-/// A crate of somebody else's, as cargo prints it.
+/// A third-party crate, as cargo prints it.
 struct Crate {
     name: String,
     version: String,
     licence: String,
 }
 
-/// What a package that holds a binary of the crate `name` has to show besides our own licence: each
-/// crate in it, and the texts of their licences once. `common` leaves out texts of Apache's licence,
-/// where they stand beside every package.
+/// The third-party notice for a binary of the crate `name`: each linked crate, and each licence
+/// text once. `common` leaves out the Apache licence, for systems that ship a common copy.
 pub fn third_parties(root: &Path, name: &str, common: bool) -> Result<String, String> {
     let crates = linked(root, name)?;
     let mut text = String::from(
@@ -58,7 +57,7 @@ fn linked(root: &Path, name: &str) -> Result<Vec<Crate>, String> {
     lines.dedup();
     let mut crates = Vec::new();
     for line in lines {
-        let odd = || format!("cargo tree says {line:?}");
+        let odd = || format!("unexpected line of cargo tree: {line:?}");
         let (package, licence) = line.split_once('|').ok_or_else(odd)?;
         let (name, version) = package.split_once(" v").ok_or_else(odd)?;
         let [name, version, licence] = [name, version, licence].map(|word| word.trim().to_owned());
@@ -79,7 +78,7 @@ fn unpacked(part: &Crate) -> Result<PathBuf, String> {
         .ok_or_else(|| format!("{name} is not unpacked; cargo fetch does it"))
 }
 
-/// The licence texts in a folder. Where there is a choice the one of MIT is enough.
+/// The licence texts in a folder. If there is a choice, MIT is enough.
 fn shown(folder: &Path, common: bool) -> Result<Vec<String>, String> {
     let entries = std::fs::read_dir(folder).map_err(|e| format!("{}: {e}", folder.display()))?;
     let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();

@@ -1,10 +1,8 @@
-//! What a developer runs: `cargo xtask bench` measures our server beside its peers, `cargo xtask sim`
-//! simulates ensembles, `cargo xtask faults` lets calls of the system fail, `cargo xtask soak` looks for
-//! what grows in a long run, `cargo xtask header` and `capi` make the C library, `cargo xtask dropin`
-//! links the drop-in for Apache's C client.
+//! Tasks for developers: releases, packages, the C libraries, benchmarks and long tests. `cargo
+//! xtask --help` lists them.
 //!
-//! The yardstick (generators, scripts, the null server) is kept beside the repository, in the folder
-//! that `ZK_BENCH` names or `../shared/bench`; this only builds what is measured and calls it.
+//! The benchmark suite (generators, scripts, the null server) is outside the repository, in
+//! `ZK_BENCH` or `../shared/bench`. `bench` only builds the server and calls the suite.
 #![forbid(unsafe_code)]
 
 mod host;
@@ -29,20 +27,20 @@ use library::release;
 const USAGE: &str = "\
 usage: cargo xtask sim COUNT [FIRST]
 
-Simulates so many ensembles under faults, from a seed on (1), on two threads; reports what came.
+Simulates COUNT ensembles under faults on two threads, starting at seed FIRST (1).
 
 usage: cargo xtask faults [CALL...]
 
-Lets each call of the system fail under a running server, for every n the n-th one; takes about an hour.
+Injects a failure into the n-th use of each system call of a running server, for every n; takes about an hour.
 
 usage: cargo xtask soak [SECONDS [ZNODES]]
 
-Loads one server with so many znodes (1000000), then an ensemble of three, for half of the time each (3600).
+Loads one server with ZNODES znodes (1000000), then an ensemble of three, each for half of SECONDS (3600).
 Fails when memory, open files, disk, the age of snapshots or latencies are higher at the end than at first.
 
 usage: cargo xtask header [--check]
 
-Makes include/zkclient.h from libzkclient/src/ffi, or says whether it is stale.
+Generates include/zkclient.h from libzkclient/src/ffi; --check fails if it is stale.
 
 usage: cargo xtask release
 
@@ -58,7 +56,7 @@ The same for rpm, into target/rpm.
 
 usage: cargo xtask capi [--out DIR] [--prefix PREFIX] [--libdir DIR] [--profile PROFILE]
 
-Builds libzkclient for C: headers, shared and static library, and what pkg-config and CMake read.
+Builds libzkclient for C: headers, shared and static library, and the files for pkg-config and CMake.
 
 usage: cargo xtask dropin [--out DIR] [--profile PROFILE]
 
@@ -70,15 +68,15 @@ Packs zk-agent and zkctl as an image for containers, target/oci/zk-agent.tar.
 
 usage: cargo xtask bench [--rounds N] [--seconds N] [--configs LIST] [--rows LIST] [--out FILE]
 
-Builds the server for release and runs the yardstick's matrix with it; prints medians as Markdown.
+Builds the server as it is packaged and runs the benchmark matrix; prints medians as Markdown.
   --rounds   rounds of all configurations, interleaved (1)
   --seconds  seconds of each row (3)
-  --configs  who is measured (\"ours-1-pin zk39-1-pin null-1-pin\")
-  --rows     what is measured, as matrix.sh takes it (\"get 1 1|get 100 10|set 100 1|...\")
-  --out      where the raw results go (target/bench/matrix.txt, begun anew)
+  --configs  servers to measure (\"ours-1-pin zk39-1-pin null-1-pin\")
+  --rows     workloads, in the syntax of matrix.sh (\"get 1 1|get 100 10|set 100 1|...\")
+  --out      file for the raw results, overwritten (target/bench/matrix.txt)
 ";
 
-/// What is measured unless it is said otherwise: the rows that the design stands on.
+/// The default rows of the benchmark.
 const ROWS: &str = "get 1 1|get 100 1|get 1 100|get 100 10|set 1 1|set 100 1|set 100 10|\
     create 100 10|mixed 100 10";
 
@@ -110,7 +108,7 @@ fn parse(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<Ben
             "--configs" => bench.configs = value,
             "--rows" => bench.rows = value,
             "--out" => bench.out = PathBuf::from(value),
-            _ => return Err(format!("{name} is no option")),
+            _ => return Err(format!("unknown option {name}")),
         }
     }
     Ok(bench)
@@ -119,7 +117,7 @@ fn parse(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<Ben
 /// The root of the workspace.
 fn root() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
-    root.expect("xtask stands in the workspace").to_owned()
+    root.expect("xtask is in the workspace").to_owned()
 }
 
 fn target(root: &Path) -> PathBuf {
@@ -131,7 +129,7 @@ fn bench(bench: &Bench, root: &Path) -> Result<(), String> {
         std::env::var_os("ZK_BENCH").map_or_else(|| root.join("../shared/bench"), PathBuf::from);
     if !yardstick.join("matrix.sh").is_file() {
         let place = yardstick.display();
-        return Err(format!("{place} holds no matrix.sh; set ZK_BENCH to the yardstick's folder"));
+        return Err(format!("{place} holds no matrix.sh; set ZK_BENCH to the benchmark folder"));
     }
     let built = release(root, &target(root))?;
     folder(bench.out.parent().ok_or("--out needs a file in a folder")?)?;
@@ -211,7 +209,7 @@ fn main() -> ExitCode {
             print!("{USAGE}");
             return ExitCode::SUCCESS;
         }
-        Some(other) => Err(format!("{other} is no task; see cargo xtask --help")),
+        Some(other) => Err(format!("unknown task {other}; see cargo xtask --help")),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

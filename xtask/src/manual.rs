@@ -1,9 +1,8 @@
-//! Manual pages: the tables of `docs/SETTINGS.md` in the language of man, and what each page is told
-//! when it is packaged.
+//! Fills in the templates of manual pages, including the tables of `docs/SETTINGS.md` as roff.
 
 use std::fmt::Write as _;
 
-/// A page with its version, its day, and the keys of the settings in their places.
+/// Replaces the placeholders for version, date and settings in a page.
 pub fn filled(page: &str, settings: &str, date: &str) -> Result<String, String> {
     let mut page = page.replace("@VERSION@", env!("CARGO_PKG_VERSION")).replace("@DATE@", date);
     if page.contains("@KEYS@") {
@@ -63,11 +62,11 @@ fn honoured(rows: &[Row<'_>]) -> String {
     text
 }
 
-/// A cell of a table as man wants it: no Markdown, and nothing that is taken for a command.
+/// Converts a table cell from Markdown to escaped roff.
 fn escaped(cell: &str) -> String {
     let mut text = String::new();
     let mut rest = cell;
-    // A link keeps its words.
+    // Keep only the text of a link.
     while let Some((before, after)) = rest.split_once('[') {
         let words = after
             .split_once("](")

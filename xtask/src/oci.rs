@@ -1,9 +1,9 @@
 //! `cargo xtask oci`: the image of a container as a tar, without a registry and without docker.
 //!
-//! The same binaries as in the packages, the C library's files that they load, and the folders they
-//! write to; nothing else, so no shell. The archive is an OCI layout with docker's `manifest.json`
-//! beside it: `docker load`, `podman load` and `skopeo copy oci-archive:` take it. The same binaries
-//! and C library give the same bytes.
+//! The image holds the packaged binaries, the C library files that they load, and the folders they
+//! write to; it has no shell. The archive is an OCI layout plus docker's `manifest.json`, for
+//! `docker load`, `podman load` and `skopeo copy oci-archive:`. The same binaries and C library
+//! give the same bytes.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -16,17 +16,17 @@ const USAGE: &str = "\
 usage: cargo xtask oci [--out FILE] [--binaries DIR] [--name NAME]
 
 Packs zk-agent and zkctl as an image for containers, target/oci/zk-agent.tar.
-  --binaries DIR  takes them from there, and builds nothing
+  --binaries DIR  use the programs in DIR instead of building them
   --name NAME     the image's name and tag (zk-agent:VERSION)
 ";
 
-/// User and group of the server, those of the official ZooKeeper image: its volumes fit.
+/// The server's uid and gid: those of the official ZooKeeper image, so that its volumes work.
 const USER: u32 = 1000;
 
 /// Largest image, in bytes.
 const IMAGE_BYTES_MAX: u64 = 16_000_000;
 
-/// What is there besides binaries and libraries.
+/// The files besides binaries and libraries.
 const FILES: &[(&str, &str)] = &[
     ("etc/passwd", "root:x:0:0::/:/sbin/nologin\nzookeeper:x:1000:1000::/data:/sbin/nologin\n"),
     ("etc/group", "root:x:0:\nzookeeper:x:1000:\n"),
@@ -36,7 +36,7 @@ const FILES: &[(&str, &str)] = &[
 /// Folders of the server's user.
 const FOLDERS: &[&str] = &["conf", "data", "datalog"];
 
-/// What docker and podman run, as both know it. The probe asks the port that `ZKCTL_SERVERS` names.
+/// The image's configuration for docker and podman. The health check uses `ZKCTL_SERVERS`.
 const CONFIG: &str = r#"{"User":"1000:1000","Env":["PATH=/usr/bin"],"WorkingDir":"/data",
 "Entrypoint":["/usr/bin/zk-agent","container"],"StopSignal":"SIGTERM",
 "ExposedPorts":{"2181/tcp":{},"2888/tcp":{},"3888/tcp":{}},
@@ -71,7 +71,7 @@ fn parse(mut words: impl Iterator<Item = String>, target: &Path) -> Result<Optio
             "--binaries" => call.binaries = Some(PathBuf::from(value)),
             "--name" if value.contains(':') => call.name = value,
             "--name" => return Err(format!("--name {value}: no tag; give NAME:TAG")),
-            _ => return Err(format!("{word} is no option\n{USAGE}")),
+            _ => return Err(format!("unknown option {word}\n{USAGE}")),
         }
     }
     Ok(Some(call))
@@ -93,7 +93,7 @@ pub fn run(
     };
     let folder = call.out.parent().ok_or("--out needs a file in a folder")?;
     let work = folder.join("oci.work");
-    // What a broken run has left.
+    // Remove the leftovers of a failed run.
     let _ = std::fs::remove_dir_all(&work);
     let image = work.join("root");
     lay_out(&image, &binaries)?;
@@ -143,7 +143,7 @@ impl Commit {
     }
 }
 
-/// The image's tree, with modes; owners come when it is packed.
+/// Creates the image's tree with its modes; tar sets the owners.
 fn lay_out(image: &Path, binaries: &Path) -> Result<(), String> {
     let bin = image.join("usr/bin");
     host::folder(&bin)?;
@@ -160,13 +160,13 @@ fn lay_out(image: &Path, binaries: &Path) -> Result<(), String> {
     for library in libraries {
         let inside = library.strip_prefix("/").map_err(|_| format!("{}", library.display()))?;
         let to = image.join(inside);
-        host::folder(to.parent().ok_or("a library stands in a folder")?)?;
+        host::folder(to.parent().ok_or("a library has a parent folder")?)?;
         host::copy(&library, &to)?;
         mode(&to, 0o755)?;
     }
     for (name, text) in FILES {
         let path = image.join(name);
-        host::folder(path.parent().ok_or("a file stands in a folder")?)?;
+        host::folder(path.parent().ok_or("a file has a parent folder")?)?;
         host::write(&path, text)?;
         mode(&path, 0o644)?;
     }
@@ -178,7 +178,7 @@ fn mode(path: &Path, mode: u32) -> Result<(), String> {
     set.map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// The files that a program is loaded with, the loader among them, where it looks for them.
+/// The shared libraries and the loader that a program needs.
 fn needed(program: &Path) -> Result<Vec<PathBuf>, String> {
     let text = host::output(Command::new("ldd").arg(program))?;
     let files = text.lines().filter_map(|line| {
@@ -192,7 +192,7 @@ fn needed(program: &Path) -> Result<Vec<PathBuf>, String> {
     }
 }
 
-/// Packs names of a folder, in order, with the same times, owners and modes anywhere.
+/// Packs entries of a folder reproducibly: sorted, with fixed times, owners and modes.
 fn tar(
     folder: &Path,
     out: &Path,
@@ -230,13 +230,13 @@ fn size(path: &Path) -> Result<u64, String> {
     found.map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// A blob's name: its sum.
+/// The SHA-256 of a file, which names its blob.
 fn sum(path: &Path) -> Result<String, String> {
     let text = host::output(Command::new("sha256sum").arg(path))?;
     text.split_whitespace().next().map(str::to_owned).ok_or_else(|| "sha256sum: no sum".to_owned())
 }
 
-/// Moves a file among the blobs; gives its sum and its bytes.
+/// Moves a file into the blobs folder, and returns its sum and size.
 fn blob(blobs: &Path, path: &Path) -> Result<(String, u64), String> {
     let (sum, bytes) = (sum(path)?, size(path)?);
     let to = blobs.join(&sum);

@@ -1,7 +1,6 @@
 //! `cargo xtask rpm`: packages of rpm, by rpmbuild, from what cargo has fetched.
 //!
-//! The same tree as Debian's packages, in the folders of Fedora and its kin. Two builds of the same
-//! source are the same bytes.
+//! The same files as in the Debian packages, in Fedora's layout. Builds are reproducible.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,7 +9,7 @@ use crate::changelog::Changelog;
 use crate::stage::{self, Layout};
 use crate::{host, licences};
 
-/// The crates whose code stands in each package.
+/// The crate that is linked into each package.
 const HOLDS: &[(&str, &str)] = &[
     ("zk-agent", "zk-agent"),
     ("zkctl", "zkctl"),
@@ -19,8 +18,8 @@ const HOLDS: &[(&str, &str)] = &[
     ("libzkclient-compat", "zkclient-dropin"),
 ];
 
-/// Builds the packages into `target/rpm` unless `--out` names another folder. `--version` gives them
-/// another version than the changelog's, which is what an upgrade is tried with.
+/// Builds the packages into `--out` (`target/rpm`). `--version` overrides the changelog's version,
+/// for testing upgrades.
 pub fn run(
     arguments: impl Iterator<Item = String>,
     root: &Path,
@@ -28,7 +27,7 @@ pub fn run(
 ) -> Result<(), String> {
     let (out, version) = stage::options(arguments, target.join("rpm"))?;
     let work = target.join("xtask/rpm");
-    // What an earlier build has left would be packed again.
+    // Leftovers of an earlier build would be packed again.
     let _ = std::fs::remove_dir_all(&work);
     let staged = work.join("staged");
     host::folder(&staged)?;
@@ -55,7 +54,7 @@ pub fn run(
     stage::collect(&work.join("packages"), "rpm", &out)
 }
 
-/// What rpm makes of a macro.
+/// Expands an rpm macro.
 fn evaluated(text: &str) -> Result<String, String> {
     let output = host::output(Command::new("rpm").args(["--eval", text]))?;
     Ok(output.trim().to_owned())

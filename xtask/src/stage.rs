@@ -1,5 +1,4 @@
-//! The tree of everything that is packaged, in the folders of a host: what `cargo xtask deb` and `rpm`
-//! have in common.
+//! Shared by `cargo xtask deb` and `rpm`: the tree of all packaged files, laid out as on a host.
 //!
 //! Binaries and shared objects keep their debug information; the packaging splits it off.
 
@@ -9,7 +8,7 @@ use std::process::Command;
 use crate::library::{self, DIST};
 use crate::{capi, dropin, host};
 
-/// Where a distribution has things.
+/// The paths and names that differ between distributions.
 pub struct Layout {
     /// Libraries, below `/usr`.
     pub libdir: String,
@@ -19,9 +18,9 @@ pub struct Layout {
     pub zsh: &'static str,
     /// The package of headers.
     pub development: &'static str,
-    /// The file of a package that says what is particular to it.
+    /// The name of a package's README.
     pub readme: &'static str,
-    /// The day that manuals carry.
+    /// The date in the manual pages.
     pub date: String,
 }
 
@@ -36,7 +35,7 @@ pub fn options(
         match word.as_str() {
             "--out" => out = PathBuf::from(value),
             "--version" => version = Some(value),
-            _ => return Err(format!("{word} is no option")),
+            _ => return Err(format!("unknown option {word}")),
         }
     }
     Ok((out, version))
@@ -54,7 +53,7 @@ pub fn run_packer(command: &mut Command, package: &str) -> Result<(), String> {
     Err(format!("{}\n{name}: {}", String::from_utf8_lossy(&text), output.status))
 }
 
-/// Builds everything and lays it into `out`, which must be empty or not there.
+/// Builds everything into `out`, which must be empty or missing.
 pub fn make(layout: &Layout, out: &Path, root: &Path, target: &Path) -> Result<(), String> {
     let bin = library::release(root, target)?;
     let c_library = capi::Build {
@@ -77,8 +76,7 @@ pub fn make(layout: &Layout, out: &Path, root: &Path, target: &Path) -> Result<(
     stage.documents()
 }
 
-/// The format of data directories that this version writes and reads, for the scripts that judge a
-/// downgrade.
+/// The version of the data directory format, which the package scripts check before a downgrade.
 pub fn format(root: &Path) -> Result<String, String> {
     let file = root.join("agent/src/disk/identity.rs");
     let text = host::read(&file)?;
@@ -94,11 +92,11 @@ struct Stage<'a> {
 }
 
 impl Stage<'_> {
-    /// A file, with its mode, into a folder of the tree.
+    /// Copies a file, with its mode, into a folder of the tree.
     fn put(&self, from: &Path, folder: &str) -> Result<(), String> {
         let folder = self.out.join(folder);
         host::folder(&folder)?;
-        let name = from.file_name().ok_or_else(|| format!("{} is no file", from.display()))?;
+        let name = from.file_name().ok_or_else(|| format!("{} is not a file", from.display()))?;
         host::copy(from, &folder.join(name))
     }
 
@@ -129,7 +127,8 @@ impl Stage<'_> {
                 "sysusers" => {
                     self.text(&host::read(&file)?, "usr/lib/sysusers.d/zk-agent.conf")?;
                 }
-                // What older systemds do not know is in no search path: the generator puts it there.
+                // Settings that older systemds do not know: the generator links them in where they
+                // work.
                 "conf" => self.put(&file, "usr/lib/zk-agent")?,
                 "generator" => {
                     let folder = self.out.join("usr/lib/systemd/system-generators");
@@ -197,8 +196,7 @@ pub fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(files)
 }
 
-/// Takes the packages of a kind out of a folder into the one that was asked for,
-/// in the place of those that lie there.
+/// Copies the packages of one kind to `out`, and removes the older ones there.
 pub fn collect(from: &Path, kind: &str, out: &Path) -> Result<(), String> {
     host::folder(out)?;
     let packages = |folder: &Path| -> Result<Vec<PathBuf>, String> {
