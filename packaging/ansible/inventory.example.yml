@@ -1,5 +1,5 @@
-# The group zk_agent is the ensemble. A member's id is its place in the list, unless it has a
-# zk_agent_id; ids must not change afterwards.
+# The group zk_agent is the ensemble. A member's id is its position in the list, unless it has a zk_agent_id. Ids must
+# not change afterwards.
 zk_agent:
   vars:
     zk_agent_debs:

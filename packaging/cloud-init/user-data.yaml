@@ -12,7 +12,7 @@ packages:
   - zk-agent
   - zkctl
 runcmd:
-  # Which of the hosts it is tells the host's name. The last one that starts makes the quorum.
+  # Each host finds its id by its name. The quorum forms when the last one has started.
   - [zkctl, cluster, init, zk1, zk2, zk3]
   - [zkctl, --timeout, "600", wait, --quorum]
 final_message: "this host is a member: zkctl cluster status"

@@ -1,12 +1,12 @@
 # Three servers in containers of one machine: docker compose up -d --wait, or podman-compose.
 #
-# The image is packed by `cargo xtask oci` and taken in by `docker load -i target/oci/zk-agent.tar`.
-# A server finds its id by its host name in ZOO_SERVERS; ZOO_MY_ID says it otherwise. The ports for
-# other servers are published nowhere. A rolling restart, one server at a time:
+# Build the image with `cargo xtask oci`, and load it with `docker load -i target/oci/zk-agent.tar`. A server finds
+# its id by its host name in ZOO_SERVERS, unless ZOO_MY_ID is set. The ports for other servers are not published. A
+# rolling restart, one server at a time:
 #   docker exec zk1 zkctl safe-to-stop --wait 60 && docker restart zk1
 x-server: &server
   image: ${ZK_IMAGE:-zk-agent:0.1.0}
-  # The image has nothing to write to but its volumes.
+  # The server writes only to its volumes.
   read_only: true
   user: "1000:1000"
   cap_drop: [ALL]

@@ -3,9 +3,9 @@
 #
 #   build.sh BINARIES UNITS OUT     folder of zk-agent and zkctl, folder of the units, zk-agent_VERSION.raw
 #
-# How it is attached: docs/DEPLOY.md. The units are those of the packages; their sandbox is the one they
-# have there, so the profile (trusted) adds none. The settings stay on the host, in /etc/zk-agent, and so do
-# the data, in /var/lib/zk-agent. Needs squashfs-tools. The same binaries give the same bytes.
+# docs/DEPLOY.md shows how to attach it. The units are those of the packages, with their own sandbox, so the profile
+# (trusted) adds none. Settings (/etc/zk-agent) and data (/var/lib/zk-agent) stay on the host. Needs squashfs-tools.
+# The same binaries give the same bytes.
 set -euo pipefail
 binaries=$1 units=$2 out=$(realpath -m "$3")
 command -v mksquashfs > /dev/null || { echo "portable: mksquashfs is not installed: apt-get install squashfs-tools" >&2; exit 1; }
@@ -27,26 +27,26 @@ for name in zk-agent zkctl; do
     chmod 755 "$root/usr/bin/$name"
 done
 ldd "$binaries/zk-agent" "$binaries/zkctl" | grep -o '/[^ ]*/lib[^ ]*\.so[^ ]*\|/lib64/[^ ]*' | sort -u | while read -r library; do
-    # Below /usr, where the links of the root lead to.
+    # Below /usr, where the links in the root point.
     place=$root/usr/${library#/}
     [ "${library#/lib64/}" = "$library" ] || { mkdir -p "$root/usr/lib64" && ln -sfn usr/lib64 "$root/lib64"; }
     mkdir -p "$(dirname "$place")"
     cp --dereference "$library" "$place"
     chmod 755 "$place"
 done
-# Names of units begin with the name of the image, or they are not taken from it. Not the template, whose
-# folders an image that is read-only would have to hold, nor its target.
+# portablectl takes only units whose names begin with the image's name. The template and its target are left out: the
+# read-only image would have to contain their folders.
 cp "$units"/zk-agent{,-quorum,-backup,-verify}.service "$units"/zk-agent.socket "$units"/zk-agent-quorum.target \
     "$units"/zk-agent-{backup,verify}.timer "$root/usr/lib/systemd/system/"
-# Drop-ins are not taken, so what is said for an image alone stands at the end of each service: it knows the
-# names that the host does, and those that only read the data see it.
+# portablectl ignores drop-ins, so the settings for the image are appended to each service: the host's /etc/hosts, and
+# read access to the data for backup and verify.
 for service in "$root"/usr/lib/systemd/system/*.service; do
     printf '\n# In a portable image.\n[Service]\nBindReadOnlyPaths=-/etc/hosts\n' >> "$service"
     case $service in
         *-backup.service | *-verify.service) printf 'BindReadOnlyPaths=/var/lib/zk-agent\n' >> "$service" ;;
     esac
 done
-# For the host, which has its own user and settings: how they are copied out stands in docs/DEPLOY.md.
+# The host needs its own user and settings; docs/DEPLOY.md shows how to copy these files out.
 mkdir -p "$root"/usr/lib/sysusers.d "$root/usr/share/zk-agent"
 cp "$units/zk-agent.sysusers" "$root/usr/lib/sysusers.d/zk-agent.conf"
 cp "$(dirname "$0")/../config/zoo.cfg" "$root/usr/share/zk-agent/"

@@ -5,7 +5,7 @@ replicas: 3
 image:
   # Packed by cargo xtask oci; push it where the cluster pulls from.
   repository: zk-agent
-  # The chart's appVersion without it.
+  # Default: the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -18,15 +18,15 @@ config:
   initLimit: 10
   syncLimit: 5
   4lw.commands.whitelist: srvr,mntr,ruok
-  # A pod's own name may come a little later than the pod.
+  # A pod's DNS name may appear a little later than the pod.
   quorumListenOnAllIPs: true
 
-# TLS. The secret has two files: a certificate with its key, and the certificates of the CA. cert-manager makes it,
-# when the Certificate has additionalOutputFormats: [{type: CombinedPEM}]. New files are taken while the servers run.
+# TLS. The secret has two files: a certificate with its key, and the CA's certificates. cert-manager creates it if the
+# Certificate has additionalOutputFormats: [{type: CombinedPEM}]. New files are loaded without a restart.
 tls:
   # The secret's name; without it there is no TLS.
   secret: ""
-  # $(POD_NAME) stands for the name of the pod, where each has a certificate of its own.
+  # Use $(POD_NAME) in the name if each pod has its own certificate.
   certificate: tls-combined.pem
   ca: ca.crt
   # For clients; 0 for none.
@@ -35,15 +35,15 @@ tls:
   clientAuth: need
   # Whether clients reach port 2181, which has no TLS. The probes and the servers themselves always do.
   plain: true
-  # Between servers: only with TLS (only), or without it ("", the default). An ensemble that runs gets it without a
-  # stop by three upgrades: accept, then dial, then only.
+  # TLS between servers: only, or "" for none. To switch a running ensemble without downtime, upgrade three times:
+  # with accept, then dial, then only.
   quorum: ""
 
 data:
   size: 8Gi
-  # The cluster's default without it.
+  # Default: the cluster's storage class.
   storageClass: ""
-# A volume of its own for the log: faster where it is another disk.
+# A separate volume for the log; faster if it is on another disk.
 log:
   enabled: false
   size: 8Gi
@@ -53,11 +53,11 @@ resources:
   requests: {cpu: 100m, memory: 128Mi}
   limits: {memory: 1Gi}
 
-# At most so many pods are taken away at a time by those who ask, as a drain does.
+# Most pods that a voluntary eviction, such as a drain, takes down at a time.
 maxUnavailable: 1
 
-# Seconds that a pod which is to stop waits until the others can do without it, and that it then has to
-# hand over, write down what it knows, and end.
+# Seconds that a stopping pod waits until it is safe to stop; and its total time to hand over, save its state and
+# exit.
 handOver: 30
 terminationGracePeriod: 90
 

@@ -8,7 +8,7 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
-{{- /* Pod N is server N+1: an id of 0 is none that every client of old takes. */ -}}
+{{- /* Pod N is server N+1: some old clients do not accept the id 0. */ -}}
 {{- define "zk.servers" -}}
 {{- $lines := list -}}
 {{- range $i := until (int .Values.replicas) -}}

@@ -1,5 +1,4 @@
-# Names for the servers among themselves: also while they are not ready, for they find each other
-# before they are.
+# The servers' names. They include pods that are not ready, because servers must find each other to get ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -19,8 +18,7 @@ spec:
     - {name: quorum, port: 2888, targetPort: quorum}
     - {name: election, port: 3888, targetPort: election}
 ---
-# For clients: servers that serve. A client that is given all names of the headless service instead
-# finds another server by itself when its own goes.
+# For clients: only ready servers. A client that gets all names of the headless service instead fails over by itself.
 apiVersion: v1
 kind: Service
 metadata:

@@ -84,7 +84,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          # It loads its data, and waits for a quorum: either may take long, and is no reason to kill it.
+          # Loading the data and waiting for a quorum may take long, and are no reason to kill the pod.
           startupProbe:
             exec: {command: [zkctl, health, --alive, --timeout, "4"]}
             periodSeconds: 2
@@ -114,7 +114,7 @@ spec:
             - {name: tls, mountPath: /tls, readOnly: true}
       volumes:
         - name: tls
-          # For the server's group, and nobody else.
+          # Readable only by the server's group.
           secret: {secretName: {{ . }}, defaultMode: 0440}
             {{- end }}
   volumeClaimTemplates:

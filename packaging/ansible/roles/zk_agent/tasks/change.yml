@@ -1,5 +1,5 @@
-# Asked now and not when all were looked at: the others have been restarted since.
-- name: Others are a quorum without it, and have everything
+# Checked here and not in prepare.yml: other members have been restarted since.
+- name: Wait until it is safe to upgrade the server
   ansible.builtin.shell: |
     case $(zkctl -s 127.0.0.1:{{ zk_agent_client_port }} --timeout 5 srvr 2> /dev/null | sed -n 's/^Mode: //p') in
         '' | standalone) echo no member that serves ;;
@@ -14,12 +14,12 @@
   ansible.builtin.include_tasks: packages.yml
   when: zk_agent_new_packages
 
-# The settings name them.
+# The settings refer to these files.
 - name: TLS
   ansible.builtin.include_tasks: tls.yml
 
-# As the unit makes it at its first start, which comes later where a package does not start it.
-- name: Its data
+# The unit would create it at its first start, but an rpm does not start the unit.
+- name: Create the data directory
   ansible.builtin.file:
     path: "{{ zk_agent_data_dir }}"
     state: directory
@@ -28,7 +28,7 @@
     mode: "0750"
   when: zk_agent_new_id
 
-- name: Which member it is
+- name: Write myid
   ansible.builtin.copy:
     dest: "{{ zk_agent_data_dir }}/myid"
     content: "{{ zk_agent_id }}\n"
@@ -44,36 +44,36 @@
   register: zk_agent_settings
   when: zk_agent_new_config
 
-# The package restarts a running server itself, unless its ensemble had needed it.
-- name: Whether an upgrade still waits for its restart
+# The package restarts a running server itself, unless that was not safe.
+- name: Check for a pending restart
   ansible.builtin.stat: {path: /run/zk-agent-restart-required, get_checksum: false}
   register: zk_agent_waits
   when: zk_agent_new_packages or zk_agent_is.waits != ''
 
-- name: What is left to be done
+- name: Decide whether to restart
   ansible.builtin.set_fact:
     zk_agent_serves: "{{ 'no member that serves' not in zk_agent_asked.stdout }}"
     zk_agent_restarts: "{{ zk_agent_settings is changed or zk_agent_waits.stat.exists | default(false) }}"
 
-- name: The others can do without it
+- name: Wait until it is safe to stop the server
   ansible.builtin.command: "zkctl -s 127.0.0.1:{{ zk_agent_client_port }} safe-to-stop --wait {{ zk_agent_wait }}"
   changed_when: false
   when: zk_agent_serves and zk_agent_restarts
 
-# A server that becomes a member listens elsewhere than before, so that systemd must not keep its port.
-- name: Stop what was not a member yet
+# A new member listens on another address, so systemd must not keep the old socket.
+- name: Stop a server that was not a member yet
   ansible.builtin.systemd: {name: zk-agent, state: stopped}
   when: zk_agent_restarts and not zk_agent_serves
 
-- name: It runs
+- name: Start the server
   ansible.builtin.systemd:
     name: zk-agent
     state: "{{ 'restarted' if zk_agent_serves and zk_agent_restarts else 'started' }}"
     enabled: true
   when: zk_agent_restarts or not zk_agent_serves or zk_agent_is.unit != 'active enabled'
 
-# A new ensemble has no quorum before half of it is there.
-- name: It has caught up
+# A new ensemble has no quorum until a majority is started.
+- name: Wait until the server has caught up
   ansible.builtin.command: "zkctl -s 127.0.0.1:{{ zk_agent_client_port }} --timeout {{ zk_agent_wait }} wait --synced"
   changed_when: false
   when: zk_agent_serves

@@ -1,17 +1,16 @@
-# One server, for a play that takes one host after the other. What there is may have been looked at before,
-# on all of them at once.
-- name: What there is
+# Sets up one server; the play should take one host at a time. The play may already have inspected all hosts.
+- name: Inspect the host
   when: zk_agent_is is not defined
   block:
-    - name: Look, and bring the package files
+    - name: Inspect the host and copy the package files
       ansible.builtin.include_tasks: prepare.yml
-    - name: What is refused
+    - name: Refuse unsafe changes
       ansible.builtin.include_tasks: refuse.yml
 
-- name: Change what is not as it should be
+- name: Apply the changes
   ansible.builtin.include_tasks: change.yml
   when: zk_agent_changes
 
-- name: New certificates alone
+- name: Copy new certificates only
   ansible.builtin.include_tasks: tls.yml
   when: not zk_agent_changes

@@ -1,4 +1,4 @@
-- name: The others can do without it, then zk-agent serves in its place
+- name: Wait until it is safe to stop the server, then migrate it
   ansible.builtin.shell: |
     set -e
     zkctl -s 127.0.0.1:{{ zk_agent_client_port }} safe-to-stop --wait {{ zk_agent_wait }}

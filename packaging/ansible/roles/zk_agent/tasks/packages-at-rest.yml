@@ -1,6 +1,5 @@
-# Beside a server that holds the port: nothing of ours may start, now or at the next boot, for one would
-# stop the other.
-- name: At rest
+# Installs beside a running zookeeper. Our units must not start, now or at the next boot: they would stop it.
+- name: Install without starting
   when: zk_agent_new_packages
   block:
     - name: Keep the units from starting
@@ -12,10 +11,10 @@
     - name: Install
       ansible.builtin.include_tasks: packages.yml
   always:
-    - name: Let them start again
+    - name: Unmask the units
       ansible.builtin.file:
         path: "/run/systemd/system/{{ item }}"
         state: absent
       loop: [zk-agent.service, zk-agent.socket]
-    - name: But not by themselves
+    - name: Disable the service
       ansible.builtin.systemd: {name: zk-agent.service, enabled: false, daemon_reload: true}

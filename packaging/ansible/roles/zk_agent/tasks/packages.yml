@@ -1,5 +1,5 @@
 # Installs or upgrades, from files or from the repositories of the host.
-- name: Packages of files, Debian
+- name: Packages from files, Debian
   ansible.builtin.command:
     cmd: >-
       apt-get install -y -q --no-install-recommends --allow-downgrades
@@ -10,14 +10,14 @@
   changed_when: "'0 upgraded, 0 newly installed, 0 to remove' not in zk_agent_apt.stdout"
   when: zk_agent_debs | length > 0
 
-- name: Packages of files, RPM
+- name: Packages from files, RPM
   ansible.builtin.dnf:
     name: "{{ zk_agent_cached }}"
     disable_gpg_check: true
     allow_downgrade: true
   when: zk_agent_rpms | length > 0
 
-- name: Packages of a repository
+- name: Packages from a repository
   ansible.builtin.package:
     name: [zk-agent, zkctl]
     state: "{{ zk_agent_package_state }}"

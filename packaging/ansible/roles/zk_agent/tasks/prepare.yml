@@ -1,6 +1,6 @@
-# Looks, and lays the package files into a cache: nothing that a server notices, so that it may be
-# done on all hosts at once. One command, because each one costs a connection and an interpreter.
-- name: What there is
+# Inspects the host and copies the package files into a cache. The server is not affected, so this may run on all
+# hosts at once. It is one command, because each task costs a connection and an interpreter.
+- name: Read the state of the host
   ansible.builtin.shell: |
     exec 2> /dev/null
     {% if ansible_pkg_mgr == 'apt' %}
@@ -27,7 +27,7 @@
   changed_when: false
   check_mode: false
 
-- name: What that means
+- name: Parse the state
   ansible.builtin.set_fact:
     zk_agent_is: "{{ {'wanted': '', 'sums': ''} | combine(dict(zk_agent_said.stdout_lines | map('regex_replace', '^(\\S+)$', '\\1 ') | map('split', ' ', 1))) }}"
     zk_agent_sums: >-

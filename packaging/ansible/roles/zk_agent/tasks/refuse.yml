@@ -1,5 +1,5 @@
-# What would do harm, before anything is changed. Two members are a quorum. If those are the ones without data, the third one's are thrown away.
-- name: Data of a server that stands alone are not thrown away
+# Checks before any change. Two members without data are a quorum, and would discard the data of the third.
+- name: Protect the data of a standalone server
   ansible.builtin.assert:
     that: zk_agent_is.mode != 'standalone' or zk_agent_is.zxid == '0x0' or groups[zk_agent_group][0] == inventory_hostname
     fail_msg: >-
@@ -11,13 +11,13 @@
   ansible.builtin.assert:
     that: zk_agent_tls_quorum in ['', 'accept', 'dial', 'only'] and (zk_agent_tls_dir != '' or zk_agent_tls_quorum == '')
     fail_msg: >-
-      zk_agent_tls_quorum={{ zk_agent_tls_quorum }}: it is accept, dial or only, and needs zk_agent_tls_dir
+      zk_agent_tls_quorum={{ zk_agent_tls_quorum }}: must be accept, dial or only, and needs zk_agent_tls_dir
     quiet: true
 
-- name: The settings are the role's
+- name: Refuse reconfigEnabled
   ansible.builtin.assert:
     that: zk_agent_config.reconfigEnabled | default(false) | string | lower != 'true'
     fail_msg: >-
       reconfigEnabled: a server would rewrite the file that the role writes, and each would undo what the other did:
-      members of the inventory come and go with it, or all of it is done by zkctl cluster, without the role
+      change members in the inventory, or use zkctl cluster without the role
     quiet: true

@@ -1,4 +1,4 @@
-# The files of TLS. The servers look at them every ten seconds, so that nothing is restarted for new ones.
+# The servers check these files every ten seconds, so new ones need no restart.
 - name: Certificates
   ansible.builtin.copy:
     src: "{{ item.file }}"

@@ -1,7 +1,7 @@
-# What follows from what prepare.yml has found; not to be set.
+# Derived from the facts of prepare.yml; do not set these.
 zk_agent_files: "{{ zk_agent_debs + zk_agent_rpms }}"
 zk_agent_cached: "{{ zk_agent_files | map('basename') | map('regex_replace', '^', '/var/cache/zk-agent/') | list }}"
-# Of files that are not there yet nobody has asked the version: they are new.
+# Files that were just copied count as new: their version has not been read.
 zk_agent_new_packages: >-
   {{ zk_agent_is.installed.split() | length < 2 or zk_agent_package_state == 'latest' or zk_agent_copied is changed
      or zk_agent_is.wanted.split() | difference(zk_agent_is.installed.split()) | length > 0 }}
