@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# peers.sh - installs the genuine servers and clients that the tests hold ours against, by Debian's
+# peers.sh - installs the genuine servers and clients that the tests compare ours with, by Debian's
 # packages and by pip. Idempotent. Needs root.
 #   Debian   ZooKeeper 3.8: server, Java shell (zookeeper), C shell and load_gen (zookeeper-bin);
 #            Java and Go to build clients with, and a Go client; what C programs are built and
@@ -98,7 +98,7 @@ if [ ! -e "$root/c-source/zkpython" ]; then
     rm -rf "$work"
 fi
 
-# What its servers load at each start, for Java to map: they start in half of the time. Made by an ensemble of one.
+# A class data archive halves the start time of Apache's servers. An ensemble of one creates it.
 if [ ! -e "$root/zk39.jsa" ]; then
     work=$(mktemp -d)
     ports=$(python3 -c 'import socket

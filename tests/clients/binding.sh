@@ -25,7 +25,7 @@ c++ -std=c++17 -fPIC -shared -w -O1 -DNODE_GYP_MODULE_NAME=zookeeper -DBUILDING_
     -L "${DROPIN:?where the drop-in is}" -lzookeeper_st -Wl,-rpath,"$DROPIN"
 ldd "$package/build/Release/zookeeper.node" | grep -F "$DROPIN/libzookeeper_st.so.2"
 
-# Its steps must be these files', whatever stands in the folders above.
+# Run our copies of the steps, whatever the parent folders contain.
 cp "$here"/node/*.js "$out"
 NODE_PATH=$out/node_modules SERVER_LINES=$'tickTime=500\nminSessionTimeout=1000' \
     timeout 120 "$here/with-server.sh" "$target" node "$out/native.js"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # completions.sh - the completions that the packages bring, loaded by bash, zsh and fish: words that are
-# half typed are completed as somebody who types them would see it.
+# half typed are completed as in an interactive shell.
 set -euo pipefail
 completions=$(cd "$(dirname "$0")/../../packaging/completions" && pwd)
 work=$(mktemp -d)
@@ -19,7 +19,7 @@ by_fish() {
     HOME=$work fish --no-config -c "source $completions/$1.fish; complete -C '$*'" | cut -f1
 }
 
-# A shell of its own on a terminal, and the key.
+# Runs the shell on a terminal and presses Tab.
 by_zsh() {
     ZDOTDIR=$work HOME=$work timeout 20 zsh -f -c '
         zmodload zsh/zpty

@@ -13,7 +13,7 @@ export JARS="${ZKPEER:-/opt/zkpeer}/zk39/*"
 CLASSES=$(realpath -m "${CLIENTS_OUT:-$here/../../target/clients}")/java
 export CLASSES
 mkdir -p "$CLASSES"
-# The jars name annotations that they do not carry: no reason for a word.
+# Suppress the warnings about annotations that are missing from the jars.
 javac -nowarn -XDrawDiagnostics -Xlint:-classfile -cp "$JARS" -d "$CLASSES" "$here"/java/*.java
 # Short ticks, so that sessions end in a second and containers go at once.
 export SERVER_LINES=$'tickTime=500\nminSessionTimeout=1000'

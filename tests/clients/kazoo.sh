@@ -4,7 +4,7 @@
 #   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zk39/ (apache), /opt/zkpeer
 #   KAZOO_VENV    where the suite is or gets installed
 #   KAZOO_SERVERS 1 (default) or 3: the ensemble that the suite is written for
-# Tests that need an ensemble stand in kazoo-left-out.txt; with three servers none is left out.
+# Tests that need an ensemble are listed in kazoo-left-out.txt; with three servers none is left out.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 target=${1:?ours or apache}

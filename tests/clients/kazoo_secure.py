@@ -6,7 +6,7 @@ import socket
 from kazoo.client import KazooClient
 from kazoo.security import make_acl
 
-# Below the time between two pings: the answer to one would bring out a reply that is stuck in TLS.
+# Shorter than the ping interval: a ping's answer would flush a reply that is stuck in TLS.
 PATIENCE_S = 10
 
 os.chdir(os.environ["ZK_FILES"])

@@ -141,8 +141,8 @@ class Holder:
             try:
                 return call()
             except (ConnectionLoss, SessionExpiredError):
-                # kazoo says SessionExpired as well when it has no connection at the moment; whether
-                # the session was lost is what the listener hears.
+                # kazoo also raises SessionExpired while it is merely disconnected; only the listener learns of a lost
+                # session.
                 if self.lost or time.time() > deadline:
                     raise
                 time.sleep(0.02)
@@ -179,7 +179,7 @@ class Holder:
             self.failure = error
 
     def on_event(self, event):
-        # kazoo gives its watches up with the connection and says so by NONE: they are set anew.
+        # kazoo drops its watches with the connection and reports NONE; they are set again.
         self.fired += event.type != "NONE"
         self.event.set()
 

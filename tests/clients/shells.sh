@@ -15,14 +15,13 @@ for tool in /usr/share/zookeeper/bin/zkCli.sh /usr/lib/zookeeper/bin/cli_mt /usr
     fi
 done
 
-# The shells end with the code of their last failure; what they print is what counts.
-# Watch events come from a thread of their own: they are put behind the rest, in their order. Those
-# of deleteall come in the order of a set.
+# The shells exit with the code of their last failure, so only their output is compared. Watch events come from
+# another thread and are moved to the end, in their order. Those of deleteall have no fixed order.
 /usr/share/zookeeper/bin/zkCli.sh -server "$address" < "$here/zkcli.txt" > "$out/zkcli.raw" 2>&1 || true
 sed -E -e 's/^((c|m)time = ).*/\1T/' -e "s/$address/ADDRESS/" "$out/zkcli.raw" |
     grep -vE '^SLF4J|^WATCHER::|^WatchedEvent|^$' > "$out/zkcli"
 grep -E '^WatchedEvent' "$out/zkcli.raw" | head -n 3 >> "$out/zkcli"
-# The last one, of the shell's own end, is printed only when its threads are quick enough.
+# The event of the shell's own exit is printed only sometimes.
 grep -E '^WatchedEvent' "$out/zkcli.raw" | tail -n +4 | grep -v state:Closed | sort >> "$out/zkcli"
 
 # The answers of the C shell come while it prints the next commands: the lines are sorted.

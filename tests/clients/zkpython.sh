@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # zkpython.sh ours - zkpython, the Python binding of Apache's C client, compiled against Debian's headers
-# and run on the drop-in's libzookeeper_mt, with its own tests. (One of them takes a version with two
-# digits, such as the 3.10 of our headers, for none.)
+# and run on the drop-in's libzookeeper_mt, with its own tests. (One of them rejects a version with two
+# digits, such as the 3.10 of our headers.)
 #   ZK_AGENT_BIN  our server
 #   ZKPEER        directory above c-source/, which peers.sh fills
 #   DROPIN        directory with libzookeeper_mt.so.2 (cargo xtask dropin)

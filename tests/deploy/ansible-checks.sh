@@ -1,23 +1,23 @@
-# ansible-checks.sh - what the scripts ansible*.sh have in common: three hosts with systemd as PID 1 in an
-# inventory, plays on them, a client that writes meanwhile. To be sourced by bash scripts; needs root,
-# and Debian's packages ansible, docker.io and debootstrap, which it installs.
+# ansible-checks.sh - shared by the scripts ansible*.sh: three hosts with systemd as PID 1 in an inventory, plays on
+# them, and a client that writes meanwhile. To be sourced by bash scripts. Needs root; installs Debian's packages
+# ansible, docker.io and debootstrap.
 #
 #   one PATTERN               the newest file that fits
 #   need PACKAGE..            installs what is missing here
 #   hosts_three [LINE..]      boots zk1 to zk3 and writes the inventory, LINEs among its variables; sets
-#                             net and servers. With ADDRESSES_FOUND=1 it says no addresses
+#                             net and servers. With ADDRESSES_FOUND=1 the inventory has no addresses
 #   same_settings             fails unless all have the same, with their addresses
 #   play NAME BOOK ARGUMENT.. runs packaging/ansible/BOOK; its output is NAME.log
 #   unchanged NAME            fails when that play has changed something
-#   started HOST              what changes when its server is started
+#   started HOST              a value that changes with each start of its server
 #   one_by_one WHEN           fails unless each server was back before the next one was stopped
 #   writer_starts ZNODE       a client creates znode after znode below it and writes down each answer,
 #   writer_ends               until here
-#   writes_are_there ZNODE    fails unless each host has all of them, and nobody waited too long
+#   writes_are_there ZNODE    fails unless each host has all writes, and no wait was too long
 #
 #   BINARIES   folder of zkctl for the client (target/dist)
 #   GAP_MS     longest wait between two answers (10000)
-#   ANSIBLE_SPENT=1  says what each task took
+#   ANSIBLE_SPENT=1  prints the time of each task
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 target=$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")
 zkctl=$(realpath -m "${BINARIES:-$target/dist}")/zkctl
@@ -80,7 +80,7 @@ hosts_three() {
         started+=($!)
     done
     for n in "${started[@]}"; do wait "$n" || fail "a host does not start"; done
-    # Their disks go with them.
+    # The hosts are thrown away, so dpkg need not sync.
     for n in 1 2 3; do host_exec zk$n sh -c 'echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/test'; done
 }
 
@@ -111,7 +111,7 @@ started() { host_exec "$1" systemctl show -p NRestarts -p ActiveEnterTimestampMo
 one_by_one() {
     local n
     for n in 1 2 3; do
-        # All hosts have the clock of this machine: when it was stopped, and when it was back.
+        # The stop and start times of each server are comparable: all hosts use this machine's clock.
         host_exec zk$n systemctl show -p ActiveExitTimestampMonotonic -p ActiveEnterTimestampMonotonic zk-agent |
             sort -r | cut -d= -f2 | xargs
     done | sort -n > "$work/away"
@@ -126,12 +126,12 @@ until "$1" -s "$2" --timeout 20 create "$4" > /dev/null 2>> "$3.errors" || [ $? 
 n=0
 while :; do
     n=$((n + 1))
-    # Asked again, one that was there already is there.
+    # After a retry, "exists already" counts as success.
     until "$1" -s "$2" --timeout 20 create "$4/$n" > /dev/null 2>> "$3.errors"; do
         [ $? = 4 ] && break
     done
     echo "$(date +%s%3N) $n" >> "$3"
-    # It is there to be missed, not to measure what the servers can do.
+    # The writer only has to detect lost writes, so it may be slow.
     sleep 0.05
 done
 END

@@ -4,7 +4,7 @@
 # Goal: the playbook takes three servers over, the leader last, under a client that writes and another one
 # that holds an ephemeral: no acknowledged write is lost, the session lives on, nobody waits longer than a
 # failover takes. A setting that is not supported stops it before anything is changed on any host, also
-# at the next boot; run again it changes nothing; `zkctl migrate back-to-zookeeper` leads back.
+# at the next boot; run again it changes nothing; `zkctl migrate back-to-zookeeper` goes back.
 # Method: three hosts with systemd as PID 1 and Debian's packages zookeeper and zookeeperd, their settings
 # where Debian has them; the packages of this tree; clients on this machine.
 #   DEBS       folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
@@ -22,7 +22,7 @@ mkdir "$work/apache"
 chmod 777 "$work/apache"
 (cd "$work/apache" && apt-get update -q > /dev/null && apt-get download -q zookeeper zookeeperd > /dev/null 2>&1) ||
     fail "apt gives no zookeeper"
-# What zookeeper depends on is there, without the desktop that the real one brings.
+# A stub provides zookeeper's dependency without the desktop packages of the real one.
 mkdir -p "$work/jre/DEBIAN"
 printf '%s\n' 'Package: default-jre' 'Version: 99' 'Architecture: all' 'Maintainer: nobody <nobody@localhost>' \
     'Description: stands for the Java that is there' > "$work/jre/DEBIAN/control"
@@ -55,14 +55,14 @@ wait_for 90 "$zkctl" -s "$servers" --timeout 5 wait --synced || fail "Debian's s
 all_are 3.8.0 || fail "these are not Debian's servers"
 is_leader() { "$zkctl" -s "$net.1$1:2181" srvr | grep -q '^Mode: leader'; }
 leader() { local n; for n in 1 2 3; do ! is_leader $n || echo $n; done; }
-# It shall not be the last of the list by chance; with equal histories the highest number wins.
+# The leader must not be last in the list by chance; with equal histories the highest id wins.
 last=$(leader)
 [ "$last" != 3 ] || { host_exec zk3 systemctl restart zookeeper && wait_for 60 "$zkctl" -s "$servers" --timeout 5 wait --synced; }
 wait_for 60 all_are 3.8.0 || fail "a server did not come back"
 last=$(leader)
 case $last in 1 | 2) ;; *) fail "the leader is '$last', so that the order shows nothing" ;; esac
 
-# --- what must be there afterwards, and who uses it
+# --- the data that must survive, and its clients
 "$zkctl" -s "$servers" create /before > /dev/null
 for n in $(seq 50); do echo "create /before/$n data-$n"; done > "$work/data"
 "$zkctl" -s "$servers" shell < "$work/data" > /dev/null
@@ -129,7 +129,7 @@ say "an empty zk-agent is not taken for one that is migrated"
 # --- forth
 writer_starts forth
 began=$SECONDS
-# One that had been done when a play stopped is left alone.
+# A host that was migrated before the play stopped is skipped.
 other=$((3 - last))
 play first migrate.yml -l zk$other || fail "zk$other was not migrated"
 started zk$other > "$work/before"
@@ -149,7 +149,7 @@ writer_ends
 writes_are_there forth
 same_on_all forth:
 
-# --- back, host by host, who leads last
+# --- back, host by host, the leader last
 writer_starts back
 began=$SECONDS
 last=$(leader)

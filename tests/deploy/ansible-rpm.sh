@@ -4,8 +4,8 @@
 # Goal: what ansible.sh shows for .deb holds for .rpm: dnf installs them with their dependencies, the
 # service runs and is enabled, run again nothing changes, a raised release rolls through while a client
 # writes, a lower one rolls back, and the packages' own scripts restart what runs.
-# Method: Debian hosts with Debian's dnf and rpm, and without apt and dpkg; they say of themselves that
-# they are Fedora, so that the facts are those of one. rpm's database knows a package `base` alone, which
+# Method: Debian hosts with Debian's dnf and rpm, and without apt and dpkg; they identify as
+# Fedora, so that Ansible's facts say so. rpm's database knows a package `base` alone, which
 # provides what the host's C library does. Nothing of this is a Fedora host: not its systemd, not its
 # SELinux, not its repositories.
 #   RPMS       folder of zk-agent-*.rpm and zkctl-*.rpm (target/packages/rpm; made by cargo xtask rpm)
@@ -26,7 +26,7 @@ build() { # build SPEC DIR [ROOT]: a package of the files in ROOT
 }
 of() { rpm -qp --qf "$2" "$1"; } # of RPM FORMAT
 
-# The same package with a raised release: its files, dependencies and scripts out of the package itself.
+# Rebuilds a package with a higher release, from its own files, dependencies and scripts.
 raise() { # raise RPM
     local spec=$work/raise.spec tree=$work/raise script
     rm -rf "$tree" && mkdir "$tree" && (cd "$tree" && rpm2cpio "$1" | cpio -idm --quiet)
@@ -97,7 +97,7 @@ play make site.yml || fail "it was not made"
 "$zkctl" -s "$servers" --timeout 30 health > "$work/health" || fail "$(cat "$work/health")"
 is_at "$(of "$agent" '%{VERSION}-%{RELEASE}')"
 same_settings
-# dnf has written down what it did.
+# dnf's history records the transactions.
 host_exec zk1 dnf -q history info last | grep -q 'Install  *zk-agent-' || fail "dnf knows nothing of it: $(host_exec zk1 dnf history info last)"
 say "three hosts are an ensemble after $((SECONDS - began)) s"
 for n in 1 2 3; do started zk$n > "$work/before.$n"; done

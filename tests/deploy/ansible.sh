@@ -3,8 +3,8 @@
 #
 # Goal: one run of the playbook makes an ensemble of three bare hosts; run again it changes nothing; an
 # upgrade of the packages, a change of a setting and TLS roll through while a client writes, which loses no
-# acknowledged write and never waits longer than a failover takes. What stands alone and has data is not
-# made a member beside others without.
+# acknowledged write and never waits longer than a failover takes. A standalone server with data is not
+# joined with empty servers.
 # Method: hosts in containers, the packages of this tree, and for the upgrade the same ones with a
 # higher version; a client on this machine creates a znode after the other and writes down each answer.
 #   DEBS       folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
@@ -93,13 +93,13 @@ say "TLS without a stop, and new certificates, after $((SECONDS - began)) s"
 writer_ends
 writes_are_there w
 
-# --- what would do harm
+# --- unsafe changes are refused
 refuses() { # refuses REASON ARGUMENT..
     ! play refused site.yml -e "$next" "${@:2}" 2> /dev/null || fail "this was not refused: $1"
     grep -q "$1" "$work/refused.log" || fail "the reason is not said: $(tail -n 20 "$work/refused.log")"
 }
 refuses 'reconfigEnabled: a server would rewrite' -e '{"zk_agent_config": {"reconfigEnabled": true}}'
-# A member that stands alone again, and what it has since is not thrown away.
+# A member that is standalone again keeps the data that it has written since.
 sed '/^    zk[12]:/d' "$work/inventory.yml" > "$work/alone.yml"
 ansible-playbook -i "$work/alone.yml" -e "$next" "$top/packaging/ansible/site.yml" > "$work/alone.log" 2>&1 ||
     fail "zk3 alone: $(tail -n 40 "$work/alone.log")"

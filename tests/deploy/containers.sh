@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The image and the compose file, with a dockerd of our own.
 #
-# Goal: the image is what it says (small, not root, nothing to write to but its volumes, reproducible),
+# Goal: the image is as documented (small, not root, nothing to write to but its volumes, reproducible),
 # mistakes name the variable, and three servers by compose go on when the leader dies. With compose.tls.yaml they
 # have TLS, and the same data.
 # Method: packed twice from the same binaries; started by docker-compose; a write is answered before
@@ -123,7 +123,7 @@ for n in 1 2 3; do
     on $n set /count $count > /dev/null
 done
 [ "$(on 1 get /count)" = $count ] || fail "a write is missing"
-# Anew from the volumes, with nothing of the containers left.
+# Start again from the volumes, with new containers.
 compose down -t 60 > /dev/null 2>&1
 compose up -d > "$work/compose.log" 2>&1
 wait_for 60 on 2 health || fail "nothing comes back from the volumes"

@@ -111,7 +111,7 @@ def check(documents, replicas):
     assert mounts == {c["metadata"]["name"] for c in one["volumeClaimTemplates"]} | volumes, mounts
     assert ("ZOO_DATA_LOG_DIR" in env) == ("log" not in mounts)
     assert all(re.fullmatch(r"[A-Za-z0-9.]+=\S+", e) for e in env["ZOO_CFG_EXTRA"].split()), env
-    # What the settings name is there, and each port that a service names.
+    # Each port that a service names exists.
     ports = {p["name"] for p in container["ports"]}
     for (kind, name), document in documents.items():
         if kind == "Service":

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Debian's zookeeper becomes zk-agent on a host with systemd as PID 1, and zookeeper again.
 #
-# Goal: what `zkctl migrate` says it will do it does: the settings of zoo.cfg and of JAVA_OPTS, the data
+# Goal: `zkctl migrate` does what its dry run shows: the settings of zoo.cfg and of JAVA_OPTS, the data
 # and the way back, and a step that fails leaves everything as it was.
 # Method: Debian's packages zookeeper and zookeeperd (an init script) in a container, with the data under
 # /tmp as they are by default; znodes are written on each side and looked for on the other.
@@ -48,7 +48,7 @@ on sh -c 'dpkg -i --force-depends /srv/zookeeper_*.deb /srv/zookeeperd_*.deb > /
 on sh -c 'echo maxClientCnxns=77 >> /etc/zookeeper/conf/zoo.cfg
     sed -i "s/^JAVA_OPTS=.*/JAVA_OPTS=\"-Xmx256m -Dzookeeper.4lw.commands.whitelist=* -Djute.maxbuffer=2000000\"/" /etc/zookeeper/conf/environment
     systemctl restart zookeeper'
-# The package of ours is installed beside it; it must leave the one that runs alone.
+# Installing our package must not disturb the running zookeeper.
 on ln -s /dev/null /run/systemd/system/zk-agent.service
 on dpkg -i "/srv/$(basename "$ctl")" "/srv/$(basename "$agent")" > "$work/install" 2>&1 || fail "$(cat "$work/install")"
 on rm /run/systemd/system/zk-agent.service
@@ -60,7 +60,7 @@ on zkctl create /before/many-0 y > /dev/null
 nodes() { on zkctl -o json srvr | sed 's/.*"Node count":"\([0-9]*\)".*/\1/'; }
 before=$(nodes)
 
-# --- looking changes nothing
+# --- a dry run changes nothing
 on zkctl -o plain migrate from-zookeeper --dry-run > "$work/dry" 2> "$work/remarks" || fail "$(cat "$work/dry" "$work/remarks")"
 for row in $'maxClientCnxns\t77\tkept' $'dataDir\t/tmp/zookeeper\trenamed\t/var/lib/zk-agent' \
     $'-Djute.maxbuffer\t2000000\trenamed' $'-Xmx256m\t-\tignored'; do
@@ -89,7 +89,7 @@ on grep -qx jute.maxbuffer=2000000 /etc/zk-agent/zoo.cfg || fail "$(on cat /etc/
 [ "$(on stat -c %U /var/lib/zk-agent/version-2)" = zk-agent ] || fail "the data are not the server's"
 on zkctl word mntr | grep -q zk_server_state || fail "the whitelist of JAVA_OPTS is lost"
 on zkctl create /since z > /dev/null
-# What was switched on comes up after a boot.
+# The enabled unit starts after a boot.
 on systemctl is-enabled zk-agent > /dev/null || fail "zk-agent is not enabled"
 
 # --- back

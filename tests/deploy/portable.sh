@@ -3,7 +3,7 @@
 #
 # Goal: the same binaries give the same image, its units are those of the packages and as closed there as
 # anywhere, and the lines of docs/DEPLOY.md make a server of it on a host that has no package of ours: it
-# serves, is backed up, is replaced by the next image without refusing anybody, and leaves its data behind.
+# serves, is backed up, is replaced by the next image without refusing a connection, and leaves its data behind.
 # Method: packed twice; attached as a file through a loop device by portablectl in a container with systemd
 # as PID 1; the host's /etc/hosts names the address it listens on; a client connects all the time.
 #   BINARIES   folder of zk-agent and zkctl (that of ZK_AGENT_BIN, or target/dist)
@@ -44,11 +44,11 @@ is_packed() {
     done
 }
 
-# As docs/DEPLOY.md says it.
+# The commands of docs/DEPLOY.md.
 is_attached() {
     HOSTS_OPTIONS=(--device /dev/loop-control --device-cgroup-rule 'b 7:* rwm' --add-host here:127.0.0.7)
     host_start h1
-    # What udev does elsewhere.
+    # udev does this on a real host.
     sh_on 'for i in $(seq 0 63); do [ -e /dev/loop$i ] || mknod -m 600 /dev/loop$i b 7 $i; done'
     host_copy "$image" "$top/tests/systemd/connects.py" h1:/srv
     check "the user is made" sh_on 'systemd-dissect --copy-from /srv/zk-agent_0.1.0.raw \

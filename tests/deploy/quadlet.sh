@@ -95,7 +95,7 @@ ends_and_comes_back() {
     check "... however often" is 0 property StartLimitIntervalUSec
 }
 
-# What the comments of the file lead to.
+# Follow the instructions in the file's comments.
 is_set_up() {
     sh_on "sed -i '/^Image=/i Environment=ZOO_CFG_EXTRA=clientPortAddress=127.0.0.1' $unit && systemctl daemon-reload"
     check "for this host only" on systemctl restart zk-agent

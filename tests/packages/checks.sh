@@ -2,7 +2,7 @@
 packages_top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 packages_target=$(realpath -m "${CARGO_TARGET_DIR:-$packages_top/target}")
 packages_name=$(basename "$0" .sh)
-# What the command of a check says, and what the one of the check before said.
+# The output of the current check, and of the previous one.
 packages_said=$(mktemp)
 packages_before=$packages_said.before
 failures=0
@@ -28,7 +28,7 @@ refuses() { # refuses WHAT COMMAND..: one thing that must not succeed
     if "$@" > "$packages_said" 2>&1; then bad "$what"; else ok "$what"; fi
 }
 is() { [ "$("${@:2}")" = "$1" ]; }           # is VALUE COMMAND..
-# All of it is read: a command whose reader has gone away fails.
+# grep reads everything: with -q the command could fail on a broken pipe.
 says() { "${@:2}" 2>&1 | grep -E -- "$1" > /dev/null; } # says PATTERN COMMAND..
 now_ms() { date +%s%3N; }
 
@@ -50,7 +50,7 @@ build_two() { # build_two deb|rpm
         cargo xtask "$kind" --version 0.1.0-2 --out "$next") > /dev/null
 }
 
-# The root file system that the hosts are made of, for who needs no host. After hosts.sh.
+# The hosts' root file system, for tests that boot no host. Source hosts.sh first.
 root_of_hosts() { # root_of_hosts DIR
     hosts_up && hosts_down &&
         mkdir -p "$1" && tar -C "$1" -xf "$HOSTS_CACHE/root-${HOSTS_IMAGE#zk-host:}.tar"

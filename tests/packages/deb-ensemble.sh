@@ -8,7 +8,7 @@ ensemble_is_upgraded() { # ensemble_is_upgraded NETWORK
     for name in h1 h2 h3; do
         give "$name"
         apt_on "$name" first > /dev/null
-        # What the comments of the file lead to.
+        # Follow the instructions in the file's comments.
         sh_on "$name" "systemctl stop zk-agent
             sed -i '/^clientPort/d' /etc/zk-agent/zoo.cfg
             printf 'initLimit=10\nsyncLimit=5\n$lines' >> /etc/zk-agent/zoo.cfg
@@ -50,7 +50,7 @@ ensemble_by_one_line() { # ensemble_by_one_line NETWORK
     for name in h1 h2 h3; do
         sh_on "$name" 'ZK_AGENT_PURGE_DATA=1 apt-get purge -q -y zk-agent' > /dev/null
         apt_on "$name" next > /dev/null
-        # Who may reconfigure is another matter, and tested elsewhere.
+        # The permission to reconfigure is tested elsewhere.
         sh_on "$name" 'echo skipACL=yes >> /etc/zk-agent/zoo.cfg'
         check "one line makes $name a member" on "$name" zkctl cluster init --reconfig "$net.11" "$net.12" "$net.13"
     done
@@ -71,8 +71,8 @@ ensemble_by_one_line() { # ensemble_by_one_line NETWORK
     check "... and the process" is "$before" property h1 MainPID
 }
 
-# As docs/OPERATING.md has it: a backup of one member becomes what all of them have, and what was
-# written after it is gone. Then a host loses its disk.
+# The restore of docs/OPERATING.md: all members get one member's backup, and later writes are gone. Then a host loses
+# its disk.
 ensemble_is_restored() {
     local name
     check "a backup is made" on h1 systemctl start zk-agent-backup.service

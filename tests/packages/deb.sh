@@ -2,7 +2,7 @@
 # deb.sh - Debian's packages on hosts with systemd as PID 1: one host through the life of a package, from
 # its installation to its purge; three hosts as an ensemble that is upgraded under load.
 # Needs root and cargo; installs what else it needs. HOSTS_* as in tests/systemd/hosts.sh; KEEP=1 leaves
-# the hosts. Shorter beside a release build: cargo xtask release.
+# the hosts. Faster after cargo xtask release.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/checks.sh"
@@ -73,7 +73,7 @@ is_stopped_by_the_watchdog() {
     sh_on h1 'rm -r /run/systemd/system/zk-agent.service.d; systemctl daemon-reload; systemctl restart zk-agent'
 }
 
-# A file system of its own that a stranger fills: writes are refused (a new session is one), and it recovers.
+# Another process fills the server's file system: writes and new sessions are refused, and the server recovers.
 has_a_full_disk() {
     sh_on h1 'systemctl stop zk-agent && mkdir /srv/aside && cp -a /var/lib/zk-agent/. /srv/aside &&
         mount -t tmpfs -o size=48m none /var/lib/zk-agent && cp -a /srv/aside/. /var/lib/zk-agent &&
@@ -102,7 +102,7 @@ has_bad_settings() {
     check "downgrade by one version" apt_on h1 first
 }
 
-# Whatever was acknowledged while packages change is there afterwards.
+# Every write that was acknowledged during the change of packages is there afterwards.
 load_on() { # load_on NAME SERVERS: begins
     sh_on "$1" "touch /tmp/load; : > /tmp/acked; zkctl -s $2 create /load > /dev/null 2>&1 || true"
     docker exec -d "$1" sh -c "i=0; while [ -e /tmp/load ]; do i=\$((i + 1))
@@ -141,14 +141,14 @@ is_upgraded() {
     check "upgrade of a stopped server" apt_on h1 next
     check "... leaves it stopped" is inactive property h1 ActiveState
     on h1 systemctl start zk-agent
-    # As the next format will look to this version.
+    # Simulate data of the next format.
     sh_on h1 'mkdir -p /srv/zk/zk-agent; echo dataDir=/srv/zk > /etc/zk-agent/two.cfg
         printf "zk-agent identity\nformat=9\n" > /srv/zk/zk-agent/identity'
     refuses "a version that cannot read the data is refused" apt_on h1 first
     check "... with the reason" grep -q 'has format 9, which a newer version has written' "$packages_before"
     check "... the newer one goes on" serves h1
     on h1 rm -r /srv/zk /etc/zk-agent/two.cfg
-    # apt has put the command line back already, and wants to be told which of the two stays.
+    # apt has downgraded zkctl already, and must be told which version to keep.
     check "... and is whole again by the newer files" sh_on h1 'dpkg -i /srv/next/zk-agent_*.deb /srv/next/zkctl_*.deb'
     check "... as apt sees it" on h1 apt-get check
 }

@@ -23,7 +23,7 @@ for part in src index cache; do
 done
 if [ -e "$home/config.toml" ]; then cp "$home/config.toml" "$scratch/cargo/"; fi
 
-# What the first build has from git.
+# The copy has no git repository.
 ZK_AGENT_COMMIT=$(git -C "$packages_top" rev-parse HEAD)
 SOURCE_DATE_EPOCH=$(git -C "$packages_top" log -1 --format=%ct)
 (cd "$packages_top" && cargo build --quiet -p xtask &&
@@ -48,7 +48,7 @@ for kind in deb rpm; do
     done
     check "no $kind is in one of them only" diff <(ls "$scratch/first/$kind") <(ls "$scratch/$kind")
 done
-# The folders of this machine, in any of the files that are packed.
+# No packed file may contain a path of this machine.
 mkdir "$scratch/look"
 for file in "$packages_target"/packages/deb/*.deb; do dpkg-deb -x "$file" "$scratch/look"; done
 refuses "no path of this machine is packed" \

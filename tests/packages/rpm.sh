@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # rpm.sh - the packages of rpm, with rpm's own tools: checked by rpmlint; installed into a root of their own with
 # a database of its own, where their scripts run; verified, upgraded, run, refused, erased.
-# The root is a minimal Debian, whose systemd and C library a package of this script stands for, so that
+# The root is a minimal Debian, with a stub package for its systemd and C library, so that
 # dependencies are checked as on a host of rpm. Needs root and cargo; installs what else it needs.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -18,7 +18,7 @@ trap finish EXIT
 rpm_() { rpm --root "$root" --dbpath /var/lib/rpm-of-its-own "$@"; }
 in_root() { unshare --net --mount --pid --fork --kill-child chroot "$root" "$@"; }
 
-# What the base has, as a package: every library with its versions, a shell, systemd.
+# A stub package for the base system: every library with its versions, a shell, systemd.
 base_package() {
     local spec=$work/base.spec
     {
@@ -51,7 +51,7 @@ is_installed() {
 owners() { rpm_ -qp --qf '[%{FILEUSERNAME}:%{FILEGROUPNAME}\n]' "$first"/*.rpm | sort -u; }
 
 runs() {
-    # A minimal root knows no names, not even its own.
+    # A minimal root cannot resolve any name, not even its own.
     echo '127.0.0.1 localhost' > "$root/etc/hosts"
     check "the server and its shell run" in_root sh -c 'ip link set lo up
         mkdir -p /srv/data; zk-agent -DdataDir=/srv/data > /tmp/log 2>&1 & server=$!
@@ -73,7 +73,7 @@ is_upgraded() {
     refuses "a version that cannot read the data is refused" rpm_ -U --oldpackage "$first"/*.rpm
     check "... with the reason" grep -q 'format 9, which a newer version has written' "$packages_before"
     rm -r "$root/var/lib/zk-agent/zk-agent"
-    # The others are the older ones already: rpm goes on where one package is refused.
+    # The other packages are already downgraded: rpm continues when one package is refused.
     check "rpm -U --oldpackage, to the version before" rpm_ -U --oldpackage --replacepkgs "$first"/*.rpm
     mkdir -p "$root/var/lib/zk-agent/zk-agent"
 }

@@ -19,7 +19,7 @@ pub fn check(server: &Server) {
     let fields: Vec<&str> = plain.trim().split('\t').collect();
     assert_eq!((fields[0], fields.len()), ("read", 8), "{plain}");
     assert!(fields[1].parse::<u64>().expect("a number") > 0, "{plain}");
-    // An open loop sends as many as were asked for, not as many as go.
+    // An open loop sends at the requested rate, not as fast as possible.
     let open = good(server, &[&["bench", "read", "-r", "500", "-o", "json"], &quick[..]].concat());
     assert!(open.starts_with("{\"loop\":\"open\"") && open.contains("\"unsent\":0"), "{open}");
     let answers: u64 = open
@@ -73,7 +73,7 @@ fn a_rate_above_what_goes_is_told() {
     let ran = zkctl(server.address(), &words);
     assert_eq!(ran.exit, 0, "{ran:?}");
     assert!(ran.error.contains("were due and never sent"), "{ran:?}");
-    // What waits for its turn has the latency of that: p99 is above a ms though one answer is not.
+    // Queueing counts as latency: p99 is above 1 ms although a single answer is faster.
     let p99: f64 = ran.out.split('\t').nth(5).and_then(|text| text.parse().ok()).expect("a number");
     assert!(p99 > 1000.0, "{ran:?}");
 }

@@ -65,7 +65,7 @@ fn a_server_that_is_not_well_is_named() {
     assert_eq!((ran.exit, ran.out.lines().count()), (7, 2), "{ran:?}");
 }
 
-/// A server as it is with a full disk: it answers `srvr` and closes whatever asks for a session.
+/// Mimics a server with a full disk: it answers `srvr` and closes every other connection.
 fn full() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("it is bound");
@@ -140,8 +140,8 @@ fn an_ensemble_is_seen_from_any_of_its_servers() {
     without_a_quorum(&ensemble);
 }
 
-/// Goal: the second server runs without the third, its only partner; who asks it learns why it grants
-/// no session.
+/// Goal: the second server runs without the third, its only partner; zkctl reports why it gets no
+/// session.
 fn without_a_quorum(ensemble: &Ensemble) {
     let two = &ensemble.servers[1];
     let ran = zkctl(two.address(), &["get", "/", "--timeout", "1"]);

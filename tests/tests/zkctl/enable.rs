@@ -1,7 +1,7 @@
 //! `zkctl tls enable`: an ensemble that runs gets TLS, and its clients notice nothing.
 //!
-//! Each server has an address of its own on loopback, which is its host. In the place of `ssh` and `systemctl`
-//! are programs of the test: the one runs commands in the server's folder, the other asks the test for a restart.
+//! Each server has its own loopback address as its host. Programs of the test replace `ssh` and
+//! `systemctl`: one runs commands in the server's folder, the other asks the test for a restart.
 
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
@@ -31,7 +31,8 @@ const SSH: &str = "#!/bin/sh
 cd \"TOP/hosts/$1\" && HOST=$1 PATH=\"TOP:BIN:$PATH\" exec sh -c \"$2\"
 ";
 
-/// Asks the test, which takes the file away once it has done it. Fails when the test says so.
+/// Requests a restart by a file, which the test removes when it is done. Fails if the test wants it
+/// to.
 const SYSTEMCTL: &str = "#!/bin/sh
 [ \"$*\" = 'restart zk-agent' ] || exit 9
 asked=TOP/asked/$HOST
@@ -40,7 +41,7 @@ for _ in $(seq 1200); do [ -e \"$asked\" ] || break; sleep 0.05; done
 [ ! -e TOP/fails ] || { echo 'Job for zk-agent.service failed.' >&2; exit 1; }
 ";
 
-/// What becomes of a restart that is asked for.
+/// The outcome of a requested restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     /// It happens.
@@ -56,7 +57,7 @@ struct Hosts {
     ensemble: Ensemble,
     folder: Scratch,
     secure_port: u16,
-    /// Where each takes proposals.
+    /// The quorum address of each server.
     quorum: Vec<SocketAddr>,
 }
 
@@ -295,8 +296,8 @@ fn a_server_that_stays_away_stops_it() {
     assert_eq!(unchanged(&hosts), 2);
 }
 
-/// Goal: a server without others gets a port for clients by one restart, which somebody has agreed to; two
-/// servers are refused, because a restart of one stops the other.
+/// Goal: a standalone server gets a TLS port with one confirmed restart; an ensemble of two is
+/// refused, because a restart of one stops the other.
 #[test]
 fn few_servers_are_not_stopped_unasked() {
     let Some(mut alone) = Hosts::start(1) else { return };

@@ -1,4 +1,4 @@
-//! What happens: watch and wait.
+//! watch and wait.
 
 use std::io::{BufRead, BufReader};
 
@@ -9,7 +9,7 @@ use crate::{bad, ended, good, server, signal, spawn};
 pub fn check(server: &Server) {
     let address = server.address().to_string();
     good(server, &["create", "/w"]);
-    // The first line that it prints is of a znode that we create until it does.
+    // Create znodes until the watch prints its first line.
     let mut child = spawn(&address, &["watch", "/w", "--data", "--count", "4", "-o", "json"]);
     let mut lines = BufReader::new(child.stdout.take().expect("it was piped"));
     let (told, first) = std::sync::mpsc::channel();
@@ -72,7 +72,7 @@ fn an_interrupt_ends_in_order() {
     let words = ["watch", "/w", "--exec", "echo $ZKCTL_EVENT $ZKCTL_PATH"];
     let mut child = spawn(&server.address().to_string(), &words);
     let mut lines = BufReader::new(child.stdout.take().expect("it was piped"));
-    // Once it tells of one, it runs.
+    // The first event shows that the watch is set.
     let creating = std::thread::scope(|scope| {
         let server = &server;
         let first = scope.spawn(move || {

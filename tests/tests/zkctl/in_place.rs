@@ -1,8 +1,8 @@
 //! `migrate in-place` and `packaging/migrate.sh`: refusals and failed steps.
 //!
-//! Goal: a refusal has exit code 2 and stops nothing; a failed step has exit code 1 and names the step.
-//! Method: a zoo.cfg without a server, and a stop command that leaves a file. The migration of a live
-//! ensemble is `tests/clients/migration.sh`.
+//! Goal: a refusal has exit code 2 and stops nothing; a failed step has exit code 1 and is named.
+//! Method: a zoo.cfg without a server, and a stop command that leaves a file. The migration of a
+//! live ensemble is `tests/clients/migration.sh`.
 
 use std::fs;
 use std::path::PathBuf;

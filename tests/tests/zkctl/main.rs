@@ -1,9 +1,9 @@
 //! The command line against real servers: what it prints and how it ends.
 //!
-//! Goal: every command works on ours and on Apache's 3.8 and 3.9, its plain and JSON output are
-//! what they are, and its exit codes say what happened.
-//! Method: the real binary against a server of each kind; each room of commands below a znode of
-//! its own.
+//! Goal: every command works on ours and on Apache's 3.8 and 3.9, with the expected plain and JSON
+//! output and exit codes.
+//! Method: the real binary against a server of each kind; each group of commands below its own
+//! znode.
 
 mod bench;
 mod certificates;
@@ -33,7 +33,7 @@ use zk_tests::tools::{self, Release};
 /// How long anything may take on a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// What a call gave.
+/// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Ran {
     exit: i32,
@@ -81,7 +81,7 @@ fn fed(address: SocketAddr, words: &[&str], input: &str) -> Ran {
     finish(child)
 }
 
-/// What a call prints that does what was asked and has nothing to remark.
+/// The output of a call that succeeds and prints nothing on standard error.
 fn good(server: &Server, words: &[&str]) -> String {
     let ran = zkctl(server.address(), words);
     assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{words:?}: {ran:?}");

@@ -15,7 +15,7 @@ pub fn check(server: &Server) {
     assert_eq!((ran.exit, ran.error.as_str()), (7, ""));
     assert!(bad(server, 127, &["lock", "/l", "--", "/no/such/program"]).contains("/no/such"));
 
-    // While one holds it, another waits, and gives up in its time.
+    // While one session holds the lock, another one waits and times out.
     let holder = spawn(&address, &["lock", "/l", "--", "sleep", "60"]);
     let standing = || zkctl(server.address(), &["ls", "/l"]).out.lines().count();
     until("it is held", || standing() == 1);
@@ -27,7 +27,7 @@ pub fn check(server: &Server) {
     assert_eq!(ended(holder).exit, 143, "the command was ended by SIGTERM");
     let ran = ended(waiting);
     assert_eq!((ran.exit, ran.out.as_str()), (0, "mine\n"), "{ran:?}");
-    // A lock that nobody wants vanishes by itself.
+    // The znode of an unused lock is deleted automatically.
     let left = zkctl(server.address(), &["ls", "/l"]);
     assert!(left.out.is_empty() && [0, 3].contains(&left.exit), "nobody holds it: {left:?}");
 
@@ -60,7 +60,7 @@ fn only_one_holds_a_lock_at_a_time() {
     let Some(server) = server(Kind::Ours) else { return };
     let home = zk_tests::scratch::Scratch::new("lock");
     let place = home.path().join("held").display().to_string();
-    // Whoever finds the folder there already is not alone.
+    // If the folder exists already, two commands ran at once.
     let script = format!("mkdir {place} && sleep 0.05 && rmdir {place}");
     let words = ["lock", "/l", "--", "sh", "-c", &script];
     let all: Vec<_> = (0..8).map(|_| spawn(&server.address().to_string(), &words)).collect();

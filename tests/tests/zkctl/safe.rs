@@ -44,7 +44,7 @@ fn one_after_the_other(kind: Kind) {
         assert!(ran.out.contains("2 of 3 voters stay\""), "{ran:?}");
     }
     let followers: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
-    // One that does not move any more cannot be counted on.
+    // A frozen server does not count.
     ensemble.servers[followers[0]].signal("STOP");
     let words = ["safe-to-stop", "--timeout", "1"];
     for at in [leader, followers[1]] {
@@ -62,14 +62,14 @@ fn one_after_the_other(kind: Kind) {
     ensemble.servers[followers[0]].kill();
     let ran = finish(spawn(&address, &["safe-to-stop", "--wait", "0.5"]));
     assert_eq!(ran.exit, 10, "{ran:?}");
-    // The one that is down itself: by the word of another.
+    // For a server that is down, the others are asked.
     let down = ensemble.address(followers[0]);
     assert_eq!(zkctl(down, &["safe-to-stop"]).exit, 7);
     let id = (followers[0] + 1).to_string();
     let both = format!("{down},{address}");
     let ran = finish(spawn(&both, &["safe-to-stop", "--id", &id]));
     assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{ran:?}");
-    // Without a quorum there is nothing to keep, and it is not said that there were.
+    // Without a quorum the answer must not be yes.
     ensemble.servers[followers[1]].kill();
     let left = ensemble.address(leader);
     until("the last one has seen it", || zkctl(left, &["health"]).exit != 0);

@@ -84,7 +84,7 @@ fn states_have_exit_codes_of_their_own() {
     let ran = finish(spawn(&all.join(","), &["wait", "--synced", "--timeout", "60"]));
     assert_eq!(ran.exit, 0, "{ran:?}");
     let followers: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
-    // A leader that stands still is followed for a while, and answers no sync.
+    // Followers stay with a frozen leader for a while, but it answers no sync.
     ensemble.servers[leader].signal("STOP");
     let lags = zkctl(ensemble.address(followers[0]), &["health", "--synced", "--timeout", "0.5"]);
     ensemble.servers[leader].signal("CONT");
@@ -235,7 +235,7 @@ fn apaches_server_is_taken_over_and_given_back() {
     let agent = built("zk-agent").expect("built").display().to_string();
     let (pid, given) = (theirs.pid(), top.join("given"));
     let pid_file = top.join("pid").display().to_string();
-    // Whoever is a zombie has let go of its files.
+    // A zombie has closed its files.
     let ended = "while [ -e /proc/$pid/fd/1 ]; do sleep 0.05; done";
     let forth = format!("pid={pid}; kill $pid; {ended}");
     let start =
@@ -258,7 +258,8 @@ fn apaches_server_is_taken_over_and_given_back() {
     let unasked = call(&from, &["--conf", &conf]);
     assert_eq!(unasked.exit, 9, "{unasked:?}");
     assert!(theirs.runs() && !Path::new(&to).exists());
-    // Clients authenticate by a class that only Java can load: without it ACLs would let nobody in.
+    // Clients authenticate by a class that only Java can load: without it the ACLs would deny every
+    // client.
     let odd = top.join("odd.cfg");
     let text = std::fs::read_to_string(&conf).unwrap() + "authProvider.1=org.example.Own\n";
     std::fs::write(&odd, text).unwrap();
@@ -276,7 +277,7 @@ fn apaches_server_is_taken_over_and_given_back() {
     let back =
         words("back-to-zookeeper", &format!("pid=$(cat {pid_file}); kill $pid; {ended}"), &give);
     until("Apache's process has gone", || !theirs.runs());
-    // Starting the other program is the test's own matter; the call waits for it.
+    // The test starts the other program itself; the command waits for it.
     let waits = std::thread::spawn(move || {
         let words: Vec<&str> = back.iter().map(String::as_str).chain(["--yes"]).collect();
         alone(&words)

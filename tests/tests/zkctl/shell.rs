@@ -26,14 +26,14 @@ pub fn check(server: &Server) {
     let out = good_fed(server, &["shell"], "close\nls /\nconnect\npwd\n");
     assert_eq!(out, "zookeeper\n/\n");
 
-    // Lines that fail are told of and the others are done; the exit code is the first one's.
+    // Failed lines are reported and the others still run; the exit code is the first failure's.
     let ran = fed(server.address(), &["shell"], "get /none\nfly\nget 'x\npwd\nredo 99\n");
     assert_eq!((ran.exit, ran.out.as_str()), (3, "/\n"), "{ran:?}");
     assert!(ran.error.contains("get /none: no such znode"), "{ran:?}");
     assert!(ran.error.contains("'fly'") && ran.error.contains("no closing '"), "{ran:?}");
     assert!(ran.error.contains("redo 99: no such line"), "{ran:?}");
 
-    // A watch speaks when a command has ended.
+    // Watch events are printed after a command.
     let script = "create /s2\naddWatch /s2\ncreate /s2/x\nwait --timeout 1 /none\nset /s2/x y\n\
         wait --timeout 1 /none\nrm -R /s2\n";
     let ran = fed(server.address(), &["shell"], script);
@@ -110,7 +110,7 @@ fn paths_are_completed_and_lines_remembered() {
     shell.expect("deeper");
     shell.expect("/completed> ");
     shell.press("getAllC\t/\r");
-    // What was typed is shown again and again; only the answer says that it was done.
+    // The terminal echoes the input repeatedly; only the answer shows that the command ran.
     shell.expect("\n5\r\n");
     shell.expect("/completed> ");
     shell.press("addauth digest ann:secret\r");

@@ -52,7 +52,7 @@ fn lists(server: &Server) {
 
     good(server, &["create", "/t/secret", "x", "digest:nobody:x:r"]);
     let ran = zkctl(server.address(), &["find", "/t"]);
-    // Since 3.9 who may not read gets no list of children; the rest is found all the same.
+    // Since 3.9 listing children needs the read permission; the other znodes are still found.
     assert!([0, 6].contains(&ran.exit) && ran.out.contains("/t/c\n"), "{ran:?}");
     good(server, &["delete", "/t/secret"]);
 

@@ -74,7 +74,7 @@ fn run(mut command: Command, server: &Server, words: &[&str], lines: &str) -> Ra
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("it runs");
     let mut stdin = child.stdin.take().expect("it was piped");
-    // Who was given a command does not read.
+    // With a command as argument, standard input is not read.
     let _ = stdin.write_all(lines.as_bytes());
     drop(stdin);
     finish(child)
@@ -128,7 +128,7 @@ fn kinds(events: &[String], root: &str) -> Vec<String> {
         event.replace(root, "@")
     };
     let mut kinds: Vec<String> = events.iter().map(cut).collect();
-    // Two threads of Java's client: which of a removed watch and a change comes first is chance.
+    // Java's client has two threads, so the order of a removed watch and a change varies.
     kinds.sort();
     kinds
 }
