@@ -165,7 +165,7 @@ pub enum Command {
     Quota(quota::QuotaCommand),
     /// Follow changes below a znode
     Watch(follow::Watch),
-    /// Wait until a znode exists, is gone or has given data, or the servers have a quorum
+    /// Wait until a znode exists, is gone or has given data; or for a quorum
     Wait(follow::Wait),
     /// Run the writes of a file in one transaction
     Multi(batch::Multi),
