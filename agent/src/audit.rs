@@ -9,7 +9,7 @@ use log::Level;
 use nix::unistd::{Uid, User};
 use zk_core::audit::{Audit, By};
 
-use crate::report::TABBED_TARGET as TARGET;
+use crate::logging::TABBED_TARGET as TARGET;
 
 /// Writes the lines.
 #[derive(Debug)]

@@ -8,7 +8,7 @@
 pub mod sys;
 pub mod settings;
 pub mod journal;
-pub mod report;
+pub mod logging;
 pub mod audit;
 pub mod disk;
 pub mod dynamic;
@@ -20,6 +20,4 @@ pub mod reload;
 pub mod server;
 pub mod start;
 pub mod node;
-pub mod backup;
-pub mod container;
-pub mod cli;
+pub mod commands;

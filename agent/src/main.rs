@@ -5,26 +5,27 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use zk_agent::cli::{self, Command, Tool};
-use zk_agent::disk::tools::command;
-use zk_agent::{backup, container, node, report, settings, start};
+use zk_agent::commands::line::{self, Command, Tool};
+use zk_agent::commands::tools::run;
+use zk_agent::commands::{backup, container};
+use zk_agent::{logging, node, settings, start};
 
 // Known bugs of others are switches for the simulator: no server is built that has them.
 const _: () = assert!(!zk_core::bugs::COMPILED, "build zk-agent without zk-core's feature bugs");
 
 fn main() -> ExitCode {
-    let command = match cli::parse(std::env::args_os().skip(1)) {
+    let command = match line::parse(std::env::args_os().skip(1)) {
         Ok(command) => command,
         Err(mistake) => return refuse(&mistake),
     };
     match command {
-        Command::Help => print(cli::HELP),
-        Command::Version => print(&cli::version_line()),
-        Command::CheckConfig(file) => match cli::check_config(file) {
+        Command::Help => print(line::HELP),
+        Command::Version => print(&line::version_line()),
+        Command::CheckConfig(file) => match line::check_config(file) {
             Ok(text) => print(&text),
             Err(refusal) => refuse(&refusal.to_string()),
         },
-        Command::Reload(file, pid) => match cli::reload(file, pid) {
+        Command::Reload(file, pid) => match line::reload(file, pid) {
             Ok(text) => print(&text),
             Err(refusal) => refuse(&refusal),
         },
@@ -35,10 +36,10 @@ fn main() -> ExitCode {
 }
 
 fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
-    match start::run(&cli::source(config, overrides), node::recover) {
+    match start::run(&line::source(config, overrides), node::recover) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            report::say_failure(&failure.to_string(), failure.exit_code());
+            logging::say_failure(&failure.to_string(), failure.exit_code());
             ExitCode::from(failure.exit_code() as u8)
         }
     }
@@ -52,9 +53,9 @@ fn run_contained() -> ExitCode {
     let variables = std::env::vars_os().filter_map(text).collect();
     match container::prepare(&variables, &container::Host::here()) {
         Ok(prepared) => {
-            prepared.remarks.iter().for_each(|remark| report::say(remark));
+            prepared.remarks.iter().for_each(|remark| logging::say(remark));
             if let Some(error) = container::hide_passwords(&variables, &prepared.config) {
-                report::say(&format!("the variables with passwords stay visible: {error}"));
+                logging::say(&format!("the variables with passwords stay visible: {error}"));
             }
             run(Some(prepared.config), Vec::new())
         }
@@ -71,13 +72,13 @@ fn run_tool(tool: Tool, arguments: Vec<OsString>) -> ExitCode {
         Tool::Verify => "verify",
         Tool::Backup => return run_backup(arguments),
     };
-    let (file, mut arguments) = match cli::take_config(arguments) {
+    let (file, mut arguments) = match line::take_config(arguments) {
         Ok(taken) => taken,
         Err(mistake) => return refuse(&mistake),
     };
     let named = file.is_some();
     // The tools look at files: the settings need not be those of this host.
-    let source = settings::Source { elsewhere: true, ..cli::source(file, Vec::new()) };
+    let source = settings::Source { elsewhere: true, ..line::source(file, Vec::new()) };
     let place = match settings::load(&source) {
         Ok(settings) => {
             let split = settings.log_dir != settings.data_dir;
@@ -89,29 +90,29 @@ fn run_tool(tool: Tool, arguments: Vec<OsString>) -> ExitCode {
         Err(refusal) if named => return refuse(&refusal.to_string()),
         Err(_) => None,
     };
-    let mut say = |line: &str| report::say(line);
-    match command::run(name, arguments, place, &mut std::io::stdout(), &mut say) {
+    let mut say = |line: &str| logging::say(line);
+    match run::run(name, arguments, place, &mut std::io::stdout(), &mut say) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            report::say(&failure.to_string());
+            logging::say(&failure.to_string());
             ExitCode::from(failure.exit_code() as u8)
         }
     }
 }
 
 fn run_backup(arguments: Vec<OsString>) -> ExitCode {
-    let (file, arguments) = match cli::take_config(arguments) {
+    let (file, arguments) = match line::take_config(arguments) {
         Ok(taken) => taken,
         Err(mistake) => return refuse(&mistake),
     };
-    let settings = match settings::load(&cli::source(file, Vec::new())) {
+    let settings = match settings::load(&line::source(file, Vec::new())) {
         Ok(settings) => settings,
         Err(refusal) => return refuse(&refusal.to_string()),
     };
-    match backup::run(&settings, arguments, &mut |line| report::say(line)) {
+    match backup::run(&settings, arguments, &mut |line| logging::say(line)) {
         Ok(text) => print(&text),
         Err(failure) => {
-            report::say(&failure.to_string());
+            logging::say(&failure.to_string());
             ExitCode::from(failure.exit_code() as u8)
         }
     }
@@ -124,6 +125,6 @@ fn print(text: &str) -> ExitCode {
 }
 
 fn refuse(why: &str) -> ExitCode {
-    report::say(why);
+    logging::say(why);
     ExitCode::from(78)
 }

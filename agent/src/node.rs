@@ -15,7 +15,7 @@ use zk_wire::Zxid;
 use crate::disk::error::Context;
 use crate::disk::identity::Identity;
 use crate::disk::layout::LOCK_PAUSE;
-use crate::disk::prepare::RETRY;
+use crate::disk::segment_allocator::RETRY;
 use crate::disk::writer::LogStats;
 use crate::disk::{
     self, Answer, Ask, DataDir, DiskError, EpochWriter, Loading, LogReader, LogWriter, Report,

@@ -30,7 +30,7 @@ use crate::settings::{self, Refusal, Settings, Source};
 use crate::sys::signal::{Signals, Told};
 use crate::sys::{clock, limits};
 use crate::systemd::{self, Systemd};
-use crate::{journal, report};
+use crate::{journal, logging};
 use ports::{give_back, in_use, listen_to_peers, open_entrance, open_ports};
 
 /// Descriptors that are kept for files, signals and the poll.
@@ -115,13 +115,13 @@ fn run_to_the_end<C: Core, D: Disk>(
     // Before the first thread, so that no thread takes a signal.
     let mut signals = Signals::open().map_err(system("receive signals"))?;
     let Some(settings) = settings_in_time(source, &mut signals)? else { return Ok(()) };
-    report::start(settings.log_level);
+    logging::start(settings.log_level);
     // It may have begun before, with another level.
-    report::set_level(settings.log_level);
+    logging::set_level(settings.log_level);
     if let Some(ensemble) = &settings.core.ensemble {
         journal::set_server_id(ensemble.me);
     }
-    report::abort_on_panic(systemd::trigger);
+    logging::abort_on_panic(systemd::trigger);
     for warning in &settings.warnings {
         log::warn!("settings: {warning}");
     }
@@ -170,7 +170,7 @@ fn settings_in_time(source: &Source, signals: &mut Signals) -> Result<Option<Set
             Err(refusal) if refusal.may_pass => refusal,
             read => return read.map(Some).map_err(Failure::Settings),
         };
-        report::start(LevelFilter::Info);
+        logging::start(LevelFilter::Info);
         if Instant::now() >= tell_at {
             log::warn!("settings: waiting reason=\"{refusal}\"");
             tell_at = Instant::now() + tell_every;
@@ -376,7 +376,7 @@ fn read_again(source: &Source, before: &Mutex<String>) -> Result<Reloaded, Strin
     }
     *before = after;
     let level: LevelFilter = settings.log_level;
-    report::set_level(level);
+    logging::set_level(level);
     Ok(Reloaded {
         whitelist: settings.whitelist,
         connections_per_ip_max: settings.limits.connections_per_ip_max,

@@ -10,8 +10,8 @@ pub mod environment;
 pub mod secured;
 pub mod facts;
 pub mod metrics;
-pub mod words;
+pub mod four_letter;
 
 pub use facts::Facts;
+pub use four_letter::{Asked, answer};
 pub use view::{ClientStatus, Latency, Status, View};
-pub use words::{Asked, answer};

@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use zk_wire::Zxid;
 
 use super::DiskError;
-use super::prepare::Site;
 use super::record::{Kind, draft, seal};
 use super::scan::{End, Outcome, Part, scan_log};
 use super::segment::{Header, RECORDS_START};
+use super::segment_allocator::Site;
 use super::testing::{Log, TestDir, txn};
 use super::writer::{LogPosition, LogWriter};
 

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use super::error::{DiskError, Result};
 use super::identity::Epochs;
-use super::prepare::RETRY;
+use super::segment_allocator::RETRY;
 
 /// The thread's stack in bytes.
 const STACK_BYTES: usize = 128 << 10;

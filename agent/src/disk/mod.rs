@@ -16,7 +16,7 @@ pub mod log_file;
 pub mod segment;
 pub mod scan;
 pub mod reader;
-pub mod prepare;
+pub mod segment_allocator;
 pub mod epoch_writer;
 pub mod busy;
 pub mod writer;
@@ -29,10 +29,9 @@ pub mod replay;
 pub mod loading;
 pub mod apache;
 pub mod recover;
-pub mod tools;
 
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
 #[cfg(test)]
 mod life_tests;
 #[cfg(test)]

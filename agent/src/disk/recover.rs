@@ -16,11 +16,11 @@ use super::apache::names::ApacheFiles;
 use super::error::{Context, DiskError, Result};
 use super::identity::{Epochs, check_epoch};
 use super::layout::{DataDir, list_segments, list_snapshots, list_spares, spare_path};
-use super::prepare::Site;
 use super::replay::Replay;
 use super::rewrite::Rewrite;
 use super::scan::{End, Outcome, Part, first_zxid, part_above, record_at, scan_through};
 use super::segment::{Header, RECORDS_START, SegmentInfo};
+use super::segment_allocator::Site;
 use super::snapshot::{self, SnapshotError, SnapshotReader};
 use super::source::Window;
 use super::writer::LogPosition;
@@ -155,7 +155,7 @@ fn open_segments(dir: &DataDir) -> Result<Vec<Opened>> {
 ///
 /// # Errors
 /// When the directory cannot be read.
-pub(super) fn load_newest(
+pub(crate) fn load_newest(
     data: &Path,
     cluster: u128,
     through: Option<Zxid>,

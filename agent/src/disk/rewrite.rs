@@ -16,9 +16,9 @@ use super::identity::{Fields, read, replace, seal};
 use super::layout::{
     DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
 };
-use super::prepare::Site;
 use super::scan::{Part, first_watermark};
 use super::segment::Header;
+use super::segment_allocator::Site;
 use super::snapshot::looks_complete;
 use super::writer::LogPosition;
 use crate::sys::file::sync_dir;

@@ -223,7 +223,7 @@ impl Segment {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::prepare::Site;
+    use crate::disk::segment_allocator::Site;
     use crate::disk::testing::TestDir;
 
     fn append(segment: &mut Segment, mut records: &[u8]) {

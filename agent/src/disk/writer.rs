@@ -18,10 +18,10 @@ use zk_wire::Zxid;
 use super::busy::Busy;
 use super::error::{Context, Result};
 use super::log_file::LogFile;
-use super::prepare::{Prepared, Preparer, RETRY, Site};
 use super::record::{self, Kind};
 use super::report::Report;
 use super::segment::{Header, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, Segment, SegmentInfo};
+use super::segment_allocator::{Prepared, Preparer, RETRY, Site};
 use crate::sys::file::is_full;
 
 /// Room in the current segment below which writes are refused while there is no next one.

@@ -5,8 +5,8 @@
 
 mod counters;
 mod origin;
-mod entry;
-mod exit;
+mod handshake;
+mod close;
 
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
@@ -23,7 +23,7 @@ use crate::net::ports::Arrival;
 use crate::settings::{ClientLimits, PortKind};
 
 pub use counters::Counters;
-pub use entry::{Entrance, Opened};
+pub use handshake::{Entrance, Opened};
 
 /// Bytes queued for all clients above which each one must stay below the soft limit.
 pub const OUTPUT_TOTAL_BYTES: usize = 1 << 30;

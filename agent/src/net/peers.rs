@@ -5,7 +5,6 @@
 //! could not be made, and nothing is told of it afterwards. Nobody here waits: names are looked up
 //! on threads, everything else the kernel does at once or not at all.
 
-mod away;
 mod bind;
 mod dial;
 pub mod exchange;
@@ -15,6 +14,7 @@ mod moved;
 mod output;
 mod prove;
 mod secure;
+mod unreachable;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
@@ -30,7 +30,6 @@ use crate::net::Listener;
 use crate::net::conn::reset_on_close;
 use crate::net::resolver::Resolver;
 use crate::settings::PeerSettings;
-use away::{Away, Lines};
 pub use bind::bind;
 use link::{Link, Phase};
 use moved::Moves;
@@ -38,6 +37,7 @@ use prove::Proofs;
 pub use prove::SILENCE_MS;
 use secure::Secure;
 pub use secure::Shown;
+use unreachable::{Away, Lines};
 
 /// The first of the peers' tokens; clients have the ones below.
 pub const TOKENS: usize = 1 << 40;

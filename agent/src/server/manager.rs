@@ -5,7 +5,7 @@ use zk_core::replica::Standing;
 use zk_core::{Event, Port};
 
 use crate::admin::ensemble::{EnsembleFacts, role_line};
-use crate::net::passed::{self, KEPT};
+use crate::net::socket_activation::{self, KEPT};
 use crate::net::{Peers, Ports};
 use crate::reload;
 use crate::server::{Core, Disk, End, Parts, STOP_MS, Server};
@@ -26,10 +26,10 @@ pub fn keep_sockets(systemd: &Systemd, ports: &Ports, peers: Option<&Peers>) {
         systemd.forget(&name);
         systemd.keep(&name, fds);
     };
-    keep(passed::CLIENT, &ports.own_fds());
+    keep(socket_activation::CLIENT, &ports.own_fds());
     if let Some(peers) = peers {
         for port in [Port::Quorum, Port::Election] {
-            keep(passed::name_of(port), &peers.own_fds(port).collect::<Vec<_>>());
+            keep(socket_activation::name_of(port), &peers.own_fds(port).collect::<Vec<_>>());
         }
     }
 }

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use zk_core::Port;
 
 use super::LISTENERS_MAX;
-use crate::net::passed::{self, Passed};
+use crate::net::socket_activation::{self, Passed};
 use crate::net::{Listener, resolver};
 use crate::settings::PeerSettings;
 
@@ -54,7 +54,7 @@ fn bind_one(
             },
         };
         attempt += 1;
-        let port = passed::name_of(port);
+        let port = socket_activation::name_of(port);
         let place = format!("{}:{}", name.0, name.1);
         if settings.bind_attempts.is_some_and(|most| attempt >= most) {
             return Err(format!(
@@ -68,7 +68,7 @@ fn bind_one(
 }
 
 fn open(port: Port, address: SocketAddr, passed: &mut Passed) -> io::Result<Listener> {
-    let name = passed::name_of(port);
+    let name = socket_activation::name_of(port);
     match passed.from_unit(name, address)? {
         Some(listener) => Ok(listener),
         None => passed.own(name, address, None),

@@ -14,7 +14,7 @@ use zk_core::{PeerId, Port};
 use super::link::{Link, Phase};
 use super::{Peers, Wants, token_of};
 use crate::net::stream::Stream;
-use crate::net::{passed, resolver};
+use crate::net::{resolver, socket_activation};
 use crate::sys::clock;
 
 /// Addresses that are tried at the same time; the others when one of these has failed.
@@ -80,7 +80,7 @@ impl Peers {
         let now_ms = clock::now().mono_ms;
         for place in &link.dialing.names {
             if let Some(for_ms) = self.away.note(place, why, now_ms) {
-                let ((host, number), port) = (place, passed::name_of(link.port));
+                let ((host, number), port) = (place, socket_activation::name_of(link.port));
                 log::warn!(
                     "peers: not_reached port={port} address={host}:{number} reason=\"{why}\" \
                      for_s={}",

@@ -20,7 +20,7 @@ use super::link::{Link, Phase};
 use super::{Peers, Told, token_of};
 use crate::net::certificates::{Certificates, InUse};
 use crate::net::helpers::Helpers;
-use crate::net::passed;
+use crate::net::socket_activation;
 use crate::net::stream::Stream;
 use crate::settings::{PortKind, QuorumTls};
 use crate::sys::clock;
@@ -278,7 +278,7 @@ impl Peers {
     pub(super) fn note_refused(&mut self, peer: PeerId, why: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         let Some(address) = link.address else { return };
-        let port = passed::name_of(link.port);
+        let port = socket_activation::name_of(link.port);
         if self.lines.is_due(address.ip(), why, clock::now().mono_ms) {
             log::warn!("peers: refused port={port} address={address} reason=\"{why}\"");
         } else {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use mio::{Events, Poll};
 
 use super::*;
-use crate::net::passed::Passed;
+use crate::net::socket_activation::Passed;
 use crate::settings::QuorumSasl;
 use crate::sys::clock;
 

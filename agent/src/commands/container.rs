@@ -9,8 +9,8 @@
 //! The file is made anew at each start, so that a changed variable takes effect although the volume
 //! is the old one. Only a membership that reconfigs have made outlives that.
 
-mod asked;
-mod hidden;
+mod variables;
+mod passwords;
 mod servers;
 mod secure;
 
@@ -22,7 +22,7 @@ use crate::settings::files::without_mark;
 use crate::settings::given::{Origin, Refusal};
 use crate::settings::load::load_bytes;
 use crate::settings::paths;
-pub use hidden::hide_passwords;
+pub use passwords::hide_passwords;
 use secure::Secure;
 
 /// The environment, or what stands for it in a test.
@@ -193,7 +193,7 @@ fn unknown(variables: &Variables) -> (Vec<String>, Option<InVain<'_>>) {
         let is_plain = PLAIN.iter().any(|(plain, ..)| plain == name);
         if !is_plain && !OTHERS.contains(&name.as_str()) && !secure::knows(name) {
             remarks.push(format!("${name} has no effect: there is no such variable"));
-            refusal = refusal.or(asked::in_vain(name, value.trim()));
+            refusal = refusal.or(variables::in_vain(name, value.trim()));
         }
     }
     (remarks, refusal)
@@ -222,7 +222,7 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     let servers = servers::lines(&list).map_err(|(entry, reason, remedy)| {
         refused("ZOO_SERVERS", "", &format!("{entry}: {reason}"), remedy)
     })?;
-    let given_id = asked::id(get("ZOO_MY_ID"), get("ZOO_SERVER_ID"))?;
+    let given_id = variables::id(get("ZOO_MY_ID"), get("ZOO_SERVER_ID"))?;
     let conf = data.join("conf");
     let secure = secure::from(variables, &conf)?;
     remarks.extend_from_slice(&secure.remarks);

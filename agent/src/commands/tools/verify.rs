@@ -5,17 +5,17 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::{StatPersisted, Zxid};
 
-use super::super::apache::import;
-use super::super::apache::log::{LogReader, Next};
-use super::super::apache::snapshot::read_snapshot;
-use super::super::error::{Context, DiskError, Result};
-use super::super::identity::{Epochs, Identity};
-use super::super::layout::{list_segments, list_snapshots};
-use super::super::replay::Replay;
-use super::super::scan::{Outcome, Part, first_zxid, part_above, scan_log};
-use super::super::segment::Header;
-use super::super::snapshot::{self, SnapshotReader};
 use super::dump::Progress;
+use crate::disk::apache::import;
+use crate::disk::apache::log::{LogReader, Next};
+use crate::disk::apache::snapshot::read_snapshot;
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::identity::{Epochs, Identity};
+use crate::disk::layout::{list_segments, list_snapshots};
+use crate::disk::replay::Replay;
+use crate::disk::scan::{Outcome, Part, first_zxid, part_above, scan_log};
+use crate::disk::segment::Header;
+use crate::disk::snapshot::{self, SnapshotReader};
 
 /// What a finding means for the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,21 +10,21 @@ use zk_core::tree::{DataTree, Kind};
 use zk_core::{Config, Recovered};
 use zk_wire::Zxid;
 
-use super::super::ahead::each_piece;
-use super::super::apache::export::{ApacheSnapshotWriter, Export};
-use super::super::apache::names::{ApacheFiles, Packing};
-use super::super::apache::snapshot::{OPEN_ACL_ID, read_snapshot};
-use super::super::error::{Context, DiskError, Result};
-use super::super::identity::Identity;
-use super::super::layout::{DataDir, list_snapshots};
-use super::super::loading::Loading;
-use super::super::recover::recover;
-use super::super::replay::Replay;
-use super::super::scan::{Part, scan_log};
-use super::super::segment::Header;
-use super::super::snapshot::{self, SnapshotReader};
 use super::describe::{Data, acl_json, utc};
 use super::json::{Json, quoted};
+use crate::disk::ahead::each_piece;
+use crate::disk::apache::export::{ApacheSnapshotWriter, Export};
+use crate::disk::apache::names::{ApacheFiles, Packing};
+use crate::disk::apache::snapshot::{OPEN_ACL_ID, read_snapshot};
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::identity::Identity;
+use crate::disk::layout::{DataDir, list_snapshots};
+use crate::disk::loading::Loading;
+use crate::disk::recover::recover;
+use crate::disk::replay::Replay;
+use crate::disk::scan::{Part, scan_log};
+use crate::disk::segment::Header;
+use crate::disk::snapshot::{self, SnapshotReader};
 
 /// Znodes with a TTL that a refused export names.
 const TTLS_NAMED_MAX: usize = 10;
@@ -285,11 +285,8 @@ fn ttls_of(tree: &DataTree) -> Option<String> {
 }
 
 /// The bytes of a txn, if the newest segments still hold it.
-fn find_txn(
-    segments: &[super::super::segment::SegmentInfo],
-    zxid: Zxid,
-) -> Result<Option<Vec<u8>>> {
-    let holds = |segment: &&super::super::segment::SegmentInfo| {
+fn find_txn(segments: &[crate::disk::segment::SegmentInfo], zxid: Zxid) -> Result<Option<Vec<u8>>> {
+    let holds = |segment: &&crate::disk::segment::SegmentInfo| {
         segment.first.is_some_and(|first| first <= zxid)
     };
     let Some(segment) = segments.iter().rev().find(holds) else { return Ok(None) };

@@ -11,16 +11,16 @@ use std::path::{Path, PathBuf};
 use zk_core::{Config, Recovered};
 use zk_wire::Zxid;
 
-use super::super::apache::export::Export;
-use super::super::error::{Context, DiskError, Result};
-use super::super::identity::{Epochs, Identity};
-use super::super::layout::list_segments;
-use super::super::loading::Loading;
-use super::super::recover::load_newest;
-use super::super::replay::Replay;
-use super::super::scan::{Part, scan_through};
-use super::super::segment::Header;
 use super::state::{load_snapshot, write_state};
+use crate::disk::apache::export::Export;
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::identity::{Epochs, Identity};
+use crate::disk::layout::list_segments;
+use crate::disk::loading::Loading;
+use crate::disk::recover::load_newest;
+use crate::disk::replay::Replay;
+use crate::disk::scan::{Part, scan_through};
+use crate::disk::segment::Header;
 use crate::sys::date::Date;
 use crate::sys::file::sync_dir;
 

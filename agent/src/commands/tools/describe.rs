@@ -179,8 +179,8 @@ pub fn utc(time_ms: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::testing::unhex;
     use super::*;
+    use crate::disk::testing::unhex;
 
     fn create() -> Vec<u8> {
         unhex(

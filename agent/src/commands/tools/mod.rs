@@ -10,8 +10,8 @@ pub mod dump;
 pub mod verify;
 pub mod cut;
 pub mod state;
-pub mod backup;
-pub mod command;
+pub mod copy;
+pub mod run;
 
 #[cfg(test)]
 mod tool_tests;

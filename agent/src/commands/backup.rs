@@ -9,8 +9,8 @@ use std::time::Duration;
 use zk_secure::tls::Client;
 use zk_wire::Zxid;
 
-use crate::disk::tools::backup::{Backup, Wanted, backup};
-use crate::disk::tools::command::Failure;
+use crate::commands::tools::copy::{Backup, Wanted, backup};
+use crate::commands::tools::run::Failure;
 use crate::settings::{PortKind, Settings};
 use crate::sys::clock;
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use lexopt::{Arg, Parser};
 
-use crate::admin::words::version;
+use crate::admin::four_letter::version;
 use crate::settings::{self, Source, own_id};
 
 /// What `--help` prints.

@@ -3,10 +3,10 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use super::super::error::{Context, DiskError, Result};
-use super::super::layout::list_segments;
-use super::super::recover::wipe;
-use super::super::segment::{Header, RECORDS_START};
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::layout::list_segments;
+use crate::disk::recover::wipe;
+use crate::disk::segment::{Header, RECORDS_START};
 use crate::sys::file::{sync_dir, try_lock};
 
 /// Wipes a segment from an offset on and sets the later segments aside as `cut-log-...`, so that

@@ -50,7 +50,7 @@ impl Passed {
     /// # Errors
     /// One line with the remedy, when it is not what it should be.
     pub fn take() -> Result<Passed, String> {
-        let all = sys::passed::take();
+        let all = sys::listen_fds::take();
         Passed::new(
             all.map_err(|error| format!("LISTEN_FDS: {error}; leave these variables alone"))?,
         )

@@ -9,12 +9,12 @@ use lexopt::{Arg, Parser};
 use zk_core::Config;
 use zk_wire::Zxid;
 
-use super::super::error::DiskError;
 use super::cut::cut;
 use super::describe::Data;
 use super::dump::{DumpOptions, dump};
 use super::state::{Exported, Show, Source, Ttls, export, load_snapshot, show};
 use super::verify::{Verdict, verify};
+use crate::disk::error::DiskError;
 
 /// What each tool takes.
 pub const HELP: &str = "\
@@ -49,7 +49,7 @@ impl Failure {
     /// The exit code of the process.
     pub fn exit_code(&self) -> i32 {
         match self {
-            Failure::Usage(_) => super::super::EXIT_REFUSED,
+            Failure::Usage(_) => crate::disk::EXIT_REFUSED,
             Failure::Disk(error) => error.exit_code(),
             Failure::Found => 1,
         }

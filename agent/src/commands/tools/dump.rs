@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-use super::super::apache::log::{LogReader, Next};
-use super::super::apache::names::ApacheFiles;
-use super::super::error::{Context, DiskError, Result};
-use super::super::layout::list_segments;
-use super::super::scan::{Part, scan_log};
-use super::super::segment::Header;
 use super::describe::{Data, json_line, text_line};
+use crate::disk::apache::log::{LogReader, Next};
+use crate::disk::apache::names::ApacheFiles;
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::layout::list_segments;
+use crate::disk::scan::{Part, scan_log};
+use crate::disk::segment::Header;
 
 /// What to show, and how.
 #[derive(Clone, Copy, Debug)]

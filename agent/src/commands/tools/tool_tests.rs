@@ -8,16 +8,15 @@ use std::path::PathBuf;
 use zk_core::tree::Kind;
 use zk_wire::{StatPersisted, Writer, Zxid};
 
-use super::super::apache::export::ApacheSnapshotWriter;
-use super::super::layout::{list_segments, segment_path};
-use super::super::snapshot::SnapshotFile;
-use super::super::testing::Collect;
-use super::super::testing::{Log, TestDir, recover_all};
-use super::super::{DataDir, DiskError, LogWriter, apache, recover};
-use super::command;
 use super::cut::cut;
 use super::dump::{DumpOptions, dump};
 use super::verify::{Verdict, verify};
+use crate::disk::apache::export::ApacheSnapshotWriter;
+use crate::disk::layout::{list_segments, segment_path};
+use crate::disk::snapshot::SnapshotFile;
+use crate::disk::testing::Collect;
+use crate::disk::testing::{Log, TestDir, recover_all};
+use crate::disk::{DataDir, DiskError, LogWriter, apache, recover};
 
 fn session_txn(zxid: i64) -> Vec<u8> {
     let mut out = Vec::new();
@@ -57,7 +56,7 @@ fn segment(test: &TestDir, serial: u64) -> PathBuf {
 
 fn damage(test: &TestDir, serial: u64, record: u64) -> u64 {
     let file = fs::File::options().write(true).open(segment(test, serial)).unwrap();
-    let offset = super::super::segment::RECORDS_START + record * 80;
+    let offset = crate::disk::segment::RECORDS_START + record * 80;
     file.write_all_at(b"damage", offset + 40).unwrap();
     offset
 }
@@ -115,7 +114,7 @@ fn verify_finds_damage_in_every_kind_of_file() {
     let test = written("tool-verify");
     assert_eq!(findings(&test), (true, vec![]));
     let ours = test.0.join("zk-agent");
-    let snapshot = super::super::layout::snapshot_path(&ours, Zxid(10));
+    let snapshot = crate::disk::layout::snapshot_path(&ours, Zxid(10));
     let good = fs::read(&snapshot).unwrap();
     fs::write(&snapshot, &good[..good.len() - 1]).unwrap();
     assert_eq!(findings(&test), (true, vec![]), "the log holds it all");
@@ -194,7 +193,7 @@ fn run_aloud(tool: &str, line: &str, said: &mut Vec<String>) -> Result<String, S
     let mut out = Vec::new();
     let mut say = |line: &str| said.push(line.to_owned());
     let arguments = line.split(' ').filter(|word| !word.is_empty()).map(Into::into);
-    match command::run(tool, arguments, None, &mut out, &mut say) {
+    match super::run::run(tool, arguments, None, &mut out, &mut say) {
         Ok(()) => Ok(String::from_utf8(out).unwrap()),
         Err(failure) => Err(format!("{} {failure}", failure.exit_code())),
     }
@@ -265,7 +264,7 @@ fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
         let arguments = line.split(' ').map(Into::into);
         let (place, mut out) = (Some(test.0.clone()), Vec::new());
         let mut say = |line: &str| said.push(line.to_owned());
-        command::run("export", arguments, place, &mut out, &mut say)
+        super::run::run("export", arguments, place, &mut out, &mut say)
             .map(|()| String::from_utf8(out).unwrap())
             .map_err(|failure| format!("{} {failure}", failure.exit_code()))
     };

@@ -1,0 +1,8 @@
+//! The commands of `zk-agent`: its command line, and everything that it does besides serving.
+//!
+//! Commands use the server's modules; the server uses no command.
+
+pub mod tools;
+pub mod backup;
+pub mod container;
+pub mod line;
