@@ -61,7 +61,7 @@ pub fn set_level(level: LevelFilter) {
 
 /// Tells why the process ends: an event of the log where that goes to the journal, or else a line for
 /// whoever typed the command.
-pub fn say_failure(why: &str, exit_code: i32) {
+pub fn log_failure(why: &str, exit_code: i32) {
     if Journal::of_stderr().is_some() {
         // Settings that were refused have not begun it.
         start(LevelFilter::Info);

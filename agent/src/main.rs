@@ -39,7 +39,7 @@ fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
     match start::run(&line::source(config, overrides), node::recover) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            logging::say_failure(&failure.to_string(), failure.exit_code());
+            logging::log_failure(&failure.to_string(), failure.exit_code());
             ExitCode::from(failure.exit_code() as u8)
         }
     }

@@ -18,11 +18,11 @@ use crate::disk::layout::LOCK_PAUSE;
 use crate::disk::segment_allocator::RETRY;
 use crate::disk::writer::LogStats;
 use crate::disk::{
-    self, Answer, Ask, DataDir, DiskError, EpochWriter, Loading, LogReader, LogWriter, Report,
+    self, Answer, Ask, CatchUpReader, DataDir, DiskError, EpochWriter, Loading, LogWriter, Report,
     SnapshotOptions, SnapshotWriter,
 };
 use crate::server::{Disk, DiskReport};
-use crate::start::{Failure, Recovery, take_initialize};
+use crate::start::{Failure, RecoveryInput, take_initialize};
 use crate::sys::clock;
 use crate::systemd::{Progress, Systemd};
 
@@ -80,7 +80,7 @@ pub struct NodeDisk {
     held: bool,
     epochs_held: Option<disk::Epochs>,
     /// Reads the log for learners, once one was in need of it.
-    reader: Option<LogReader>,
+    reader: Option<CatchUpReader>,
     fresh: Vec<Report>,
     reports: VecDeque<Report>,
     /// What the log had done at the last look, and the time of syncs between two looks that is
@@ -198,7 +198,7 @@ impl Disk for NodeDisk {
 
     fn read_log(&mut self, peer: PeerId, after: Zxid, through: Zxid, bytes_max: usize) {
         if self.reader.is_none() {
-            match LogReader::start(self.dir.logs().to_owned(), Arc::clone(&self.wake)) {
+            match CatchUpReader::start(self.dir.logs().to_owned(), Arc::clone(&self.wake)) {
                 Ok(reader) => self.reader = Some(reader),
                 Err(error) => log::error!("disk: log_not_read error=\"{error}\""),
             }
@@ -254,7 +254,7 @@ impl NodeDisk {
             let stats = log.stats();
             self.snapshots.take_reports(&mut self.fresh);
             self.reports.extend(self.fresh.drain(..));
-            self.look_for_slow_syncs(stats);
+            self.warn_of_slow_syncs(stats);
         }
         if let Some(saved) = self.epochs.next_report() {
             let told = |disk::Epochs { accepted, current }| Epochs { accepted, current };
@@ -267,7 +267,7 @@ impl NodeDisk {
             };
         }
         if let Some(Answer { peer, after, piece }) =
-            self.reader.as_ref().and_then(LogReader::next_answer)
+            self.reader.as_ref().and_then(CatchUpReader::next_answer)
         {
             return Some(DiskReport::LogRead(peer, after, piece));
         }
@@ -396,7 +396,7 @@ impl NodeDisk {
         Ok(recovered)
     }
 
-    fn look_for_slow_syncs(&mut self, stats: LogStats) {
+    fn warn_of_slow_syncs(&mut self, stats: LogStats) {
         let took_us = stats.sync_us - self.seen.sync_us;
         if took_us > self.slow_sync_us {
             let syncs = stats.syncs - self.seen.syncs;
@@ -467,13 +467,13 @@ fn load(
 ///
 /// # Errors
 /// When the directory is locked, not ours, or damaged; see [`DiskError`].
-pub fn recover(recovery: Recovery<'_>) -> Result<(Node, NodeDisk), Failure> {
-    let Recovery { settings, mut config, waker, systemd } = recovery;
+pub fn recover(recovery: RecoveryInput<'_>) -> Result<(Node, NodeDisk), Failure> {
+    let RecoveryInput { settings, mut config, waker, systemd } = recovery;
     let now = clock::now();
     let logs = (settings.log_dir != settings.data_dir).then_some(settings.log_dir.as_path());
     // A standalone server has no id of its own; 0 is what Apache's shows for it.
     let server_id = config.ensemble.as_ref().map_or(0, |ensemble| ensemble.me);
-    let opened = DataDir::open_patiently(&settings.data_dir, logs, server_id, now.wall_ms, || {
+    let opened = DataDir::open_waiting(&settings.data_dir, logs, server_id, now.wall_ms, || {
         std::thread::sleep(LOCK_PAUSE);
     });
     let mut dir = opened.map_err(data_failure)?;

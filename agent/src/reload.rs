@@ -51,23 +51,23 @@ pub fn status_line(outcome: &Outcome) -> String {
 
 /// A result that was written down.
 #[derive(Debug, PartialEq, Eq)]
-struct Told {
+struct Stored {
     pid: i32,
     count: u64,
     done: bool,
     text: String,
 }
 
-fn parse(text: &str) -> Option<Told> {
+fn parse(text: &str) -> Option<Stored> {
     let (head, rest) = text.split_once('\n')?;
     let mut words = head.split(' ');
     let pid = words.next()?.parse().ok()?;
     let count = words.next()?.parse().ok()?;
     let done = words.next()? == "done";
-    Some(Told { pid, count, done, text: rest.to_owned() })
+    Some(Stored { pid, count, done, text: rest.to_owned() })
 }
 
-fn read(pid: i32) -> Option<Told> {
+fn read(pid: i32) -> Option<Stored> {
     let bytes = std::fs::read(file()?).ok()?;
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(RESULT_BYTES_MAX)]).into_owned();
     parse(&text).filter(|told| told.pid == pid)

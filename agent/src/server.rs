@@ -212,7 +212,7 @@ impl<C: Core, D: Disk> Server<C, D> {
         self.serve_peers();
         self.accept_clients();
         self.serve_clients();
-        self.bury_clients();
+        self.release_closed_clients();
         self.pass_time();
         self.slice_snapshot();
         self.authenticate_clients();
@@ -225,8 +225,8 @@ impl<C: Core, D: Disk> Server<C, D> {
         }
         self.flush_peers();
         self.parts.clients.flush_dirty();
-        self.tell_manager();
-        self.look_for_the_end();
+        self.notify_manager();
+        self.end_if_stopped();
         Ok(())
     }
 
@@ -453,7 +453,7 @@ impl<C: Core, D: Disk> Server<C, D> {
     }
 
     /// Tells the core who is gone; only then their slots are free.
-    fn bury_clients(&mut self) {
+    fn release_closed_clients(&mut self) {
         while let Some(slot) = self.parts.clients.pop_gone() {
             self.step(Event::ClientClosed { conn: ConnId(slot) });
             self.parts.sasl.forget(slot);

@@ -22,12 +22,12 @@ use crate::memory;
 use crate::net::certificates::InUse;
 use crate::net::resolver::Resolver;
 use crate::net::throttle::Throttle;
-use crate::net::{Clients, Passed};
+use crate::net::{Clients, PassedSockets};
 use crate::server::{
     Core, DISK, Disk, End, Membership, Parts, Reload, Reloaded, Sasl, Server, keep_sockets,
 };
 use crate::settings::{self, Refusal, Settings, Source};
-use crate::sys::signal::{Signals, Told};
+use crate::sys::signal::{Request, Signals};
 use crate::sys::{clock, limits};
 use crate::systemd::{self, Systemd};
 use crate::{journal, logging};
@@ -80,7 +80,7 @@ impl fmt::Display for Failure {
 }
 
 /// What recovery is told.
-pub struct Recovery<'a> {
+pub struct RecoveryInput<'a> {
     /// Where and how.
     pub settings: &'a Settings,
     /// What the core is told.
@@ -95,7 +95,7 @@ pub struct Recovery<'a> {
 /// The service manager is told of a failure.
 pub fn run<C: Core, D: Disk>(
     source: &Source,
-    recover: impl FnOnce(Recovery<'_>) -> Result<(C, D), Failure>,
+    recover: impl FnOnce(RecoveryInput<'_>) -> Result<(C, D), Failure>,
 ) -> Result<(), Failure> {
     let ended = run_to_the_end(source, recover);
     if let Err(failure) = &ended {
@@ -110,7 +110,7 @@ pub fn run<C: Core, D: Disk>(
 
 fn run_to_the_end<C: Core, D: Disk>(
     source: &Source,
-    recover: impl FnOnce(Recovery<'_>) -> Result<(C, D), Failure>,
+    recover: impl FnOnce(RecoveryInput<'_>) -> Result<(C, D), Failure>,
 ) -> Result<(), Failure> {
     // Before the first thread, so that no thread takes a signal.
     let mut signals = Signals::open().map_err(system("receive signals"))?;
@@ -159,7 +159,7 @@ const ATTEMPT_EVERY: Duration = Duration::from_secs(1);
 /// Time between two looks for a signal to stop meanwhile.
 const SIGNAL_EVERY: Duration = Duration::from_millis(50);
 /// Longest time between two lines about a wait, which begin a second apart and become rarer.
-const TELL_EVERY_MAX: Duration = Duration::from_secs(300);
+const LOG_EVERY_MAX: Duration = Duration::from_secs(300);
 
 /// Reads the settings, and waits for what may pass by itself: after a reboot the name server often comes
 /// later than this one. None when the server is to stop before that.
@@ -174,12 +174,12 @@ fn settings_in_time(source: &Source, signals: &mut Signals) -> Result<Option<Set
         if Instant::now() >= tell_at {
             log::warn!("settings: waiting reason=\"{refusal}\"");
             tell_at = Instant::now() + tell_every;
-            tell_every = (tell_every * 2).min(TELL_EVERY_MAX);
+            tell_every = (tell_every * 2).min(LOG_EVERY_MAX);
         }
         Systemd::from_environment().long_step(&format!("Waiting: {refusal}"));
         let again = Instant::now() + ATTEMPT_EVERY;
         while Instant::now() < again {
-            if signals.next_told() == Some(Told::Stop) {
+            if signals.next_request() == Some(Request::Stop) {
                 log::info!("start: stopped");
                 return Ok(None);
             }
@@ -192,7 +192,7 @@ fn assemble<C: Core, D: Disk>(
     source: &Source,
     settings: Settings,
     signals: Signals,
-    recover: impl FnOnce(Recovery<'_>) -> Result<(C, D), Failure>,
+    recover: impl FnOnce(RecoveryInput<'_>) -> Result<(C, D), Failure>,
 ) -> Result<Server<C, D>, Failure> {
     let started = clock::now();
     let systemd = Systemd::from_environment();
@@ -200,7 +200,7 @@ fn assemble<C: Core, D: Disk>(
     limits::grow_descriptor_table(std::io::stderr());
     let poll = Poll::new().map_err(system("poll"))?;
     let waker = Arc::new(Waker::new(poll.registry(), DISK).map_err(system("make a waker"))?);
-    let mut passed = Passed::take().map_err(Failure::Sockets)?;
+    let mut passed = PassedSockets::take().map_err(Failure::Sockets)?;
     // Before recovery, which may take long: a taken port is known at once.
     let ports = open_ports(&settings, &mut passed)?;
     let (address, secure_address) = (ports.main.address(), ports.secure_address());
@@ -213,7 +213,7 @@ fn assemble<C: Core, D: Disk>(
     keep_sockets(&systemd, &ports, peers.as_deref());
     check_directories(&settings)?;
     let members = membership(&settings, Arc::clone(&waker))?;
-    let (core, disk) = recover(Recovery {
+    let (core, disk) = recover(RecoveryInput {
         settings: &settings,
         config: Config { seed: chance(), ..settings.core.clone() },
         waker: Arc::clone(&waker),

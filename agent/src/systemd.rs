@@ -44,18 +44,18 @@ impl Systemd {
 
     /// The server serves.
     pub fn ready(&self) {
-        self.tell(&[NotifyState::Ready]);
+        self.notify(&[NotifyState::Ready]);
     }
 
     /// The settings were read again; a line about what came of it stays for a while.
     pub fn reloaded(&mut self, line: &str, now_ms: i64) {
         self.status_ms = now_ms + STATUS_EVERY_MS;
-        self.tell(&[NotifyState::Ready, NotifyState::Status(line)]);
+        self.notify(&[NotifyState::Ready, NotifyState::Status(line)]);
     }
 
     /// A line for `systemctl status`.
     pub fn status(&self, line: &str) {
-        self.tell(&[NotifyState::Status(line)]);
+        self.notify(&[NotifyState::Status(line)]);
     }
 
     /// Whether it is time for another line. Never when nobody listens.
@@ -80,10 +80,10 @@ impl Systemd {
     /// A long step goes on: don't give up for another 30 seconds. It is a sign of life, too: only
     /// what makes progress calls this.
     pub fn long_step(&self, line: &str) {
-        let told = [NotifyState::Status(line), NotifyState::ExtendTimeoutUsec(EXTEND_US)];
-        self.tell(&told);
+        let states = [NotifyState::Status(line), NotifyState::ExtendTimeoutUsec(EXTEND_US)];
+        self.notify(&states);
         if self.watchdog_ms.is_some() {
-            self.tell(&[NotifyState::Watchdog]);
+            self.notify(&[NotifyState::Watchdog]);
         }
     }
 
@@ -91,28 +91,28 @@ impl Systemd {
     pub fn keep(&self, name: &str, fds: &[BorrowedFd<'_>]) {
         if self.listens && !fds.is_empty() {
             // A socket that listens never hangs up: there is nothing to poll it for.
-            let told =
+            let states =
                 [NotifyState::FdStore, NotifyState::FdName(name), NotifyState::Custom("FDPOLL=0")];
-            let _ = sd_notify::notify_with_fds(&told, fds);
+            let _ = sd_notify::notify_with_fds(&states, fds);
         }
     }
 
     /// Has it close everything that it keeps under a name.
     pub fn forget(&self, name: &str) {
-        self.tell(&[NotifyState::FdStoreRemove, NotifyState::FdName(name)]);
+        self.notify(&[NotifyState::FdStoreRemove, NotifyState::FdName(name)]);
     }
 
     /// The settings are being read again; [`Systemd::ready`] ends it.
     pub fn reloading(&self) {
         let now_us = clock::monotonic_us();
-        self.tell(&[NotifyState::Reloading, NotifyState::MonotonicUsec(now_us)]);
+        self.notify(&[NotifyState::Reloading, NotifyState::MonotonicUsec(now_us)]);
     }
 
     /// The server stops: it hands over and sends what is on its way.
     pub fn stopping(&self) {
         let line = NotifyState::Status("Stopping: handing over, and sending what is on its way");
         let extend = NotifyState::ExtendTimeoutUsec(EXTEND_US);
-        self.tell(&[NotifyState::Stopping, line, extend]);
+        self.notify(&[NotifyState::Stopping, line, extend]);
     }
 
     /// The loop has ended, and the last txns go to the disk.
@@ -123,9 +123,9 @@ impl Systemd {
     /// The server did not start or has failed: why, and the system's number of the error, if any.
     pub fn failed(&self, why: &str, errno: Option<i32>) {
         let line = format!("Failed: {why}");
-        self.tell(&[NotifyState::Status(&line)]);
+        self.notify(&[NotifyState::Status(&line)]);
         if let Some(errno) = errno.and_then(|errno| u32::try_from(errno).ok()) {
-            self.tell(&[NotifyState::Errno(errno)]);
+            self.notify(&[NotifyState::Errno(errno)]);
         }
     }
 
@@ -138,7 +138,7 @@ impl Systemd {
         match stuck() {
             None => {
                 self.withheld = false;
-                self.tell(&[NotifyState::Watchdog]);
+                self.notify(&[NotifyState::Watchdog]);
             }
             Some(busy_ms) => {
                 if !std::mem::replace(&mut self.withheld, true) {
@@ -156,10 +156,10 @@ impl Systemd {
     /// For a load that begins now.
     pub fn progress(&self, now_ms: i64) -> Progress<'_> {
         self.long_step("Loading the data directory");
-        Progress { systemd: self, bytes: 0, look_at: LOOK_EVERY_BYTES, told_ms: now_ms }
+        Progress { systemd: self, bytes: 0, look_at: LOOK_EVERY_BYTES, notified_ms: now_ms }
     }
 
-    fn tell(&self, states: &[NotifyState<'_>]) {
+    fn notify(&self, states: &[NotifyState<'_>]) {
         if self.listens {
             let _ = sd_notify::notify(states);
         }
@@ -169,7 +169,7 @@ impl Systemd {
 /// Bytes loaded between two looks at the clock.
 const LOOK_EVERY_BYTES: u64 = 16 << 20;
 /// Time between two messages about a load, in ms.
-const TELL_EVERY_MS: i64 = 5000;
+const NOTIFY_EVERY_MS: i64 = 5000;
 
 /// How far a load has come; as long as it goes on, the service manager doesn't give up.
 #[derive(Debug)]
@@ -177,7 +177,7 @@ pub struct Progress<'a> {
     systemd: &'a Systemd,
     bytes: u64,
     look_at: u64,
-    told_ms: i64,
+    notified_ms: i64,
 }
 
 impl Progress<'_> {
@@ -192,8 +192,8 @@ impl Progress<'_> {
     }
 
     fn look(&mut self, now_ms: i64) {
-        if now_ms - self.told_ms >= TELL_EVERY_MS {
-            self.told_ms = now_ms;
+        if now_ms - self.notified_ms >= NOTIFY_EVERY_MS {
+            self.notified_ms = now_ms;
             let line = format!("Loading the data directory: {} MiB so far", self.bytes >> 20);
             log::info!("systemd: loading bytes={}", self.bytes);
             self.systemd.long_step(&line);
@@ -227,10 +227,10 @@ mod tests {
         let systemd = Systemd::absent();
         let mut progress = systemd.progress(0);
         progress.add(1 << 20);
-        assert_eq!((progress.bytes, progress.told_ms), (1 << 20, 0));
-        progress.look(TELL_EVERY_MS - 1);
-        assert_eq!(progress.told_ms, 0);
-        progress.look(TELL_EVERY_MS);
-        assert_eq!(progress.told_ms, TELL_EVERY_MS);
+        assert_eq!((progress.bytes, progress.notified_ms), (1 << 20, 0));
+        progress.look(NOTIFY_EVERY_MS - 1);
+        assert_eq!(progress.notified_ms, 0);
+        progress.look(NOTIFY_EVERY_MS);
+        assert_eq!(progress.notified_ms, NOTIFY_EVERY_MS);
     }
 }

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use zk_core::replica::Standing;
 use zk_core::{Config, Members};
 
+use crate::net::resolver::HostPort;
 use crate::settings::PeerSettings;
 
 /// The answer to words that need a server that serves.
@@ -12,9 +13,6 @@ pub const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving 
 
 /// What stands before the members in `conf`.
 const MEMBERSHIP: &str = "membership: \n";
-
-/// Host and port.
-pub type Place = (String, u16);
 
 /// What the core doesn't tell of this server's place in its ensemble.
 #[derive(Clone, Debug)]
@@ -24,7 +22,7 @@ pub struct EnsembleFacts {
     /// Voters of the ensemble.
     pub voters: usize,
     /// The other voters, and where they listen for votes.
-    pub other_voters: Vec<(i64, Vec<Place>)>,
+    pub other_voters: Vec<(i64, Vec<HostPort>)>,
     /// The lines of `conf` behind those that every server has, up to those about the members.
     limits: String,
     conf: String,
@@ -90,8 +88,8 @@ impl EnsembleFacts {
         }
     }
 
-    fn tell(&mut self, members: &Members, election: &[Place], quorum: &[Place]) {
-        let ports = |places: &[Place]| {
+    fn tell(&mut self, members: &Members, election: &[HostPort], quorum: &[HostPort]) {
+        let ports = |places: &[HostPort]| {
             let ports: Vec<String> = places.iter().map(|(_, port)| port.to_string()).collect();
             ports.join("|")
         };

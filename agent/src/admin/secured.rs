@@ -13,7 +13,7 @@ use crate::net::certificates::days_left;
 use crate::settings::Settings;
 
 /// From this many days before a certificate ends, the status of the service names it.
-const DAYS_TOLD: i64 = 30;
+const WARNING_DAYS: i64 = 30;
 
 /// The ends of TLS that this server has.
 #[derive(Clone, Debug, Default)]
@@ -91,7 +91,7 @@ impl Secured {
         let day = certificate::day(expires_s);
         match days_left(expires_s, now.wall_ms / 1000) {
             ..0 => Some(format!("CERTIFICATE for {whom} expired on {day}")),
-            0..=DAYS_TOLD => Some(format!("CERTIFICATE for {whom} expires on {day}")),
+            0..=WARNING_DAYS => Some(format!("CERTIFICATE for {whom} expires on {day}")),
             _ => {
                 let refused = self.clients.iter().chain(&self.servers).any(|t| t.files_refused());
                 refused.then(|| "CERTIFICATE files refused, see the log".to_owned())

@@ -184,16 +184,16 @@ fn directory(variable: &str, given: Option<&str>, default: &str) -> Result<PathB
 }
 
 /// A variable that cannot be passed over: its name, the reason and the remedy.
-type InVain<'a> = (&'a str, String, &'static str);
+type Refused<'a> = (&'a str, String, &'static str);
 
 /// Variables that are none of ours: a remark for each, and the first that has to stop the start.
-fn unknown(variables: &Variables) -> (Vec<String>, Option<InVain<'_>>) {
+fn unknown(variables: &Variables) -> (Vec<String>, Option<Refused<'_>>) {
     let (mut remarks, mut refusal) = (Vec::new(), None);
     for (name, value) in variables.iter().filter(|(name, _)| name.starts_with("ZOO_")) {
         let is_plain = PLAIN.iter().any(|(plain, ..)| plain == name);
         if !is_plain && !OTHERS.contains(&name.as_str()) && !secure::knows(name) {
             remarks.push(format!("${name} has no effect: there is no such variable"));
-            refusal = refusal.or(variables::in_vain(name, value.trim()));
+            refusal = refusal.or(variables::must_refuse(name, value.trim()));
         }
     }
     (remarks, refusal)

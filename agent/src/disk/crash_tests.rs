@@ -15,7 +15,7 @@ use super::DiskError;
 use super::record::{Kind, draft, seal};
 use super::scan::{End, Outcome, Part, scan_log};
 use super::segment::{Header, RECORDS_START};
-use super::segment_allocator::Site;
+use super::segment_allocator::SegmentDir;
 use super::testing::{Log, TestDir, txn};
 use super::writer::{LogPosition, LogWriter};
 
@@ -49,8 +49,8 @@ fn write_again(name: &str, size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
     live(&test, (made.path, header), batches)
 }
 
-fn site(test: &TestDir) -> Site {
-    Site { dir: test.0.clone(), cluster: 1, force_sync: true }
+fn site(test: &TestDir) -> SegmentDir {
+    SegmentDir { dir: test.0.clone(), cluster: 1, force_sync: true }
 }
 
 fn live(test: &TestDir, segment: (PathBuf, Header), batches: &[Batch]) -> Vec<Vec<u8>> {

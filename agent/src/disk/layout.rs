@@ -118,7 +118,7 @@ impl DataDir {
     ///
     /// # Errors
     /// As [`DataDir::open`].
-    pub fn open_patiently(
+    pub fn open_waiting(
         data_dir: &Path,
         log_dir: Option<&Path>,
         server_id: i64,
@@ -359,7 +359,7 @@ mod tests {
         let dir = fresh("layout-wait");
         let mut held = Some(DataDir::open(&dir, None, 1, 5).unwrap());
         let mut pauses = 0;
-        let opened = DataDir::open_patiently(&dir, None, 1, 5, || {
+        let opened = DataDir::open_waiting(&dir, None, 1, 5, || {
             pauses += 1;
             if pauses == 3 {
                 held = None;
@@ -368,7 +368,7 @@ mod tests {
         let _held_again = opened.unwrap();
         assert_eq!(pauses, 3);
         let mut pauses = 0;
-        let error = DataDir::open_patiently(&dir, None, 1, 5, || pauses += 1).unwrap_err();
+        let error = DataDir::open_waiting(&dir, None, 1, 5, || pauses += 1).unwrap_err();
         assert_eq!((pauses, error.exit_code()), (LOCK_ATTEMPTS - 1, EXIT_LOCKED));
         fs::remove_dir_all(&dir).unwrap();
     }

@@ -46,7 +46,7 @@ impl LogFile {
                 Ok(LogFile { file, direct: true, force_sync })
             }
             Err(error) if is_refusal(&error) => {
-                say_refused(&error);
+                log_refusal(&error);
                 let file = options.custom_flags(libc::O_DSYNC).open(path)?;
                 Ok(LogFile { file, direct: false, force_sync })
             }
@@ -66,7 +66,7 @@ impl LogFile {
             && self.direct
             && is_refusal(error)
         {
-            say_refused(error);
+            log_refusal(error);
             leave_direct(&self.file)?;
             self.direct = false;
             // All of it once more: how far the refused write came is not told.
@@ -98,7 +98,7 @@ fn is_refusal(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP))
 }
 
-fn say_refused(error: &io::Error) {
+fn log_refusal(error: &io::Error) {
     static SAID: Once = Once::new();
     SAID.call_once(|| {
         log::info!(

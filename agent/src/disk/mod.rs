@@ -42,7 +42,7 @@ pub use error::{DiskError, EXIT_DISK, EXIT_REFUSED};
 pub use identity::Epochs;
 pub use layout::DataDir;
 pub use loading::Loading;
-pub use reader::{Answer, Ask, LogReader};
+pub use reader::{Answer, Ask, CatchUpReader};
 pub use recover::{Recovery, recover};
 pub use replay::Replay;
 pub use report::Report;

@@ -24,7 +24,7 @@ use super::segment::{Header, RECORDS_START};
 use super::source::Window;
 
 /// Places that are remembered; the one that was not asked for the longest goes.
-const PLACES_MAX: usize = 8;
+const CURSORS_MAX: usize = 8;
 /// After so long without a request nothing is remembered, and no file is open.
 const IDLE: Duration = Duration::from_secs(10);
 /// The thread's stack in bytes.
@@ -58,25 +58,25 @@ pub struct Answer {
 
 /// The loop's end of it.
 #[derive(Debug)]
-pub struct LogReader {
+pub struct CatchUpReader {
     asks: Option<Sender<Ask>>,
     answers: Receiver<Answer>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl LogReader {
+impl CatchUpReader {
     /// Begins to read the log in this directory. `wake` is called when there is an answer.
     ///
     /// # Errors
     /// When there is no thread to be had.
-    pub fn start(dir: PathBuf, wake: Arc<dyn Fn() + Send + Sync>) -> io::Result<LogReader> {
+    pub fn start(dir: PathBuf, wake: Arc<dyn Fn() + Send + Sync>) -> io::Result<CatchUpReader> {
         let (asks, asked) = channel::<Ask>();
         let (answer, answers) = channel();
         let thread = std::thread::Builder::new()
             .name("zk-log-read".into())
             .stack_size(STACK_BYTES)
             .spawn(move || answer_all(&dir, &asked, &answer, &*wake))?;
-        Ok(LogReader { asks: Some(asks), answers, thread: Some(thread) })
+        Ok(CatchUpReader { asks: Some(asks), answers, thread: Some(thread) })
     }
 
     /// Asks for a piece.
@@ -91,7 +91,7 @@ impl LogReader {
     }
 }
 
-impl Drop for LogReader {
+impl Drop for CatchUpReader {
     fn drop(&mut self) {
         self.asks = None;
         if let Some(Err(panic)) = self.thread.take().map(JoinHandle::join)
@@ -103,33 +103,33 @@ impl Drop for LogReader {
 }
 
 fn answer_all(dir: &Path, asked: &Receiver<Ask>, answers: &Sender<Answer>, wake: &dyn Fn()) {
-    let mut places: Vec<(PeerId, Place)> = Vec::new();
+    let mut cursors: Vec<(PeerId, Cursor)> = Vec::new();
     loop {
         let ask = match asked.recv_timeout(IDLE) {
             Ok(ask) => ask,
             Err(RecvTimeoutError::Timeout) => {
-                places.clear();
+                cursors.clear();
                 continue;
             }
             Err(RecvTimeoutError::Disconnected) => return,
         };
-        let known = places
+        let known = cursors
             .iter()
-            .position(|(peer, place)| *peer == ask.peer && place.last == Some(ask.after));
-        let known = known.map(|at| places.remove(at).1);
+            .position(|(peer, cursor)| *peer == ask.peer && cursor.last == Some(ask.after));
+        let known = known.map(|at| cursors.remove(at).1);
         let read = match known {
-            Some(place) => place.read(dir, &ask, 0),
-            None => Place::find(dir, ask.after).and_then(|place| {
-                let bytes_above = place.bytes_above(dir, ask.free_bytes)?;
-                place.read(dir, &ask, bytes_above)
+            Some(cursor) => cursor.read(dir, &ask, 0),
+            None => Cursor::find(dir, ask.after).and_then(|cursor| {
+                let bytes_above = cursor.bytes_above(dir, ask.free_bytes)?;
+                cursor.read(dir, &ask, bytes_above)
             }),
         };
         let piece = match read {
-            Ok((piece, place)) => {
-                if places.len() == PLACES_MAX {
-                    places.remove(0);
+            Ok((piece, cursor)) => {
+                if cursors.len() == CURSORS_MAX {
+                    cursors.remove(0);
                 }
-                places.push((ask.peer, place));
+                cursors.push((ask.peer, cursor));
                 Some(Box::new(piece))
             }
             Err(error) => {
@@ -146,7 +146,7 @@ fn answer_all(dir: &Path, asked: &Receiver<Ask>, answers: &Sender<Answer>, wake:
 }
 
 /// A place in the log, behind a txn.
-struct Place {
+struct Cursor {
     /// The txn before it; none at the beginning of the log.
     last: Option<Zxid>,
     path: PathBuf,
@@ -155,37 +155,37 @@ struct Place {
     offset: u64,
 }
 
-impl Place {
-    fn open(path: &Path) -> Result<Place> {
+impl Cursor {
+    fn open(path: &Path) -> Result<Cursor> {
         let file = File::open(path).context("open", path)?;
         let header = Header::read(&file).context("read", path)?;
         let header =
             header.map_err(|detail| DiskError::Replay { path: path.to_owned(), detail })?;
         let offset = RECORDS_START;
-        Ok(Place { last: None, path: path.to_owned(), file, header, offset })
+        Ok(Cursor { last: None, path: path.to_owned(), file, header, offset })
     }
 
     /// Behind the newest txn that is not above this one.
-    fn find(dir: &Path, after: Zxid) -> Result<Place> {
+    fn find(dir: &Path, after: Zxid) -> Result<Cursor> {
         let mut found = None;
         for (_, path) in list_segments(dir)?.into_iter().rev() {
-            let place = Place::open(&path)?;
-            let first = first_zxid(&place.part())?;
+            let cursor = Cursor::open(&path)?;
+            let first = first_zxid(&cursor.part())?;
             let begins_below = first.is_some_and(|first| first <= after);
             if first.is_some() || found.is_none() {
-                found = Some(place);
+                found = Some(cursor);
             }
             if begins_below {
                 break;
             }
         }
-        let Some(mut place) = found else {
+        let Some(mut cursor) = found else {
             let detail = "there is no segment".to_owned();
             return Err(DiskError::Replay { path: dir.to_owned(), detail });
         };
-        let mut window = Window::new(&place.file).context("read", &place.path)?;
-        let (mut offset, mut last) = (place.offset, None);
-        while let Some(record) = record_at(&mut window, &place.part(), offset)? {
+        let mut window = Window::new(&cursor.file).context("read", &cursor.path)?;
+        let (mut offset, mut last) = (cursor.offset, None);
+        while let Some(record) = record_at(&mut window, &cursor.part(), offset)? {
             if record.zxid > after {
                 // What directly precedes the first txn of the log is not in it, and known.
                 last = last.or((after.next() == Some(record.zxid)).then_some(after));
@@ -195,8 +195,8 @@ impl Place {
             offset += record.bytes() as u64;
         }
         drop(window);
-        (place.offset, place.last) = (offset, last);
-        Ok(place)
+        (cursor.offset, cursor.last) = (offset, last);
+        Ok(cursor)
     }
 
     fn part(&self) -> Part<'_> {
@@ -204,7 +204,7 @@ impl Place {
     }
 
     /// The next piece, and the place behind it.
-    fn read(mut self, dir: &Path, ask: &Ask, bytes_above: u64) -> Result<(LogPiece, Place)> {
+    fn read(mut self, dir: &Path, ask: &Ask, bytes_above: u64) -> Result<(LogPiece, Cursor)> {
         let mut piece = LogPiece::new(self.last, bytes_above);
         while self.read_segment(ask, &mut piece)? {
             let Some(next) = self.next_segment(dir)? else { break };
@@ -212,20 +212,20 @@ impl Place {
             if !self.read_segment(ask, &mut piece)? {
                 break;
             }
-            self = Place { last: self.last, ..next };
+            self = Cursor { last: self.last, ..next };
         }
         Ok((piece, self))
     }
 
     /// The beginning of the next segment, once that has a record.
-    fn next_segment(&self, dir: &Path) -> Result<Option<Place>> {
+    fn next_segment(&self, dir: &Path) -> Result<Option<Cursor>> {
         let path = segment_path(dir, self.header.serial + 1);
         if !path.exists() {
             return Ok(None);
         }
-        let place = Place::open(&path)?;
-        let used = first_zxid(&place.part())?.is_some();
-        Ok(Some(place).filter(|_| used))
+        let cursor = Cursor::open(&path)?;
+        let used = first_zxid(&cursor.part())?.is_some();
+        Ok(Some(cursor).filter(|_| used))
     }
 
     /// Takes txns of this segment; true when it has no more of them.
@@ -263,10 +263,10 @@ impl Place {
         let mut bytes = self.header.size.saturating_sub(self.offset);
         for (serial, path) in list_segments(dir)? {
             if serial > self.header.serial {
-                let place = Place::open(&path)?;
+                let cursor = Cursor::open(&path)?;
                 // The next segment is there before it is needed.
-                let used = first_zxid(&place.part())?.is_some();
-                bytes += if used { place.header.size } else { 0 };
+                let used = first_zxid(&cursor.part())?.is_some();
+                bytes += if used { cursor.header.size } else { 0 };
             }
         }
         Ok(bytes.saturating_sub(free_bytes))
@@ -283,7 +283,7 @@ mod tests {
     const TXN_BYTES: usize = 1000;
 
     struct Reading {
-        reader: LogReader,
+        reader: CatchUpReader,
         wakes: Receiver<()>,
     }
 
@@ -292,7 +292,7 @@ mod tests {
             let (sender, wakes) = channel();
             let sender = std::sync::Mutex::new(sender);
             let wake = Arc::new(move || sender.lock().unwrap().send(()).unwrap());
-            let reader = LogReader::start(test.0.join("zk-agent"), wake).unwrap();
+            let reader = CatchUpReader::start(test.0.join("zk-agent"), wake).unwrap();
             Reading { reader, wakes }
         }
 

@@ -20,7 +20,7 @@ use super::replay::Replay;
 use super::rewrite::Rewrite;
 use super::scan::{End, Outcome, Part, first_zxid, part_above, record_at, scan_through};
 use super::segment::{Header, RECORDS_START, SegmentInfo};
-use super::segment_allocator::Site;
+use super::segment_allocator::SegmentDir;
 use super::snapshot::{self, SnapshotError, SnapshotReader};
 use super::source::Window;
 use super::writer::LogPosition;
@@ -319,7 +319,7 @@ fn settle(
     notes: &mut Vec<String>,
 ) -> Result<LogPosition> {
     let (dir_path, cluster) = (dir.logs().to_owned(), dir.identity().cluster);
-    let site = Site { dir: dir_path, cluster, force_sync: true };
+    let site = SegmentDir { dir: dir_path, cluster, force_sync: true };
     let end = outcome.end.expect("replay_log gives one to every log");
     let last = outcome.last.unwrap_or(base).max(base);
     // The newest goes first, and all before anything is wiped: wherever this stops, the next start

@@ -18,7 +18,7 @@ use super::layout::{
 };
 use super::scan::{Part, first_watermark};
 use super::segment::Header;
-use super::segment_allocator::Site;
+use super::segment_allocator::SegmentDir;
 use super::snapshot::looks_complete;
 use super::writer::LogPosition;
 use crate::sys::file::sync_dir;
@@ -184,7 +184,7 @@ pub fn replace_history(dir: &DataDir, zxid: Zxid) -> Result<LogPosition> {
     rewrite.finish(dir)?;
     let (logs, cluster) = (dir.logs().to_owned(), dir.identity().cluster);
     let spares = list_spares(dir.logs())?;
-    let site = Site { dir: logs, cluster, force_sync: true };
+    let site = SegmentDir { dir: logs, cluster, force_sync: true };
     Ok(LogPosition { site, last: zxid, current: None, segments: Vec::new(), spares })
 }
 

@@ -223,7 +223,7 @@ impl Segment {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::segment_allocator::Site;
+    use crate::disk::segment_allocator::SegmentDir;
     use crate::disk::testing::TestDir;
 
     fn append(segment: &mut Segment, mut records: &[u8]) {
@@ -243,7 +243,7 @@ mod tests {
         const SIZE: usize = 4 << 20;
         for force_sync in [true, false] {
             let test = TestDir::new("segment");
-            let site = Site { dir: test.0.clone(), cluster: 1, force_sync };
+            let site = SegmentDir { dir: test.0.clone(), cluster: 1, force_sync };
             let made = site.make(1, SIZE as u64, &|| ()).unwrap();
             let old = vec![0xee; SIZE - RECORDS_START as usize];
             let former = File::options().write(true).open(&made.path).unwrap();

@@ -37,7 +37,7 @@ const STACK_BYTES: usize = 128 << 10;
 
 /// A segment without records, durable under its final name.
 #[derive(Debug)]
-pub struct Prepared {
+pub struct EmptySegment {
     /// Where it is.
     pub path: PathBuf,
     /// Open for the log.
@@ -48,7 +48,7 @@ pub struct Prepared {
 
 /// What a directory's segments have in common.
 #[derive(Clone, Debug)]
-pub struct Site {
+pub struct SegmentDir {
     /// The directory.
     pub dir: PathBuf,
     /// Goes into each header.
@@ -57,12 +57,12 @@ pub struct Site {
     pub force_sync: bool,
 }
 
-impl Site {
+impl SegmentDir {
     /// Makes a segment of at least `size` bytes. `pause` runs between portions of the work.
     ///
     /// # Errors
     /// What the operating system says. Nothing is left behind.
-    pub fn make(&self, serial: u64, size: u64, pause: &dyn Fn()) -> io::Result<Prepared> {
+    pub fn make(&self, serial: u64, size: u64, pause: &dyn Fn()) -> io::Result<EmptySegment> {
         let path = segment_path(&self.dir, serial);
         let temporary = temporary_path(&path);
         let header = self.header(serial, size.next_multiple_of(RECORDS_START))?;
@@ -73,7 +73,7 @@ impl Site {
             Ok(file)
         });
         match made {
-            Ok(file) => Ok(Prepared { path, file, header }),
+            Ok(file) => Ok(EmptySegment { path, file, header }),
             Err(error) => {
                 let _ = fs::remove_file(&temporary);
                 Err(error)
@@ -85,17 +85,22 @@ impl Site {
     /// is not given back before there is a log.
     ///
     /// # Errors
-    /// As [`Site::make`].
-    pub fn begin(&self, serial: u64, size: u64, spares: &mut Vec<PathBuf>) -> io::Result<Prepared> {
+    /// As [`SegmentDir::make`].
+    pub fn begin(
+        &self,
+        serial: u64,
+        size: u64,
+        spares: &mut Vec<PathBuf>,
+    ) -> io::Result<EmptySegment> {
         self.or_used_up(self.make(serial, size, &|| ()), serial, spares)
     }
 
     fn or_used_up(
         &self,
-        made: io::Result<Prepared>,
+        made: io::Result<EmptySegment>,
         serial: u64,
         spares: &mut Vec<PathBuf>,
-    ) -> io::Result<Prepared> {
+    ) -> io::Result<EmptySegment> {
         match made {
             Err(error) if is_full(&error) => {
                 let spare = spares.pop().ok_or(error)?;
@@ -107,16 +112,16 @@ impl Site {
 
     /// The segment that was made before the last stop and not used, if it is still in its place: a start
     /// on a full disk leaves it there.
-    fn left(&self, serial: u64, size: u64) -> Option<Prepared> {
+    fn left(&self, serial: u64, size: u64) -> Option<EmptySegment> {
         let path = segment_path(&self.dir, serial);
         let header = Header::read(&File::open(&path).ok()?).ok()?.ok()?;
         let fits = header.serial == serial && header.cluster == self.cluster && header.size >= size;
         let file = fits.then(|| LogFile::open(&path, self.force_sync).ok())??;
-        Some(Prepared { path, file, header })
+        Some(EmptySegment { path, file, header })
     }
 
     /// Gives a used-up segment a new life; its old records have another salt.
-    fn recycle(&self, spare: &Path, serial: u64) -> io::Result<Prepared> {
+    fn recycle(&self, spare: &Path, serial: u64) -> io::Result<EmptySegment> {
         let file = File::options().read(true).write(true).open(spare)?;
         let header = self.header(serial, file.metadata()?.len())?;
         file.write_all_at(&header.encode(), 0)?;
@@ -125,7 +130,7 @@ impl Site {
         let path = segment_path(&self.dir, serial);
         fs::rename(spare, &path)?;
         sync_dir(&self.dir)?;
-        Ok(Prepared { path, file, header })
+        Ok(EmptySegment { path, file, header })
     }
 
     fn header(&self, serial: u64, size: u64) -> io::Result<Header> {
@@ -158,7 +163,7 @@ fn fill(path: &Path, header: &Header, pause: &dyn Fn()) -> io::Result<()> {
 
 /// The thread and what it is asked for.
 #[derive(Debug)]
-pub struct Preparer {
+pub struct SegmentAllocator {
     shared: Arc<Shared>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
@@ -175,7 +180,7 @@ struct Shared {
 struct State {
     want: Option<(u64, u64)>,
     retry_at: Option<Instant>,
-    ready: Option<Prepared>,
+    ready: Option<EmptySegment>,
     release: Option<Zxid>,
     segments: Vec<SegmentInfo>,
     spares: Vec<PathBuf>,
@@ -189,7 +194,7 @@ impl Shared {
     }
 }
 
-impl Preparer {
+impl SegmentAllocator {
     /// Starts the thread. `wake` runs whenever room was lost or found.
     ///
     /// - `segments`: those that exist, the current one last.
@@ -198,11 +203,11 @@ impl Preparer {
     /// # Errors
     /// When no thread can be started.
     pub fn start(
-        site: Site,
+        site: SegmentDir,
         segments: Vec<SegmentInfo>,
         spares: Vec<PathBuf>,
         wake: Arc<dyn Fn() + Send + Sync>,
-    ) -> io::Result<Preparer> {
+    ) -> io::Result<SegmentAllocator> {
         let shared = Arc::new(Shared {
             state: Mutex::new(State { segments, spares, ..State::default() }),
             changed: Condvar::new(),
@@ -214,7 +219,7 @@ impl Preparer {
             .name("zk-log-next".into())
             .stack_size(STACK_BYTES)
             .spawn(move || run(&of_thread, &site, &*wake))?;
-        Ok(Preparer { shared, thread: Mutex::new(Some(thread)) })
+        Ok(SegmentAllocator { shared, thread: Mutex::new(Some(thread)) })
     }
 
     /// True while the disk has no room for the next segment.
@@ -237,7 +242,7 @@ impl Preparer {
 
     /// Waits for segment `serial` with at least `size` bytes; `None` when stopped before, or when
     /// the log is being closed and there is no room.
-    pub fn take(&self, serial: u64, size: u64) -> Option<Prepared> {
+    pub fn take(&self, serial: u64, size: u64) -> Option<EmptySegment> {
         self.hurry();
         let mut state = self.shared.lock();
         loop {
@@ -296,7 +301,7 @@ impl Preparer {
     }
 }
 
-fn run(shared: &Shared, site: &Site, wake: &(dyn Fn() + Send + Sync)) {
+fn run(shared: &Shared, site: &SegmentDir, wake: &(dyn Fn() + Send + Sync)) {
     let mut state = shared.lock();
     while !state.stop {
         if let Some(zxid) = state.release.take() {
@@ -327,7 +332,7 @@ fn run(shared: &Shared, site: &Site, wake: &(dyn Fn() + Send + Sync)) {
     }
 }
 
-fn on_made(shared: &Shared, state: &mut State, want: (u64, u64), made: io::Result<Prepared>) {
+fn on_made(shared: &Shared, state: &mut State, want: (u64, u64), made: io::Result<EmptySegment>) {
     match made {
         Ok(ready) => {
             // Something larger may have been asked for meanwhile.
@@ -351,11 +356,11 @@ fn on_made(shared: &Shared, state: &mut State, want: (u64, u64), made: io::Resul
 
 fn make_or_recycle(
     shared: &Shared,
-    site: &Site,
+    site: &SegmentDir,
     serial: u64,
     size: u64,
     spares: Vec<PathBuf>,
-) -> (io::Result<Prepared>, Vec<PathBuf>) {
+) -> (io::Result<EmptySegment>, Vec<PathBuf>) {
     if let Some(ready) = site.left(serial, size) {
         return (Ok(ready), spares);
     }
@@ -398,7 +403,7 @@ fn unneeded(state: &mut State, zxid: Zxid) -> (Vec<SegmentInfo>, usize) {
 /// Renames the newest few to be used again, and removes the others. The oldest goes first, and
 /// durably so: a hole in the serial numbers must never be seen. What cannot be cleared stays, with all
 /// after it, until a later start.
-fn clear(site: &Site, gone: Vec<SegmentInfo>, spares: usize) -> Vec<PathBuf> {
+fn clear(site: &SegmentDir, gone: Vec<SegmentInfo>, spares: usize) -> Vec<PathBuf> {
     let removed = gone.len().saturating_sub(SPARES_MAX.saturating_sub(spares));
     let mut kept = Vec::new();
     for (index, segment) in gone.iter().enumerate() {
@@ -421,11 +426,11 @@ fn clear(site: &Site, gone: Vec<SegmentInfo>, spares: usize) -> Vec<PathBuf> {
 mod tests {
     use super::*;
 
-    fn site(name: &str) -> Site {
+    fn site(name: &str) -> SegmentDir {
         let dir = std::env::temp_dir().join(format!("zk-agent-prep-{name}-{}", std::process::id()));
         let _ = fs::remove_dir_all(&dir);
         fs::create_dir_all(&dir).unwrap();
-        Site { dir, cluster: 5, force_sync: true }
+        SegmentDir { dir, cluster: 5, force_sync: true }
     }
 
     #[test]
@@ -435,24 +440,25 @@ mod tests {
         assert_eq!(Header::read(&File::open(&first.path).unwrap()).unwrap(), Ok(first.header));
         let info = SegmentInfo { serial: 1, first: Some(Zxid(1)), size: 1 << 20, path: first.path };
         let wake = Arc::new(|| ());
-        let preparer = Preparer::start(site.clone(), vec![info], Vec::new(), wake).unwrap();
-        preparer.request(2, 1 << 20);
-        let second = preparer.take(2, 3 << 20).unwrap();
+        let allocator =
+            SegmentAllocator::start(site.clone(), vec![info], Vec::new(), wake).unwrap();
+        allocator.request(2, 1 << 20);
+        let second = allocator.take(2, 3 << 20).unwrap();
         assert_eq!(second.header.size, 3 << 20);
-        preparer.note_first(Zxid(9));
-        preparer.release(Zxid(7));
-        preparer.request(3, 1 << 19);
-        let third = preparer.take(3, 1 << 19).unwrap();
+        allocator.note_first(Zxid(9));
+        allocator.release(Zxid(7));
+        allocator.request(3, 1 << 19);
+        let third = allocator.take(3, 1 << 19).unwrap();
         assert_ne!(third.header.size, 1 << 20, "segment 1 holds txn 8 and must stay");
-        preparer.note_first(Zxid(10));
-        preparer.release(Zxid(9));
+        allocator.note_first(Zxid(10));
+        allocator.release(Zxid(9));
         // The release comes first in the thread, so the next one is one of the two let go.
-        preparer.request(4, 1 << 19);
-        let fourth = preparer.take(4, 1 << 19).unwrap();
+        allocator.request(4, 1 << 19);
+        let fourth = allocator.take(4, 1 << 19).unwrap();
         assert!([1 << 20, 3 << 20].contains(&fourth.header.size), "{:?}", fourth.header);
         assert_ne!(fourth.header.salt, first.header.salt);
-        preparer.stop();
-        assert!(preparer.take(5, 1).is_none());
+        allocator.stop();
+        assert!(allocator.take(5, 1).is_none());
         assert!(!segment_path(&site.dir, 1).exists());
         fs::remove_dir_all(&site.dir).unwrap();
     }
@@ -461,13 +467,13 @@ mod tests {
     fn a_segment_that_is_left_in_its_place_is_the_next_one() {
         let site = site("left");
         let made = site.make(2, 1 << 20, &|| ()).unwrap();
-        let preparer =
-            Preparer::start(site.clone(), Vec::new(), Vec::new(), Arc::new(|| ())).unwrap();
-        preparer.request(2, 1 << 20);
-        assert_eq!(preparer.take(2, 1 << 20).unwrap().header, made.header);
-        preparer.stop();
+        let allocator =
+            SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), Arc::new(|| ())).unwrap();
+        allocator.request(2, 1 << 20);
+        assert_eq!(allocator.take(2, 1 << 20).unwrap().header, made.header);
+        allocator.stop();
         let larger =
-            Preparer::start(site.clone(), Vec::new(), Vec::new(), Arc::new(|| ())).unwrap();
+            SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), Arc::new(|| ())).unwrap();
         larger.request(2, 2 << 20);
         assert_eq!(larger.take(2, 2 << 20).unwrap().header.size, 2 << 20);
         larger.stop();

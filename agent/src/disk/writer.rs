@@ -21,7 +21,7 @@ use super::log_file::LogFile;
 use super::record::{self, Kind};
 use super::report::Report;
 use super::segment::{Header, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, Segment, SegmentInfo};
-use super::segment_allocator::{Prepared, Preparer, RETRY, Site};
+use super::segment_allocator::{EmptySegment, RETRY, SegmentAllocator, SegmentDir};
 use crate::sys::file::is_full;
 
 /// Room in the current segment below which writes are refused while there is no next one.
@@ -37,7 +37,7 @@ const STACK_BYTES: usize = 128 << 10;
 #[derive(Debug)]
 pub struct LogPosition {
     /// Where segments are made.
-    pub site: Site,
+    pub site: SegmentDir,
     /// The newest txn there is, in the log or a snapshot; everything up to it is durable.
     pub last: Zxid,
     /// The segment to go on in: its file, header and the offset of the next record. `None`: a new
@@ -66,7 +66,7 @@ pub struct LogStats {
 #[derive(Debug)]
 pub struct LogWriter {
     shared: Arc<Shared>,
-    preparer: Arc<Preparer>,
+    allocator: Arc<SegmentAllocator>,
     thread: Option<JoinHandle<()>>,
     draft: Vec<u8>,
     appended: Zxid,
@@ -158,7 +158,8 @@ impl LogWriter {
             None => {
                 let serial = segments.last().map_or(1, |segment| segment.serial + 1);
                 let made = site.begin(serial, SEGMENT_BYTES_MIN, &mut spares);
-                let Prepared { path, file, header } = made.context("make a segment in", &dir)?;
+                let EmptySegment { path, file, header } =
+                    made.context("make a segment in", &dir)?;
                 let size = header.size;
                 segments.push(SegmentInfo { serial, first: None, size, path: path.clone() });
                 let at = super::segment::RECORDS_START;
@@ -167,13 +168,13 @@ impl LogWriter {
         };
         let wake: Arc<dyn Fn() + Send + Sync> = Arc::new(wake);
         let known_first = segments.last().is_some_and(|segment| segment.first.is_some());
-        let preparer = Preparer::start(site, segments, spares, Arc::clone(&wake));
-        let preparer = Arc::new(preparer.context("start a thread for", &dir)?);
-        preparer.request(segment.header.serial + 1, next_size(&segment.header, false));
+        let allocator = SegmentAllocator::start(site, segments, spares, Arc::clone(&wake));
+        let allocator = Arc::new(allocator.context("start a thread for", &dir)?);
+        allocator.request(segment.header.serial + 1, next_size(&segment.header, false));
         let shared = Arc::new(Shared::new(last, &segment));
-        let worker = Worker {
+        let worker = LogThread {
             shared: Arc::clone(&shared),
-            preparer: Arc::clone(&preparer),
+            allocator: Arc::clone(&allocator),
             wake,
             segment,
             force_sync,
@@ -191,7 +192,7 @@ impl LogWriter {
             .context("start a thread for", &dir)?;
         Ok(LogWriter {
             shared,
-            preparer,
+            allocator,
             thread: Some(thread),
             draft: Vec::new(),
             appended: last,
@@ -260,7 +261,7 @@ impl LogWriter {
         if self.shared.stuck.load(Ordering::Acquire) {
             return false;
         }
-        if !self.preparer.is_full() {
+        if !self.allocator.is_full() {
             return true;
         }
         let free = self.shared.free_bytes.load(Ordering::Acquire);
@@ -290,7 +291,7 @@ impl LogWriter {
 
     /// Lets go of the segments that hold nothing above `zxid`, in the background.
     pub fn purge(&self, zxid: Zxid) {
-        self.preparer.release(zxid);
+        self.allocator.release(zxid);
     }
 
     /// Bytes of the newest segment without records.
@@ -338,13 +339,13 @@ impl LogWriter {
         drop(state);
         self.shared.work.notify_one();
         // The thread may wait for a segment that does not come.
-        self.preparer.close();
+        self.allocator.close();
         if let Some(Err(panic)) = self.thread.take().map(JoinHandle::join)
             && !std::thread::panicking()
         {
             std::panic::resume_unwind(panic);
         }
-        self.preparer.stop();
+        self.allocator.stop();
     }
 }
 
@@ -367,15 +368,15 @@ fn next_size(current: &Header, filled: bool) -> u64 {
 }
 
 /// The thread's side.
-struct Worker {
+struct LogThread {
     shared: Arc<Shared>,
-    preparer: Arc<Preparer>,
+    allocator: Arc<SegmentAllocator>,
     wake: Arc<dyn Fn() + Send + Sync>,
     segment: Segment,
     force_sync: bool,
     /// The next txn begins a new segment.
     roll: bool,
-    /// The preparer knows the first txn of the current segment.
+    /// The allocator knows the first txn of the current segment.
     first_known: bool,
     /// The newest txn that the segment has taken.
     copied: Zxid,
@@ -394,7 +395,7 @@ enum Ending {
     Stopped,
 }
 
-impl Worker {
+impl LogThread {
     fn run(mut self) {
         match self.work() {
             Ok(()) | Err(Ending::Stopped) => {}
@@ -428,7 +429,7 @@ impl Worker {
                 self.shared.queued_bytes.fetch_sub(bytes, Ordering::AcqRel);
                 (self.wake)();
                 if self.segment.free_bytes() < self.segment.header.size / 2 {
-                    self.preparer.hurry();
+                    self.allocator.hurry();
                 }
             }
         }
@@ -478,7 +479,7 @@ impl Worker {
             record::seal(record, self.segment.header.salt, offset, self.synced);
             if !self.first_known {
                 self.first_known = true;
-                self.preparer.note_first(self.copied);
+                self.allocator.note_first(self.copied);
             }
             at += bytes;
         }
@@ -543,12 +544,12 @@ impl Worker {
         let size = super::segment::RECORDS_START + record_bytes;
         // How long a segment is waited for says nothing about this thread.
         self.shared.busy.end();
-        let next = self.preparer.take(old.serial + 1, size).ok_or(Ending::Stopped)?;
+        let next = self.allocator.take(old.serial + 1, size).ok_or(Ending::Stopped)?;
         self.shared.busy.begin();
-        let Prepared { path, file, header } = next;
+        let EmptySegment { path, file, header } = next;
         self.segment.change(path, file, header);
         self.first_known = false;
-        self.preparer.request(header.serial + 1, next_size(&header, filled));
+        self.allocator.request(header.serial + 1, next_size(&header, filled));
         self.shared.reserve_bytes.store(reserve(&header), Ordering::Release);
         self.shared.free_bytes.store(self.segment.free_bytes(), Ordering::Release);
         Ok(())

@@ -20,7 +20,7 @@ use crate::sys::clock;
 const LOOK_EVERY_MS: i64 = 10_000;
 const DAY_S: i64 = 86_400;
 /// Days before a certificate expires on which the log has a line about it.
-const DAYS_TOLD: [i64; 5] = [1, 3, 7, 14, 30];
+const WARNING_DAYS: [i64; 5] = [1, 3, 7, 14, 30];
 /// Certificates of other servers whose end is watched. Further ones are not.
 const OTHERS_MAX: usize = 256;
 
@@ -28,20 +28,20 @@ const OTHERS_MAX: usize = 256;
 #[derive(Debug)]
 struct Expiry {
     at_s: i64,
-    /// The smallest of [`DAYS_TOLD`] that has its line; -1 after the end.
-    told_days: i64,
+    /// The smallest of [`WARNING_DAYS`] that has its line; -1 after the end.
+    warned_days: i64,
 }
 
 impl Expiry {
     fn new(at_s: i64) -> Expiry {
-        Expiry { at_s, told_days: i64::MAX }
+        Expiry { at_s, warned_days: i64::MAX }
     }
 
     /// The last day and the days that are left, when another line is due.
     fn take_due(&mut self) -> Option<(String, i64)> {
         let left = days_left(self.at_s, now_s());
-        let step = [-1].into_iter().chain(DAYS_TOLD).find(|days| left <= *days);
-        self.told_days = step.filter(|step| *step < self.told_days)?;
+        let step = [-1].into_iter().chain(WARNING_DAYS).find(|days| left <= *days);
+        self.warned_days = step.filter(|step| *step < self.warned_days)?;
         Some((certificate::day(self.at_s), left))
     }
 }
@@ -187,7 +187,7 @@ impl Certificates {
     fn watch_own(&mut self) {
         self.own = self.in_use.expires_s.map(Expiry::new);
         self.revoked = self.in_use.server.tally().revoked_until_s().map(Expiry::new);
-        self.tell_expiry();
+        self.log_expiry();
     }
 
     /// Another server has shown this certificate.
@@ -203,7 +203,7 @@ impl Certificates {
         };
         if is_new {
             self.others.insert(name, Expiry::new(facts.not_after));
-            self.tell_expiry();
+            self.log_expiry();
         }
     }
 
@@ -211,7 +211,7 @@ impl Certificates {
     pub fn look(&mut self, now_ms: i64) -> Option<&InUse> {
         if now_ms >= self.due_ms {
             self.due_ms = now_ms + LOOK_EVERY_MS;
-            self.tell_expiry();
+            self.log_expiry();
             let (stores, before) = (self.in_use.stores.clone(), self.stamps.clone());
             if let Err(error) = self.helper.ask(move || look(&stores, &before)) {
                 log::error!("certificates: not_looked_at error=\"{error}\"");
@@ -233,7 +233,7 @@ impl Certificates {
     }
 
     /// Logs what ends in some days, or has ended.
-    fn tell_expiry(&mut self) {
+    fn log_expiry(&mut self) {
         if let Some((day, left)) = self.own.as_mut().and_then(Expiry::take_due) {
             let file = self.in_use.stores.shown();
             match left {

@@ -38,4 +38,4 @@ pub use clients::Clients;
 pub use listen::Listener;
 pub use peers::{News, Peers};
 pub use ports::Ports;
-pub use socket_activation::Passed;
+pub use socket_activation::PassedSockets;

@@ -37,7 +37,7 @@ use prove::Proofs;
 pub use prove::SILENCE_MS;
 use secure::Secure;
 pub use secure::Shown;
-use unreachable::{Away, Lines};
+use unreachable::{Lines, Unreachable};
 
 /// The first of the peers' tokens; clients have the ones below.
 pub const TOKENS: usize = 1 << 40;
@@ -91,7 +91,7 @@ pub struct Peers {
     next_accepted: u64,
     /// Somebody was refused because there are too many; said once.
     full: bool,
-    resolver: Resolver<Wants>,
+    resolver: Resolver<Lookup>,
     connect_ms: i64,
     keepalive: bool,
     told: VecDeque<Told>,
@@ -103,7 +103,7 @@ pub struct Peers {
     /// No connection has to have come further before this time, `Now::mono_ms`.
     due_ms: i64,
     /// Where the last dial led nowhere, and why.
-    away: Away,
+    unreachable: Unreachable,
     /// What the log has of connections from other hosts.
     lines: Lines,
     /// TLS; none where all connections are plain.
@@ -114,11 +114,11 @@ pub struct Peers {
 
 /// For whom a name is looked up.
 #[derive(Debug)]
-enum Wants {
+enum Lookup {
     /// A server is dialed.
     Peer(PeerId),
     /// This server is to listen there.
-    Place(Port, (String, u16)),
+    Listen(Port, (String, u16)),
 }
 
 /// Tokens and numbers are the same but for where the highest bit stands.
@@ -160,7 +160,7 @@ impl Peers {
             buffer: vec![0; BUFFER_BYTES],
             reads_left: 0,
             due_ms: i64::MAX,
-            away: Away::default(),
+            unreachable: Unreachable::default(),
             lines: Lines::default(),
         })
     }
@@ -224,7 +224,7 @@ impl Peers {
         }
     }
 
-    fn be_back(&mut self, due_ms: i64) {
+    fn wake_by(&mut self, due_ms: i64) {
         self.due_ms = self.due_ms.min(due_ms);
     }
 
@@ -282,7 +282,7 @@ impl Peers {
                 link.phase = Phase::Closing;
                 link.early.clear();
                 link.due_ms = now_ms + FLUSH_MS;
-                self.be_back(now_ms + FLUSH_MS);
+                self.wake_by(now_ms + FLUSH_MS);
                 self.make_dirty(peer);
             }
             _ => self.drop_link(peer),
@@ -294,8 +294,8 @@ impl Peers {
     pub fn begin_turn(&mut self, now_ms: i64) {
         while let Some((wants, addresses)) = self.resolver.next_found() {
             match wants {
-                Wants::Peer(peer) => self.on_resolved(peer, addresses),
-                Wants::Place(port, place) => {
+                Lookup::Peer(peer) => self.on_resolved(peer, addresses),
+                Lookup::Listen(port, place) => {
                     self.on_place_found(port, place, &addresses, now_ms);
                 }
             }
@@ -342,7 +342,7 @@ impl Peers {
             link.phase = Phase::Undecided;
             self.links.insert(peer, link);
             self.accepted += 1;
-            self.be_back(now_ms + FIRST_BYTE_MS);
+            self.wake_by(now_ms + FIRST_BYTE_MS);
             if self.secure.is_none() {
                 self.let_in(peer, None);
             }
@@ -371,7 +371,9 @@ impl Peers {
                 Told::Accepted(peer, port) => return Some(News::Accepted(peer, port)),
                 Told::Closed(peer) => return Some(News::Closed(peer)),
                 // Unless the core wants it no more.
-                Told::Connected(peer) if self.links.get(&peer).is_some_and(Link::is_told) => {
+                Told::Connected(peer)
+                    if self.links.get(&peer).is_some_and(Link::is_known_to_core) =>
+                {
                     return Some(News::Connected(peer));
                 }
                 Told::Connected(_) => {}
@@ -408,7 +410,7 @@ impl Peers {
                 link.due_ms = i64::MAX;
             }
             if count > 0 && !link.dialing.names.is_empty() {
-                self.away.forget(&std::mem::take(&mut link.dialing.names));
+                self.unreachable.forget(&std::mem::take(&mut link.dialing.names));
             }
             let open = link.is_open();
             if link.readable {

@@ -15,7 +15,10 @@ use crate::settings::hosts;
 const THREADS: usize = 3;
 const STACK_BYTES: usize = 512 << 10;
 
-type Names = Vec<(String, u16)>;
+/// A host, by name or address, and a port.
+pub type HostPort = (String, u16);
+
+type Names = Vec<HostPort>;
 type Found<K> = (K, Vec<SocketAddr>);
 
 /// Looks names up. `K` says for whom.

@@ -38,26 +38,26 @@ pub fn name_of(port: Port) -> &'static str {
 
 /// What was passed and is not used yet.
 #[derive(Debug, Default)]
-pub struct Passed {
+pub struct PassedSockets {
     sockets: Vec<(String, OwnedFd)>,
     /// Names of sockets that were kept, used or not.
     kept: Vec<String>,
 }
 
-impl Passed {
+impl PassedSockets {
     /// Takes over what was passed to this process.
     ///
     /// # Errors
     /// One line with the remedy, when it is not what it should be.
-    pub fn take() -> Result<Passed, String> {
+    pub fn take() -> Result<PassedSockets, String> {
         let all = sys::listen_fds::take();
-        Passed::new(
+        PassedSockets::new(
             all.map_err(|error| format!("LISTEN_FDS: {error}; leave these variables alone"))?,
         )
     }
 
-    fn new(all: Vec<(String, OwnedFd)>) -> Result<Passed, String> {
-        let mut passed = Passed::default();
+    fn new(all: Vec<(String, OwnedFd)>) -> Result<PassedSockets, String> {
+        let mut passed = PassedSockets::default();
         for (name, fd) in all {
             let kept = name.strip_prefix(KEPT);
             let base = kept.unwrap_or(&name);
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn the_socket_of_a_unit_wins_over_the_settings() {
         let (name, fd, address) = listening("client");
-        let mut passed = Passed::new(vec![(name, fd)]).unwrap();
+        let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         let listener = passed.client("127.0.0.1:2181".parse().unwrap(), None).unwrap();
         assert_eq!(listener.address(), address);
         assert_eq!(passed.unused().count(), 0);
@@ -239,7 +239,7 @@ mod tests {
     fn a_kept_socket_is_not_in_the_way_of_another_address() {
         let (name, fd, address) = listening("kept-client");
         let held = fd.try_clone().unwrap();
-        let mut passed = Passed::new(vec![(name, fd)]).unwrap();
+        let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         let everywhere = SocketAddr::new("0.0.0.0".parse().unwrap(), address.port());
         let mut listener = passed.client(everywhere, None).unwrap();
         assert_eq!(listener.address(), everywhere);
@@ -251,13 +251,13 @@ mod tests {
     #[test]
     fn a_kept_socket_is_used_only_where_it_was() {
         let (name, fd, address) = listening("kept-client");
-        let mut passed = Passed::new(vec![(name, fd)]).unwrap();
+        let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         // While it is open nobody else could bind it.
         let listener = passed.client(address, Some(7)).unwrap();
         assert_eq!(listener.address(), address);
         drop(listener);
         let (name, fd, old) = listening("kept-client");
-        let mut passed = Passed::new(vec![(name, fd)]).unwrap();
+        let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         let elsewhere = passed.client("127.0.0.1:0".parse().unwrap(), None).unwrap();
         assert_ne!(elsewhere.address(), old);
         assert_eq!(passed.kept(), ["kept-client"], "so that it is given back");
@@ -267,21 +267,21 @@ mod tests {
     #[test]
     fn what_is_for_nothing_is_refused_with_a_remedy() {
         let (_, fd, _) = listening("");
-        let refusal = Passed::new(vec![("zk-agent.socket".to_owned(), fd)]).unwrap_err();
+        let refusal = PassedSockets::new(vec![("zk-agent.socket".to_owned(), fd)]).unwrap_err();
         assert!(refusal.contains("FileDescriptorName="), "{refusal}");
         let (name, fd, _) = listening("client");
         let (again, other, _) = listening("client");
-        let refusal = Passed::new(vec![(name, fd), (again, other)]).unwrap_err();
+        let refusal = PassedSockets::new(vec![(name, fd), (again, other)]).unwrap_err();
         assert!(refusal.contains("more than one"), "{refusal}");
         let file: OwnedFd = std::fs::File::open("/dev/null").unwrap().into();
-        let refusal = Passed::new(vec![("client".to_owned(), file)]).unwrap_err();
+        let refusal = PassedSockets::new(vec![("client".to_owned(), file)]).unwrap_err();
         assert!(refusal.contains("TCP"), "{refusal}");
     }
 
     #[test]
     fn what_a_later_version_left_is_given_back() {
         let file: OwnedFd = std::fs::File::open("/dev/null").unwrap().into();
-        let passed = Passed::new(vec![("state".to_owned(), file)]).unwrap();
+        let passed = PassedSockets::new(vec![("state".to_owned(), file)]).unwrap();
         assert_eq!(passed.kept(), ["state"]);
     }
 }

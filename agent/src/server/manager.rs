@@ -9,7 +9,7 @@ use crate::net::socket_activation::{self, KEPT};
 use crate::net::{Peers, Ports};
 use crate::reload;
 use crate::server::{Core, Disk, End, Parts, STOP_MS, Server};
-use crate::sys::signal::Told;
+use crate::sys::signal::Request;
 use crate::systemd::Systemd;
 
 /// How long the log's thread may be at one write, in ms. Nobody waits for the disk of a follower; a
@@ -40,7 +40,7 @@ impl<C: Core, D: Disk> Server<C, D> {
         self.keep_sockets();
         self.parts.systemd.ready();
         self.parts.audit.started();
-        self.tell_status();
+        self.notify_status();
     }
 
     fn keep_sockets(&self) {
@@ -49,7 +49,7 @@ impl<C: Core, D: Disk> Server<C, D> {
     }
 
     /// What ends a turn: a sign of life, when one is due, and the line of the status.
-    pub(super) fn tell_manager(&mut self) {
+    pub(super) fn notify_manager(&mut self) {
         if self.moved | self.parts.peers.as_mut().is_some_and(|peers| peers.take_moved()) {
             self.moved = false;
             self.keep_sockets();
@@ -59,11 +59,11 @@ impl<C: Core, D: Disk> Server<C, D> {
         systemd.after_turn(self.now.mono_ms, || {
             Some(disk.busy_ms()).filter(|busy_ms| *busy_ms > STUCK_MS)
         });
-        self.tell_status();
+        self.notify_status();
     }
 
     /// A line for the service manager, from time to time.
-    fn tell_status(&mut self) {
+    fn notify_status(&mut self) {
         let Parts { core, clients, systemd, facts, peers, memory, .. } = &mut self.parts;
         let now_ms = self.now.mono_ms;
         if self.stop_by_ms.is_some() || !systemd.wants_status(now_ms) {
@@ -102,11 +102,11 @@ impl<C: Core, D: Disk> Server<C, D> {
     }
 
     pub(super) fn take_signals(&mut self) {
-        while let Some(told) = self.parts.signals.next_told() {
+        while let Some(told) = self.parts.signals.next_request() {
             match told {
-                Told::Reload => self.reload(),
-                Told::Stop if self.stop_by_ms.is_some() => self.end = Some(End::StoppedAtOnce),
-                Told::Stop => {
+                Request::Reload => self.reload(),
+                Request::Stop if self.stop_by_ms.is_some() => self.end = Some(End::StoppedAtOnce),
+                Request::Stop => {
                     log::info!("server: stopping clients={}", self.parts.clients.count());
                     // Who comes now is refused at once and may go elsewhere; or, where the service
                     // manager holds the socket, waits for the next start.
@@ -168,7 +168,7 @@ impl<C: Core, D: Disk> Server<C, D> {
 
     /// A stopping server ends when everything appended is durable, every reply is sent, and whoever
     /// it led can elect another.
-    pub(super) fn look_for_the_end(&mut self) {
+    pub(super) fn end_if_stopped(&mut self) {
         let Some(stop_by_ms) = self.stop_by_ms else { return };
         if self.parts.disk.queued_bytes() == 0 {
             // The last report may have come after the look at the reports of this turn.
@@ -192,7 +192,7 @@ impl<C: Core, D: Disk> Server<C, D> {
 fn unreachable_servers(facts: &EnsembleFacts, peers: &Peers) -> String {
     let mut away = Vec::new();
     for (id, places) in &facts.other_voters {
-        if let Some(why) = places.iter().find_map(|place| peers.why_away(place)) {
+        if let Some(why) = places.iter().find_map(|place| peers.why_unreachable(place)) {
             away.push(format!("server {id} ({why})"));
         }
     }

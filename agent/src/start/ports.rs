@@ -7,12 +7,15 @@ use mio::{Poll, Waker};
 use super::{Failure, system};
 use crate::net::certificates::{Certificates, InUse};
 use crate::net::clients::Entrance;
-use crate::net::{Clients, Passed, Peers, Ports, peers};
+use crate::net::{Clients, PassedSockets, Peers, Ports, peers};
 use crate::settings::{PeerSettings, SecureSettings, Settings};
 use crate::systemd::Systemd;
 
 /// Opens the ports for clients: with TLS, without, or both.
-pub(super) fn open_ports(settings: &Settings, passed: &mut Passed) -> Result<Ports, Failure> {
+pub(super) fn open_ports(
+    settings: &Settings,
+    passed: &mut PassedSockets,
+) -> Result<Ports, Failure> {
     let address = settings.client_address;
     let main = passed
         .client(address, settings.backlog)
@@ -46,7 +49,7 @@ pub(super) fn in_use(secure: &SecureSettings) -> Option<InUse> {
 
 /// Closes stored sockets that are no longer needed, and warns of a unit's sockets that nothing
 /// uses.
-pub(super) fn give_back(passed: &Passed, systemd: &Systemd) {
+pub(super) fn give_back(passed: &PassedSockets, systemd: &Systemd) {
     for (name, address) in passed.unused() {
         let address = address.map_or(String::new(), |address| address.to_string());
         log::warn!(
@@ -61,7 +64,7 @@ pub(super) fn give_back(passed: &Passed, systemd: &Systemd) {
 
 pub(super) fn listen_to_peers(
     settings: &PeerSettings,
-    passed: &mut Passed,
+    passed: &mut PassedSockets,
     poll: &Poll,
     waker: &Arc<Waker>,
 ) -> Result<Box<Peers>, Failure> {

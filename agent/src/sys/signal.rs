@@ -8,7 +8,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 
 /// What an operator can tell a running daemon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum Request {
     /// SIGTERM or SIGINT: stop cleanly; told twice: stop at once.
     Stop,
     /// SIGHUP: read the settings again.
@@ -40,13 +40,13 @@ impl Signals {
     }
 
     /// The next signal that has come, if any.
-    pub fn next_told(&mut self) -> Option<Told> {
+    pub fn next_request(&mut self) -> Option<Request> {
         let read = self.fd.read_signal();
         self.failed = read.is_err();
         let info = read.ok().flatten()?;
         Some(match Signal::try_from(info.ssi_signo as i32) {
-            Ok(Signal::SIGHUP) => Told::Reload,
-            _ => Told::Stop,
+            Ok(Signal::SIGHUP) => Request::Reload,
+            _ => Request::Stop,
         })
     }
 
@@ -72,22 +72,22 @@ mod tests {
     #[test]
     fn a_look_that_fails_is_noticed() {
         let mut signals = Signals::open().unwrap();
-        assert_eq!((signals.next_told(), signals.failed()), (None, false));
+        assert_eq!((signals.next_request(), signals.failed()), (None, false));
         let unreadable = std::fs::File::options().write(true).open("/dev/null").unwrap();
         // SAFETY: both descriptors are open, and no memory is passed.
         let made = unsafe { libc::dup2(unreadable.as_raw_fd(), signals.fd.as_raw_fd()) };
         assert_eq!(made, signals.fd.as_raw_fd());
-        assert_eq!((signals.next_told(), signals.failed()), (None, true));
+        assert_eq!((signals.next_request(), signals.failed()), (None, true));
     }
 
     #[test]
     fn signals_arrive_as_words() {
         let mut signals = Signals::open().unwrap();
-        assert_eq!(signals.next_told(), None);
+        assert_eq!(signals.next_request(), None);
         raise(Signal::SIGHUP).unwrap();
-        assert_eq!(signals.next_told(), Some(Told::Reload));
+        assert_eq!(signals.next_request(), Some(Request::Reload));
         raise(Signal::SIGTERM).unwrap();
-        assert_eq!(signals.next_told(), Some(Told::Stop));
-        assert_eq!(signals.next_told(), None);
+        assert_eq!(signals.next_request(), Some(Request::Stop));
+        assert_eq!(signals.next_request(), None);
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zk_agent::net::client_port::{Framing, Item};
-use zk_agent::net::peers::exchange::{self, Packet, Party, Turn};
+use zk_agent::net::peers::exchange::{self, Packet, Party, Action};
 use zk_agent::net::peers::hosts::Hosts;
 use zk_agent::settings::properties::parse_properties;
 use zk_agent::settings::quorum_sasl::{Logins, Others, Own};
@@ -67,12 +67,12 @@ pub fn peer_sasl(bytes: &[u8]) {
         let mut party = Party::accepting(&logins).expect("the system has random numbers");
         while let Ok(Some(packet)) = Packet::take(&mut input) {
             match party.take(&packet, &Hosts::default()) {
-                Turn::Sends(_) => {}
-                Turn::Refuses(last, _) => {
+                Action::Sends(_) => {}
+                Action::Refuses(last, _) => {
                     assert_eq!(last, exchange::refusal());
                     break;
                 }
-                Turn::Agrees(_) => panic!("nobody knows the challenge before it is sent"),
+                Action::Agrees(_) => panic!("nobody knows the challenge before it is sent"),
             }
         }
     }

@@ -10,7 +10,7 @@ const PROTECTION: [(&str, &str); 1] =
     [("ZOO_TLS_QUORUM_ENABLE", "TLS between servers is not set up by variables")];
 
 /// Why an unknown variable can't be passed over: its name, the reason and the remedy.
-pub fn in_vain<'a>(name: &'a str, value: &str) -> Option<(&'a str, String, &'static str)> {
+pub fn must_refuse<'a>(name: &'a str, value: &str) -> Option<(&'a str, String, &'static str)> {
     let switch = name.strip_suffix("_FILE").unwrap_or(name);
     if let Some((_, lacks)) = PROTECTION.iter().find(|(known, _)| *known == switch) {
         // The file may hold either.
@@ -72,7 +72,7 @@ mod tests {
             ("ZOO_TLS_QUORUM_ENABLE", "TRUE"),
             ("ZOO_TLS_QUORUM_ENABLE_FILE", "/run/secrets/tls"),
         ] {
-            assert!(in_vain(name, value).is_some(), "{name}");
+            assert!(must_refuse(name, value).is_some(), "{name}");
         }
         for (name, value) in [
             ("ZOO_TLS_QUORUM_ENABLE", "no"),
@@ -81,7 +81,7 @@ mod tests {
             ("ZOO_SERVERS_PORT", "tcp://10.0.0.1:2181"),
             ("ZOO_SERVICE_HOST", "10.0.0.1"),
         ] {
-            assert_eq!(in_vain(name, value), None, "{name}");
+            assert_eq!(must_refuse(name, value), None, "{name}");
         }
     }
 

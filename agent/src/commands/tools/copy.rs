@@ -76,7 +76,7 @@ pub fn backup(wanted: &Wanted<'_>, config: &Config) -> Result<Backup> {
             "name the settings of a server that has run",
         ));
     };
-    let State { recovered, zxid, txn } = read_patiently(wanted, &identity, config)?;
+    let State { recovered, zxid, txn } = read_retrying(wanted, &identity, config)?;
     fs::create_dir_all(wanted.to).context("make", wanted.to)?;
     clear_unfinished(wanted.to);
     let stamp = Date::from_ms(wanted.now_ms).seconds().replace(['-', ':'], "");
@@ -119,7 +119,7 @@ struct State {
 }
 
 /// Reads until it was not disturbed.
-fn read_patiently(wanted: &Wanted<'_>, identity: &Identity, config: &Config) -> Result<State> {
+fn read_retrying(wanted: &Wanted<'_>, identity: &Identity, config: &Config) -> Result<State> {
     let mut attempt = 1;
     loop {
         match read(wanted, identity, config) {

@@ -54,19 +54,19 @@ pub fn verify(
 ) -> Result<bool> {
     let logs = log_dir.unwrap_or(data_dir);
     let mut check = Check { tell, progress, total: 0, done: 0, good: true };
-    let places = Places {
+    let dirs = Dirs {
         data: data_dir.join("zk-agent"),
         logs: logs.join("zk-agent"),
         apache_data: data_dir.join("version-2"),
         apache_logs: logs.join("version-2"),
     };
-    let needs_apaches = check.ours(&places)?;
-    check.apaches(&places, needs_apaches)?;
+    let needs_apaches = check.ours(&dirs)?;
+    check.apaches(&dirs, needs_apaches)?;
     (check.progress)(check.total, check.total);
     Ok(check.good)
 }
 
-struct Places {
+struct Dirs {
     data: PathBuf,
     logs: PathBuf,
     apache_data: PathBuf,
@@ -113,22 +113,22 @@ impl Check<'_> {
     }
 
     /// True when a start would read Apache's files too.
-    fn ours(&mut self, places: &Places) -> Result<bool> {
-        let snapshots = list_snapshots(&places.data)?;
-        let segments = list_segments(&places.logs)?;
+    fn ours(&mut self, dirs: &Dirs) -> Result<bool> {
+        let snapshots = list_snapshots(&dirs.data)?;
+        let segments = list_segments(&dirs.logs)?;
         self.add(snapshots.iter().map(|(_, path)| path))?;
         self.add(segments.iter().map(|(_, path)| path))?;
-        if !places.data.is_dir() && segments.is_empty() {
+        if !dirs.data.is_dir() && segments.is_empty() {
             return Ok(true);
         }
-        let identity = Identity::load(&places.data.join("identity"));
+        let identity = Identity::load(&dirs.data.join("identity"));
         let imported = matches!(&identity, Ok(Some(found)) if found.imported_zxid.is_some());
         for (name, loaded) in [
             ("identity", identity.map(|_| ())),
-            ("epochs", Epochs::load(&places.data.join("epochs")).map(|_| ())),
+            ("epochs", Epochs::load(&dirs.data.join("epochs")).map(|_| ())),
         ] {
             match loaded {
-                Ok(()) => self.say(true, format!("{}: good", places.data.join(name).display())),
+                Ok(()) => self.say(true, format!("{}: good", dirs.data.join(name).display())),
                 Err(error) => self.say(false, error.to_string()),
             }
         }
@@ -234,8 +234,8 @@ impl Check<'_> {
         }
     }
 
-    fn apaches(&mut self, places: &Places, needed: bool) -> Result<()> {
-        let files = import::list(&places.apache_data, &places.apache_logs)?;
+    fn apaches(&mut self, dirs: &Dirs, needed: bool) -> Result<()> {
+        let files = import::list(&dirs.apache_data, &dirs.apache_logs)?;
         if files.is_empty() {
             return Ok(());
         }
@@ -243,7 +243,7 @@ impl Check<'_> {
         self.add(files.logs.iter().map(|(_, path)| path))?;
         let mut damaged = Vec::new();
         for (_, path, packing) in &files.snapshots {
-            match read_snapshot(path, *packing, &mut Nobody) {
+            match read_snapshot(path, *packing, &mut Discard) {
                 Ok(summary) => {
                     self.say(true, format!("{}: good, {} znodes", path.display(), summary.znodes));
                 }
@@ -261,7 +261,7 @@ impl Check<'_> {
             }
             self.file_done(path);
         }
-        match import::import(&places.apache_data, &places.apache_logs, &mut Nobody) {
+        match import::import(&dirs.apache_data, &dirs.apache_logs, &mut Discard) {
             Ok(imported) => {
                 self.say_damaged(false, damaged);
                 let Some(imported) = imported else { return Ok(()) };
@@ -297,9 +297,9 @@ impl Check<'_> {
 }
 
 /// Takes everything and keeps nothing.
-struct Nobody;
+struct Discard;
 
-impl Replay for Nobody {
+impl Replay for Discard {
     fn piece(&mut self, _: &[u8]) -> std::result::Result<(), String> {
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use zk_core::Port;
 
 use super::LISTENERS_MAX;
-use crate::net::socket_activation::{self, Passed};
+use crate::net::socket_activation::{self, PassedSockets};
 use crate::net::{Listener, resolver};
 use crate::settings::PeerSettings;
 
@@ -17,7 +17,10 @@ const PAUSE_MS: u64 = 1000;
 ///
 /// # Errors
 /// What the last attempt said, with the address.
-pub fn bind(settings: &PeerSettings, passed: &mut Passed) -> Result<Vec<(Port, Listener)>, String> {
+pub fn bind(
+    settings: &PeerSettings,
+    passed: &mut PassedSockets,
+) -> Result<Vec<(Port, Listener)>, String> {
     let mut listeners = Vec::new();
     for (port, names) in [(Port::Election, &settings.election), (Port::Quorum, &settings.quorum)] {
         for name in places(names, settings.listen_on_all) {
@@ -42,7 +45,7 @@ fn bind_one(
     port: Port,
     name: &(String, u16),
     settings: &PeerSettings,
-    passed: &mut Passed,
+    passed: &mut PassedSockets,
 ) -> Result<Listener, String> {
     let mut attempt = 0;
     loop {
@@ -67,7 +70,7 @@ fn bind_one(
     }
 }
 
-fn open(port: Port, address: SocketAddr, passed: &mut Passed) -> io::Result<Listener> {
+fn open(port: Port, address: SocketAddr, passed: &mut PassedSockets) -> io::Result<Listener> {
     let name = socket_activation::name_of(port);
     match passed.from_unit(name, address)? {
         Some(listener) => Ok(listener),

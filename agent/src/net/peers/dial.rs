@@ -12,7 +12,7 @@ use mio::net::TcpStream;
 use zk_core::{PeerId, Port};
 
 use super::link::{Link, Phase};
-use super::{Peers, Wants, token_of};
+use super::{Lookup, Peers, token_of};
 use crate::net::stream::Stream;
 use crate::net::{resolver, socket_activation};
 use crate::sys::clock;
@@ -51,13 +51,13 @@ impl Peers {
     pub fn dial(&mut self, peer: PeerId, names: Vec<(String, u16)>, port: Port, now_ms: i64) {
         let due_ms = now_ms + self.connect_ms;
         self.links.insert(peer, Link::dialed(port, due_ms));
-        self.be_back(due_ms);
+        self.wake_by(due_ms);
         let mut dialing = Dialing { names: names.clone(), ..Dialing::default() };
         for name in names {
             if let Some(addresses) = resolver::literals(std::slice::from_ref(&name)) {
                 dialing.add(addresses);
             } else {
-                match self.resolver.ask(Wants::Peer(peer), vec![name]) {
+                match self.resolver.ask(Lookup::Peer(peer), vec![name]) {
                     Ok(()) => dialing.lookups += 1,
                     Err(e) => log::error!("peers: resolver_failed error={e}"),
                 }
@@ -70,16 +70,16 @@ impl Peers {
     }
 
     /// Why the server at this place could not be reached when it was last tried, if so.
-    pub fn why_away(&self, place: &(String, u16)) -> Option<&str> {
-        self.away.why(place)
+    pub fn why_unreachable(&self, place: &(String, u16)) -> Option<&str> {
+        self.unreachable.why(place)
     }
 
     /// A dial leads nowhere.
-    pub(super) fn note_away(&mut self, peer: PeerId, why: &str) {
+    pub(super) fn note_unreachable(&mut self, peer: PeerId, why: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         let now_ms = clock::now().mono_ms;
         for place in &link.dialing.names {
-            if let Some(for_ms) = self.away.note(place, why, now_ms) {
+            if let Some(for_ms) = self.unreachable.note(place, why, now_ms) {
                 let ((host, number), port) = (place, socket_activation::name_of(link.port));
                 log::warn!(
                     "peers: not_reached port={port} address={host}:{number} reason=\"{why}\" \
@@ -129,7 +129,7 @@ impl Peers {
                 Some(ErrorKind::TimedOut) => "timeout",
                 Some(_) => "unreachable",
             };
-            self.note_away(peer, why);
+            self.note_unreachable(peer, why);
             self.drop_link(peer);
         }
     }
@@ -152,14 +152,14 @@ impl Peers {
         // The others end here.
         let dialed = std::mem::take(&mut link.dialing);
         link.stream = Some(Stream::plain(socket));
-        link.awaits_room = true;
+        link.awaits_writable = true;
         link.address = Some(address);
         link.set_options(self.keepalive, self.connect_ms);
         let by_tls = self.secure.as_ref().is_some_and(|secure| secure.dials);
         if by_tls || self.proofs.as_ref().is_some_and(|proofs| proofs.dials) {
             link.dialing.names = dialed.names;
         } else {
-            self.away.forget(&dialed.names);
+            self.unreachable.forget(&dialed.names);
         }
         match by_tls {
             true => self.begin_handshake(peer),

@@ -123,7 +123,7 @@ impl fmt::Debug for Party {
 
 /// What a side does next.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Turn {
+pub enum Action {
     /// It sends this and waits for the other side.
     Sends(Vec<u8>),
     /// The other side has proved who it is, or takes this side for who it is. This is still sent.
@@ -167,12 +167,12 @@ impl Party {
     }
 
     /// The first packet of the side that has dialled.
-    pub fn begin(&mut self) -> Turn {
+    pub fn begin(&mut self) -> Action {
         self.answer(&Packet { status: GOES_ON, token: Vec::new() }, &Hosts::default())
     }
 
     /// Takes a packet of the other side. `hosts`: those of the members.
-    pub fn take(&mut self, packet: &Packet, hosts: &Hosts) -> Turn {
+    pub fn take(&mut self, packet: &Packet, hosts: &Hosts) -> Action {
         self.packets += 1;
         if self.packets > PACKETS_MAX {
             return self.refuse(format!("it has sent more than {PACKETS_MAX} packets of SASL"));
@@ -180,7 +180,7 @@ impl Party {
         self.answer(packet, hosts)
     }
 
-    fn answer(&mut self, packet: &Packet, hosts: &Hosts) -> Turn {
+    fn answer(&mut self, packet: &Packet, hosts: &Hosts) -> Action {
         let judged = match &mut self.side {
             Side::JudgesPassword(server, users) => server.step(users, &packet.token),
             Side::JudgesTicket(server) => match server.step(&packet.token) {
@@ -194,24 +194,24 @@ impl Party {
             Side::HasTicket(client) => return proved(packet, |token| client.step(token)),
         };
         match judged {
-            Step::Continue(token) => Turn::Sends(Packet::bytes(GOES_ON, Some(&token))),
-            Step::Done { token, .. } => Turn::Agrees(Packet::bytes(DONE, token.as_deref())),
+            Step::Continue(token) => Action::Sends(Packet::bytes(GOES_ON, Some(&token))),
+            Step::Done { token, .. } => Action::Agrees(Packet::bytes(DONE, token.as_deref())),
             Step::Refused(why) => self.refuse(why),
         }
     }
 
-    fn refuse(&self, why: String) -> Turn {
+    fn refuse(&self, why: String) -> Action {
         let bytes = match self.side {
             Side::JudgesPassword(..) | Side::JudgesTicket(_) => refusal(),
             Side::HasPassword(_) | Side::HasTicket(_) => Vec::new(),
         };
-        Turn::Refuses(bytes, why)
+        Action::Refuses(bytes, why)
     }
 }
 
 /// What the side that has dialled does after a packet.
-fn proved(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Turn {
-    let refuses = |why: &str| Turn::Refuses(Vec::new(), why.to_owned());
+fn proved(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Action {
+    let refuses = |why: &str| Action::Refuses(Vec::new(), why.to_owned());
     if packet.status != GOES_ON && packet.status != DONE {
         return refuses(
             "it refuses the password or the ticket that this server has for others; its log has the \
@@ -219,9 +219,11 @@ fn proved(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Turn {
         );
     }
     match (step(&packet.token), packet.status) {
-        (ClientStep::Continue(token), GOES_ON) => Turn::Sends(Packet::bytes(GOES_ON, Some(&token))),
-        (ClientStep::Done, DONE) => Turn::Agrees(Vec::new()),
-        (ClientStep::Refused(why), _) => Turn::Refuses(Vec::new(), why),
+        (ClientStep::Continue(token), GOES_ON) => {
+            Action::Sends(Packet::bytes(GOES_ON, Some(&token)))
+        }
+        (ClientStep::Done, DONE) => Action::Agrees(Vec::new()),
+        (ClientStep::Refused(why), _) => Action::Refuses(Vec::new(), why),
         _ => refuses("it ends the exchange of SASL too early or too late"),
     }
 }
@@ -277,7 +279,7 @@ mod tests {
         Party { side: Side::JudgesPassword(server, Arc::new(users)), packets: 0 }
     }
 
-    fn take(party: &mut Party, bytes: &[u8]) -> Turn {
+    fn take(party: &mut Party, bytes: &[u8]) -> Action {
         let mut input = bytes.to_vec();
         let packet = Packet::take(&mut input).unwrap().unwrap();
         assert_eq!(input, b"");
@@ -289,12 +291,12 @@ mod tests {
         let [learner, leader] = recorded();
         let client = digest::Client::new("zk", "quorumsecret", chance(CNONCE), QUORUM);
         let mut own = Party { side: Side::HasPassword(client), packets: 0 };
-        assert_eq!(own.begin(), Turn::Sends(learner[0].clone()));
-        assert_eq!(take(&mut own, &leader[0]), Turn::Sends(learner[1].clone()));
-        assert_eq!(take(&mut own, &leader[1]), Turn::Agrees(Vec::new()));
+        assert_eq!(own.begin(), Action::Sends(learner[0].clone()));
+        assert_eq!(take(&mut own, &leader[0]), Action::Sends(learner[1].clone()));
+        assert_eq!(take(&mut own, &leader[1]), Action::Agrees(Vec::new()));
         let mut other = judge("zk");
-        assert_eq!(take(&mut other, &learner[0]), Turn::Sends(leader[0].clone()));
-        assert_eq!(take(&mut other, &learner[1]), Turn::Agrees(leader[1].clone()));
+        assert_eq!(take(&mut other, &learner[0]), Action::Sends(leader[0].clone()));
+        assert_eq!(take(&mut other, &learner[1]), Action::Agrees(leader[1].clone()));
     }
 
     #[test]
@@ -304,15 +306,15 @@ mod tests {
         take(&mut other, &learner[0]);
         let refusal = packet("5f2435013501edccffffffff00000000", "");
         let why = "no such user: zk".to_owned();
-        assert_eq!(take(&mut other, &learner[1]), Turn::Refuses(refusal.clone(), why));
+        assert_eq!(take(&mut other, &learner[1]), Action::Refuses(refusal.clone(), why));
         let client = digest::Client::new("zk", "other", chance(CNONCE), QUORUM);
         let mut own = Party { side: Side::HasPassword(client), packets: 0 };
         own.begin();
         take(&mut own, &leader[0]);
-        let Turn::Refuses(last, why) = take(&mut own, &refusal) else { panic!("it goes on") };
+        let Action::Refuses(last, why) = take(&mut own, &refusal) else { panic!("it goes on") };
         assert!(last.is_empty() && why.contains("its log has the reason"), "{why}");
         let mut long = Party { packets: PACKETS_MAX, ..judge("zk") };
-        assert!(matches!(take(&mut long, &learner[0]), Turn::Refuses(..)));
+        assert!(matches!(take(&mut long, &learner[0]), Action::Refuses(..)));
     }
 
     #[test]

@@ -68,7 +68,7 @@ pub struct Link {
     pub blocked: bool,
     /// Registered for both directions: the kernel was full. Otherwise whatever comes in would tell as
     /// well that there is room, in a turn of its own.
-    pub awaits_room: bool,
+    pub awaits_writable: bool,
     /// Our half is ended.
     pub shut: bool,
     /// Something was sent since it was told to be drained.
@@ -98,7 +98,7 @@ impl Link {
             hung_up: false,
             broken: false,
             blocked: false,
-            awaits_room: false,
+            awaits_writable: false,
             shut: false,
             owes_drained: false,
             in_ready: false,
@@ -144,10 +144,10 @@ impl Link {
             None => self.output.flush(socket)?,
             Some(sealed) => flush_sealed(&mut self.output, socket, sealed)?,
         };
-        if self.awaits_room == all {
+        if self.awaits_writable == all {
             let both = Interest::READABLE | Interest::WRITABLE;
             registry.reregister(socket, token, if all { Interest::READABLE } else { both })?;
-            self.awaits_room = !all;
+            self.awaits_writable = !all;
         }
         Ok(all)
     }
@@ -190,7 +190,7 @@ impl Link {
     }
 
     /// Whether the core knows of this connection.
-    pub fn is_told(&self) -> bool {
+    pub fn is_known_to_core(&self) -> bool {
         self.is_open() || self.is_known
     }
 

@@ -9,25 +9,23 @@ use mio::{Interest, Token};
 use zk_core::Port;
 
 use super::bind::{all_addresses, places};
-use super::{LISTENERS_MAX, Peers, TOKENS, Wants};
+use super::{LISTENERS_MAX, Lookup, Peers, TOKENS};
+use crate::net::resolver::HostPort;
 use crate::net::{Listener, resolver};
 use crate::settings::PeerSettings;
 
 /// Time between two attempts to bind a port, in ms.
 const PAUSE_MS: i64 = 1000;
 
-/// Host and port.
-type Place = (String, u16);
-
 /// Where this server listens, and where it should.
 #[derive(Debug)]
 pub(super) struct Moves {
     everywhere: bool,
     /// The places of the listeners, in their order.
-    places: Vec<Place>,
-    wanted: Vec<(Port, Place)>,
+    places: Vec<HostPort>,
+    wanted: Vec<(Port, HostPort)>,
     /// Places whose names are being looked up.
-    asked: Vec<(Port, Place)>,
+    asked: Vec<(Port, HostPort)>,
     /// When what is wanted is tried next; none while everything is there.
     due_ms: Option<i64>,
     /// Something was opened or closed.
@@ -55,22 +53,22 @@ impl Moves {
         std::mem::take(&mut self.moved)
     }
 
-    fn same(&self, a: &Place, b: &Place) -> bool {
+    fn same(&self, a: &HostPort, b: &HostPort) -> bool {
         a.1 == b.1 && (self.everywhere || a.0 == b.0)
     }
 }
 
 impl Peers {
     /// Listens at these places and at no others, as soon as they are to be had.
-    pub fn listen_at(&mut self, election: &[Place], quorum: &[Place]) {
+    pub fn listen_at(&mut self, election: &[HostPort], quorum: &[HostPort]) {
         let everywhere = self.moves.everywhere;
-        let of = |port, names: &[Place]| -> Vec<(Port, Place)> {
+        let of = |port, names: &[HostPort]| -> Vec<(Port, HostPort)> {
             places(names, everywhere).map(|place| (port, place.clone())).collect()
         };
         self.moves.wanted = of(Port::Election, election);
         self.moves.wanted.extend(of(Port::Quorum, quorum));
         self.moves.due_ms = Some(0);
-        self.be_back(0);
+        self.wake_by(0);
     }
 
     /// Closes what is not wanted any more, and binds what is wanted and not there.
@@ -98,7 +96,7 @@ impl Peers {
             } else if let Some(literal) = resolver::literals(std::slice::from_ref(&place)) {
                 self.try_at(port, place, literal.first().copied(), now_ms);
             } else {
-                let wants = Wants::Place(port, place.clone());
+                let wants = Lookup::Listen(port, place.clone());
                 match self.resolver.ask(wants, vec![place.clone()]) {
                     Ok(()) => self.moves.asked.push((port, place)),
                     Err(error) => self.try_later(port, &place, &error.to_string(), now_ms),
@@ -111,7 +109,7 @@ impl Peers {
     pub(super) fn on_place_found(
         &mut self,
         port: Port,
-        place: Place,
+        place: HostPort,
         addresses: &[SocketAddr],
         now_ms: i64,
     ) {
@@ -123,12 +121,12 @@ impl Peers {
         }
     }
 
-    fn listens_at(&self, port: Port, place: &Place) -> bool {
+    fn listens_at(&self, port: Port, place: &HostPort) -> bool {
         let mut open = self.moves.places.iter().zip(&self.listeners);
         open.any(|(p, (of, l))| *of == port && self.moves.same(p, place) && !l.is_closed())
     }
 
-    fn try_at(&mut self, port: Port, place: Place, address: Option<SocketAddr>, now_ms: i64) {
+    fn try_at(&mut self, port: Port, place: HostPort, address: Option<SocketAddr>, now_ms: i64) {
         let bound = match address {
             Some(address) => self.bind_at(port, &place, address),
             None => Err("no such host".to_owned()),
@@ -138,13 +136,13 @@ impl Peers {
         }
     }
 
-    fn try_later(&mut self, port: Port, place: &Place, why: &str, now_ms: i64) {
+    fn try_later(&mut self, port: Port, place: &HostPort, why: &str, now_ms: i64) {
         log::error!("peers: bind_failed port={port:?} address={place:?} error=\"{why}\"");
         self.moves.due_ms = Some(now_ms + PAUSE_MS);
-        self.be_back(now_ms + PAUSE_MS);
+        self.wake_by(now_ms + PAUSE_MS);
     }
 
-    fn bind_at(&mut self, port: Port, place: &Place, address: SocketAddr) -> Result<(), String> {
+    fn bind_at(&mut self, port: Port, place: &HostPort, address: SocketAddr) -> Result<(), String> {
         let free = self.listeners.iter().position(|(_, listener)| listener.is_closed());
         let at = free.unwrap_or(self.listeners.len());
         if at >= LISTENERS_MAX {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use mio::Waker;
 use zk_core::{Members, PeerId, Port};
 
-use super::exchange::{self, Packet, Party, Turn, may_begin, opening_length};
+use super::exchange::{self, Action, Packet, Party, may_begin, opening_length};
 use super::hosts::Hosts;
 use super::link::{Link, Phase};
 use super::output::Output;
@@ -45,7 +45,7 @@ pub(super) struct Proofs {
     insists: bool,
     logins: Logins,
     hosts: Hosts,
-    helpers: Helpers<(PeerId, Party, Turn)>,
+    helpers: Helpers<(PeerId, Party, Action)>,
 }
 
 impl Proofs {
@@ -162,7 +162,7 @@ impl Peers {
         let due_ms = clock::now().mono_ms + time_ms;
         if let Some(link) = self.links.get_mut(&peer) {
             link.due_ms = due_ms;
-            self.be_back(due_ms);
+            self.wake_by(due_ms);
         }
     }
 
@@ -177,7 +177,7 @@ impl Peers {
         };
         if !party.is_slow() {
             let turn = step(&mut party, &proofs.hosts);
-            return self.take_turn(peer, party, turn);
+            return self.take_action(peer, party, turn);
         }
         link.proof.as_mut().expect("it is under way").is_helped = true;
         let hosts = proofs.hosts.clone();
@@ -195,30 +195,30 @@ impl Peers {
     pub(super) fn take_proofs(&mut self) {
         while let Some(helped) = self.proofs.as_mut().and_then(|p| p.helpers.next_result()) {
             let (peer, party, turn) = helped;
-            self.take_turn(peer, party, turn);
+            self.take_action(peer, party, turn);
         }
     }
 
-    fn take_turn(&mut self, peer: PeerId, party: Party, turn: Turn) {
+    fn take_action(&mut self, peer: PeerId, party: Party, turn: Action) {
         // It may have taken too long, or the core may not want it any more.
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(proof) = &mut link.proof else { return };
         proof.is_helped = false;
         match turn {
-            Turn::Sends(packet) => {
+            Action::Sends(packet) => {
                 (proof.party, proof.packet) = (Some(party), packet);
                 let time_ms = if link.accepted { SILENCE_MS } else { ANSWER_MS };
                 self.give_time(peer, time_ms);
-                self.say_packet(peer);
+                self.send_packet(peer);
                 self.go_on_proving(peer);
             }
-            Turn::Agrees(packet) => {
+            Action::Agrees(packet) => {
                 if !packet.is_empty() {
                     link.output.push(&packet);
                 }
                 self.end_proof(peer);
             }
-            Turn::Refuses(packet, why) => self.refuse(peer, &packet, &why),
+            Action::Refuses(packet, why) => self.refuse(peer, &packet, &why),
         }
     }
 
@@ -233,7 +233,7 @@ impl Peers {
     }
 
     /// Sends the packet that is due, once our initial message is there to go before it.
-    fn say_packet(&mut self, peer: PeerId) {
+    fn send_packet(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(proof) = link.proof.as_mut().filter(|proof| !proof.packet.is_empty()) else {
             return;
@@ -263,7 +263,7 @@ impl Peers {
         if !bytes.is_empty() {
             proof.held.push(bytes);
         }
-        self.say_packet(peer);
+        self.send_packet(peer);
     }
 
     /// The other side has sent something, or can take more.
@@ -373,7 +373,7 @@ impl Peers {
         }
         link.early.extend(input);
         link.output.append(held);
-        self.away.forget(&std::mem::take(&mut link.dialing.names));
+        self.unreachable.forget(&std::mem::take(&mut link.dialing.names));
         self.open(peer, shown);
         if was_known {
             self.links.get_mut(&peer).expect("it is open").due_ms = i64::MAX;

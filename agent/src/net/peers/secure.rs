@@ -251,7 +251,7 @@ impl Peers {
     pub(super) fn give_up(&mut self, peer: PeerId, why: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         if !link.accepted {
-            self.note_away(peer, why);
+            self.note_unreachable(peer, why);
             return self.drop_link(peer);
         }
         let is_known = link.is_known;
@@ -295,8 +295,8 @@ impl Peers {
         }
         match link.tls_fault() {
             Some(fault) if link.dialing.names.is_empty() => self.note_refused(peer, &fault),
-            Some(fault) => self.note_away(peer, &fault),
-            None => self.away.forget(&link.dialing.names),
+            Some(fault) => self.note_unreachable(peer, &fault),
+            None => self.unreachable.forget(&link.dialing.names),
         }
     }
 }

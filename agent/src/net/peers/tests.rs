@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use mio::{Events, Poll};
 
 use super::*;
-use crate::net::socket_activation::Passed;
+use crate::net::socket_activation::PassedSockets;
 use crate::settings::QuorumSasl;
 use crate::sys::clock;
 
@@ -49,7 +49,7 @@ impl Side {
         };
         let poll = Poll::new().unwrap();
         let waker = Arc::new(Waker::new(poll.registry(), Token(2)).unwrap());
-        let listeners = bind(&settings, &mut Passed::default()).unwrap();
+        let listeners = bind(&settings, &mut PassedSockets::default()).unwrap();
         let peers = Peers::new(&settings, listeners, poll.registry(), waker).unwrap();
         Side { poll, peers, seen: Vec::new(), bytes: Vec::new(), held: false }
     }
@@ -350,7 +350,7 @@ fn a_taken_port_is_told_with_what_to_do() {
         tls: None,
         sasl: None,
     };
-    let error = bind(&settings, &mut Passed::default()).unwrap_err();
+    let error = bind(&settings, &mut PassedSockets::default()).unwrap_err();
     let wanted = format!("cannot listen on the election port 127.0.0.1:{}", address.port());
     assert!(error.starts_with(&wanted), "{error}");
     assert!(error.contains("after 1 attempts") && error.contains("in use"), "{error}");

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use crate::net::resolver::HostPort;
+
 /// Places that are remembered: more than an ensemble has.
 const PLACES_MAX: usize = 512;
 /// After a line about a place, the next one about the same reason comes no earlier, in ms; then after
@@ -12,13 +14,10 @@ const PAUSE_MS: i64 = 5_000;
 /// The longest of these pauses, in ms.
 const PAUSE_MS_MAX: i64 = 600_000;
 
-/// A host, by name or address, and a port.
-pub type Place = (String, u16);
-
 /// The places.
 #[derive(Debug, Default)]
-pub struct Away {
-    places: BTreeMap<Place, Failure>,
+pub struct Unreachable {
+    places: BTreeMap<HostPort, Failure>,
 }
 
 #[derive(Debug)]
@@ -29,15 +28,15 @@ struct Failure {
     pause_ms: i64,
 }
 
-impl Away {
+impl Unreachable {
     /// Why a place could not be reached when it was last tried, if so.
-    pub fn why(&self, place: &Place) -> Option<&str> {
+    pub fn why(&self, place: &HostPort) -> Option<&str> {
         self.places.get(place).map(|failure| failure.why.as_str())
     }
 
     /// A place could not be reached. Returns for how long that has been so when it is time for a line,
     /// in ms.
-    pub fn note(&mut self, place: &Place, why: &str, now_ms: i64) -> Option<i64> {
+    pub fn note(&mut self, place: &HostPort, why: &str, now_ms: i64) -> Option<i64> {
         if self.places.len() >= PLACES_MAX {
             self.places.clear();
         }
@@ -60,7 +59,7 @@ impl Away {
     }
 
     /// A server was reached at one of its places.
-    pub fn forget(&mut self, places: &[Place]) {
+    pub fn forget(&mut self, places: &[HostPort]) {
         self.places.retain(|place, _| !places.contains(place));
     }
 }
@@ -94,7 +93,7 @@ mod tests {
 
     #[test]
     fn lines_come_at_growing_intervals_and_at_once_for_another_reason() {
-        let (mut away, place) = (Away::default(), ("h2".to_owned(), 3888));
+        let (mut away, place) = (Unreachable::default(), ("h2".to_owned(), 3888));
         let mut lines = Vec::new();
         for now_ms in (0..100_000).step_by(100) {
             let why = if now_ms < 50_000 { "refused" } else { "no such host" };
