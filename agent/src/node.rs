@@ -78,7 +78,7 @@ pub struct NodeDisk {
     epochs: EpochWriter,
     /// What is appended is not handed to the log, and epochs wait here.
     held: bool,
-    epochs_held: Option<disk::Epochs>,
+    epochs_held: Option<Epochs>,
     /// Reads the log for learners, once one was in need of it.
     reader: Option<CatchUpReader>,
     fresh: Vec<Report>,
@@ -168,8 +168,6 @@ impl Disk for NodeDisk {
     }
 
     fn save_epochs(&mut self, epochs: Epochs) {
-        let Epochs { accepted, current } = epochs;
-        let epochs = disk::Epochs { accepted, current };
         match self.held {
             true => self.epochs_held = Some(epochs),
             false => self.epochs.save(epochs),
@@ -257,9 +255,8 @@ impl NodeDisk {
             self.warn_of_slow_syncs(stats);
         }
         if let Some(saved) = self.epochs.next_report() {
-            let told = |disk::Epochs { accepted, current }| Epochs { accepted, current };
             return match saved {
-                Ok(epochs) => Some(DiskReport::EpochsSaved(told(epochs))),
+                Ok(epochs) => Some(DiskReport::EpochsSaved(epochs)),
                 Err(error) => {
                     self.fail(error.to_string());
                     None
@@ -444,8 +441,7 @@ fn load(
         );
     }
     let mut recovered = loading.loader.finish();
-    let disk::Epochs { accepted, current } = found.epochs;
-    recovered.epochs = Epochs { accepted, current };
+    recovered.epochs = found.epochs;
     if let Some((first, count)) = recovered.mismatches {
         log::warn!("disk: digest_mismatch first_zxid={first} txns={count}");
     }
@@ -497,7 +493,6 @@ pub fn recover(recovery: RecoveryInput<'_>) -> Result<(Node, NodeDisk), Failure>
     let options = SnapshotOptions {
         dir: dir.data().to_owned(),
         cluster: dir.identity().cluster,
-        compress: false,
         keep: settings.disk.snapshots_kept.map_or(usize::MAX, |count| count as usize),
     };
     // A failed wake-up is made good by the loop, which looks at reports every second.

@@ -9,8 +9,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Instant;
 
+use zk_core::Epochs;
+
 use super::error::{DiskError, Result};
-use super::identity::Epochs;
+use super::identity::save_epochs;
 use super::segment_allocator::RETRY;
 
 /// The thread's stack in bytes.
@@ -40,7 +42,7 @@ impl EpochWriter {
         let (path, done, wake) = (self.path.clone(), self.done.clone(), Arc::clone(&self.wake));
         let save = move || {
             // The loop may have ended.
-            let _ = done.send((epochs, epochs.save(&path)));
+            let _ = done.send((epochs, save_epochs(&path, epochs)));
             wake();
         };
         let thread = std::thread::Builder::new().name("zk-epochs".into()).stack_size(STACK_BYTES);
@@ -89,6 +91,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::disk::identity::load_epochs;
     use crate::disk::testing::TestDir;
 
     fn wait(writer: &mut EpochWriter) -> Result<Epochs> {
@@ -120,7 +123,7 @@ mod tests {
         assert!(!test.0.join("epochs").exists());
         std::fs::remove_file(&temporary).unwrap();
         assert_eq!(wait(&mut writer).unwrap(), epochs);
-        assert_eq!(Epochs::load(&test.0.join("epochs")).unwrap(), Some(epochs));
+        assert_eq!(load_epochs(&test.0.join("epochs")).unwrap(), Some(epochs));
     }
 
     #[test]

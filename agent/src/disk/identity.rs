@@ -17,6 +17,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
+use zk_core::Epochs;
 use zk_wire::Zxid;
 
 use super::error::{Context, DiskError, Result};
@@ -118,39 +119,27 @@ impl Identity {
     }
 }
 
-/// The epochs of Zab: promises that must survive a crash.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Epochs {
-    /// The highest epoch that was promised to a leader.
-    pub accepted: i64,
-    /// The highest epoch whose leader was followed.
-    pub current: i64,
+/// Reads the epochs file; `None` when it does not exist.
+///
+/// # Errors
+/// When the file cannot be read or is damaged.
+pub fn load_epochs(path: &Path) -> Result<Option<Epochs>> {
+    let Some(text) = read(path)? else { return Ok(None) };
+    let refuse = |detail: String| DiskError::Identity { path: path.to_owned(), detail };
+    let fields = Fields::parse(&text, EPOCHS_TITLE, EPOCHS_REMEDY).map_err(refuse)?;
+    let epoch = |key: &str| {
+        let epoch = fields.number(key, 10).map_err(refuse)?;
+        check_epoch(epoch).map_err(|detail| refuse(format!("{key}={detail}; {EPOCHS_REMEDY}")))
+    };
+    Ok(Some(Epochs { accepted: epoch("accepted")?, current: epoch("current")? }))
 }
 
-impl Epochs {
-    /// Reads them; `None` when there is no such file.
-    ///
-    /// # Errors
-    /// When the file cannot be read or is damaged.
-    pub fn load(path: &Path) -> Result<Option<Epochs>> {
-        let Some(text) = read(path)? else { return Ok(None) };
-        let refuse = |detail: String| DiskError::Identity { path: path.to_owned(), detail };
-        let fields = Fields::parse(&text, EPOCHS_TITLE, EPOCHS_REMEDY).map_err(refuse)?;
-        let epoch = |key: &str| {
-            let epoch = fields.number(key, 10).map_err(refuse)?;
-            check_epoch(epoch).map_err(|detail| refuse(format!("{key}={detail}; {EPOCHS_REMEDY}")))
-        };
-        Ok(Some(Epochs { accepted: epoch("accepted")?, current: epoch("current")? }))
-    }
-
-    /// Replaces the file durably.
-    ///
-    /// # Errors
-    /// What the operating system says.
-    pub fn save(&self, path: &Path) -> Result<()> {
-        let (accepted, current) = (self.accepted, self.current);
-        replace(path, &seal(format!("{EPOCHS_TITLE}\naccepted={accepted}\ncurrent={current}\n")))
-    }
+/// Replaces the epochs file durably.
+///
+/// # Errors
+/// What the operating system says.
+pub fn save_epochs(path: &Path, Epochs { accepted, current }: Epochs) -> Result<()> {
+    replace(path, &seal(format!("{EPOCHS_TITLE}\naccepted={accepted}\ncurrent={current}\n")))
 }
 
 /// The epoch, if a server can be in it.
@@ -275,10 +264,10 @@ mod tests {
     fn epochs_survive_and_an_empty_file_is_refused() {
         let path = std::env::temp_dir().join(format!("zk-agent-epochs-{}", std::process::id()));
         let epochs = Epochs { accepted: 7, current: 6 };
-        epochs.save(&path).unwrap();
-        assert_eq!(Epochs::load(&path).unwrap(), Some(epochs));
+        save_epochs(&path, epochs).unwrap();
+        assert_eq!(load_epochs(&path).unwrap(), Some(epochs));
         std::fs::write(&path, b"").unwrap();
-        let error = Epochs::load(&path).unwrap_err().to_string();
+        let error = load_epochs(&path).unwrap_err().to_string();
         assert!(error.contains("crc"), "{error}");
         std::fs::remove_file(&path).unwrap();
     }
@@ -288,13 +277,13 @@ mod tests {
     fn values_that_cannot_be_are_refused_with_file_value_and_remedy() {
         let path = std::env::temp_dir().join(format!("zk-agent-values-{}", std::process::id()));
         let highest = Epochs { accepted: EPOCH_MAX, current: 0 };
-        highest.save(&path).unwrap();
-        assert_eq!(Epochs::load(&path).unwrap(), Some(highest));
+        save_epochs(&path, highest).unwrap();
+        assert_eq!(load_epochs(&path).unwrap(), Some(highest));
         for value in ["2147483647", "-1", "x", "", "9223372036854775808"] {
             for (accepted, current) in [(value, "1"), ("1", value)] {
                 let text = format!("{EPOCHS_TITLE}\naccepted={accepted}\ncurrent={current}\n");
                 std::fs::write(&path, seal(text)).unwrap();
-                let error = Epochs::load(&path).unwrap_err().to_string();
+                let error = load_epochs(&path).unwrap_err().to_string();
                 let file = path.display().to_string();
                 for part in [&file, &format!("={value} is no"), "remove it"] {
                     assert!(error.contains(part), "{error}: no {part}");

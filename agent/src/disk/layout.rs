@@ -23,7 +23,7 @@ use std::time::Duration;
 use zk_wire::Zxid;
 
 use super::error::{Context, DiskError, Result};
-use super::identity::{Epochs, Identity};
+use super::identity::Identity;
 use crate::sys::file::{FileLock, sync_dir, try_lock};
 
 const OURS: &str = "zk-agent";
@@ -46,7 +46,6 @@ pub struct DataDir {
     apache_data: PathBuf,
     apache_logs: PathBuf,
     identity: Identity,
-    created: bool,
     _locks: Vec<FileLock>,
 }
 
@@ -74,8 +73,7 @@ impl DataDir {
         }
         let path = data.join("identity");
         let found = Identity::load(&path)?;
-        let created = found.is_none();
-        let identity = match found {
+        let mut identity = match found {
             Some(identity) => identity,
             None => {
                 let drawn = Identity::draw(server_id, wall_ms).context("draw an id for", &path)?;
@@ -83,7 +81,6 @@ impl DataDir {
                 drawn
             }
         };
-        let mut identity = identity;
         if identity.server_id == 0 && server_id != 0 {
             // It was alone and is a member now.
             identity.server_id = server_id;
@@ -108,7 +105,6 @@ impl DataDir {
             apache_data: data_dir.join(APACHES),
             apache_logs: log_dir.join(APACHES),
             identity,
-            created,
             _locks: locks,
         })
     }
@@ -164,11 +160,6 @@ impl DataDir {
         &self.identity
     }
 
-    /// True when the identity was made by this call of `open`.
-    pub fn is_new(&self) -> bool {
-        self.created
-    }
-
     /// Remembers durably up to where Apache's files were read.
     ///
     /// # Errors
@@ -189,22 +180,6 @@ impl DataDir {
         identity.save(&self.data.join("identity"))?;
         self.identity = identity;
         Ok(())
-    }
-
-    /// Reads the epochs; `None` when they were never saved.
-    ///
-    /// # Errors
-    /// When the file cannot be read or is damaged.
-    pub fn load_epochs(&self) -> Result<Option<Epochs>> {
-        Epochs::load(&self.data.join("epochs"))
-    }
-
-    /// Replaces the epochs durably.
-    ///
-    /// # Errors
-    /// What the operating system says.
-    pub fn save_epochs(&self, epochs: Epochs) -> Result<()> {
-        epochs.save(&self.epochs_path())
     }
 
     /// The file of the epochs.
@@ -339,14 +314,12 @@ mod tests {
     fn a_directory_is_locked_and_keeps_its_identity() {
         let dir = fresh("layout");
         let first = DataDir::open(&dir, None, 1, 5).unwrap();
-        assert!(first.is_new());
         assert!(matches!(DataDir::open(&dir, None, 1, 6), Err(DiskError::Locked { .. })));
         let identity = first.identity().clone();
         fs::write(dir.join("zk-agent/tmp-x"), b"").unwrap();
         drop(first);
         let again = DataDir::open(&dir, None, 1, 7).unwrap();
         assert_eq!(again.identity(), &identity);
-        assert!(!again.is_new());
         assert!(!dir.join("zk-agent/tmp-x").exists());
         drop(again);
         let error = DataDir::open(&dir, None, 2, 8).unwrap_err();

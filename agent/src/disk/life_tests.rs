@@ -14,7 +14,7 @@ use super::{DiskError, Report};
 
 fn take_snapshot(path: &std::path::Path, zxid: i64, cluster: u128) {
     let dir = path.join("zk-agent");
-    let mut file = SnapshotFile::create(&dir, Zxid(zxid), cluster, false).unwrap();
+    let mut file = SnapshotFile::create(&dir, Zxid(zxid), cluster).unwrap();
     file.piece(format!("state at {zxid}").as_bytes()).unwrap();
     file.finish().unwrap();
 }
@@ -61,32 +61,35 @@ fn a_txn_larger_than_a_segment_gets_one_of_its_own_size() {
 }
 
 #[test]
-fn a_snapshot_cuts_the_log_short_and_segments_are_recycled() {
+fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
     let test = TestDir::new("recycle");
     let (dir, recovery, _) = recover_all(&test.0).unwrap();
     let cluster = dir.identity().cluster;
     let mut log = Log::start(recovery);
     for round in 0..8i64 {
-        log.write(round * 100 + 1..=round * 100 + 100, 500);
+        log.write(round * 100 + 1..=round * 100 + 100, 8000);
         take_snapshot(&test.0, round * 100 + 100, cluster);
-        log.writer.roll();
         let oldest = super::purge::purge_snapshots(dir.data(), 3).unwrap();
         log.writer.purge(oldest);
     }
-    log.write(801..=801, 500);
+    log.write(801..=801, 8000);
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while list_segments(dir.logs()).unwrap()[0].0 <= 2 {
+        assert!(Instant::now() < deadline, "the first two segments hold only txns below 600");
+        std::thread::sleep(Duration::from_millis(2));
+    }
     log.writer.close().unwrap();
     drop(dir);
-    assert!(list_segments(&test.0.join("zk-agent")).unwrap().len() <= 7);
     let (dir, recovery, state) = recover_all(&test.0).unwrap();
     assert_eq!(state.pieces, [b"state at 800".to_vec()]);
     assert_eq!((recovery.snapshot, recovery.last), (Some(Zxid(800)), Zxid(801)));
-    assert_txns(&state, 801..=801, 500);
+    assert_txns(&state, 801..=801, 8000);
     drop((dir, recovery));
     let newest = list_snapshots(&test.0.join("zk-agent")).unwrap().pop().unwrap().1;
     fs::write(&newest, b"damaged").unwrap();
     let (_dir, recovery, state) = recover_all(&test.0).unwrap();
     assert_eq!(state.pieces, [b"state at 700".to_vec()]);
-    assert_txns(&state, 701..=801, 500);
+    assert_txns(&state, 701..=801, 8000);
     assert!(recovery.notes[0].contains("passed over"), "{:?}", recovery.notes);
 }
 

@@ -35,9 +35,8 @@ impl Replay for Loading<'_> {
         self.loader.piece(bytes)
     }
 
-    fn session(&mut self, id: i64, timeout_ms: i32) -> Result<(), String> {
+    fn session(&mut self, id: i64, timeout_ms: i32) {
         self.loader.session(id, timeout_ms);
-        Ok(())
     }
 
     fn acl(&mut self, id: i64, list: &[u8]) -> Result<(), String> {
@@ -55,12 +54,11 @@ impl Replay for Loading<'_> {
         self.loader.znode(path, data, acl_id, stat)
     }
 
-    fn digest(&mut self, zxid: Zxid, _: i64) {
-        // Up to there the snapshot may hold effects of txns that are replayed again.
+    fn compare_digests_from(&mut self, zxid: Zxid) {
         self.loader.compare_from(zxid);
     }
 
-    fn snapshot_end(&mut self, zxid: Zxid, _: bool) -> Result<(), String> {
+    fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), String> {
         self.loader.snapshot_end(zxid)
     }
 

@@ -39,7 +39,6 @@ mod crash_tests;
 
 pub use epoch_writer::EpochWriter;
 pub use error::{DiskError, EXIT_DISK, EXIT_REFUSED};
-pub use identity::Epochs;
 pub use layout::DataDir;
 pub use loading::Loading;
 pub use reader::{Answer, Ask, CatchUpReader};

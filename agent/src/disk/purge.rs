@@ -53,7 +53,7 @@ mod tests {
         let dir = std::env::temp_dir().join(format!("zk-agent-purge-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
         for zxid in 1..=6 {
-            let mut file = SnapshotFile::create(&dir, Zxid(zxid), 1, false).unwrap();
+            let mut file = SnapshotFile::create(&dir, Zxid(zxid), 1).unwrap();
             file.piece(b"state").unwrap();
             file.finish().unwrap();
             let oldest = purge_snapshots(&dir, 0).unwrap();

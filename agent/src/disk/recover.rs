@@ -8,13 +8,14 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use zk_core::Epochs;
 use zk_wire::Zxid;
 
 use super::ahead::each_piece;
 use super::apache::import::import;
 use super::apache::names::ApacheFiles;
 use super::error::{Context, DiskError, Result};
-use super::identity::{Epochs, check_epoch};
+use super::identity::{check_epoch, load_epochs, save_epochs};
 use super::layout::{DataDir, list_segments, list_snapshots, list_spares, spare_path};
 use super::replay::Replay;
 use super::rewrite::Rewrite;
@@ -202,7 +203,7 @@ fn load_one(
         return Err(SnapshotError::Refused(detail.to_owned()));
     }
     each_piece(&mut reader, |piece| replay.piece(piece))?;
-    replay.snapshot_end(zxid, false).map_err(SnapshotError::Refused)
+    replay.snapshot_end(zxid).map_err(SnapshotError::Refused)
 }
 
 /// The state the log begins at when there is no snapshot of ours.
@@ -401,21 +402,22 @@ fn recover_epochs(
     imported: Epochs,
     notes: &mut Vec<String>,
 ) -> Result<Epochs> {
-    let saved = dir.load_epochs()?.unwrap_or(imported);
+    let stored = load_epochs(&dir.epochs_path())?;
+    let saved = stored.unwrap_or(imported);
     let current = saved.current.max(last.epoch());
     let epochs = Epochs { accepted: saved.accepted.max(current), current };
     check_epoch(epochs.accepted).map_err(|detail| DiskError::History {
         detail: format!("the newest txn is {last}: {detail}"),
         remedy: format!("restore {} from a copy", dir.data().display()),
     })?;
-    if Some(epochs) != dir.load_epochs()? && epochs != Epochs::default() {
+    if Some(epochs) != stored && epochs != Epochs::default() {
         if saved != Epochs::default() && saved != epochs {
             notes.push(format!(
                 "epochs raised from accepted={} current={} to accepted={} current={} by the log",
                 saved.accepted, saved.current, epochs.accepted, epochs.current
             ));
         }
-        dir.save_epochs(epochs)?;
+        save_epochs(&dir.epochs_path(), epochs)?;
     }
     Ok(epochs)
 }

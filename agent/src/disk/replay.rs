@@ -1,57 +1,46 @@
-//! The door to the core's loader, so that this room need not know the core.
+//! The interface between the files and the core's loader, which tools and tests replace.
 
 use zk_wire::{StatPersisted, Zxid};
 
-/// What takes the state that is read back: the core's loader. An error is one line that says what
-/// does not fit.
+/// Receives the state that is read from the files. A method that is not implemented ignores its
+/// input. An error is one line about the invalid input.
 pub trait Replay {
-    /// A piece of a native snapshot, in order.
-    ///
-    /// # Errors
-    /// When it makes no sense.
-    fn piece(&mut self, bytes: &[u8]) -> std::result::Result<(), String>;
+    /// The next piece of one of our snapshots.
+    fn piece(&mut self, _bytes: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
 
     /// A session of an Apache snapshot.
-    ///
-    /// # Errors
-    /// When it makes no sense.
-    fn session(&mut self, id: i64, timeout_ms: i32) -> std::result::Result<(), String>;
+    fn session(&mut self, _id: i64, _timeout_ms: i32) {}
 
-    /// An entry of the ACL table of an Apache snapshot: `list` is a jute `vector<ACL>`.
-    ///
-    /// # Errors
-    /// When it makes no sense.
-    fn acl(&mut self, id: i64, list: &[u8]) -> std::result::Result<(), String>;
+    /// An entry of the ACL table of an Apache snapshot; the list is a jute `vector<ACL>`.
+    fn acl(&mut self, _id: i64, _list: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
 
-    /// A znode of an Apache snapshot, parents first; the root has the empty path. `acl_id` is -1
-    /// for `world:anyone` with all permissions, otherwise one that came by `acl` or that a later txn
-    /// brings.
-    ///
-    /// # Errors
-    /// When it makes no sense.
+    /// A znode of an Apache snapshot, parents first; the root has the empty path. The ACL id is -1
+    /// for `world:anyone` with all permissions; any other is defined by `acl` or by a later txn.
     fn znode(
         &mut self,
-        path: &str,
-        data: Option<&[u8]>,
-        acl_id: i64,
-        stat: &StatPersisted,
-    ) -> std::result::Result<(), String>;
+        _path: &str,
+        _data: Option<&[u8]>,
+        _acl_id: i64,
+        _stat: &StatPersisted,
+    ) -> Result<(), String> {
+        Ok(())
+    }
 
-    /// The tree digest that an Apache snapshot says holds once txn `zxid` is applied.
-    fn digest(&mut self, zxid: Zxid, digest: i64);
+    /// An Apache snapshot may contain effects of txns up to this one, so earlier digests differ.
+    fn compare_digests_from(&mut self, _zxid: Zxid) {}
 
-    /// The snapshot, of either kind, is complete. `fuzzy` ones may hold effects of later txns.
-    ///
-    /// # Errors
-    /// When it is not one whole.
-    fn snapshot_end(&mut self, zxid: Zxid, fuzzy: bool) -> std::result::Result<(), String>;
+    /// The snapshot, ours or Apache's, is complete.
+    fn snapshot_end(&mut self, _zxid: Zxid) -> Result<(), String> {
+        Ok(())
+    }
 
-    /// Forget everything: what came so far was damaged, another snapshot follows.
-    fn reset(&mut self);
+    /// Discards everything: the snapshot was damaged, and an older one follows.
+    fn reset(&mut self) {}
 
-    /// A txn above the snapshot, in order: header, record and digest.
-    ///
-    /// # Errors
-    /// When it cannot be decoded or applied.
-    fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> std::result::Result<(), String>;
+    /// The next txn after the snapshot: header, record and digest.
+    fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String>;
 }

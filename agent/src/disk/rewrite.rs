@@ -257,7 +257,7 @@ mod tests {
             log.write(1..=20, 5_000);
             drop(log);
             let cluster = dir.identity().cluster;
-            SnapshotFile::create(dir.data(), Zxid(15), cluster, false).unwrap().finish().unwrap();
+            SnapshotFile::create(dir.data(), Zxid(15), cluster).unwrap().finish().unwrap();
             let (_, path) = list_segments(dir.logs()).unwrap().remove(0);
             change(&path, 4096 + damaged * 5_040 + 100, &[0xff; 3]);
             Rewrite::Cut(Zxid(8)).save(&dir).unwrap();
@@ -329,7 +329,7 @@ mod tests {
             let received = received_path(dir.data());
             if cut_off {
                 let cluster = dir.identity().cluster;
-                let file = SnapshotFile::create_as(received.clone(), Zxid(30), cluster, false);
+                let file = SnapshotFile::create_as(received.clone(), Zxid(30), cluster);
                 file.unwrap().finish().unwrap();
                 let bytes = fs::read(&received).unwrap();
                 fs::write(&received, &bytes[..bytes.len() - 8]).unwrap();
@@ -353,13 +353,13 @@ mod tests {
             let test = TestDir::new(&format!("replace-{step}"));
             let (dir, recovery, _) = recover_all(&test.0).unwrap();
             let cluster = dir.identity().cluster;
-            SnapshotFile::create(dir.data(), Zxid(15), cluster, false).unwrap().finish().unwrap();
+            SnapshotFile::create(dir.data(), Zxid(15), cluster).unwrap().finish().unwrap();
             let mut log = Log::start(recovery);
             log.write(1..=20, 100);
             drop(log);
             let zxid = Zxid::new(2, 0);
             let received = received_path(dir.data());
-            let file = SnapshotFile::create_as(received, zxid, cluster, false).unwrap();
+            let file = SnapshotFile::create_as(received, zxid, cluster).unwrap();
             file.finish().unwrap();
             let rewrite = Rewrite::Replace(zxid);
             match step {

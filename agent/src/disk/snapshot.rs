@@ -45,8 +45,6 @@ pub struct SnapshotFile {
     out: BufWriter<File>,
     zxid: Zxid,
     salt: u64,
-    compress: bool,
-    packed: Vec<u8>,
     pieces: u64,
     raw_bytes: u64,
     at: u64,
@@ -58,31 +56,20 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// What the operating system says.
-    pub fn create(
-        dir: &Path,
-        zxid: Zxid,
-        cluster: u128,
-        compress: bool,
-    ) -> io::Result<SnapshotFile> {
-        SnapshotFile::create_as(snapshot_path(dir, zxid), zxid, cluster, compress)
+    pub fn create(dir: &Path, zxid: Zxid, cluster: u128) -> io::Result<SnapshotFile> {
+        SnapshotFile::create_as(snapshot_path(dir, zxid), zxid, cluster)
     }
 
     /// As `create`, under this name in the end.
     ///
     /// # Errors
     /// What the operating system says.
-    pub fn create_as(
-        path: PathBuf,
-        zxid: Zxid,
-        cluster: u128,
-        compress: bool,
-    ) -> io::Result<SnapshotFile> {
+    pub fn create_as(path: PathBuf, zxid: Zxid, cluster: u128) -> io::Result<SnapshotFile> {
         let temporary = temporary_path(&path);
         let salt = random_u64()?;
         let mut header = [0u8; HEADER_BYTES];
         header[..8].copy_from_slice(MAGIC);
         header[8..12].copy_from_slice(&FORMAT.to_le_bytes());
-        header[12..16].copy_from_slice(&u32::from(compress).to_le_bytes());
         header[16..24].copy_from_slice(&zxid.0.to_le_bytes());
         header[24..32].copy_from_slice(&salt.to_le_bytes());
         header[32..48].copy_from_slice(&cluster.to_le_bytes());
@@ -96,8 +83,6 @@ impl SnapshotFile {
             out,
             zxid,
             salt,
-            compress,
-            packed: Vec::new(),
             pieces: 0,
             raw_bytes: 0,
             at: HEADER_BYTES as u64,
@@ -117,18 +102,9 @@ impl SnapshotFile {
         if raw.is_empty() {
             return Ok(());
         }
-        let mut packed = std::mem::take(&mut self.packed);
-        let stored = if self.compress {
-            packed.resize(snap::raw::max_compress_len(raw.len()), 0);
-            let bytes = snap::raw::Encoder::new().compress(raw, &mut packed)?;
-            &packed[..bytes]
-        } else {
-            raw
-        };
-        self.put(stored.len() as u32, raw.len() as u32, stored)?;
+        self.put(raw.len() as u32, raw.len() as u32, raw)?;
         self.pieces += 1;
         self.raw_bytes += raw.len() as u64;
-        self.packed = packed;
         self.pace()
     }
 
@@ -377,10 +353,10 @@ pub fn looks_complete(path: &Path) -> bool {
 mod tests {
     use super::*;
 
-    fn write(name: &str, pieces: &[&[u8]], compress: bool) -> (PathBuf, Vec<u8>) {
+    fn write(name: &str, pieces: &[&[u8]]) -> (PathBuf, Vec<u8>) {
         let dir = std::env::temp_dir().join(format!("zk-agent-snap-{name}-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
-        let mut file = SnapshotFile::create(&dir, Zxid::new(1, 5), 3, compress).unwrap();
+        let mut file = SnapshotFile::create(&dir, Zxid::new(1, 5), 3).unwrap();
         for piece in pieces {
             file.piece(piece).unwrap();
         }
@@ -401,39 +377,49 @@ mod tests {
     }
 
     #[test]
-    fn pieces_come_back_in_order_compressed_or_not() {
+    fn pieces_come_back_in_order() {
         let large = vec![7u8; 3 << 20];
-        for compress in [false, true] {
-            let (dir, bytes) = write("order", &[b"one", b"", &large, b"two"], compress);
-            let (zxid, pieces) = read(&bytes).unwrap();
-            assert_eq!(zxid, Zxid::new(1, 5));
-            assert_eq!(pieces, [b"one".to_vec(), large.clone(), b"two".to_vec()]);
-            assert_eq!(compress, bytes.len() < large.len());
-            fs::remove_dir_all(&dir).unwrap();
-        }
+        let (dir, bytes) = write("order", &[b"one", b"", &large, b"two"]);
+        let pieces = vec![b"one".to_vec(), large, b"two".to_vec()];
+        assert_eq!(read(&bytes).unwrap(), (Zxid::new(1, 5), pieces));
+        fs::remove_dir_all(&dir).unwrap();
+    }
+
+    /// The format allows snappy blocks, although the writer makes none.
+    #[test]
+    fn compressed_pieces_are_read() {
+        let test = crate::disk::testing::TestDir::new("snap-snappy");
+        let mut file = SnapshotFile::create(&test.0, Zxid(1), 3).unwrap();
+        let packed = snap::raw::Encoder::new().compress_vec(&[7; 5000]).unwrap();
+        file.put(packed.len() as u32, 5000, &packed).unwrap();
+        (file.pieces, file.raw_bytes) = (1, 5000);
+        file.finish().unwrap();
+        let mut bytes = fs::read(snapshot_path(&test.0, Zxid(1))).unwrap();
+        bytes[12] = FLAG_SNAPPY as u8;
+        let crc = crc32c::crc32c(&bytes[..48]);
+        bytes[48..52].copy_from_slice(&crc.to_le_bytes());
+        assert_eq!(read(&bytes).unwrap().1, [[7; 5000]]);
     }
 
     #[test]
     fn every_flipped_bit_and_every_shorter_file_is_refused() {
-        for compress in [false, true] {
-            let (dir, mut bytes) = write("bits", &[b"first piece", b"second piece"], compress);
-            for bit in 0..bytes.len() * 8 {
-                bytes[bit / 8] ^= 1 << (bit % 8);
-                assert!(read(&bytes).is_err(), "bit {bit}");
-                bytes[bit / 8] ^= 1 << (bit % 8);
-            }
-            for length in 0..bytes.len() {
-                assert!(read(&bytes[..length].to_vec()).is_err(), "length {length}");
-            }
-            bytes.push(0);
-            assert!(read(&bytes).is_err());
-            fs::remove_dir_all(&dir).unwrap();
+        let (dir, mut bytes) = write("bits", &[b"first piece", b"second piece"]);
+        for bit in 0..bytes.len() * 8 {
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            assert!(read(&bytes).is_err(), "bit {bit}");
+            bytes[bit / 8] ^= 1 << (bit % 8);
         }
+        for length in 0..bytes.len() {
+            assert!(read(&bytes[..length].to_vec()).is_err(), "length {length}");
+        }
+        bytes.push(0);
+        assert!(read(&bytes).is_err());
+        fs::remove_dir_all(&dir).unwrap();
     }
 
     #[test]
     fn pieces_cannot_change_places() {
-        let (dir, bytes) = write("swap", &[b"piece one", b"piece two"], false);
+        let (dir, bytes) = write("swap", &[b"piece one", b"piece two"]);
         let mut swapped = bytes.clone();
         let (first, second) = (HEADER_BYTES, HEADER_BYTES + PIECE_HEAD_BYTES + 9);
         swapped[first..second].copy_from_slice(&bytes[second..second + 21]);

@@ -38,8 +38,6 @@ pub struct SnapshotOptions {
     pub dir: PathBuf,
     /// Goes into each header.
     pub cluster: u128,
-    /// Whether pieces are compressed (snappy).
-    pub compress: bool,
     /// Snapshots to keep; fewer than three count as three.
     pub keep: usize,
 }
@@ -196,12 +194,12 @@ impl Worker {
                 Order::Begin(zxid, received, number) => {
                     self.discard();
                     (self.received, self.number) = (received, number);
-                    let SnapshotOptions { dir, cluster, compress, .. } = &self.options;
+                    let SnapshotOptions { dir, cluster, .. } = &self.options;
                     let path = match received {
                         true => received_path(dir),
                         false => snapshot_path(dir, zxid),
                     };
-                    match SnapshotFile::create_as(path, zxid, *cluster, *compress) {
+                    match SnapshotFile::create_as(path, zxid, *cluster) {
                         Ok(file) => self.file = Some((zxid, file)),
                         Err(error) => self.fail(&error),
                     }
@@ -289,7 +287,7 @@ mod tests {
     fn a_snapshot_is_taken_within_the_queue_bound_and_a_failed_one_is_reported() {
         let dir = std::env::temp_dir().join(format!("zk-agent-snapw-{}", std::process::id()));
         std::fs::create_dir_all(&dir).unwrap();
-        let options = SnapshotOptions { dir: dir.clone(), cluster: 1, compress: false, keep: 3 };
+        let options = SnapshotOptions { dir: dir.clone(), cluster: 1, keep: 3 };
         let (sender, receiver) = mpsc::channel();
         let writer = SnapshotWriter::start(options, move || {
             let _ = sender.send(());

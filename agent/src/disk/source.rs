@@ -108,17 +108,6 @@ impl<'a> Window<'a> {
         let from = (offset - self.start) as usize;
         Ok(Some(&self.buffer[from..from + bytes]))
     }
-
-    /// What is held from an offset on, at least one byte unless the source ends there.
-    ///
-    /// # Errors
-    /// What reading says.
-    pub fn view_some(&mut self, offset: u64) -> io::Result<&[u8]> {
-        if self.view(offset, 1)?.is_none() {
-            return Ok(&[]);
-        }
-        Ok(&self.buffer[(offset - self.start) as usize..])
-    }
 }
 
 #[cfg(test)]
@@ -135,7 +124,5 @@ mod tests {
         }
         assert!(window.view(bytes.len() as u64 - 4, 5).unwrap().is_none());
         assert!(window.view(u64::MAX, 5).unwrap().is_none());
-        assert!(window.view_some(bytes.len() as u64).unwrap().is_empty());
-        assert_eq!(window.view_some(7).unwrap()[0], bytes[7]);
     }
 }

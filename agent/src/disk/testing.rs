@@ -37,8 +37,8 @@ pub struct Collect {
     pub sessions: Vec<(i64, i32)>,
     pub acls: Vec<(i64, Vec<u8>)>,
     pub znodes: Vec<(String, Option<Vec<u8>>, i64, StatPersisted)>,
-    pub digest: Option<(Zxid, i64)>,
-    pub snapshot: Option<(Zxid, bool)>,
+    pub digest: Option<Zxid>,
+    pub snapshot: Option<Zxid>,
     pub txns: Vec<(Zxid, Vec<u8>)>,
 }
 
@@ -48,9 +48,8 @@ impl Replay for Collect {
         Ok(())
     }
 
-    fn session(&mut self, id: i64, timeout_ms: i32) -> Result<(), String> {
+    fn session(&mut self, id: i64, timeout_ms: i32) {
         self.sessions.push((id, timeout_ms));
-        Ok(())
     }
 
     fn acl(&mut self, id: i64, list: &[u8]) -> Result<(), String> {
@@ -69,12 +68,12 @@ impl Replay for Collect {
         Ok(())
     }
 
-    fn digest(&mut self, zxid: Zxid, digest: i64) {
-        self.digest = Some((zxid, digest));
+    fn compare_digests_from(&mut self, zxid: Zxid) {
+        self.digest = Some(zxid);
     }
 
-    fn snapshot_end(&mut self, zxid: Zxid, fuzzy: bool) -> Result<(), String> {
-        self.snapshot = Some((zxid, fuzzy));
+    fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), String> {
+        self.snapshot = Some(zxid);
         Ok(())
     }
 

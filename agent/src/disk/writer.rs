@@ -56,10 +56,6 @@ pub struct LogStats {
     pub syncs: u64,
     /// Time they took in all, in µs.
     pub sync_us: u64,
-    /// The longest of them, in µs.
-    pub sync_us_max: u64,
-    /// Bytes of records written.
-    pub bytes: u64,
 }
 
 /// The loop's end of the log.
@@ -88,24 +84,16 @@ struct Shared {
     reserve_bytes: AtomicU64,
     syncs: AtomicU64,
     sync_us: AtomicU64,
-    sync_us_max: AtomicU64,
-    bytes: AtomicU64,
     busy: Busy,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    queue: VecDeque<Item>,
+    queue: VecDeque<Vec<u8>>,
     pool: Vec<Vec<u8>>,
     idle: bool,
     stop: bool,
     error: Option<String>,
-}
-
-#[derive(Debug)]
-enum Item {
-    Batch(Vec<u8>),
-    Roll,
 }
 
 impl Shared {
@@ -121,8 +109,6 @@ impl Shared {
             reserve_bytes: AtomicU64::new(reserve(&segment.header)),
             syncs: AtomicU64::new(0),
             sync_us: AtomicU64::new(0),
-            sync_us_max: AtomicU64::new(0),
-            bytes: AtomicU64::new(0),
             busy: Busy::idle(),
         }
     }
@@ -170,7 +156,7 @@ impl LogWriter {
         let known_first = segments.last().is_some_and(|segment| segment.first.is_some());
         let allocator = SegmentAllocator::start(site, segments, spares, Arc::clone(&wake));
         let allocator = Arc::new(allocator.context("start a thread for", &dir)?);
-        allocator.request(segment.header.serial + 1, next_size(&segment.header, false));
+        allocator.request(segment.header.serial + 1, next_size(segment.header.size));
         let shared = Arc::new(Shared::new(last, &segment));
         let worker = LogThread {
             shared: Arc::clone(&shared),
@@ -178,7 +164,6 @@ impl LogWriter {
             wake,
             segment,
             force_sync,
-            roll: false,
             first_known: known_first,
             copied: last,
             synced: last,
@@ -221,33 +206,21 @@ impl LogWriter {
         self.shared.queued_bytes.fetch_add(self.draft.len() as u64, Ordering::AcqRel);
         let mut state = self.shared.lock();
         let empty = state.pool.pop().unwrap_or_default();
-        state.queue.push_back(Item::Batch(std::mem::replace(&mut self.draft, empty)));
-        self.notify(state);
-    }
-
-    /// Forgets what was appended and not submitted.
-    pub fn discard(&mut self) {
-        self.draft.clear();
-    }
-
-    /// Begins a new segment with the next txn, so that the ones before can be let go.
-    pub fn roll(&mut self) {
-        self.submit();
-        let mut state = self.shared.lock();
-        state.queue.push_back(Item::Roll);
-        self.notify(state);
-    }
-
-    fn notify(&self, mut state: MutexGuard<'_, State>) {
+        state.queue.push_back(std::mem::replace(&mut self.draft, empty));
         let was_idle = std::mem::replace(&mut state.idle, false);
         if was_idle {
-            // One that never takes it up hangs as well.
+            // A thread that never wakes up counts as hung, too.
             self.shared.busy.begin();
         }
         drop(state);
         if was_idle {
             self.shared.work.notify_one();
         }
+    }
+
+    /// Forgets what was appended and not submitted.
+    pub fn discard(&mut self) {
+        self.draft.clear();
     }
 
     /// Bytes that were handed over, or will be with this turn, and are not durable yet.
@@ -310,8 +283,6 @@ impl LogWriter {
         LogStats {
             syncs: self.shared.syncs.load(Ordering::Relaxed),
             sync_us: self.shared.sync_us.load(Ordering::Relaxed),
-            sync_us_max: self.shared.sync_us_max.load(Ordering::Relaxed),
-            bytes: self.shared.bytes.load(Ordering::Relaxed),
         }
     }
 
@@ -361,9 +332,8 @@ fn reserve(header: &Header) -> u64 {
     RESERVE_BYTES.min(header.size / 2)
 }
 
-/// Segments double as long as they are filled before they are rolled.
-fn next_size(current: &Header, filled: bool) -> u64 {
-    let size = if filled { current.size * 2 } else { current.size };
+/// Segments double in size, within these bounds.
+fn next_size(size: u64) -> u64 {
     size.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
 }
 
@@ -374,8 +344,6 @@ struct LogThread {
     wake: Arc<dyn Fn() + Send + Sync>,
     segment: Segment,
     force_sync: bool,
-    /// The next txn begins a new segment.
-    roll: bool,
     /// The allocator knows the first txn of the current segment.
     first_known: bool,
     /// The newest txn that the segment has taken.
@@ -408,24 +376,18 @@ impl LogThread {
     }
 
     fn work(&mut self) -> std::result::Result<(), Ending> {
-        let mut items = VecDeque::new();
+        let mut batches = VecDeque::new();
         let mut used: Vec<Vec<u8>> = Vec::new();
-        while self.wait(&mut items, &mut used) {
+        while self.wait(&mut batches, &mut used) {
             let mut bytes = 0;
-            for item in items.drain(..) {
-                match item {
-                    Item::Roll => self.roll = true,
-                    Item::Batch(mut batch) => {
-                        bytes += batch.len() as u64;
-                        self.copy(&mut batch)?;
-                        used.push(batch);
-                    }
-                }
+            for mut batch in batches.drain(..) {
+                bytes += batch.len() as u64;
+                self.copy(&mut batch)?;
+                used.push(batch);
             }
             self.shared.free_bytes.store(self.segment.free_bytes(), Ordering::Release);
             if bytes > 0 {
                 self.sync()?;
-                self.shared.bytes.fetch_add(bytes, Ordering::Relaxed);
                 self.shared.queued_bytes.fetch_sub(bytes, Ordering::AcqRel);
                 (self.wake)();
                 if self.segment.free_bytes() < self.segment.header.size / 2 {
@@ -437,7 +399,7 @@ impl LogThread {
     }
 
     /// Takes everything that has come in; waits when there is nothing. False to stop.
-    fn wait(&self, items: &mut VecDeque<Item>, used: &mut Vec<Vec<u8>>) -> bool {
+    fn wait(&self, batches: &mut VecDeque<Vec<u8>>, used: &mut Vec<Vec<u8>>) -> bool {
         let mut state = self.shared.lock();
         for mut buffer in used.drain(..) {
             if state.pool.len() < POOL_MAX && buffer.capacity() <= POOLED_BYTES_MAX {
@@ -454,7 +416,7 @@ impl LogThread {
             state = self.shared.work.wait(state).expect("no thread panics with this lock");
         }
         state.idle = false;
-        std::mem::swap(&mut state.queue, items);
+        std::mem::swap(&mut state.queue, batches);
         self.shared.busy.begin();
         true
     }
@@ -465,9 +427,7 @@ impl LogThread {
         while at < batch.len() {
             let bytes = record::drafted_bytes(&batch[at..]);
             let pending = (at - start) as u64;
-            // A segment without a txn is as good as a new one.
-            self.roll &= self.first_known;
-            if self.roll || pending + bytes as u64 > self.segment.free_bytes() {
+            if pending + bytes as u64 > self.segment.free_bytes() {
                 self.append(&batch[start..at])?;
                 start = at;
                 self.change_segment(bytes as u64)?;
@@ -536,7 +496,6 @@ impl LogThread {
     /// proves by its watermark that the old one was complete.
     fn change_segment(&mut self, record_bytes: u64) -> std::result::Result<(), Ending> {
         let old = self.segment.header;
-        let filled = !std::mem::replace(&mut self.roll, false);
         self.sync_now()?;
         self.shared.durable.store(self.synced.0, Ordering::Release);
         self.shared.free_bytes.store(0, Ordering::Release);
@@ -549,7 +508,7 @@ impl LogThread {
         let EmptySegment { path, file, header } = next;
         self.segment.change(path, file, header);
         self.first_known = false;
-        self.allocator.request(header.serial + 1, next_size(&header, filled));
+        self.allocator.request(header.serial + 1, next_size(header.size * 2));
         self.shared.reserve_bytes.store(reserve(&header), Ordering::Release);
         self.shared.free_bytes.store(self.segment.free_bytes(), Ordering::Release);
         Ok(())
@@ -575,7 +534,6 @@ impl LogThread {
         let us = start.elapsed().saturating_sub(self.waited).as_micros() as u64;
         self.shared.syncs.fetch_add(1, Ordering::Relaxed);
         self.shared.sync_us.fetch_add(us, Ordering::Relaxed);
-        self.shared.sync_us_max.fetch_max(us, Ordering::Relaxed);
         Ok(())
     }
 

@@ -82,13 +82,11 @@ fn pieces() -> Vec<Vec<u8>> {
     (0..6usize).map(|number| vec![number as u8; 100 + number * 500]).collect()
 }
 
-fn snapshot(compress: bool) -> &'static Vec<u8> {
-    static PLAIN: OnceLock<Vec<u8>> = OnceLock::new();
-    static PACKED: OnceLock<Vec<u8>> = OnceLock::new();
-    let cell = if compress { &PACKED } else { &PLAIN };
-    cell.get_or_init(|| {
+fn snapshot() -> &'static Vec<u8> {
+    static BYTES: OnceLock<Vec<u8>> = OnceLock::new();
+    BYTES.get_or_init(|| {
         let home = Scratch::new("snapshot");
-        let mut file = SnapshotFile::create(home.path(), Zxid(77), 5, compress).expect("a file");
+        let mut file = SnapshotFile::create(home.path(), Zxid(77), 5).expect("a file");
         for piece in pieces() {
             file.piece(&piece).expect("a piece");
         }
@@ -100,25 +98,20 @@ fn snapshot(compress: bool) -> &'static Vec<u8> {
 
 /// A damaged snapshot is refused; an undamaged one gives the pieces.
 pub fn snapshot_load(input: &[u8]) {
-    for compress in [false, true] {
-        let mut bytes = snapshot(compress).clone();
-        let damaged = damage(&mut bytes, input);
-        let Ok(mut reader) = SnapshotReader::new(&bytes) else {
-            assert!(damaged);
-            continue;
-        };
-        let mut expected = pieces().into_iter();
-        let whole = loop {
-            match reader.next_piece() {
-                Ok(Some(piece)) => {
-                    assert_eq!(Some(piece), expected.next().as_deref(), "this was not written");
-                }
-                Ok(None) => break true,
-                Err(_) => break false,
+    let mut bytes = snapshot().clone();
+    let damaged = damage(&mut bytes, input);
+    let Ok(mut reader) = SnapshotReader::new(&bytes) else { return assert!(damaged) };
+    let mut expected = pieces().into_iter();
+    let whole = loop {
+        match reader.next_piece() {
+            Ok(Some(piece)) => {
+                assert_eq!(Some(piece), expected.next().as_deref(), "this was not written");
             }
-        };
-        assert_eq!(whole, !damaged, "damage is noticed, and nothing else");
-    }
+            Ok(None) => break true,
+            Err(_) => break false,
+        }
+    };
+    assert_eq!(whole, !damaged, "damage is noticed, and nothing else");
 }
 
 /// A damaged log of Apache's: what is read is a prefix of what was written. The header's version and
@@ -162,14 +155,6 @@ impl Replay for Notes {
         Err("a native piece in an Apache snapshot".to_owned())
     }
 
-    fn session(&mut self, _: i64, _: i32) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn acl(&mut self, _: i64, _: &[u8]) -> Result<(), String> {
-        Ok(())
-    }
-
     fn znode(
         &mut self,
         path: &str,
@@ -181,9 +166,7 @@ impl Replay for Notes {
         Ok(())
     }
 
-    fn digest(&mut self, _: Zxid, _: i64) {}
-
-    fn snapshot_end(&mut self, _: Zxid, _: bool) -> Result<(), String> {
+    fn snapshot_end(&mut self, _: Zxid) -> Result<(), String> {
         self.ended = true;
         Ok(())
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zk_agent::net::client_port::{Framing, Item};
-use zk_agent::net::peers::exchange::{self, Packet, Party, Action};
+use zk_agent::net::peers::exchange::{self, Action, Packet, Party};
 use zk_agent::net::peers::hosts::Hosts;
 use zk_agent::settings::properties::parse_properties;
 use zk_agent::settings::quorum_sasl::{Logins, Others, Own};

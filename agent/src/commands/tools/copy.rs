@@ -14,7 +14,7 @@ use zk_wire::Zxid;
 use super::state::{load_snapshot, write_state};
 use crate::disk::apache::export::Export;
 use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::identity::{Epochs, Identity};
+use crate::disk::identity::{Identity, load_epochs};
 use crate::disk::layout::list_segments;
 use crate::disk::loading::Loading;
 use crate::disk::recover::load_newest;
@@ -86,7 +86,7 @@ pub fn backup(wanted: &Wanted<'_>, config: &Config) -> Result<Backup> {
     let export = Export::create(&beside, zxid).context("write", &beside)?;
     let file = export.snapshot_file().context("write", &beside)?;
     write_state(&recovered, zxid, &file).context("write", &beside)?;
-    let epochs = Epochs::load(&wanted.data_dir.join("zk-agent/epochs"))?.unwrap_or_default();
+    let epochs = load_epochs(&wanted.data_dir.join("zk-agent/epochs"))?.unwrap_or_default();
     let finished = export.finish(&file, txn.as_deref(), epochs, member);
     finished.context("write", &beside)?;
     let (digest, znodes) = (recovered.tree.digest(), recovered.tree.len());

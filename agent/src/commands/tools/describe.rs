@@ -4,6 +4,7 @@ use zk_core::txn::{Body, CreateTxn, Txn};
 use zk_wire::{Acl, Op, Zxid};
 
 use super::json::{Json, quoted};
+use crate::sys::date::Date;
 
 /// Whether to show what clients stored, which may be secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -160,21 +161,9 @@ pub fn acl_json(list: &[Acl]) -> String {
     json.end_list()
 }
 
-/// A wall clock reading in ms since 1970 as `2026-11-23T07:38:34.912Z`.
+/// A time in ms since 1970 as `2026-11-23T07:38:34.912Z`.
 pub fn utc(time_ms: i64) -> String {
-    let (days, ms) = (time_ms.div_euclid(86_400_000), time_ms.rem_euclid(86_400_000));
-    // Days are counted from 1 March of year 0, so that a leap day ends its year.
-    let shifted = i128::from(days) + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let of_era = shifted.rem_euclid(146_097);
-    let year_of_era = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    let year = year_of_era + era * 400 + i128::from(month <= 2);
-    let (hour, minute, second) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", ms % 1000)
+    Date::from_ms(time_ms).seconds().replace('Z', &format!(".{:03}Z", time_ms.rem_euclid(1000)))
 }
 
 #[cfg(test)]

@@ -53,7 +53,7 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<Recovered> {
             let named = digits.and_then(|digits| i64::from_str_radix(digits, 16).ok());
             read_snapshot(path, packing, &mut load).and_then(|summary| {
                 let zxid = named.map(Zxid).or(summary.last_zxid).unwrap_or(Zxid::ZERO);
-                load.snapshot_end(zxid, true)
+                load.snapshot_end(zxid)
             })
         }
     };
@@ -65,7 +65,7 @@ fn load_ours(path: &Path, load: &mut Loading<'_>) -> std::result::Result<(), Str
     let file = snapshot::open(path).map_err(|error| error.to_string())?;
     let mut reader = SnapshotReader::new(&file).map_err(|error| error.to_string())?;
     each_piece(&mut reader, |piece| load.piece(piece)).map_err(|error| error.to_string())?;
-    load.snapshot_end(reader.zxid(), false)
+    load.snapshot_end(reader.zxid())
 }
 
 fn newest(dir: &Path) -> Result<std::path::PathBuf> {

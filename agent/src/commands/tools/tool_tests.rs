@@ -16,7 +16,7 @@ use crate::disk::layout::{list_segments, segment_path};
 use crate::disk::snapshot::SnapshotFile;
 use crate::disk::testing::Collect;
 use crate::disk::testing::{Log, TestDir, recover_all};
-use crate::disk::{DataDir, DiskError, LogWriter, apache, recover};
+use crate::disk::{DataDir, DiskError, LogPosition, LogWriter, apache, recover};
 
 fn session_txn(zxid: i64) -> Vec<u8> {
     let mut out = Vec::new();
@@ -32,19 +32,17 @@ fn session_txn(zxid: i64) -> Vec<u8> {
 /// A data directory with txns 1 to 30, a snapshot at 10 and one segment for each ten.
 fn written(name: &str) -> TestDir {
     let test = TestDir::new(name);
-    let (dir, recovery, _) = recover_all(&test.0).unwrap();
-    let mut log = Log::start(recovery);
     for ten in 0..3 {
+        let (_dir, recovery, _) = recover_all(&test.0).unwrap();
+        let mut log = Log::start_at(LogPosition { current: None, ..recovery.log });
         for zxid in ten * 10 + 1..=ten * 10 + 10 {
             log.writer.append(Zxid(zxid), &session_txn(zxid));
         }
-        log.writer.submit();
-        log.wait_durable(ten * 10 + 10);
-        log.writer.roll();
+        log.writer.close().unwrap();
     }
-    log.writer.close().unwrap();
+    let (dir, ..) = recover_all(&test.0).unwrap();
     let cluster = dir.identity().cluster;
-    let mut file = SnapshotFile::create(dir.data(), Zxid(10), cluster, false).unwrap();
+    let mut file = SnapshotFile::create(dir.data(), Zxid(10), cluster).unwrap();
     file.piece(b"state").unwrap();
     file.finish().unwrap();
     test

@@ -3,14 +3,14 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use zk_wire::{StatPersisted, Zxid};
+use zk_wire::Zxid;
 
 use super::dump::Progress;
 use crate::disk::apache::import;
 use crate::disk::apache::log::{LogReader, Next};
 use crate::disk::apache::snapshot::read_snapshot;
 use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::identity::{Epochs, Identity};
+use crate::disk::identity::{Identity, load_epochs};
 use crate::disk::layout::{list_segments, list_snapshots};
 use crate::disk::replay::Replay;
 use crate::disk::scan::{Outcome, Part, first_zxid, part_above, scan_log};
@@ -125,7 +125,7 @@ impl Check<'_> {
         let imported = matches!(&identity, Ok(Some(found)) if found.imported_zxid.is_some());
         for (name, loaded) in [
             ("identity", identity.map(|_| ())),
-            ("epochs", Epochs::load(&dirs.data.join("epochs")).map(|_| ())),
+            ("epochs", load_epochs(&dirs.data.join("epochs")).map(|_| ())),
         ] {
             match loaded {
                 Ok(()) => self.say(true, format!("{}: good", dirs.data.join(name).display())),
@@ -300,36 +300,6 @@ impl Check<'_> {
 struct Discard;
 
 impl Replay for Discard {
-    fn piece(&mut self, _: &[u8]) -> std::result::Result<(), String> {
-        Ok(())
-    }
-
-    fn session(&mut self, _: i64, _: i32) -> std::result::Result<(), String> {
-        Ok(())
-    }
-
-    fn acl(&mut self, _: i64, _: &[u8]) -> std::result::Result<(), String> {
-        Ok(())
-    }
-
-    fn znode(
-        &mut self,
-        _: &str,
-        _: Option<&[u8]>,
-        _: i64,
-        _: &StatPersisted,
-    ) -> std::result::Result<(), String> {
-        Ok(())
-    }
-
-    fn digest(&mut self, _: Zxid, _: i64) {}
-
-    fn snapshot_end(&mut self, _: Zxid, _: bool) -> std::result::Result<(), String> {
-        Ok(())
-    }
-
-    fn reset(&mut self) {}
-
     fn txn(&mut self, _: Zxid, bytes: &[u8]) -> std::result::Result<(), String> {
         zk_core::txn::Txn::decode(bytes).map(|_| ()).map_err(|error| error.to_string())
     }

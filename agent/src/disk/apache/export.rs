@@ -11,9 +11,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use simd_adler32::Adler32;
+use zk_core::Epochs;
 use zk_wire::{StatPersisted, Writer, Zxid};
 
-use super::super::identity::Epochs;
 use super::log::{put_header, put_record};
 use crate::sys::file::sync_dir;
 

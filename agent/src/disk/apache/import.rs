@@ -8,10 +8,11 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use zk_core::Epochs;
 use zk_wire::Zxid;
 
 use super::super::error::{Context, DiskError, Result};
-use super::super::identity::{Epochs, check_epoch};
+use super::super::identity::check_epoch;
 use super::super::replay::Replay;
 use super::log::{HEADER_BYTES, LogReader, LogRecord, Next};
 use super::names::ApacheFiles;
@@ -116,12 +117,12 @@ fn load_snapshot(
         let loaded = if complete {
             read_snapshot(path, *packing, replay).and_then(|summary| {
                 // A digest of before the snapshot's own zxid says nothing about its contents.
-                if let Some((at, digest)) = summary.digest.filter(|(at, _)| at >= zxid)
+                if let Some((at, _)) = summary.digest.filter(|(at, _)| at >= zxid)
                     && at > Zxid::ZERO
                 {
-                    replay.digest(at, digest);
+                    replay.compare_digests_from(at);
                 }
-                replay.snapshot_end(*zxid, true)
+                replay.snapshot_end(*zxid)
             })
         } else {
             Err("it is not complete".into())

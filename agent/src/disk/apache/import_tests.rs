@@ -4,10 +4,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use zk_core::Epochs;
 use zk_wire::{Writer, Zxid};
 
+use super::super::DiskError;
 use super::super::testing::{Collect, Log, TestDir, recover_all};
-use super::super::{DiskError, identity::Epochs};
 use super::import::{Imported, import};
 use super::log::{put_header, put_record};
 use super::snapshot::tests::golden;
@@ -83,8 +84,8 @@ fn nothing_is_nothing_and_a_snapshot_with_its_logs_is_read() {
     fs::write(made.dir.join("snapshot.100000009.tmp"), b"side file").unwrap();
     let (imported, state) = made.import().unwrap();
     assert_eq!(zxids(&state), [1, 2, 3, 0x2_0000_0001 - START]);
-    assert_eq!((imported.snapshot, state.snapshot), (Some(Zxid(START)), Some((Zxid(START), true))));
-    assert_eq!(state.digest, Some((Zxid(START), 0x1_9c98_d1c4)));
+    assert_eq!((imported.snapshot, state.snapshot), (Some(Zxid(START)), Some(Zxid(START))));
+    assert_eq!(state.digest, Some(Zxid(START)));
     assert_eq!(imported.epochs, Epochs { accepted: 2, current: 2 });
     assert_eq!(imported.notes.len(), 1, "{:?}", imported.notes);
 }
@@ -222,8 +223,7 @@ fn a_first_start_reads_apaches_files_and_the_log_goes_on_from_there() {
     assert!(error.contains("now it ends at"), "{error}");
     let ours = made.test.0.join("zk-agent");
     let mut file =
-        super::super::snapshot::SnapshotFile::create(&ours, Zxid(START + 4), cluster, true)
-            .unwrap();
+        super::super::snapshot::SnapshotFile::create(&ours, Zxid(START + 4), cluster).unwrap();
     file.piece(b"all of it").unwrap();
     file.finish().unwrap();
     let (_dir, recovery, state) = recover_all(&made.test.0).unwrap();

@@ -111,7 +111,7 @@ impl<R: Read> Load<'_, R> {
         self.stream.take(12)?;
         for _ in 0..self.stream.int()? {
             let (id, timeout_ms) = (self.stream.long()?, self.stream.int()?);
-            self.replay.session(id, timeout_ms).map_err(invalid)?;
+            self.replay.session(id, timeout_ms);
             summary.sessions += 1;
         }
         for _ in 0..self.stream.int()? {
