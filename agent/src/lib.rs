@@ -6,18 +6,18 @@
 
 #[allow(unsafe_code, reason = "the one room for it")]
 pub mod sys;
+pub mod worker;
 pub mod settings;
 pub mod journal;
 pub mod logging;
 pub mod audit;
+pub mod systemd;
 pub mod disk;
 pub mod dynamic;
 pub mod net;
 pub mod memory;
 pub mod admin;
-pub mod systemd;
-pub mod reload;
+pub mod reload_result;
 pub mod server;
 pub mod start;
-pub mod node;
 pub mod commands;

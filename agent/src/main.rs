@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use zk_agent::commands::line::{self, Command, Tool};
 use zk_agent::commands::tools::run;
 use zk_agent::commands::{backup, container};
-use zk_agent::{logging, node, settings, start};
+use zk_agent::{logging, settings, start};
 
 // Known bugs of others are switches for the simulator: no server is built that has them.
 const _: () = assert!(!zk_core::bugs::COMPILED, "build zk-agent without zk-core's feature bugs");
@@ -36,7 +36,7 @@ fn main() -> ExitCode {
 }
 
 fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
-    match start::run(&line::source(config, overrides), node::recover) {
+    match start::run(&line::source(config, overrides)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             logging::log_failure(&failure.to_string(), failure.exit_code());

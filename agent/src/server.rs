@@ -4,40 +4,40 @@
 //! The only place where disk, sockets and core meet. It decides what is looked at first and how
 //! much of it; it decides nothing about the protocol.
 
-mod contract;
 mod disk;
 mod manager;
 mod members;
 mod peers;
+mod reload;
 mod sasl;
 
 use std::io;
 use std::os::fd::AsRawFd;
-use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 use zk_core::effect::Level;
-use zk_core::{ConnId, Effect, Effects, Event, Now};
+use zk_core::{ConnId, Effect, Effects, Event, Now, Replica};
 
 use crate::admin::{self, Asked, Facts};
 use crate::audit::AuditLog;
+use crate::disk::Disk;
 use crate::memory;
 use crate::net::batch::Batch;
-use crate::net::certificates::{Certificates, InUse};
+use crate::net::certificates::Certificates;
 use crate::net::peers::TOKENS;
 use crate::net::throttle::Throttle;
 use crate::net::{Clients, Item, Peers, Ports, client_port};
-use crate::settings::{PortKind, QuorumSasl, SaslSettings, Whitelist, Word};
+use crate::settings::{PortKind, Whitelist, Word};
 use crate::sys::clock;
 use crate::sys::signal::Signals;
 use crate::systemd::Systemd;
 
-pub use contract::{Core, Disk, DiskReport, End};
 pub use manager::keep_sockets;
 pub use members::Membership;
 use peers::Ensemble;
+pub use reload::Reloader;
 pub use sasl::Sasl;
 
 const LISTENER: Token = Token(0);
@@ -66,41 +66,25 @@ const SNAPSHOT_SLICE_BYTES: usize = 32 << 10;
 /// How long a stopping server waits for what is on its way, in ms.
 const STOP_MS: i64 = 4000;
 
-/// What may be changed while the server runs.
-#[derive(Clone, Debug)]
-pub struct Reloaded {
-    /// Four-letter words that are answered.
-    pub whitelist: Whitelist,
-    /// Connections from one address at most.
-    pub connections_per_ip_max: u32,
-    /// Connections at most.
-    pub connections_max: u32,
-    /// Certificates, as the files hold them now; `None` where no port takes TLS.
-    pub certificates: Option<InUse>,
-    /// The same for connections between servers.
-    pub peer_certificates: Option<InUse>,
-    /// SASL for clients, as the files have it now; `None` where it is not known.
-    pub sasl: Option<SaslSettings>,
-    /// The same for connections between servers.
-    pub peer_sasl: Option<QuorumSasl>,
-    /// What differs from before, `key=value`, and what of it needs a restart.
-    pub told: Vec<String>,
-}
-
-/// Reads the settings again beside the loop: a file system or a name server may be slow.
-pub struct Reload {
-    /// Begins to read. Each call is answered once, and the loop is woken for it.
-    pub begin: Box<dyn FnMut()>,
-    /// What was read, or why it was refused.
-    pub done: Receiver<Result<Reloaded, String>>,
+/// Why the loop ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum End {
+    /// A signal stopped the server.
+    Stopped,
+    /// A second signal stopped it without waiting.
+    StoppedAtOnce,
+    /// The disk failed.
+    DiskFailed(String),
 }
 
 /// Everything the loop is made of.
-pub struct Parts<C, D> {
+pub struct Parts {
     /// The core, recovered.
-    pub core: C,
+    pub core: Replica,
+    /// Whether to take a snapshot with the first tick, to shorten the next start.
+    pub wants_snapshot: bool,
     /// The disk, recovered.
-    pub disk: D,
+    pub disk: Disk,
     /// The poll that the disk's waker was made with.
     pub poll: Poll,
     /// Where clients connect.
@@ -128,30 +112,27 @@ pub struct Parts<C, D> {
     /// What doesn't change and is told to operators.
     pub facts: Facts,
     /// Reads the settings again.
-    pub reload: Reload,
+    pub reloader: Reloader,
     /// How much memory there is.
     pub memory: memory::Watch,
 }
 
 /// The running server.
-pub struct Server<C, D> {
-    parts: Parts<C, D>,
+pub struct Server {
+    /// What the loop works with.
+    pub parts: Parts,
     effects: Effects,
     /// Empty between turns; its memory is kept.
     batches: Vec<(u32, Batch)>,
     now: Now,
+    /// The time of the core's last step; its session deadlines are relative to it.
+    stepped: Now,
     /// When the poll was to come back at the latest.
     due_ms: i64,
     /// Turns that are left in which time doesn't pass for the core.
     stall_turns: u32,
     /// Txns were appended in this turn.
     appended: bool,
-    snapshot_runs: bool,
-    snapshot_last: bool,
-    /// The settings are being read; and somebody has asked for it once more since.
-    reload_runs: bool,
-    reload_again: bool,
-    reloads: u64,
     /// The client port is another one.
     moved: bool,
     /// When stopping ends at the latest.
@@ -160,9 +141,9 @@ pub struct Server<C, D> {
     end: Option<End>,
 }
 
-impl<C: Core, D: Disk> Server<C, D> {
+impl Server {
     /// Registers everything with the poll.
-    pub fn new(mut parts: Parts<C, D>) -> io::Result<Server<C, D>> {
+    pub fn new(mut parts: Parts) -> io::Result<Server> {
         let bounds = parts.memory.read();
         parts.clients.bound(bounds.output_bytes, bounds.input_bytes);
         let registry = parts.poll.registry();
@@ -175,14 +156,10 @@ impl<C: Core, D: Disk> Server<C, D> {
             effects: Effects::new(),
             batches: Vec::new(),
             now,
+            stepped: now,
             due_ms: now.mono_ms,
             stall_turns: 0,
             appended: false,
-            snapshot_runs: false,
-            snapshot_last: false,
-            reload_runs: false,
-            reload_again: false,
-            reloads: 0,
             moved: false,
             stop_by_ms: None,
             chance: now.wall_ms as u64 | 1,
@@ -205,9 +182,7 @@ impl<C: Core, D: Disk> Server<C, D> {
     pub fn turn(&mut self, events: &mut Events) -> io::Result<()> {
         self.poll(events)?;
         self.take_disk_reports();
-        if self.reload_runs {
-            self.take_reloaded();
-        }
+        self.take_reloaded();
         self.write_members();
         self.serve_peers();
         self.accept_clients();
@@ -281,12 +256,13 @@ impl<C: Core, D: Disk> Server<C, D> {
             || self.peers_have_work()
             || parts.ports.have_work(self.now.mono_ms)
             || self.stall_turns > 0
-            || (self.snapshot_wants_slice() && parts.disk.snapshot_room() > 0);
+            || parts.wants_snapshot
+            || parts.disk.snapshots.wanted_bytes() > 0;
         if busy {
             return 0;
         }
         let mut due = self.now.mono_ms + POLL_MS_MAX;
-        due = due.min(parts.core.deadline());
+        due = due.min(parts.core.deadline(self.stepped));
         due = due.min(parts.systemd.deadline_ms());
         for deadline in [parts.clients.deadline_ms(), parts.ports.deadline_ms()] {
             due = due.min(deadline.unwrap_or(due));
@@ -407,6 +383,7 @@ impl<C: Core, D: Disk> Server<C, D> {
                     break;
                 }
             };
+            self.stepped = self.now;
             self.parts.core.step(self.now, event, &mut self.effects);
             if self.effects.bytes.len() > EFFECT_BYTES_MAX {
                 self.carry_out();
@@ -445,7 +422,8 @@ impl<C: Core, D: Disk> Server<C, D> {
 
     fn answer_word(&mut self, slot: u32, word: Word, mask: Option<i64>) {
         let Parts { core, clients, facts, whitelist, disk, .. } = &mut self.parts;
-        let asked = Asked { word, mask, whitelist, now: self.now, sizes: &|| disk.sizes() };
+        let (now, stepped_ms) = (self.now, self.stepped.mono_ms);
+        let asked = Asked { word, mask, whitelist, now, stepped_ms, sizes: &|| disk.sizes() };
         clients.count_word(slot);
         let text = admin::answer(asked, core, clients, facts);
         clients.send(slot, text.as_bytes());
@@ -466,21 +444,18 @@ impl<C: Core, D: Disk> Server<C, D> {
     fn pass_time(&mut self) {
         if self.stall_turns > 0 {
             self.stall_turns -= 1;
-        } else if self.now.mono_ms >= self.parts.core.deadline() {
+        } else if std::mem::take(&mut self.parts.wants_snapshot) {
+            self.step(Event::Tick);
+            self.step(Event::SnapshotWanted);
+        } else if self.now.mono_ms >= self.parts.core.deadline(self.stepped) {
             self.step(Event::Tick);
         }
     }
 
-    fn snapshot_wants_slice(&self) -> bool {
-        self.snapshot_runs && !self.snapshot_last
-    }
-
     fn slice_snapshot(&mut self) {
-        if self.snapshot_wants_slice() {
-            let bytes_max = self.parts.disk.snapshot_room().min(SNAPSHOT_SLICE_BYTES);
-            if bytes_max > 0 {
-                self.step(Event::SnapshotSlice { bytes_max });
-            }
+        let bytes_max = self.parts.disk.snapshots.wanted_bytes().min(SNAPSHOT_SLICE_BYTES);
+        if bytes_max > 0 {
+            self.step(Event::SnapshotSlice { bytes_max });
         }
     }
 
@@ -489,6 +464,7 @@ impl<C: Core, D: Disk> Server<C, D> {
     }
 
     fn step(&mut self, event: Event<'_>) {
+        self.stepped = self.now;
         self.parts.core.step(self.now, event, &mut self.effects);
         self.carry_out();
     }
@@ -522,23 +498,14 @@ impl<C: Core, D: Disk> Server<C, D> {
                 Effect::Pause { conn } => clients.set_paused(conn.0, true),
                 Effect::Authenticate { conn, token } => sasl.judge(conn.0, &bytes[token]),
                 Effect::Resume { conn } => clients.set_paused(conn.0, false),
-                Effect::SnapshotBegin { zxid, replaces } => {
-                    (self.snapshot_runs, self.snapshot_last) = (true, false);
-                    disk.snapshot_begin(zxid, replaces);
-                }
-                Effect::SnapshotAbandon => {
-                    self.snapshot_runs = false;
-                    disk.snapshot_abandon();
-                }
+                Effect::SnapshotBegin { zxid, replaces } => disk.snapshots.begin(zxid, replaces),
+                Effect::SnapshotBytes { piece, last } => disk.snapshots.piece(&bytes[piece], last),
+                Effect::SnapshotAbandon => disk.snapshots.abandon(),
                 Effect::SaveEpochs { epochs } => disk.save_epochs(epochs),
                 Effect::SaveCluster { cluster } => disk.save_cluster(cluster),
                 Effect::Reload { cut } => disk.reload(cut),
                 Effect::ReadLog { peer, after, through, bytes_max } => {
                     disk.read_log(peer, after, through, bytes_max);
-                }
-                Effect::SnapshotBytes { piece, last } => {
-                    self.snapshot_last = last;
-                    disk.snapshot_piece(&bytes[piece], last);
                 }
                 Effect::MembersProposed { members: next } => {
                     let now_ms = self.now.mono_ms;
@@ -573,11 +540,6 @@ impl<C: Core, D: Disk> Server<C, D> {
         if bytes.capacity() > EFFECT_BYTES_KEPT_MAX {
             *bytes = Vec::new();
         }
-    }
-
-    /// Takes the server apart, so that the disk can be closed in order.
-    pub fn into_parts(self) -> Parts<C, D> {
-        self.parts
     }
 }
 

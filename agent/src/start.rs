@@ -10,28 +10,30 @@ use std::path::Path;
 use log::LevelFilter;
 use mio::{Poll, Waker};
 use std::hash::{BuildHasher, RandomState};
-use std::sync::mpsc::channel;
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use zk_core::Config;
+use zk_core::Replica;
+use zk_core::{Cluster, Config, EmptyDisk, Epochs, Recovered};
+use zk_wire::Zxid;
 
 use crate::admin::Facts;
 use crate::audit::AuditLog;
+use crate::disk::identity::Identity;
+use crate::disk::layout::LOCK_PAUSE;
+use crate::disk::running::load;
+use crate::disk::{DataDir, Disk, DiskError};
 use crate::dynamic::DynamicFiles;
 use crate::memory;
-use crate::net::certificates::InUse;
 use crate::net::resolver::Resolver;
 use crate::net::throttle::Throttle;
 use crate::net::{Clients, PassedSockets};
-use crate::server::{
-    Core, DISK, Disk, End, Membership, Parts, Reload, Reloaded, Sasl, Server, keep_sockets,
-};
+use crate::server::{DISK, End, Membership, Parts, Reloader, Sasl, Server, keep_sockets};
 use crate::settings::{self, Refusal, Settings, Source};
 use crate::sys::signal::{Request, Signals};
 use crate::sys::{clock, limits};
 use crate::systemd::{self, Systemd};
+use crate::worker::{Wake, wake_of};
 use crate::{journal, logging};
-use ports::{give_back, in_use, listen_to_peers, open_entrance, open_ports};
+use ports::{give_back, listen_to_peers, open_entrance, open_ports};
 
 /// Descriptors that are kept for files, signals and the poll.
 const DESCRIPTORS_RESERVED: u64 = 64;
@@ -79,25 +81,10 @@ impl fmt::Display for Failure {
     }
 }
 
-/// What recovery is told.
-pub struct RecoveryInput<'a> {
-    /// Where and how.
-    pub settings: &'a Settings,
-    /// What the core is told.
-    pub config: Config,
-    /// Wakes the loop when the disk has something to report.
-    pub waker: Arc<Waker>,
-    /// To be told that loading takes long.
-    pub systemd: &'a Systemd,
-}
-
 /// Runs a server until it is stopped. `recover` opens the data directory and gives core and disk.
 /// The service manager is told of a failure.
-pub fn run<C: Core, D: Disk>(
-    source: &Source,
-    recover: impl FnOnce(RecoveryInput<'_>) -> Result<(C, D), Failure>,
-) -> Result<(), Failure> {
-    let ended = run_to_the_end(source, recover);
+pub fn run(source: &Source) -> Result<(), Failure> {
+    let ended = run_to_the_end(source);
     if let Err(failure) = &ended {
         let errno = match failure {
             Failure::System(_, error) => error.raw_os_error(),
@@ -108,10 +95,7 @@ pub fn run<C: Core, D: Disk>(
     ended
 }
 
-fn run_to_the_end<C: Core, D: Disk>(
-    source: &Source,
-    recover: impl FnOnce(RecoveryInput<'_>) -> Result<(C, D), Failure>,
-) -> Result<(), Failure> {
+fn run_to_the_end(source: &Source) -> Result<(), Failure> {
     // Before the first thread, so that no thread takes a signal.
     let mut signals = Signals::open().map_err(system("receive signals"))?;
     let Some(settings) = settings_in_time(source, &mut signals)? else { return Ok(()) };
@@ -126,13 +110,13 @@ fn run_to_the_end<C: Core, D: Disk>(
         log::warn!("settings: {warning}");
     }
     let audited = settings.core.audit;
-    let assembled = assemble(source, settings, signals, recover);
+    let assembled = assemble(source, settings, signals);
     if audited && assembled.is_err() {
         AuditLog::new(true).start_failed();
     }
     let mut server = assembled?;
     let end = server.run().map_err(system("poll"))?;
-    let parts = server.into_parts();
+    let parts = server.parts;
     if end == End::StoppedAtOnce {
         // What was acknowledged is on disk; the log needs no farewell.
         log::warn!("start: stopped_at_once");
@@ -188,47 +172,42 @@ fn settings_in_time(source: &Source, signals: &mut Signals) -> Result<Option<Set
     }
 }
 
-fn assemble<C: Core, D: Disk>(
-    source: &Source,
-    settings: Settings,
-    signals: Signals,
-    recover: impl FnOnce(RecoveryInput<'_>) -> Result<(C, D), Failure>,
-) -> Result<Server<C, D>, Failure> {
+/// Opens the ports, recovers the state and returns a server whose loop has not turned yet.
+///
+/// # Errors
+/// The first step that fails.
+pub fn assemble(source: &Source, settings: Settings, signals: Signals) -> Result<Server, Failure> {
     let started = clock::now();
     let systemd = Systemd::from_environment();
     let descriptors = limits::raise_open_files().saturating_sub(DESCRIPTORS_RESERVED).max(1);
     limits::grow_descriptor_table(std::io::stderr());
     let poll = Poll::new().map_err(system("poll"))?;
-    let waker = Arc::new(Waker::new(poll.registry(), DISK).map_err(system("make a waker"))?);
+    let wake = &wake_of(Waker::new(poll.registry(), DISK).map_err(system("make a waker"))?);
     let mut passed = PassedSockets::take().map_err(Failure::Sockets)?;
     // Before recovery, which may take long: a taken port is known at once.
     let ports = open_ports(&settings, &mut passed)?;
     let (address, secure_address) = (ports.main.address(), ports.secure_address());
     let peers = match &settings.peers {
-        Some(peers) => Some(listen_to_peers(peers, &mut passed, &poll, &waker)?),
+        Some(peers) => Some(listen_to_peers(peers, &mut passed, &poll, wake)?),
         None => None,
     };
     give_back(&passed, &systemd);
     drop(passed);
     keep_sockets(&systemd, &ports, peers.as_deref());
     check_directories(&settings)?;
-    let members = membership(&settings, Arc::clone(&waker))?;
-    let (core, disk) = recover(RecoveryInput {
-        settings: &settings,
-        config: Config { seed: chance(), ..settings.core.clone() },
-        waker: Arc::clone(&waker),
-        systemd: &systemd,
-    })?;
+    let members = membership(&settings, wake)?;
+    let (core, disk, wants_snapshot, epoch) = recover(&settings, wake)?;
     let mut clients = Clients::new(settings.limits.clone(), descriptors as usize);
-    let certificates = open_entrance(&settings, &mut clients, &waker);
+    let certificates = open_entrance(&settings, &mut clients, wake);
     let now = clock::now();
     let parts = Parts {
         core,
+        wants_snapshot,
         disk,
         poll,
         ports,
         certificates,
-        sasl: Sasl::new(settings.sasl.clone(), Arc::clone(&waker)),
+        sasl: Sasl::new(settings.sasl.clone(), wake),
         peers,
         members,
         clients,
@@ -237,9 +216,9 @@ fn assemble<C: Core, D: Disk>(
         audit: AuditLog::new(settings.core.audit),
         throttle: Throttle::new(settings.throttle.clone(), now.mono_ms),
         whitelist: settings.whitelist,
-        facts: Facts { secure_address, ..Facts::new(&settings, address, started) },
+        facts: Facts { secure_address, ..Facts::new(&settings, address, epoch, started) },
         memory: memory::Watch::default(),
-        reload: reloader(source.clone(), settings.to_string(), waker),
+        reloader: Reloader::new(source.clone(), &settings, wake),
     };
     let mut server = Server::new(parts).map_err(system("register with the poll"))?;
     log::info!(
@@ -252,8 +231,36 @@ fn assemble<C: Core, D: Disk>(
     Ok(server)
 }
 
+/// Locks the data directory and loads it. Returns the core, the disk, whether a snapshot should be
+/// taken soon, and the current epoch.
+fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, bool, i64), Failure> {
+    let data_failure = |error: DiskError| Failure::Data(error.exit_code(), error.to_string());
+    let mut config = Config { seed: chance(), ..settings.core.clone() };
+    let logs = (settings.log_dir != settings.data_dir).then_some(settings.log_dir.as_path());
+    // A standalone server has no id; Apache's server shows 0 for it.
+    let server_id = config.ensemble.as_ref().map_or(0, |ensemble| ensemble.me);
+    let (wall_ms, pause) = (clock::now().wall_ms, || std::thread::sleep(LOCK_PAUSE));
+    let opened = DataDir::open_waiting(&settings.data_dir, logs, server_id, wall_ms, pause);
+    let mut dir = opened.map_err(data_failure)?;
+    let (recovered, position, wants_snapshot) = load(&mut dir, &config).map_err(data_failure)?;
+    let Recovered { tree, epochs, .. } = &recovered;
+    if let Some(ensemble) = &mut config.ensemble {
+        let is_empty = tree.last_zxid() == Zxid::ZERO && *epochs == Epochs::default();
+        if is_empty && take_initialize(&settings.log_dir)? {
+            ensemble.empty_disk = EmptyDisk::Votes;
+        }
+        let (id, agreed) = dir.identity().ensemble.unwrap_or_default();
+        ensemble.cluster = Cluster { id, agreed };
+        let fresh = Identity::draw(server_id, wall_ms).map_err(system("draw an id"))?;
+        ensemble.fresh_cluster = fresh.cluster;
+    }
+    let epoch = epochs.current;
+    let disk = Disk::start(dir, position, settings, wake).map_err(data_failure)?;
+    Ok((Replica::new(config, recovered, clock::now()), disk, wants_snapshot, epoch))
+}
+
 /// An ensemble that may be reconfigured is written down beside the file of the settings.
-fn membership(settings: &Settings, waker: Arc<Waker>) -> Result<Option<Membership>, Failure> {
+fn membership(settings: &Settings, wake: &Wake) -> Result<Option<Membership>, Failure> {
     let Some(ensemble) = &settings.core.ensemble else { return Ok(None) };
     let mut files = None;
     if let Some(file) = settings.file.as_ref().filter(|_| settings.core.reconfig_enabled) {
@@ -269,7 +276,7 @@ fn membership(settings: &Settings, waker: Arc<Waker>) -> Result<Option<Membershi
         }
         files = Some(beside);
     }
-    Ok(Some(Membership::new(ensemble.me, files, settings.backlog, Resolver::new(waker))))
+    Ok(Some(Membership::new(ensemble.me, files, settings.backlog, Resolver::new(wake))))
 }
 
 /// Makes the data directories unless `datadir.autocreate` says not to. Exit 3 as Apache's server.
@@ -299,102 +306,9 @@ fn chance() -> u64 {
     RandomState::new().hash_one(0)
 }
 
-/// Reads the settings again and tells what of it takes effect. `before`: as they hold now.
-fn reloader(source: Source, before: String, waker: Arc<Waker>) -> Reload {
-    let (send, done) = channel();
-    let before = Arc::new(Mutex::new(before));
-    let begin = move || {
-        let (source, before) = (source.clone(), Arc::clone(&before));
-        let (send, waker) = (send.clone(), Arc::clone(&waker));
-        let answer = send.clone();
-        let read = move || {
-            // A loop that has ended needs no answer.
-            let _ = answer.send(read_again(&source, &before));
-            // A failed wake-up is made good by the loop, which looks around every second.
-            let _ = waker.wake();
-        };
-        if let Err(error) = std::thread::Builder::new().name("reload".to_owned()).spawn(read) {
-            log::error!("settings: reload_refused reason=\"{error}\"");
-            let _ = send.send(Err(error.to_string()));
-        }
-    };
-    Reload { begin: Box::new(begin), done }
-}
-
-/// What a reload changes, by the beginnings of its lines.
-const TAKES_EFFECT: [&str; 5] =
-    ["4lw.commands.whitelist=", "maxClientCnxns=", "maxCnxns=", "agent.logLevel=", "ssl."];
-/// The same where there is SASL for clients.
-const SASL_TAKES_EFFECT: [&str; 4] =
-    ["java.security.auth.login.config=", "sasl.", "kerberos.", "security.auth_to_local="];
-/// The same where there is SASL between servers.
-const PEERS_SASL_TAKES_EFFECT: [&str; 4] = [
-    "java.security.auth.login.config=",
-    "quorum.auth.learner.",
-    "quorum.auth.server.",
-    "quorum.auth.kerberos.",
-];
-/// Lines that stand wherever there is SASL for clients, and between servers.
-const KNOW_SASL: [&str; 2] = ["\nallowSaslFailedClients=", "\nquorum.auth.enableSasl=true"];
-
-fn read_again(source: &Source, before: &Mutex<String>) -> Result<Reloaded, String> {
-    let settings = match settings::load(source) {
-        Ok(settings) => settings,
-        Err(refusal) => {
-            log::error!("settings: reload_refused reason=\"{refusal}\"");
-            return Err(refusal.to_string());
-        }
-    };
-    let (after, mut told) = (settings.to_string(), Vec::new());
-    let mut before = before.lock().expect("no thread panics while it holds this lock");
-    // Whether there is SASL is decided at the start.
-    let [clients, peers] = KNOW_SASL.map(|line| before.contains(line));
-    let takes_effect = |line: &str| {
-        let sasl = SASL_TAKES_EFFECT.iter().filter(|_| clients);
-        let sasl = sasl.chain(PEERS_SASL_TAKES_EFFECT.iter().filter(|_| peers));
-        // The core is told the rule for members at the start.
-        let is_kept = line.starts_with("ssl.quorum.members=");
-        !is_kept && TAKES_EFFECT.iter().chain(sasl).any(|key| line.starts_with(key))
-    };
-    if KNOW_SASL.iter().any(|line| before.contains(line) && !after.contains(line)) {
-        log::warn!("settings: needs_restart no SASL");
-        told.push("no SASL (needs a restart)".to_owned());
-    }
-    for line in after.lines().filter(|line| !before.lines().any(|old| old == *line)) {
-        // A reconfig changes them; it needs none.
-        let listed = ["# ", "server.", "group.", "weight."].iter().any(|key| line.starts_with(key));
-        if listed && settings.core.reconfig_enabled {
-            continue;
-        }
-        if takes_effect(line) {
-            log::info!("settings: reloaded {line}");
-            told.push(line.to_owned());
-        } else {
-            log::warn!("settings: needs_restart {line}");
-            told.push(format!("{line} (needs a restart)"));
-        }
-    }
-    *before = after;
-    let level: LevelFilter = settings.log_level;
-    logging::set_level(level);
-    Ok(Reloaded {
-        whitelist: settings.whitelist,
-        connections_per_ip_max: settings.limits.connections_per_ip_max,
-        connections_max: settings.limits.connections_max,
-        certificates: settings.secure.as_ref().and_then(in_use),
-        peer_certificates: settings
-            .peers
-            .as_ref()
-            .and_then(|peers| InUse::between_servers(peers.tls.as_ref()?)),
-        peer_sasl: settings.peers.and_then(|peers| peers.sasl),
-        sasl: settings.sasl,
-        told,
-    })
-}
-
 /// Whether the operator says that an empty directory is that of a new ensemble. The word counts
 /// once.
-pub fn take_initialize(log_dir: &Path) -> Result<bool, Failure> {
+fn take_initialize(log_dir: &Path) -> Result<bool, Failure> {
     let path = log_dir.join("initialize");
     match std::fs::remove_file(&path) {
         Ok(()) => {

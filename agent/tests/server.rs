@@ -1,280 +1,138 @@
-//! The loop with real sockets, around a core that only echoes: what the shell does by itself.
+//! The loop with real sockets, a standalone core and a real disk, in a thread of the test.
 
 use std::io::{ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::net::TcpStream;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use mio::{Events, Poll, Waker};
-use zk_agent::admin::{ClientStatus, Facts, Status, View};
-use zk_agent::audit::AuditLog;
-use zk_agent::net::throttle::Throttle;
-use zk_agent::net::{Clients, Listener, Ports};
-use zk_agent::server::{Core, DISK, Disk, DiskReport, Parts, Reload, Sasl, Server};
-use zk_agent::settings::{self, Settings, Source};
-use zk_agent::sys::clock;
+use mio::{Events, Interest};
+use zk_agent::server::{DISK, Parts};
+use zk_agent::settings::{self, Source};
+use zk_agent::start::assemble;
 use zk_agent::sys::signal::Signals;
-use zk_agent::systemd::Systemd;
-use zk_core::{ConnId, Effect, Effects, Event, Now};
-use zk_wire::{Zxid, frame};
+use zk_wire::connect::{ConnectRequest, ConnectResponse};
+use zk_wire::request::{encode_create, encode_path_int, encode_path_watch, encode_set_data};
+use zk_wire::{Acl, Op, Reader, Writer};
 
-/// Says what it was told, and answers each frame by its first byte: `e` echoes it, `w` logs it and
-/// answers when it is durable, `b` answers with as many MiB as the second byte says, `p` pauses
-/// the client until somebody else sends `r`, `c` closes, `f` sends 1 MiB to client 0.
-struct Echo {
-    told: Sender<String>,
-    waiting: Vec<(Zxid, ConnId)>,
-    paused: Vec<ConnId>,
-    logged: i64,
-}
+const PATIENCE: Duration = Duration::from_secs(30);
 
-impl Echo {
-    fn reply(effects: &mut Effects, conn: ConnId, body: &[u8]) {
-        let start = frame::begin(&mut effects.bytes);
-        effects.bytes.extend_from_slice(body);
-        frame::end(&mut effects.bytes, start);
-        effects.send(conn, start);
-    }
-
-    fn on_request(&mut self, conn: ConnId, request: &[u8], effects: &mut Effects) {
-        match request.first() {
-            Some(b'w') => {
-                self.logged += 1;
-                let (zxid, start) = (Zxid(self.logged), effects.bytes.len());
-                effects.bytes.extend_from_slice(request);
-                let txn = start..effects.bytes.len();
-                effects.list.push(Effect::Append { zxid, txn });
-                self.waiting.push((zxid, conn));
-            }
-            Some(b'b') => Echo::reply(effects, conn, &vec![7; usize::from(request[1]) << 20]),
-            Some(b'f') => Echo::reply(effects, ConnId(0), &vec![7; 1 << 20]),
-            Some(b'p') => {
-                self.paused.push(conn);
-                effects.list.push(Effect::Pause { conn });
-            }
-            Some(b'r') => {
-                let resumed = self.paused.drain(..).map(|conn| Effect::Resume { conn });
-                effects.list.extend(resumed);
-            }
-            Some(b'c') => {
-                Echo::reply(effects, conn, b"bye");
-                effects.list.push(Effect::Close { conn });
-            }
-            _ => Echo::reply(effects, conn, request),
-        }
-    }
-}
-
-impl Core for Echo {
-    fn step(&mut self, _: Now, event: Event<'_>, effects: &mut Effects) {
-        let line = match event {
-            Event::ClientOpened { conn, peer, .. } => format!("opened {} {peer}", conn.0),
-            Event::ClientClosed { conn } => format!("closed {}", conn.0),
-            Event::ClientOversized { conn, head } => {
-                Echo::reply(effects, conn, b"oversized");
-                format!("oversized {} {}", conn.0, head.len().min(8))
-            }
-            Event::ClientRequest { conn, frame } => {
-                self.on_request(conn, frame, effects);
-                format!("request {} {}", conn.0, frame.len())
-            }
-            Event::Durable { zxid } => {
-                let done = self.waiting.iter().take_while(|(waits, _)| *waits <= zxid).count();
-                for (_, conn) in self.waiting.drain(..done) {
-                    Echo::reply(effects, conn, b"durable");
-                }
-                return;
-            }
-            _ => return,
-        };
-        let _ = self.told.send(line);
-    }
-
-    fn is_idle(&self) -> bool {
-        true
-    }
-
-    fn deadline(&self) -> i64 {
-        i64::MAX
-    }
-}
-
-impl View for Echo {
-    fn status(&self) -> Status {
-        Status { zxid: Zxid(0x1f), znodes: 5, ..Status::default() }
-    }
-    fn client(&self, _: ConnId) -> ClientStatus {
-        ClientStatus::default()
-    }
-    fn sessions_by_expiry(&self) -> Vec<(i64, Vec<i64>)> {
-        Vec::new()
-    }
-    fn local_sessions_by_expiry(&self) -> Option<Vec<(i64, Vec<i64>)>> {
-        None
-    }
-
-    fn sessions(&self) -> Vec<(i64, i32)> {
-        Vec::new()
-    }
-
-    fn ephemerals(&self) -> Vec<(i64, Vec<String>)> {
-        Vec::new()
-    }
-    fn watches_by_session(&self) -> Vec<(i64, Vec<String>)> {
-        Vec::new()
-    }
-    fn watches_by_path(&self) -> Vec<(String, Vec<i64>)> {
-        Vec::new()
-    }
-    fn watch_summary(&self) -> (u64, u64, u64) {
-        (0, 0, 0)
-    }
-    fn digests(&self) -> Vec<(Zxid, u64)> {
-        Vec::new()
-    }
-    fn reset_status(&mut self) {}
-    fn reset_clients(&mut self) {}
-}
-
-/// A disk that is done at once.
-#[derive(Default)]
-struct Memory {
-    appended: Option<Zxid>,
-    durable: Option<Zxid>,
-}
-
-impl Disk for Memory {
-    fn append(&mut self, zxid: Zxid, _: &[u8]) {
-        self.appended = Some(zxid);
-    }
-    fn submit(&mut self) {
-        if let Some(zxid) = self.appended.take() {
-            self.durable = Some(zxid);
-        }
-    }
-    fn hold(&mut self, _: bool) {}
-    fn queued_bytes(&self) -> usize {
-        0
-    }
-    fn next_report(&mut self) -> Option<DiskReport> {
-        self.durable.take().map(DiskReport::Durable)
-    }
-    fn snapshot_begin(&mut self, _: Zxid, _: bool) {}
-    fn snapshot_abandon(&mut self) {}
-    fn save_epochs(&mut self, _: zk_core::Epochs) {}
-    fn reload(&mut self, _: Option<Zxid>) {}
-    fn save_cluster(&mut self, _: zk_core::Cluster) {}
-    fn read_log(&mut self, _: zk_core::PeerId, _: Zxid, _: Zxid, _: usize) {}
-    fn snapshot_piece(&mut self, _: &[u8], _: bool) {}
-    fn snapshot_room(&self) -> usize {
-        0
-    }
-    fn busy_ms(&self) -> i64 {
-        0
-    }
-    fn sizes(&self) -> (u64, u64) {
-        (1, 2)
-    }
-}
+/// Runs between two turns of the loop; `None` ends the loop.
+type Visit = Option<Box<dyn FnOnce(&mut Parts) + Send>>;
 
 struct Running {
-    address: SocketAddr,
-    told: Receiver<String>,
-    stop: Sender<()>,
+    dir: PathBuf,
+    visits: Sender<Visit>,
+    /// A byte on it ends the poll.
+    bell: UnixStream,
     thread: Option<JoinHandle<()>>,
+}
+
+fn run(name: &str, overrides: &[(&str, &str)]) -> Running {
+    let dir = std::env::temp_dir().join(format!("zk-loop-{}-{name}", std::process::id()));
+    let all = [("clientPort", "0"), ("forceSync", "no"), ("dataDir", dir.to_str().unwrap())];
+    let overrides = all.iter().chain(overrides).map(|&(k, v)| (k.into(), v.into())).collect();
+    let source = Source { overrides, ..Source::default() };
+    let ((visits, visitors), (bell, rung)) = (channel::<Visit>(), UnixStream::pair().unwrap());
+    let thread = std::thread::spawn(move || {
+        let settings = settings::load(&source).unwrap();
+        let mut server = assemble(&source, settings, Signals::open().unwrap()).unwrap();
+        let mut rung = mio::net::UnixStream::from_std(rung);
+        server.parts.poll.registry().register(&mut rung, DISK, Interest::READABLE).unwrap();
+        let mut events = Events::with_capacity(64);
+        loop {
+            server.turn(&mut events).unwrap();
+            for visit in visitors.try_iter() {
+                let Some(visit) = visit else { return };
+                rung.read_exact(&mut [0]).unwrap();
+                visit(&mut server.parts);
+            }
+        }
+    });
+    Running { dir, visits, bell, thread: Some(thread) }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let _ = self.stop.send(());
-        // Somebody who connects ends the poll.
-        let _ = TcpStream::connect(self.address);
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
+        let _ = (self.visits.send(None), self.bell.write(&[0]));
+        let _ = (self.thread.take().map(JoinHandle::join), std::fs::remove_dir_all(&self.dir));
     }
 }
 
-fn settings(overrides: &[(&str, &str)]) -> Settings {
-    let mut all = vec![("clientPort", "0"), ("dataDir", "/nonexistent")];
-    all.extend_from_slice(overrides);
-    let overrides = all.iter().map(|&(k, v)| (k.to_owned(), v.to_owned())).collect();
-    settings::load(&Source { overrides, ..Source::default() }).unwrap()
-}
-
-fn run(overrides: &[(&str, &str)]) -> Running {
-    let settings = settings(overrides);
-    let (told_to, told) = channel();
-    let (stop, stopped) = channel();
-    let listener = Listener::bind(settings.client_address, None).unwrap();
-    let address = listener.address();
-    let thread = std::thread::spawn(move || {
-        let now = clock::now();
-        let poll = Poll::new().unwrap();
-        let waker = Arc::new(Waker::new(poll.registry(), DISK).unwrap());
-        let parts = Parts {
-            core: Echo { told: told_to, waiting: Vec::new(), paused: Vec::new(), logged: 0 },
-            disk: Memory::default(),
-            poll,
-            ports: Ports::plain(listener),
-            certificates: None,
-            sasl: Sasl::new(None, waker),
-            peers: None,
-            members: None,
-            clients: Clients::new(settings.limits.clone(), 1000),
-            signals: Signals::open().unwrap(),
-            systemd: Systemd::absent(),
-            audit: AuditLog::new(false),
-            throttle: Throttle::new(settings.throttle.clone(), now.mono_ms),
-            whitelist: settings.whitelist,
-            facts: Facts::new(&settings, address, now),
-            memory: zk_agent::memory::Watch::default(),
-            reload: Reload { begin: Box::new(|| ()), done: channel().1 },
-        };
-        let mut server = Server::new(parts).unwrap();
-        let mut events = Events::with_capacity(64);
-        while stopped.try_recv().is_err() {
-            server.turn(&mut events).unwrap();
-        }
-    });
-    Running { address, told, stop, thread: Some(thread) }
-}
-
 impl Running {
+    fn visit<T: Send + 'static>(&self, look: impl FnOnce(&mut Parts) -> T + Send + 'static) -> T {
+        let (to, result) = channel();
+        self.visits.send(Some(Box::new(move |parts| to.send(look(parts)).unwrap()))).unwrap();
+        (&self.bell).write_all(&[0]).unwrap();
+        result.recv_timeout(PATIENCE).unwrap()
+    }
+
+    fn wait_until(&self, what: &str, holds: fn(&mut Parts) -> bool) {
+        let deadline = Instant::now() + PATIENCE;
+        while !self.visit(holds) {
+            assert!(Instant::now() < deadline, "timeout: {what}");
+            std::thread::sleep(Duration::from_millis(2));
+        }
+    }
+
     fn connect(&self) -> TcpStream {
-        let stream = TcpStream::connect(self.address).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+        let port = self.visit(|parts| parts.ports.main.address().port());
+        let stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream.set_nodelay(true).unwrap();
         stream
     }
 
-    /// A client whose handshake is done.
-    fn client(&self) -> TcpStream {
+    /// A connection with a session, and the id of the session.
+    fn session(&self) -> (TcpStream, i64) {
         let mut stream = self.connect();
-        send(&mut stream, b"hello");
-        assert_eq!(receive(&mut stream), b"hello");
-        stream
+        stream.write_all(&handshake()).unwrap();
+        let reply = receive(&mut stream);
+        (stream, ConnectResponse::decode(&mut Reader::new(&reply)).unwrap().session_id)
     }
 
-    /// Waits until the core was told this.
-    fn wait_for(&self, wanted: &str) {
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while Instant::now() < deadline {
-            match self.told.recv_timeout(Duration::from_millis(100)) {
-                Ok(line) if line.starts_with(wanted) => return,
-                _ => {}
-            }
-        }
-        panic!("the core was never told {wanted:?}");
+    fn client(&self) -> TcpStream {
+        self.session().0
     }
 }
 
-fn send(stream: &mut TcpStream, body: &[u8]) {
-    let mut bytes = (body.len() as u32).to_be_bytes().to_vec();
-    bytes.extend_from_slice(body);
-    stream.write_all(&bytes).unwrap();
+fn frame(body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let at = zk_wire::frame::begin(&mut bytes);
+    body(&mut bytes);
+    zk_wire::frame::end(&mut bytes, at);
+    bytes
+}
+
+fn handshake() -> Vec<u8> {
+    let request = ConnectRequest {
+        protocol_version: 0,
+        last_zxid_seen: 0,
+        timeout_ms: 60_000,
+        session_id: 0,
+        password: Some(&[0; 16]),
+        read_only: Some(false),
+    };
+    frame(|out| request.encode(out))
+}
+
+fn request(xid: i32, op: Op, record: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+    frame(|out| {
+        out.put_int(xid);
+        out.put_int(op.0);
+        record(out);
+    })
+}
+
+fn get(xid: i32, path: &str, watch: bool) -> Vec<u8> {
+    request(xid, Op::GET_DATA, |out| encode_path_watch(out, path, watch))
+}
+
+fn create(path: &str, data: &[u8]) -> Vec<u8> {
+    let acl = [Acl::new(31, "world", "anyone")];
+    request(1, Op::CREATE, |out| encode_create(out, path, Some(data), &acl, 0, None))
 }
 
 fn receive(stream: &mut TcpStream) -> Vec<u8> {
@@ -283,6 +141,16 @@ fn receive(stream: &mut TcpStream) -> Vec<u8> {
     let mut body = vec![0; u32::from_be_bytes(length) as usize];
     stream.read_exact(&mut body).unwrap();
     body
+}
+
+/// Sends a request and returns the error code of the reply.
+fn call(stream: &mut TcpStream, request: &[u8]) -> i32 {
+    stream.write_all(request).unwrap();
+    i32::from_be_bytes(receive(stream)[12..16].try_into().unwrap())
+}
+
+fn is_served(stream: &mut TcpStream) -> bool {
+    call(stream, &get(1, "/", false)) == 0
 }
 
 /// True when the other side has ended the connection, whether orderly or by a reset.
@@ -304,137 +172,120 @@ fn word(running: &Running, word: &[u8]) -> String {
 
 #[test]
 fn requests_are_answered_in_order_however_they_are_cut() {
-    let running = run(&[]);
+    let running = run("order", &[]);
     let mut client = running.client();
-    let mut bytes = Vec::new();
-    for number in 0..5000u32 {
-        bytes.extend_from_slice(&8u32.to_be_bytes());
-        bytes.extend_from_slice(b"e...");
-        bytes.extend_from_slice(&number.to_be_bytes());
-    }
+    let bytes: Vec<u8> = (1..=5000).flat_map(|xid| get(xid, "/", false)).collect();
     let mut writer = client.try_clone().unwrap();
-    let thread = std::thread::spawn(move || {
-        for piece in bytes.chunks(777) {
-            writer.write_all(piece).unwrap();
-        }
-    });
-    for number in 0..5000u32 {
-        assert_eq!(receive(&mut client)[4..], number.to_be_bytes());
+    std::thread::spawn(move || bytes.chunks(777).try_for_each(|piece| writer.write_all(piece)));
+    for xid in 1..=5000i32 {
+        assert_eq!(receive(&mut client)[..4], xid.to_be_bytes());
     }
-    thread.join().unwrap();
 }
 
+/// Method: the log is held, so the write stays pending and the reads after it pile up.
 #[test]
-fn writes_are_answered_when_they_are_durable() {
-    let running = run(&[]);
-    let mut client = running.client();
-    for _ in 0..10 {
-        send(&mut client, b"w");
-        send(&mut client, b"e");
-    }
-    let replies: Vec<Vec<u8>> = (0..20).map(|_| receive(&mut client)).collect();
-    assert_eq!(replies.iter().filter(|reply| *reply == b"durable").count(), 10);
-}
-
-#[test]
-fn the_core_hears_of_each_end_once_and_slots_are_used_again() {
-    let running = run(&[]);
-    drop(running.client());
-    running.wait_for("opened 0 127.0.0.1");
-    running.wait_for("closed 0");
-    let mut client = running.client();
-    running.wait_for("opened 0 ");
-    send(&mut client, b"c");
-    assert_eq!(receive(&mut client), b"bye");
-    assert!(is_closed(&mut client));
-    running.wait_for("closed 0");
-}
-
-#[test]
-fn a_paused_client_waits_and_others_go_on() {
-    let running = run(&[]);
+fn a_write_is_answered_when_durable_and_its_paused_client_delays_no_other() {
+    let running = run("paused", &[]);
     let (mut paused, mut other) = (running.client(), running.client());
-    send(&mut paused, b"p");
-    send(&mut paused, b"e later");
-    running.wait_for("request 0 1");
-    send(&mut other, b"e now");
-    assert_eq!(receive(&mut other), b"e now");
-    send(&mut other, b"r");
-    assert_eq!(receive(&mut paused), b"e later");
+    running.visit(|parts| parts.disk.hold(true));
+    let reads = (2..=6000).flat_map(|xid| get(xid, "/", false));
+    let bytes: Vec<u8> = create("/a", b"").into_iter().chain(reads).collect();
+    let mut writer = paused.try_clone().unwrap();
+    std::thread::spawn(move || writer.write_all(&bytes));
+    running.wait_until("the pause", |parts| !parts.clients.is_served(0));
+    assert!(is_served(&mut other));
+    let conn = running.visit(|parts| parts.clients.get(0).map(|conn| conn.received));
+    assert!(conn.is_some_and(|received| received < 6000), "{conn:?}");
+    let sent = running.visit(|parts| parts.core.status().stats.sent);
+    assert_eq!(sent, 3, "two handshakes and the read of the other client");
+    running.visit(|parts| parts.disk.hold(false));
+    for xid in 1..=6000i32 {
+        assert_eq!(receive(&mut paused)[..4], xid.to_be_bytes());
+    }
+}
+
+#[test]
+fn the_core_learns_of_each_end_and_slots_are_used_again() {
+    let running = run("slots", &[]);
+    drop(running.client());
+    running.wait_until("the first end", |parts| parts.core.status().connections == 0);
+    let mut client = running.client();
+    assert!(running.visit(|parts| parts.clients.get(0).is_some()));
+    assert_eq!(call(&mut client, &request(1, Op::CLOSE_SESSION, |_| ())), 0);
+    assert!(is_closed(&mut client));
+    running.wait_until("the second end", |parts| parts.core.status().connections == 0);
 }
 
 #[test]
 fn an_oversized_request_is_answered_and_the_session_goes_on() {
-    let running = run(&[("jute.maxbuffer", "1000")]);
+    let running = run("oversized", &[("jute.maxbuffer", "1000")]);
     let mut client = running.client();
-    send(&mut client, &[7; 300_000]);
-    assert_eq!(receive(&mut client), b"oversized");
-    running.wait_for("oversized 0 8");
-    send(&mut client, b"e");
-    assert_eq!(receive(&mut client), b"e");
+    assert_ne!(call(&mut client, &create("/a", &[7; 300_000])), 0);
+    assert!(is_served(&mut client));
     client.write_all(&i32::MAX.to_be_bytes()).unwrap();
     assert!(is_closed(&mut client));
 }
 
-#[test]
-fn a_large_request_comes_in_pieces() {
-    let running = run(&[]);
-    let mut client = running.client();
-    let body = vec![b'e'; 0xf_ffff];
-    let mut writer = client.try_clone().unwrap();
-    let sent = body.clone();
-    let thread = std::thread::spawn(move || send(&mut writer, &sent));
-    assert_eq!(receive(&mut client), body);
-    thread.join().unwrap();
-    send(&mut client, b"e");
-    assert_eq!(receive(&mut client), b"e");
-}
-
-/// Goal: a client that doesn't read costs bounded memory, and isn't served meanwhile.
-/// Method: it asks for 40 MiB in 80 pieces; then it reads, and gets all of it.
+/// Goal: a large request arrives in pieces. A client that does not read costs bounded memory, and
+/// is not served meanwhile.
+/// Method: it requests 80 replies of 1 MB; then it reads, and gets all of them.
 #[test]
 fn a_slow_reader_is_not_read_until_it_reads() {
-    let running = run(&[]);
-    let mut slow = running.client();
+    let running = run("slow", &[]);
+    let (mut slow, mut other) = (running.client(), running.client());
+    let data: Vec<u8> = (0..1_000_000u32).map(|at| (at % 251) as u8).collect();
+    assert_eq!(call(&mut slow, &create("/a", &data)), 0);
+    slow.write_all(&get(2, "/a", false).repeat(80)).unwrap();
+    running.wait_until("a full queue", |parts| !parts.clients.is_served(0));
+    assert!(is_served(&mut other));
+    let sent = running.visit(|parts| parts.core.status().stats.sent);
+    assert!(sent < 40, "{sent} replies of 1 MB were made for a client that does not read");
     for _ in 0..80 {
-        send(&mut slow, b"b\x01");
-    }
-    running.wait_for("request 0 2");
-    let mut other = running.client();
-    let mntr = word(&running, b"srvr");
-    assert!(mntr.contains("Received: "), "{mntr}");
-    send(&mut other, b"e");
-    assert_eq!(receive(&mut other), b"e");
-    let served = running.told.try_iter().filter(|line| line.starts_with("request 0 2")).count();
-    assert!(served < 40, "{served} replies of 1 MiB were made for nobody");
-    for _ in 0..80 {
-        assert_eq!(receive(&mut slow).len(), 1 << 20);
+        assert!(receive(&mut slow)[20..].starts_with(&data));
     }
 }
 
-/// Goal: a client that doesn't read what it never asked for is closed at a bound, and only it.
-/// Method: another client makes the core send it 1 MiB a time.
+/// Goal: a client that does not read its watch events is closed at a bound, and no other client.
+/// Method: it has a persistent watch on a path of 500 kB, which another client writes to.
 #[test]
-fn a_flood_of_events_closes_who_does_not_read() {
-    let running = run(&[]);
-    let mut victim = running.client();
-    let mut other = running.client();
-    for _ in 0..64 {
-        send(&mut other, b"f");
+fn a_flood_of_events_closes_the_client_that_does_not_read() {
+    let running = run("flood", &[]);
+    let (mut victim, mut other) = (running.client(), running.client());
+    let path = format!("/{}", "a".repeat(500_000));
+    assert_eq!(call(&mut other, &create(&path, b"")), 0);
+    let watch = request(1, Op::ADD_WATCH, |out| encode_path_int(out, &path, 0));
+    assert_eq!(call(&mut victim, &watch), 0);
+    let set = request(2, Op::SET_DATA, |out| encode_set_data(out, &path, None, -1));
+    for sent in 0.. {
+        assert!(sent < 80, "40 MB were queued or sent");
+        assert_eq!(call(&mut other, &set), 0);
+        if running.visit(|parts| parts.clients.counters.output_overflows == 1) {
+            break;
+        }
     }
-    running.wait_for("closed 0");
-    send(&mut other, b"e");
-    assert_eq!(receive(&mut other), b"e");
-    let mut received = 0;
-    while let Ok(count @ 1..) = victim.read(&mut [0; 65_536]) {
-        received += count;
+    running.wait_until("the end", |parts| parts.core.status().connections == 1);
+    assert!(is_served(&mut other));
+}
+
+#[test]
+fn watches_and_digests_are_listed_as_by_apaches_server() {
+    let running = run("watches", &[("4lw.commands.whitelist", "*")]);
+    let (mut client, id) = running.session();
+    for number in 0..130 {
+        assert_eq!(call(&mut client, &create(&format!("/{number}"), b"")), 0);
     }
-    assert!(received < 40 << 20, "{received} bytes were queued or sent");
+    assert_eq!(call(&mut client, &get(2, "/1", true)) + call(&mut client, &get(3, "/2", true)), 0);
+    assert_eq!(word(&running, b"wchs"), "1 connections watching 2 paths\nTotal watches:2\n");
+    assert_eq!(word(&running, b"wchc"), format!("{id:#x}\n\t/1\n\t/2\n\n"));
+    assert_eq!(word(&running, b"wchp"), format!("/1\n\t{id:#x}\n/2\n\t{id:#x}\n\n"));
+    assert!(word(&running, b"mntr").contains("zk_watch_count\t2\n"));
+    let (_, digest) = running.visit(|parts| parts.core.digests().last().unwrap());
+    assert!(word(&running, b"hash").ends_with(&format!("80: {digest}\n")));
 }
 
 #[test]
 fn words_are_answered_and_the_connection_ends() {
-    let running = run(&[("4lw.commands.whitelist", "ruok, stmk, gtmk, mntr, stat, cons")]);
+    let running = run("words", &[("4lw.commands.whitelist", "ruok, stmk, gtmk, mntr, stat, cons")]);
     assert_eq!(word(&running, b"ruok"), "imok");
     assert_eq!(word(&running, b"ruok\n"), "imok");
     let dump = word(&running, b"dump");
@@ -442,7 +293,7 @@ fn words_are_answered_and_the_connection_ends() {
     assert_eq!(word(&running, b"stmk\0\0\0\0\0\0\x01\x02"), "258");
     assert_eq!(word(&running, b"gtmk"), "258");
     let srvr = word(&running, b"srvr");
-    assert!(srvr.contains("\nZxid: 0x1f\nMode: standalone\nNode count: 5\n"), "{srvr}");
+    assert!(srvr.contains("\nZxid: 0x0\nMode: standalone\nNode count: 5\n"), "{srvr}");
     let stat = word(&running, b"stat");
     assert!(stat.contains("[0](queued=0,recved=1,sent=0)\n\nLatency"), "{stat}");
     assert!(word(&running, b"mntr").contains("zk_num_alive_connections\t1\n"));
@@ -452,35 +303,36 @@ fn words_are_answered_and_the_connection_ends() {
 
 #[test]
 fn too_many_connections_are_reset() {
-    let running = run(&[("maxClientCnxns", "2")]);
+    let running = run("limit", &[("maxClientCnxns", "2")]);
     let clients = [running.client(), running.client()];
     let mut third = running.connect();
     assert!(is_closed(&mut third));
     drop(clients);
-    running.wait_for("closed");
-    running.wait_for("closed");
+    running.wait_until("both ends", |parts| parts.clients.count() == 0);
     drop(running.client());
 }
 
 #[test]
-fn who_does_not_greet_in_time_is_closed() {
-    let running = run(&[("nio.sessionlessCnxnTimeout", "200")]);
+fn a_client_without_a_handshake_in_time_is_closed() {
+    let running = run("silent", &[("nio.sessionlessCnxnTimeout", "200")]);
     let mut greeted = running.client();
     let mut silent = running.connect();
     silent.write_all(&[0, 0]).unwrap();
     assert!(is_closed(&mut silent));
-    send(&mut greeted, b"e");
-    assert_eq!(receive(&mut greeted), b"e");
+    assert!(is_served(&mut greeted));
 }
 
 #[test]
 fn the_throttle_drops_handshakes() {
-    let running = run(&[
-        ("zookeeper.connection_throttle_tokens", "1"),
-        ("zookeeper.connection_throttle_fill_time", "1000000"),
-    ]);
+    let running = run(
+        "throttle",
+        &[
+            ("zookeeper.connection_throttle_tokens", "1"),
+            ("zookeeper.connection_throttle_fill_time", "1000000"),
+        ],
+    );
     let _first = running.client();
     let mut second = running.connect();
-    send(&mut second, b"hello");
+    second.write_all(&handshake()).unwrap();
     assert!(is_closed(&mut second));
 }

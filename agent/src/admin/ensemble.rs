@@ -19,6 +19,8 @@ const MEMBERSHIP: &str = "membership: \n";
 pub struct EnsembleFacts {
     /// The server's id.
     pub me: i64,
+    /// The current epoch on disk; 0 before the first.
+    pub epoch: i64,
     /// Voters of the ensemble.
     pub voters: usize,
     /// The other voters, and where they listen for votes.
@@ -61,7 +63,12 @@ impl Proposals {
 
 impl EnsembleFacts {
     /// From the settings; `None` for a server that is alone.
-    pub fn new(core: &Config, peers: Option<&PeerSettings>, now_ms: i64) -> Option<EnsembleFacts> {
+    pub fn new(
+        core: &Config,
+        peers: Option<&PeerSettings>,
+        epoch: i64,
+        now_ms: i64,
+    ) -> Option<EnsembleFacts> {
         let (ensemble, peers) = (core.ensemble.as_ref()?, peers?);
         let mut limits = String::new();
         let _ = writeln!(limits, "initLimit={}", ensemble.init_ticks);
@@ -69,6 +76,7 @@ impl EnsembleFacts {
         limits.push_str("electionAlg=3\n");
         let mut facts = EnsembleFacts {
             me: ensemble.me,
+            epoch,
             voters: 0,
             other_voters: Vec::new(),
             limits,
@@ -76,19 +84,19 @@ impl EnsembleFacts {
             proposals: Proposals::default(),
             since_ms: now_ms,
         };
-        facts.tell(&ensemble.members, &peers.election, &peers.quorum);
+        facts.describe(&ensemble.members, &peers.election, &peers.quorum);
         Some(facts)
     }
 
     /// Another configuration is in force.
     pub fn set_members(&mut self, members: &Members) {
         match members.servers.get(&self.me) {
-            Some(own) => self.tell(members, &own.election, &own.quorum),
-            None => self.tell(members, &[], &[]),
+            Some(own) => self.describe(members, &own.election, &own.quorum),
+            None => self.describe(members, &[], &[]),
         }
     }
 
-    fn tell(&mut self, members: &Members, election: &[HostPort], quorum: &[HostPort]) {
+    fn describe(&mut self, members: &Members, election: &[HostPort], quorum: &[HostPort]) {
         let ports = |places: &[HostPort]| {
             let ports: Vec<String> = places.iter().map(|(_, port)| port.to_string()).collect();
             ports.join("|")
@@ -165,8 +173,8 @@ pub fn peer_state(standing: &Standing) -> Option<&'static str> {
 }
 
 /// What the service manager is told of the role.
-pub fn role_line(standing: &Standing, facts: &EnsembleFacts, epoch: i64, now_ms: i64) -> String {
-    let apart_s = (now_ms - facts.since_ms) / 1000;
+pub fn role_line(standing: &Standing, facts: &EnsembleFacts, now_ms: i64) -> String {
+    let (epoch, apart_s) = (facts.epoch, (now_ms - facts.since_ms) / 1000);
     match standing {
         Standing::Alone => "standalone".to_owned(),
         Standing::Apart => format!("NO QUORUM for {apart_s} s"),
@@ -201,6 +209,7 @@ mod tests {
     fn a_leader_tells_more_than_a_follower() {
         let facts = EnsembleFacts {
             me: 2,
+            epoch: 7,
             voters: 3,
             other_voters: Vec::new(),
             limits: String::new(),
@@ -213,7 +222,7 @@ mod tests {
         assert_eq!(figures(&Standing::Following, &facts, 2000), [("quorum_size", 3)]);
         let all = figures(&leading, &facts, 2500);
         assert!(all.contains(&("synced_followers", 2)) && all.contains(&("leader_uptime", 1500)));
-        let line = |standing, now_ms| role_line(standing, &facts, 7, now_ms);
+        let line = |standing, now_ms| role_line(standing, &facts, now_ms);
         assert_eq!(line(&leading, 0), "leading epoch 7, 2/2 followers synced");
         assert_eq!(line(&Standing::Apart, 5200), "NO QUORUM for 4 s");
         assert_eq!(line(&Standing::Following, 0), "following, epoch 7");

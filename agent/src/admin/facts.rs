@@ -40,7 +40,7 @@ impl Facts {
     pub const TRACE_MASK: i64 = 306;
 
     /// From the settings, and the address that was bound.
-    pub fn new(settings: &Settings, address: SocketAddr, now: Now) -> Facts {
+    pub fn new(settings: &Settings, address: SocketAddr, epoch: i64, now: Now) -> Facts {
         let version_2 = |dir: &std::path::Path| {
             let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
             dir.join("version-2").display().to_string()
@@ -57,7 +57,12 @@ impl Facts {
             backlog: settings.backlog.unwrap_or(-1),
             started_ms: now.mono_ms,
             trace_mask: Facts::TRACE_MASK,
-            ensemble: { EnsembleFacts::new(&settings.core, settings.peers.as_ref(), now.mono_ms) },
+            ensemble: EnsembleFacts::new(
+                &settings.core,
+                settings.peers.as_ref(),
+                epoch,
+                now.mono_ms,
+            ),
             secured: Secured::new(settings),
         }
     }

@@ -3,25 +3,30 @@
 use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
 
-use zk_core::{ConnId, Now};
+use zk_core::replica::ConnStatus;
+use zk_core::{ConnId, Now, Replica};
 use zk_secure::certificate;
 
-use crate::admin::view::{ClientStatus, Latency, View};
 use crate::net::Clients;
 use crate::net::conn::Conn;
 use crate::sys::date::Date;
 
 /// The mean as Apache prints it: up to four decimals, rounded half up, at least one.
-pub fn average(latency: &Latency) -> String {
-    if latency.count == 0 {
+pub fn average(total_ms: i64, count: u64) -> String {
+    if count == 0 {
         return "0.0".to_owned();
     }
-    let (total, count) = (u128::from(latency.total_ms), u128::from(latency.count));
+    let (total, count) = (total_ms as u128, u128::from(count));
     let ten_thousandths = (total * 20_000 + count) / (count * 2);
     let fraction = format!("{:04}", ten_thousandths % 10_000);
     let fraction = fraction.trim_end_matches('0');
     let fraction = if fraction.is_empty() { "0" } else { fraction };
     format!("{}.{fraction}", ten_thousandths / 10_000)
+}
+
+/// The smallest latency; 0 before the first request.
+pub fn minimum(min_ms: i64, count: u64) -> i64 {
+    if count == 0 { 0 } else { min_ms }
 }
 
 /// An address as Java prints a socket's peer: `/127.0.0.1:2181`, `/[0:0:0:0:0:0:0:1]:2181`.
@@ -36,14 +41,14 @@ pub fn peer(address: SocketAddr) -> String {
 }
 
 /// One line for each connection, full or brief.
-pub fn connections(out: &mut String, core: &impl View, clients: &Clients, full: bool) {
+pub fn connections(out: &mut String, core: &Replica, clients: &Clients, full: bool) {
     for (slot, conn) in clients.iter() {
-        connection(out, conn, &core.client(ConnId(slot)), full);
+        connection(out, conn, core.conn_status(ConnId(slot)), full);
     }
     out.push('\n');
 }
 
-fn connection(out: &mut String, conn: &Conn, status: &ClientStatus, full: bool) {
+fn connection(out: &mut String, conn: &Conn, status: Option<ConnStatus<'_>>, full: bool) {
     let reads = u8::from(conn.is_served());
     let writes = if conn.queue.is_empty() { 0 } else { 4 };
     let _ = write!(
@@ -51,29 +56,33 @@ fn connection(out: &mut String, conn: &Conn, status: &ClientStatus, full: bool) 
         " {}[{:x}](queued={},recved={},sent={}",
         peer(conn.peer),
         reads | writes,
-        status.outstanding,
+        status.as_ref().map_or(0, |status| status.outstanding),
         conn.received,
-        status.sent
+        status.as_ref().map_or(0, |status| status.stats.sent)
     );
-    if full && status.session_id != 0 {
+    if let Some(ConnStatus { session, timeout_ms, stats, .. }) =
+        status.filter(|status| full && status.session != 0)
+    {
         let _ = write!(
             out,
             ",sid=0x{:x},lop={},est={},to={}",
-            status.session_id, status.last_op, conn.accepted_wall_ms, status.timeout_ms
+            session,
+            stats.last_op.unwrap_or("null"),
+            conn.accepted_wall_ms,
+            timeout_ms
         );
-        if status.last_cxid >= 0 {
-            let _ = write!(out, ",lcxid=0x{:x}", status.last_cxid);
+        if stats.last_cxid >= 0 {
+            let _ = write!(out, ",lcxid=0x{:x}", stats.last_cxid);
         }
-        let latency = &status.latency;
-        let average_ms = latency.total_ms.checked_div(latency.count).unwrap_or(0);
+        let average_ms = (stats.total_latency_ms as u64).checked_div(stats.count).unwrap_or(0);
         let _ = write!(
             out,
             ",lzxid=0x{:x},lresp={},llat={},minlat={},avglat={average_ms},maxlat={}",
-            status.last_zxid,
-            status.last_response_ms,
-            status.last_latency_ms,
-            latency.min_ms,
-            latency.max_ms
+            stats.last_zxid,
+            stats.last_response_ms,
+            stats.last_latency_ms,
+            minimum(stats.min_latency_ms, stats.count),
+            stats.max_latency_ms
         );
     }
     out.push(')');
@@ -133,8 +142,7 @@ mod tests {
             (1, 20_000, "0.0001"),
             (1, 20_001, "0.0"),
         ] {
-            let latency = Latency { total_ms, count, ..Latency::default() };
-            assert_eq!(average(&latency), text, "{total_ms}/{count}");
+            assert_eq!(average(total_ms, count), text, "{total_ms}/{count}");
         }
     }
 

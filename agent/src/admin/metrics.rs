@@ -2,45 +2,46 @@
 
 use std::fmt::{Display, Write};
 
-use zk_core::Now;
 use zk_core::replica::Standing;
+use zk_core::{Now, Replica};
 
 use crate::admin::ensemble;
 use crate::admin::facts::Facts;
-use crate::admin::format::average;
-use crate::admin::view::Status;
+use crate::admin::format::{average, minimum};
 use crate::net::Clients;
 use crate::sys::limits;
 
 /// All lines.
-pub fn text(version: &str, status: &Status, clients: &Clients, facts: &Facts, now: Now) -> String {
+pub fn text(version: &str, core: &Replica, clients: &Clients, facts: &Facts, now: Now) -> String {
     let mut out = String::new();
     let mut line = |key: &str, value: &dyn Display| {
         let _ = writeln!(out, "zk_{key}\t{value}");
     };
+    let (status, standing) = (core.status(), core.standing());
+    let stats = &status.stats;
     let counters = &clients.counters;
     let (input_bytes, output_bytes) = clients.buffered_bytes();
     line("version", &version);
-    line("server_state", &ensemble::mode(&status.standing));
-    if let Some(state) = ensemble::peer_state(&status.standing) {
+    line("server_state", &ensemble::mode(&standing));
+    if let Some(state) = ensemble::peer_state(&standing) {
         line("peer_state", &state);
     }
     line("ephemerals_count", &status.ephemerals);
     line("num_alive_connections", &clients.count());
-    line("avg_latency", &average(&status.latency));
+    line("avg_latency", &average(stats.total_latency_ms, stats.count));
     line("outstanding_requests", &status.outstanding);
     line("znode_count", &status.znodes);
     line("global_sessions", &status.sessions);
     line("local_sessions", &status.local_sessions);
-    line("packets_sent", &(status.sent + counters.words_answered));
+    line("packets_sent", &(stats.sent + counters.words_answered));
     line("packets_received", &counters.packets_received);
     line("connection_drop_probability", &format!("{:?}", clients.drop_probability));
-    line("watch_count", &status.watches);
-    line("min_latency", &status.latency.min_ms);
-    line("max_latency", &status.latency.max_ms);
+    line("watch_count", &(status.data_watches + status.child_watches));
+    line("min_latency", &minimum(stats.min_latency_ms, stats.count));
+    line("max_latency", &stats.max_latency_ms);
     line("max_file_descriptor_count", &limits::open_files_max());
     line("open_file_descriptor_count", &limits::open_files());
-    line("approximate_data_size", &status.data_bytes);
+    line("approximate_data_size", &status.content_bytes);
     line("uptime", &(now.mono_ms - facts.started_ms));
     line("connection_rejected", &counters.rejected);
     line("connection_drop_count", &counters.dropped);
@@ -53,9 +54,9 @@ pub fn text(version: &str, status: &Status, clients: &Clients, facts: &Facts, no
     line("agent_buffered_output_bytes", &output_bytes);
     // As in Apache's server, who serves read-only tells no more than one that is alone.
     if let Some(facts) = &facts.ensemble
-        && status.standing != Standing::ReadOnly
+        && standing != Standing::ReadOnly
     {
-        for (name, number) in ensemble::figures(&status.standing, facts, now.mono_ms) {
+        for (name, number) in ensemble::figures(&standing, facts, now.mono_ms) {
             line(name, &number);
         }
     }

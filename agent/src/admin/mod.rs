@@ -1,9 +1,8 @@
 //! What operators ask a running server: the four-letter words.
 //!
-//! Pure formatting of what [`View`] and the loop know, in Apache's exact format, because scripts
+//! Pure formatting of what the core and the loop know, in Apache's exact format, because scripts
 //! and exporters parse it. Never changes anything but statistics and the trace mask.
 
-pub mod view;
 pub mod format;
 pub mod ensemble;
 pub mod environment;
@@ -14,4 +13,3 @@ pub mod four_letter;
 
 pub use facts::Facts;
 pub use four_letter::{Asked, answer};
-pub use view::{ClientStatus, Latency, Status, View};

@@ -196,7 +196,7 @@ fn state_dir() -> Option<PathBuf> {
 pub fn reload(file: PathBuf, pid: i32) -> Result<String, String> {
     // The same reason in the same words, without asking a server that serves.
     settings::load(&source(Some(file), Vec::new())).map_err(|refusal| refusal.to_string())?;
-    crate::reload::ask(pid)
+    super::reload::ask(pid)
 }
 
 /// What `check-config` prints: the settings, then the warnings; or why they are refused. The file may be

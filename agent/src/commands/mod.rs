@@ -5,4 +5,5 @@
 pub mod tools;
 pub mod backup;
 pub mod container;
+pub mod reload;
 pub mod line;

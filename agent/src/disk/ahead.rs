@@ -1,58 +1,43 @@
-//! Reads and checks the pieces of a snapshot in a thread of its own, a few ahead of whoever takes
-//! them: a start waits for the disk and the checksums or for the tree, not for both.
-//!
-//! It never has more than a handful of pieces in memory, and the thread ends with the call.
+//! Reads and checks the pieces of a snapshot on a worker, a few ahead of the loader, so that the
+//! disk and the checksums overlap with building the tree.
 
-use std::sync::mpsc::{Receiver, SyncSender, channel, sync_channel};
-use std::thread;
+use std::sync::Arc;
 
 use super::snapshot::{SnapshotError, SnapshotReader};
+use crate::worker::{Task, Wake, Worker};
 
-/// Pieces that are read and not yet taken.
-const AHEAD: usize = 4;
+/// Buffers that go round between the two threads; no more pieces are in memory.
+const BUFFERS: usize = 6;
 
-type Piece = Result<Vec<u8>, SnapshotError>;
-
-/// Gives every piece to `take`, in order.
+/// Passes every piece to `take`, in order.
 ///
 /// # Errors
-/// What `take` says, or why the snapshot cannot be read on; nothing more is taken then.
+/// The first error of `take` or of the reader.
 pub fn each_piece(
-    reader: &mut SnapshotReader<'_>,
+    reader: SnapshotReader<'static>,
     mut take: impl FnMut(&[u8]) -> Result<(), String>,
 ) -> Result<(), SnapshotError> {
-    let (full, pieces) = sync_channel::<Piece>(AHEAD);
-    let (used, spare) = channel::<Vec<u8>>();
-    thread::scope(|scope| {
-        let name = thread::Builder::new().name("zk-snap-read".to_owned());
-        name.spawn_scoped(scope, move || read_on(reader, &full, &spare))
-            .map_err(SnapshotError::Io)?;
-        for piece in pieces {
-            let piece = piece?;
-            take(&piece).map_err(SnapshotError::Refused)?;
-            // The reader may be at its end already.
-            let _ = used.send(piece);
-        }
-        Ok(())
-    })
+    let wake: Wake = Arc::new(|| ());
+    let worker = Worker::start("zk-snap-read", reader, &wake)?;
+    (0..BUFFERS).for_each(|_| worker.order(Vec::new()));
+    while let Some(piece) = worker.wait_for_report()? {
+        take(&piece).map_err(SnapshotError::Refused)?;
+        worker.order(piece);
+    }
+    Ok(())
 }
 
-/// Reads until the end, an error, or nobody wants more.
-fn read_on(reader: &mut SnapshotReader<'_>, full: &SyncSender<Piece>, spare: &Receiver<Vec<u8>>) {
-    loop {
-        let piece = match reader.next_piece() {
-            Ok(None) => return,
-            Ok(Some(bytes)) => {
-                let mut piece = spare.try_recv().unwrap_or_default();
-                piece.clear();
-                piece.extend_from_slice(bytes);
-                Ok(piece)
-            }
-            Err(error) => Err(error),
+impl Task for SnapshotReader<'static> {
+    /// A buffer to fill.
+    type Order = Vec<u8>;
+    /// The next piece; `None` at the end.
+    type Report = Result<Option<Vec<u8>>, SnapshotError>;
+
+    fn on_order(&mut self, mut buffer: Vec<u8>) -> Option<Self::Report> {
+        let copy = |bytes: &[u8]| {
+            bytes.clone_into(&mut buffer);
+            buffer
         };
-        let last = piece.is_err();
-        if full.send(piece).is_err() || last {
-            return;
-        }
+        Some(self.next_piece().map(|piece| piece.map(copy)))
     }
 }

@@ -5,8 +5,6 @@
 //! reported, so this server acknowledges no epoch that is not on its disk.
 
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Instant;
 
 use zk_core::Epochs;
@@ -14,16 +12,15 @@ use zk_core::Epochs;
 use super::error::{DiskError, Result};
 use super::identity::save_epochs;
 use super::segment_allocator::RETRY;
-
-/// The thread's stack in bytes.
-const STACK_BYTES: usize = 128 << 10;
+use crate::worker::{Pool, Wake};
 
 /// The loop's end of it.
 pub struct EpochWriter {
     path: PathBuf,
-    wake: Arc<dyn Fn() + Send + Sync>,
-    done: Sender<(Epochs, Result<()>)>,
-    reports: Receiver<(Epochs, Result<()>)>,
+    pool: Pool<(Epochs, Result<()>)>,
+    /// The result of a write on the loop, when no thread could be started.
+    inline: Option<(Epochs, Result<()>)>,
+    wake: Wake,
     /// What found no room on the disk, and when it is tried again.
     waiting: Option<(Epochs, Instant)>,
     /// The log has a line about the missing room.
@@ -32,23 +29,18 @@ pub struct EpochWriter {
 
 impl EpochWriter {
     /// Writes this file. `wake` runs when there is a report.
-    pub fn new(path: PathBuf, wake: Arc<dyn Fn() + Send + Sync>) -> EpochWriter {
-        let (done, reports) = channel();
-        EpochWriter { path, wake, done, reports, waiting: None, logged: false }
+    pub fn new(path: PathBuf, wake: Wake) -> EpochWriter {
+        let pool = Pool::new("zk-epochs", 1, &wake);
+        EpochWriter { path, pool, inline: None, wake, waiting: None, logged: false }
     }
 
-    /// Begins to replace the epochs durably; one call at a time.
-    pub fn save(&self, epochs: Epochs) {
-        let (path, done, wake) = (self.path.clone(), self.done.clone(), Arc::clone(&self.wake));
-        let save = move || {
-            // The loop may have ended.
-            let _ = done.send((epochs, save_epochs(&path, epochs)));
-            wake();
-        };
-        let thread = std::thread::Builder::new().name("zk-epochs".into()).stack_size(STACK_BYTES);
-        if thread.spawn(save.clone()).is_err() {
-            // Without a thread the loop waits for the disk.
-            save();
+    /// Starts to replace the epochs durably; one call at a time.
+    pub fn save(&mut self, epochs: Epochs) {
+        let path = self.path.clone();
+        let save = move || (epochs, save_epochs(&path, epochs));
+        if self.pool.run(save.clone()).is_err() {
+            self.inline = Some(save());
+            (self.wake)();
         }
     }
 
@@ -58,7 +50,7 @@ impl EpochWriter {
         if let Some((epochs, _)) = self.waiting.take_if(|(_, at)| *at <= Instant::now()) {
             self.save(epochs);
         }
-        match self.reports.try_recv().ok()? {
+        match self.inline.take().or_else(|| self.pool.next_result())? {
             (epochs, Ok(())) => {
                 if std::mem::take(&mut self.logged) {
                     log::info!("disk: has_room_again for=epochs");
@@ -88,6 +80,7 @@ impl EpochWriter {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
     use std::time::Duration;
 
     use super::*;

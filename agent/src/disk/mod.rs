@@ -29,6 +29,7 @@ pub mod replay;
 pub mod loading;
 pub mod apache;
 pub mod recover;
+pub mod running;
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -37,14 +38,10 @@ mod life_tests;
 #[cfg(test)]
 mod crash_tests;
 
-pub use epoch_writer::EpochWriter;
 pub use error::{DiskError, EXIT_DISK, EXIT_REFUSED};
 pub use layout::DataDir;
-pub use loading::Loading;
-pub use reader::{Answer, Ask, CatchUpReader};
 pub use recover::{Recovery, recover};
 pub use replay::Replay;
 pub use report::Report;
-pub use rewrite::{Rewrite, replace_history};
-pub use snapshotter::{SnapshotOptions, SnapshotWriter};
+pub use running::{Disk, DiskReport};
 pub use writer::{LogPosition, LogWriter};

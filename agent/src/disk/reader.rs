@@ -6,12 +6,8 @@
 //! Nothing is ever written here.
 
 use std::fs::File;
-use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use zk_core::{LogPiece, PeerId};
 use zk_wire::Zxid;
@@ -22,13 +18,12 @@ use super::record::Kind;
 use super::scan::{Part, first_zxid, record_at};
 use super::segment::{Header, RECORDS_START};
 use super::source::Window;
+use crate::worker::Task;
 
 /// Places that are remembered; the one that was not asked for the longest goes.
 const CURSORS_MAX: usize = 8;
 /// After so long without a request nothing is remembered, and no file is open.
 const IDLE: Duration = Duration::from_secs(10);
-/// The thread's stack in bytes.
-const STACK_BYTES: usize = 128 << 10;
 
 /// What is asked for.
 #[derive(Clone, Copy, Debug)]
@@ -56,92 +51,59 @@ pub struct Answer {
     pub piece: Option<Box<LogPiece>>,
 }
 
-/// The loop's end of it.
-#[derive(Debug)]
+/// The task of the thread.
 pub struct CatchUpReader {
-    asks: Option<Sender<Ask>>,
-    answers: Receiver<Answer>,
-    thread: Option<JoinHandle<()>>,
+    dir: PathBuf,
+    /// Where each learner's last piece ended, the least recently used first.
+    cursors: Vec<(PeerId, Cursor)>,
+    idle_at: Option<Instant>,
 }
 
 impl CatchUpReader {
-    /// Begins to read the log in this directory. `wake` is called when there is an answer.
-    ///
-    /// # Errors
-    /// When there is no thread to be had.
-    pub fn start(dir: PathBuf, wake: Arc<dyn Fn() + Send + Sync>) -> io::Result<CatchUpReader> {
-        let (asks, asked) = channel::<Ask>();
-        let (answer, answers) = channel();
-        let thread = std::thread::Builder::new()
-            .name("zk-log-read".into())
-            .stack_size(STACK_BYTES)
-            .spawn(move || answer_all(&dir, &asked, &answer, &*wake))?;
-        Ok(CatchUpReader { asks: Some(asks), answers, thread: Some(thread) })
+    /// A reader of the log in this directory.
+    pub fn new(dir: PathBuf) -> CatchUpReader {
+        CatchUpReader { dir, cursors: Vec::new(), idle_at: None }
     }
 
-    /// Asks for a piece.
-    pub fn ask(&self, ask: Ask) {
-        let asks = self.asks.as_ref().expect("it is open until it is dropped");
-        asks.send(ask).expect("the thread runs until it is told to end");
-    }
-
-    /// The next answer, if there is one.
-    pub fn next_answer(&self) -> Option<Answer> {
-        self.answers.try_recv().ok()
-    }
-}
-
-impl Drop for CatchUpReader {
-    fn drop(&mut self) {
-        self.asks = None;
-        if let Some(Err(panic)) = self.thread.take().map(JoinHandle::join)
-            && !std::thread::panicking()
-        {
-            std::panic::resume_unwind(panic);
-        }
-    }
-}
-
-fn answer_all(dir: &Path, asked: &Receiver<Ask>, answers: &Sender<Answer>, wake: &dyn Fn()) {
-    let mut cursors: Vec<(PeerId, Cursor)> = Vec::new();
-    loop {
-        let ask = match asked.recv_timeout(IDLE) {
-            Ok(ask) => ask,
-            Err(RecvTimeoutError::Timeout) => {
-                cursors.clear();
-                continue;
-            }
-            Err(RecvTimeoutError::Disconnected) => return,
-        };
-        let known = cursors
-            .iter()
-            .position(|(peer, cursor)| *peer == ask.peer && cursor.last == Some(ask.after));
-        let known = known.map(|at| cursors.remove(at).1);
-        let read = match known {
-            Some(cursor) => cursor.read(dir, &ask, 0),
-            None => Cursor::find(dir, ask.after).and_then(|cursor| {
+    fn read(&mut self, ask: &Ask) -> Result<LogPiece> {
+        let CatchUpReader { dir, cursors, .. } = self;
+        let continues = |(peer, at): &(_, Cursor)| *peer == ask.peer && at.last == Some(ask.after);
+        let (piece, cursor) = match cursors.iter().position(continues) {
+            Some(index) => cursors.remove(index).1.read(dir, ask, 0)?,
+            None => {
+                let cursor = Cursor::find(dir, ask.after)?;
                 let bytes_above = cursor.bytes_above(dir, ask.free_bytes)?;
-                cursor.read(dir, &ask, bytes_above)
-            }),
-        };
-        let piece = match read {
-            Ok((piece, cursor)) => {
-                if cursors.len() == CURSORS_MAX {
-                    cursors.remove(0);
-                }
-                cursors.push((ask.peer, cursor));
-                Some(Box::new(piece))
-            }
-            Err(error) => {
-                log::warn!("disk: log_not_read after={} error=\"{error}\"", ask.after);
-                None
+                cursor.read(dir, ask, bytes_above)?
             }
         };
-        let answer = Answer { peer: ask.peer, after: ask.after, piece };
-        if answers.send(answer).is_err() {
-            return;
+        if cursors.len() == CURSORS_MAX {
+            cursors.remove(0);
         }
-        wake();
+        cursors.push((ask.peer, cursor));
+        Ok(piece)
+    }
+}
+
+impl Task for CatchUpReader {
+    type Order = Ask;
+    type Report = Answer;
+
+    fn on_order(&mut self, ask: Ask) -> Option<Answer> {
+        let read = self.read(&ask).inspect_err(|error| {
+            log::warn!("disk: log_not_read after={} error=\"{error}\"", ask.after);
+        });
+        self.idle_at = Some(Instant::now() + IDLE);
+        Some(Answer { peer: ask.peer, after: ask.after, piece: read.ok().map(Box::new) })
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.idle_at
+    }
+
+    fn on_deadline(&mut self) -> Option<Answer> {
+        self.cursors.clear();
+        self.idle_at = None;
+        None
     }
 }
 
@@ -275,33 +237,25 @@ impl Cursor {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc::channel;
-
-    use super::super::testing::{Log, TestDir, recover_all, txn};
+    use super::super::testing::{Log, TestDir, no_wake, recover_all, txn};
     use super::*;
+    use crate::worker::Worker;
 
     const TXN_BYTES: usize = 1000;
 
-    struct Reading {
-        reader: CatchUpReader,
-        wakes: Receiver<()>,
-    }
+    struct Reading(Worker<CatchUpReader>);
 
     impl Reading {
         fn start(test: &TestDir) -> Reading {
-            let (sender, wakes) = channel();
-            let sender = std::sync::Mutex::new(sender);
-            let wake = Arc::new(move || sender.lock().unwrap().send(()).unwrap());
-            let reader = CatchUpReader::start(test.0.join("zk-agent"), wake).unwrap();
-            Reading { reader, wakes }
+            let reader = CatchUpReader::new(test.0.join("zk-agent"));
+            Reading(Worker::start("reader", reader, &no_wake()).unwrap())
         }
 
         fn ask(&self, after: i64, through: i64) -> Option<Box<LogPiece>> {
             let (after, through) = (Zxid(after), Zxid(through));
             let ask = Ask { peer: PeerId(1), after, through, bytes_max: 50_000, free_bytes: 0 };
-            self.reader.ask(ask);
-            self.wakes.recv_timeout(Duration::from_secs(30)).unwrap();
-            self.reader.next_answer().unwrap().piece
+            self.0.order(ask);
+            self.0.wait_for_report().piece
         }
     }
 

@@ -196,13 +196,12 @@ fn load_one(
     cluster: u128,
     replay: &mut dyn Replay,
 ) -> std::result::Result<(), SnapshotError> {
-    let file = snapshot::open(path)?;
-    let mut reader = SnapshotReader::new(&file)?;
+    let reader = SnapshotReader::new(snapshot::open(path)?)?;
     if reader.zxid() != zxid || reader.cluster() != cluster {
         let detail = "its header has another zxid or cluster id than its place";
         return Err(SnapshotError::Refused(detail.to_owned()));
     }
-    each_piece(&mut reader, |piece| replay.piece(piece))?;
+    each_piece(reader, |piece| replay.piece(piece))?;
     replay.snapshot_end(zxid).map_err(SnapshotError::Refused)
 }
 

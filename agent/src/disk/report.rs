@@ -16,23 +16,4 @@ pub enum Report {
         /// What failed, with the file.
         error: String,
     },
-    /// A snapshot is on disk under its final name.
-    SnapshotTaken {
-        /// The zxid it stands at.
-        zxid: Zxid,
-        /// The oldest snapshot that was kept: the log below it may go.
-        oldest_kept: Zxid,
-    },
-    /// A snapshot could not be written. Its file is gone; the log is kept.
-    SnapshotFailed {
-        /// What failed, with the file.
-        error: String,
-    },
-}
-
-impl Report {
-    /// Whether it says what became of a snapshot.
-    pub fn is_of_snapshot(&self) -> bool {
-        matches!(self, Report::SnapshotTaken { .. } | Report::SnapshotFailed { .. })
-    }
 }

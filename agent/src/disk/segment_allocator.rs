@@ -8,17 +8,18 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use zk_wire::Zxid;
 
 use super::layout::{segment_path, spare_path, temporary_path};
 use super::log_file::LogFile;
+use super::scan::part_above;
 use super::segment::{Header, RECORDS_START, SegmentInfo};
 use crate::sys::file::{allocate, is_full, random_u64, sync_dir, write_in_place};
+use crate::worker::{Task, Wake, Worker};
 
 /// Time between two attempts to write on a full disk.
 pub const RETRY: Duration = Duration::from_secs(1);
@@ -32,8 +33,6 @@ const PAGE_BYTES: usize = 4096;
 const PAUSE: Duration = Duration::from_millis(3);
 /// Used-up segments that are kept for the next ones.
 const SPARES_MAX: usize = 2;
-/// The thread's stack in bytes.
-const STACK_BYTES: usize = 128 << 10;
 
 /// A segment without records, durable under its final name.
 #[derive(Debug)]
@@ -161,44 +160,30 @@ fn fill(path: &Path, header: &Header, pause: &dyn Fn()) -> io::Result<()> {
     file.sync_all()
 }
 
-/// The thread and what it is asked for.
-#[derive(Debug)]
+/// The handle of the thread, shared by the loop and the log's thread.
 pub struct SegmentAllocator {
-    shared: Arc<Shared>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    worker: Worker<Allocation>,
+    flags: Arc<Flags>,
 }
 
-#[derive(Debug)]
-struct Shared {
-    state: Mutex<State>,
-    changed: Condvar,
+#[derive(Default)]
+struct Flags {
     full: AtomicBool,
     hurry: AtomicBool,
 }
 
-#[derive(Debug, Default)]
-struct State {
-    want: Option<(u64, u64)>,
-    retry_at: Option<Instant>,
-    ready: Option<EmptySegment>,
-    release: Option<Zxid>,
-    segments: Vec<SegmentInfo>,
-    spares: Vec<PathBuf>,
-    closing: bool,
-    stop: bool,
-}
-
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no thread panics while it holds this lock")
-    }
+enum Order {
+    /// Make a segment: its serial number and least size.
+    Make(u64, u64),
+    /// The log continues in this segment.
+    Used(SegmentInfo),
+    First(Zxid),
+    Release(Zxid),
+    Close,
 }
 
 impl SegmentAllocator {
-    /// Starts the thread. `wake` runs whenever room was lost or found.
-    ///
-    /// - `segments`: those that exist, the current one last.
-    /// - `spares`: used-up ones.
+    /// Starts the thread. `segments`: those that exist, the current one last. `spares`: used-up ones.
     ///
     /// # Errors
     /// When no thread can be started.
@@ -206,198 +191,157 @@ impl SegmentAllocator {
         site: SegmentDir,
         segments: Vec<SegmentInfo>,
         spares: Vec<PathBuf>,
-        wake: Arc<dyn Fn() + Send + Sync>,
+        wake: &Wake,
     ) -> io::Result<SegmentAllocator> {
-        let shared = Arc::new(Shared {
-            state: Mutex::new(State { segments, spares, ..State::default() }),
-            changed: Condvar::new(),
-            full: AtomicBool::new(false),
-            hurry: AtomicBool::new(false),
-        });
-        let of_thread = Arc::clone(&shared);
-        let thread = std::thread::Builder::new()
-            .name("zk-log-next".into())
-            .stack_size(STACK_BYTES)
-            .spawn(move || run(&of_thread, &site, &*wake))?;
-        Ok(SegmentAllocator { shared, thread: Mutex::new(Some(thread)) })
+        let flags = Arc::<Flags>::default();
+        let task = Allocation {
+            site,
+            segments,
+            spares,
+            flags: flags.clone(),
+            retry: None,
+            closing: false,
+        };
+        Ok(SegmentAllocator { worker: Worker::start("zk-log-next", task, wake)?, flags })
     }
 
-    /// True while the disk has no room for the next segment.
+    /// Whether the last attempt to make the next segment failed.
     pub fn is_full(&self) -> bool {
-        self.shared.full.load(Ordering::Acquire)
+        self.flags.full.load(Ordering::Acquire)
     }
 
-    /// Asks for the next segment.
+    /// Requests the next segment; once before each [`SegmentAllocator::take`].
     pub fn request(&self, serial: u64, size: u64) {
-        let mut state = self.shared.lock();
-        state.want = Some((serial, size));
-        state.retry_at = None;
-        self.shared.changed.notify_all();
+        self.worker.order(Order::Make(serial, size));
     }
 
-    /// Asks to lose no time over the next segment.
+    /// Lets the thread make the next segment without pauses.
     pub fn hurry(&self) {
-        self.shared.hurry.store(true, Ordering::Relaxed);
+        self.flags.hurry.store(true, Ordering::Relaxed);
     }
 
-    /// Waits for segment `serial` with at least `size` bytes; `None` when stopped before, or when
-    /// the log is being closed and there is no room.
+    /// Waits for segment `serial` with at least `size` bytes; `None` when the log is being closed
+    /// and the disk is full.
     pub fn take(&self, serial: u64, size: u64) -> Option<EmptySegment> {
         self.hurry();
-        let mut state = self.shared.lock();
         loop {
-            if let Some(ready) = state.ready.take_if(|r| r.header.size >= size) {
-                assert_eq!(ready.header.serial, serial, "segments are made in order");
-                state.segments.push(SegmentInfo {
-                    serial,
-                    first: None,
-                    size: ready.header.size,
-                    path: ready.path.clone(),
-                });
-                self.shared.hurry.store(false, Ordering::Relaxed);
+            let ready = self.worker.wait_for_report()?;
+            assert_eq!(ready.header.serial, serial, "segments are made in order");
+            if ready.header.size >= size {
+                let (size, path) = (ready.header.size, ready.path.clone());
+                self.worker.order(Order::Used(SegmentInfo { serial, first: None, size, path }));
+                self.flags.hurry.store(false, Ordering::Relaxed);
                 return Some(ready);
             }
-            if state.stop || (state.closing && self.is_full()) {
-                return None;
-            }
-            // A larger one takes the place and the name of one that is too small.
-            if state.ready.take().is_some() || state.want.is_none_or(|want| want.1 < size) {
-                state.want = Some((serial, size));
-                self.shared.changed.notify_all();
-            }
-            state = self.shared.changed.wait(state).expect("no thread panics with this lock");
+            // A larger segment replaces the one that is too small, under the same name.
+            self.request(serial, size);
         }
     }
 
-    /// Says what the first txn of the current segment is.
+    /// Records the first txn of the current segment.
     pub fn note_first(&self, zxid: Zxid) {
-        if let Some(current) = self.shared.lock().segments.last_mut() {
-            current.first.get_or_insert(zxid);
-        }
+        self.worker.order(Order::First(zxid));
     }
 
-    /// Lets go of all segments that hold nothing above `zxid`.
+    /// Recycles or removes all segments that hold no txn above `zxid`.
     pub fn release(&self, zxid: Zxid) {
-        self.shared.lock().release = Some(zxid);
-        self.shared.changed.notify_all();
+        self.worker.order(Order::Release(zxid));
     }
 
-    /// From now on nobody waits for room on a full disk.
+    /// From now on [`SegmentAllocator::take`] does not wait for free space.
     pub fn close(&self) {
-        self.shared.lock().closing = true;
         self.hurry();
-        self.shared.changed.notify_all();
-    }
-
-    /// Ends the thread, and every wait for it.
-    pub fn stop(&self) {
-        self.shared.lock().stop = true;
-        self.hurry();
-        self.shared.changed.notify_all();
-        let thread = self.thread.lock().expect("nobody panics with this lock").take();
-        if let Some(Err(panic)) = thread.map(JoinHandle::join) {
-            std::panic::resume_unwind(panic);
-        }
+        self.worker.order(Order::Close);
     }
 }
 
-fn run(shared: &Shared, site: &SegmentDir, wake: &(dyn Fn() + Send + Sync)) {
-    let mut state = shared.lock();
-    while !state.stop {
-        if let Some(zxid) = state.release.take() {
-            let (gone, spares) = unneeded(&mut state, zxid);
-            drop(state);
-            let kept = clear(site, gone, spares);
-            state = shared.lock();
-            state.spares.extend(kept);
-            continue;
+/// The task of the thread.
+struct Allocation {
+    site: SegmentDir,
+    segments: Vec<SegmentInfo>,
+    spares: Vec<PathBuf>,
+    flags: Arc<Flags>,
+    /// When to try again to make a segment, with its serial number and size.
+    retry: Option<(Instant, u64, u64)>,
+    closing: bool,
+}
+
+impl Task for Allocation {
+    type Order = Order;
+    /// The requested segment; `None` when the log is being closed and the disk is full.
+    type Report = Option<EmptySegment>;
+
+    fn on_order(&mut self, order: Order) -> Option<Self::Report> {
+        match order {
+            Order::Make(serial, size) => return self.attempt(serial, size),
+            Order::Used(segment) => self.segments.push(segment),
+            Order::First(zxid) => _ = self.segments.last_mut()?.first.get_or_insert(zxid),
+            Order::Release(zxid) => {
+                let firsts: Vec<_> = self.segments.iter().map(|segment| segment.first).collect();
+                let gone = self.segments.drain(..part_above(&firsts, zxid)).collect();
+                self.spares.extend(clear(&self.site, gone, self.spares.len()));
+            }
+            Order::Close => {
+                self.closing = true;
+                return self.retry.take().map(|_| None);
+            }
         }
-        let due = state.retry_at.is_none_or(|at| at <= Instant::now());
-        if let Some((serial, size)) = state.want.filter(|_| due) {
-            let spares = std::mem::take(&mut state.spares);
-            drop(state);
-            let (made, spares) = make_or_recycle(shared, site, serial, size, spares);
-            state = shared.lock();
-            state.spares.extend(spares);
-            on_made(shared, &mut state, (serial, size), made);
-            shared.changed.notify_all();
-            wake();
-            continue;
-        }
-        let pause = state.retry_at.map_or(RETRY, |at| at.duration_since(Instant::now()));
-        state = match state.want {
-            Some(_) => shared.changed.wait_timeout(state, pause).expect("no panic").0,
-            None => shared.changed.wait(state).expect("no panic"),
-        };
+        None
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.retry.map(|(at, ..)| at)
+    }
+
+    fn on_deadline(&mut self) -> Option<Self::Report> {
+        let (_, serial, size) = self.retry.take()?;
+        self.attempt(serial, size)
     }
 }
 
-fn on_made(shared: &Shared, state: &mut State, want: (u64, u64), made: io::Result<EmptySegment>) {
-    match made {
-        Ok(ready) => {
-            // Something larger may have been asked for meanwhile.
-            if state.want == Some(want) {
-                state.want = None;
-                state.retry_at = None;
-                state.ready = Some(ready);
-            }
-            if shared.full.swap(false, Ordering::AcqRel) {
-                log::info!("disk: there is room for the next log segment again");
-            }
-        }
-        Err(error) => {
-            state.retry_at = Some(Instant::now() + RETRY);
-            if !shared.full.swap(true, Ordering::AcqRel) {
+impl Allocation {
+    fn attempt(&mut self, serial: u64, size: u64) -> Option<Option<EmptySegment>> {
+        let made = self.make_or_recycle(serial, size);
+        match (&made, self.flags.full.swap(made.is_err(), Ordering::AcqRel)) {
+            (Ok(_), true) => log::info!("disk: there is room for the next log segment again"),
+            (Err(error), false) => {
                 log::error!("disk: no room for the next log segment error=\"{error}\"");
             }
+            _ => {}
         }
+        if made.is_err() && !self.closing {
+            self.retry = Some((Instant::now() + RETRY, serial, size));
+            return None;
+        }
+        Some(made.ok())
     }
-}
 
-fn make_or_recycle(
-    shared: &Shared,
-    site: &SegmentDir,
-    serial: u64,
-    size: u64,
-    spares: Vec<PathBuf>,
-) -> (io::Result<EmptySegment>, Vec<PathBuf>) {
-    if let Some(ready) = site.left(serial, size) {
-        return (Ok(ready), spares);
-    }
-    let mut left = Vec::new();
-    let mut found = None;
-    for spare in spares {
-        let large = fs::metadata(&spare).is_ok_and(|meta| meta.len() >= size);
-        if large && found.is_none() {
-            found = Some(spare);
-        } else if large {
-            left.push(spare);
-        } else if let Err(error) = fs::remove_file(&spare) {
-            log::warn!("disk: cannot remove {} error=\"{error}\"", spare.display());
+    fn make_or_recycle(&mut self, serial: u64, size: u64) -> io::Result<EmptySegment> {
+        if let Some(ready) = self.site.left(serial, size) {
+            return Ok(ready);
         }
-    }
-    if let Some(spare) = found {
-        match site.recycle(&spare, serial) {
-            Ok(ready) => return (Ok(ready), left),
-            Err(error) => log::warn!("disk: cannot recycle {} error=\"{error}\"", spare.display()),
+        self.spares.retain(|spare| {
+            let large = fs::metadata(spare).is_ok_and(|meta| meta.len() >= size);
+            if !large && let Err(error) = fs::remove_file(spare) {
+                log::warn!("disk: cannot remove {} error=\"{error}\"", spare.display());
+            }
+            large
+        });
+        if !self.spares.is_empty() {
+            let spare = self.spares.remove(0);
+            match self.site.recycle(&spare, serial) {
+                Ok(ready) => return Ok(ready),
+                Err(error) => {
+                    log::warn!("disk: cannot recycle {} error=\"{error}\"", spare.display())
+                }
+            }
         }
+        self.site.make(serial, size, &|| {
+            if !self.flags.hurry.load(Ordering::Relaxed) {
+                std::thread::sleep(PAUSE);
+            }
+        })
     }
-    let pause = || {
-        if !shared.hurry.load(Ordering::Relaxed) {
-            std::thread::sleep(PAUSE);
-        }
-    };
-    (site.make(serial, size, &pause), left)
-}
-
-/// Takes from the list the segments before the last one that begins at or below the zxid after
-/// `zxid`.
-fn unneeded(state: &mut State, zxid: Zxid) -> (Vec<SegmentInfo>, usize) {
-    let below = |segment: &SegmentInfo| {
-        segment.first.is_some_and(|first| first <= zxid || zxid.next() == Some(first))
-    };
-    let count = state.segments.iter().rposition(below).unwrap_or(0);
-    (state.segments.drain(..count).collect(), state.spares.len())
 }
 
 /// Renames the newest few to be used again, and removes the others. The oldest goes first, and
@@ -425,6 +369,7 @@ fn clear(site: &SegmentDir, gone: Vec<SegmentInfo>, spares: usize) -> Vec<PathBu
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::disk::testing::no_wake;
 
     fn site(name: &str) -> SegmentDir {
         let dir = std::env::temp_dir().join(format!("zk-agent-prep-{name}-{}", std::process::id()));
@@ -439,9 +384,8 @@ mod tests {
         let first = site.make(1, 1 << 20, &|| ()).unwrap();
         assert_eq!(Header::read(&File::open(&first.path).unwrap()).unwrap(), Ok(first.header));
         let info = SegmentInfo { serial: 1, first: Some(Zxid(1)), size: 1 << 20, path: first.path };
-        let wake = Arc::new(|| ());
         let allocator =
-            SegmentAllocator::start(site.clone(), vec![info], Vec::new(), wake).unwrap();
+            SegmentAllocator::start(site.clone(), vec![info], Vec::new(), &no_wake()).unwrap();
         allocator.request(2, 1 << 20);
         let second = allocator.take(2, 3 << 20).unwrap();
         assert_eq!(second.header.size, 3 << 20);
@@ -457,8 +401,7 @@ mod tests {
         let fourth = allocator.take(4, 1 << 19).unwrap();
         assert!([1 << 20, 3 << 20].contains(&fourth.header.size), "{:?}", fourth.header);
         assert_ne!(fourth.header.salt, first.header.salt);
-        allocator.stop();
-        assert!(allocator.take(5, 1).is_none());
+        drop(allocator);
         assert!(!segment_path(&site.dir, 1).exists());
         fs::remove_dir_all(&site.dir).unwrap();
     }
@@ -468,15 +411,15 @@ mod tests {
         let site = site("left");
         let made = site.make(2, 1 << 20, &|| ()).unwrap();
         let allocator =
-            SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), Arc::new(|| ())).unwrap();
+            SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), &no_wake()).unwrap();
         allocator.request(2, 1 << 20);
         assert_eq!(allocator.take(2, 1 << 20).unwrap().header, made.header);
-        allocator.stop();
+        drop(allocator);
         let larger =
-            SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), Arc::new(|| ())).unwrap();
+            SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), &no_wake()).unwrap();
         larger.request(2, 2 << 20);
         assert_eq!(larger.take(2, 2 << 20).unwrap().header.size, 2 << 20);
-        larger.stop();
+        drop(larger);
         fs::remove_dir_all(&site.dir).unwrap();
     }
 

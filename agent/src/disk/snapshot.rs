@@ -228,7 +228,7 @@ impl<'a> SnapshotReader<'a> {
     ///
     /// # Errors
     /// When there is none, or a damaged one.
-    pub fn new(source: &'a dyn Source) -> Result<SnapshotReader<'a>, SnapshotError> {
+    pub fn new(source: impl Source + 'a) -> Result<SnapshotReader<'a>, SnapshotError> {
         let mut window = Window::new(source)?;
         let bad = |detail: &str| SnapshotError::Bad { offset: 0, detail: detail.to_owned() };
         let header = window.view(0, HEADER_BYTES)?.ok_or_else(|| bad("too short for a header"))?;

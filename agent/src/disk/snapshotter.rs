@@ -4,21 +4,17 @@
 //! [`QUEUE_BYTES_MAX`] and one piece are ever held. A snapshot that fails is given up and reported;
 //! the log is still whole, so nothing is lost.
 
-use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
-use std::thread::JoinHandle;
 
 use zk_wire::Zxid;
 
 use super::layout::snapshot_path;
 use super::purge::purge_snapshots;
-use super::report::Report;
 use super::rewrite::received_path;
 use super::snapshot::SnapshotFile;
 use crate::sys::file::lower_thread_priority;
+use crate::worker::{Task, Wake, Worker};
 
 /// Bytes of pieces that wait to be written.
 pub const QUEUE_BYTES_MAX: usize = 1 << 20;
@@ -28,8 +24,6 @@ const POOL_MAX: usize = 4;
 const POOLED_BYTES_MAX: usize = 1 << 20;
 /// Steps of `nice` below the loop.
 const NICE: i32 = 10;
-/// The thread's stack in bytes.
-const STACK_BYTES: usize = 256 << 10;
 
 /// How snapshots are written and kept.
 #[derive(Clone, Debug)]
@@ -42,236 +36,176 @@ pub struct SnapshotOptions {
     pub keep: usize,
 }
 
-/// The loop's end of the snapshot thread.
-#[derive(Debug)]
+/// How a snapshot has ended.
+#[derive(Debug, PartialEq, Eq)]
+pub enum SnapshotEnd {
+    /// It is on disk: its zxid, and that of the oldest snapshot kept. The log below that may go.
+    Taken(Zxid, Zxid),
+    /// The database that was received from the leader is on disk, in the file `received`.
+    Received(Zxid),
+    /// It could not be written, for this reason. Its file is removed.
+    Failed(String),
+}
+
+/// The one place in the shell that knows whether a snapshot runs.
+#[derive(PartialEq, Eq)]
+enum Stage {
+    Idle,
+    /// The core has more pieces.
+    Writing,
+    /// The thread has all pieces.
+    Finishing,
+}
+
+/// The loop's handle of the snapshot thread. Dropping it abandons an unfinished snapshot.
 pub struct SnapshotWriter {
-    shared: Arc<Shared>,
-    thread: Option<JoinHandle<()>>,
-}
-
-#[derive(Debug)]
-struct Shared {
-    state: Mutex<State>,
-    work: Condvar,
-    queued_bytes: AtomicU64,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    queue: VecDeque<Order>,
+    worker: Worker<Writing>,
+    stage: Stage,
+    /// Counts snapshots. The thread may still finish an abandoned one; that report is ignored.
+    number: u64,
+    queued_bytes: usize,
     pool: Vec<Vec<u8>>,
-    reports: Vec<Report>,
-    /// The snapshot that the loop waits for. One that was given up may be past giving up, and what
-    /// becomes of it concerns nobody.
-    awaited: u64,
-    stop: bool,
 }
 
-#[derive(Debug)]
 enum Order {
-    /// Where it stands, whether it is of a database that was received, and its number.
-    Begin(Zxid, bool, u64),
+    Begin { zxid: Zxid, received: bool, number: u64 },
     Piece(Vec<u8>),
     Finish,
     Abandon,
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no thread panics while it holds this lock")
-    }
-}
+/// The buffer of a piece that was written, if any, and the end of a snapshot with its number.
+type Report = (Option<Vec<u8>>, Option<(u64, SnapshotEnd)>);
 
 impl SnapshotWriter {
-    /// Starts the thread. `wake` runs when there is room again, and with each report.
+    /// Starts the thread.
     ///
     /// # Errors
     /// When no thread can be started.
-    pub fn start(
-        options: SnapshotOptions,
-        wake: impl Fn() + Send + 'static,
-    ) -> io::Result<SnapshotWriter> {
-        let shared = Arc::new(Shared {
-            state: Mutex::default(),
-            work: Condvar::new(),
-            queued_bytes: AtomicU64::new(0),
-        });
-        let of_thread = Arc::clone(&shared);
-        let thread = std::thread::Builder::new()
-            .name("zk-snapshot".into())
-            .stack_size(STACK_BYTES)
-            .spawn(move || {
-                lower_thread_priority(NICE);
-                Worker { shared: of_thread, options, file: None, received: false, number: 0 }
-                    .run(&wake);
-            })?;
-        Ok(SnapshotWriter { shared, thread: Some(thread) })
+    pub fn start(options: SnapshotOptions, wake: &Wake) -> io::Result<SnapshotWriter> {
+        let task = Writing { options, file: None, number: 0 };
+        let worker = Worker::start("zk-snapshot", task, wake)?;
+        let (stage, pool) = (Stage::Idle, Vec::new());
+        Ok(SnapshotWriter { worker, stage, number: 0, queued_bytes: 0, pool })
     }
 
-    /// Bytes that may be handed over now.
-    pub fn room(&self) -> usize {
-        QUEUE_BYTES_MAX.saturating_sub(self.shared.queued_bytes.load(Ordering::Acquire) as usize)
+    /// How many bytes of the running snapshot the thread can take now; 0 when it needs none.
+    #[inline]
+    pub fn wanted_bytes(&self) -> usize {
+        match self.stage {
+            Stage::Writing => QUEUE_BYTES_MAX.saturating_sub(self.queued_bytes),
+            Stage::Idle | Stage::Finishing => 0,
+        }
     }
 
-    /// Begins a snapshot that stands at `zxid`. One that was not finished is given up.
-    pub fn begin(&self, zxid: Zxid) {
-        self.begin_as(zxid, false);
+    /// Begins a snapshot at `zxid`, and abandons an unfinished one. `received`: it is a database
+    /// from the leader, which gets a file of its own and causes no purge.
+    pub fn begin(&mut self, zxid: Zxid, received: bool) {
+        (self.stage, self.number) = (Stage::Writing, self.number + 1);
+        self.worker.order(Order::Begin { zxid, received, number: self.number });
     }
 
-    /// As `begin`, of a database that was received: it is written beside the snapshots, and no
-    /// other one is touched.
-    pub fn begin_received(&self, zxid: Zxid) {
-        self.begin_as(zxid, true);
-    }
-
-    fn begin_as(&self, zxid: Zxid, received: bool) {
-        let number = self.await_next();
-        self.order(Order::Begin(zxid, received, number));
-    }
-
-    fn await_next(&self) -> u64 {
-        let mut state = self.shared.lock();
-        state.reports.clear();
-        state.awaited += 1;
-        state.awaited
-    }
-
-    /// Adds a piece.
-    pub fn piece(&self, bytes: &[u8]) {
-        self.shared.queued_bytes.fetch_add(bytes.len() as u64, Ordering::AcqRel);
-        let mut buffer = self.shared.lock().pool.pop().unwrap_or_default();
+    /// Adds a piece. After the `last` one, [`SnapshotWriter::next_end`] will have a result.
+    pub fn piece(&mut self, bytes: &[u8], last: bool) {
+        self.queued_bytes += bytes.len();
+        let mut buffer = self.pool.pop().unwrap_or_default();
         buffer.extend_from_slice(bytes);
-        self.order(Order::Piece(buffer));
+        self.worker.order(Order::Piece(buffer));
+        if last && self.stage == Stage::Writing {
+            self.stage = Stage::Finishing;
+            self.worker.order(Order::Finish);
+        }
     }
 
-    /// Ends the snapshot; answered by [`Report::SnapshotTaken`] or [`Report::SnapshotFailed`].
-    pub fn finish(&self) {
-        self.order(Order::Finish);
+    /// Abandons the running snapshot; no result follows.
+    pub fn abandon(&mut self) {
+        (self.stage, self.number) = (Stage::Idle, self.number + 1);
+        self.worker.order(Order::Abandon);
     }
 
-    /// Gives the snapshot up; answered by nothing.
-    pub fn abandon(&self) {
-        self.await_next();
-        self.order(Order::Abandon);
-    }
-
-    fn order(&self, order: Order) {
-        self.shared.lock().queue.push_back(order);
-        self.shared.work.notify_one();
-    }
-
-    /// Appends what happened since the last call.
-    pub fn take_reports(&self, reports: &mut Vec<Report>) {
-        reports.append(&mut self.shared.lock().reports);
-    }
-}
-
-impl Drop for SnapshotWriter {
-    /// Ends the thread; a snapshot that was not finished is given up.
-    fn drop(&mut self) {
-        self.shared.lock().stop = true;
-        self.shared.work.notify_one();
-        if let Some(Err(panic)) = self.thread.take().map(JoinHandle::join)
-            && !std::thread::panicking()
-        {
-            std::panic::resume_unwind(panic);
+    /// Takes back the buffers of written pieces, and returns the end of the running snapshot.
+    pub fn next_end(&mut self) -> Option<SnapshotEnd> {
+        loop {
+            let (buffer, end) = self.worker.next_report()?;
+            if let Some(mut buffer) = buffer {
+                self.queued_bytes -= buffer.len();
+                buffer.clear();
+                if self.pool.len() < POOL_MAX && buffer.capacity() <= POOLED_BYTES_MAX {
+                    self.pool.push(buffer);
+                }
+            }
+            if let Some((_, end)) = end.filter(|(number, _)| *number == self.number) {
+                self.stage = Stage::Idle;
+                return Some(end);
+            }
         }
     }
 }
 
-struct Worker {
-    shared: Arc<Shared>,
+/// The task of the thread.
+struct Writing {
     options: SnapshotOptions,
-    file: Option<(Zxid, SnapshotFile)>,
-    received: bool,
+    /// The unfinished file, its zxid, and whether it is a received database.
+    file: Option<(SnapshotFile, Zxid, bool)>,
     number: u64,
 }
 
-impl Worker {
-    fn run(mut self, wake: &dyn Fn()) {
-        while let Some(order) = self.next() {
-            match order {
-                Order::Begin(zxid, received, number) => {
-                    self.discard();
-                    (self.received, self.number) = (received, number);
-                    let SnapshotOptions { dir, cluster, .. } = &self.options;
-                    let path = match received {
-                        true => received_path(dir),
-                        false => snapshot_path(dir, zxid),
-                    };
-                    match SnapshotFile::create_as(path, zxid, *cluster) {
-                        Ok(file) => self.file = Some((zxid, file)),
-                        Err(error) => self.fail(&error),
-                    }
-                }
-                Order::Piece(buffer) => {
-                    let result = self.file.as_mut().map(|(_, file)| file.piece(&buffer));
-                    if let Some(Err(error)) = result {
-                        self.fail(&error);
-                    }
-                    self.give_back(buffer);
-                }
-                Order::Finish => self.finish(),
-                Order::Abandon => self.discard(),
+impl Task for Writing {
+    type Order = Order;
+    type Report = Report;
+
+    fn on_order(&mut self, order: Order) -> Option<Report> {
+        let end = self.write(&order).unwrap_or_else(|error| {
+            self.discard();
+            let dir = self.options.dir.display();
+            Some(SnapshotEnd::Failed(format!("cannot write a snapshot in {dir}: {error}")))
+        });
+        let buffer = if let Order::Piece(buffer) = order { Some(buffer) } else { None };
+        Some((buffer, end.map(|end| (self.number, end))))
+    }
+}
+
+impl Writing {
+    fn write(&mut self, order: &Order) -> io::Result<Option<SnapshotEnd>> {
+        match *order {
+            Order::Begin { zxid, received, number } => {
+                lower_thread_priority(NICE);
+                self.discard();
+                self.number = number;
+                let SnapshotOptions { dir, cluster, .. } = &self.options;
+                let path = if received { received_path(dir) } else { snapshot_path(dir, zxid) };
+                self.file = Some((SnapshotFile::create_as(path, zxid, *cluster)?, zxid, received));
             }
-            wake();
+            Order::Piece(ref buffer) => {
+                self.file.as_mut().map_or(Ok(()), |(file, ..)| file.piece(buffer))?;
+            }
+            Order::Finish => return self.finish(),
+            Order::Abandon => self.discard(),
         }
-        self.discard();
+        Ok(None)
     }
 
-    fn next(&self) -> Option<Order> {
-        let mut state = self.shared.lock();
-        loop {
-            if state.stop {
-                return None;
-            }
-            if let Some(order) = state.queue.pop_front() {
-                return Some(order);
-            }
-            state = self.shared.work.wait(state).expect("no thread panics with this lock");
-        }
-    }
-
-    fn give_back(&self, mut buffer: Vec<u8>) {
-        self.shared.queued_bytes.fetch_sub(buffer.len() as u64, Ordering::AcqRel);
-        buffer.clear();
-        let mut state = self.shared.lock();
-        if state.pool.len() < POOL_MAX && buffer.capacity() <= POOLED_BYTES_MAX {
-            state.pool.push(buffer);
-        }
-    }
-
-    fn finish(&mut self) {
-        let Some((zxid, file)) = self.file.take() else { return };
-        if let Err(error) = file.finish() {
-            return self.fail(&error);
-        }
-        if self.received {
-            return self.report(Report::SnapshotTaken { zxid, oldest_kept: Zxid::ZERO });
+    fn finish(&mut self) -> io::Result<Option<SnapshotEnd>> {
+        let Some((file, zxid, received)) = self.file.take() else { return Ok(None) };
+        file.finish()?;
+        if received {
+            return Ok(Some(SnapshotEnd::Received(zxid)));
         }
         let oldest_kept = purge_snapshots(&self.options.dir, self.options.keep)
-            .inspect_err(|error| log::warn!("disk: {error}"))
-            .unwrap_or(Zxid::ZERO);
-        self.report(Report::SnapshotTaken { zxid, oldest_kept });
-    }
-
-    fn fail(&mut self, error: &io::Error) {
-        self.discard();
-        let error = format!("cannot write a snapshot in {}: {error}", self.options.dir.display());
-        self.report(Report::SnapshotFailed { error });
-    }
-
-    fn report(&self, report: Report) {
-        let mut state = self.shared.lock();
-        if state.awaited == self.number {
-            state.reports.push(report);
-        }
+            .inspect_err(|error| log::warn!("disk: {error}"));
+        Ok(Some(SnapshotEnd::Taken(zxid, oldest_kept.unwrap_or(Zxid::ZERO))))
     }
 
     fn discard(&mut self) {
-        if let Some((_, file)) = self.file.take() {
+        if let Some((file, ..)) = self.file.take() {
             file.discard();
         }
+    }
+}
+
+impl Drop for Writing {
+    fn drop(&mut self) {
+        self.discard();
     }
 }
 
@@ -280,61 +214,51 @@ mod tests {
     use super::super::layout::list_snapshots;
     use super::super::snapshot::{SnapshotReader, open};
     use super::*;
-    use std::sync::mpsc;
-    use std::time::Duration;
+    use crate::disk::testing::{TestDir, no_wake};
+    use std::time::{Duration, Instant};
+
+    fn wait<T>(mut poll: impl FnMut() -> Option<T>) -> T {
+        let deadline = Instant::now() + Duration::from_secs(30);
+        loop {
+            if let Some(result) = poll() {
+                return result;
+            }
+            assert!(Instant::now() < deadline, "the thread does not report");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
 
     #[test]
     fn a_snapshot_is_taken_within_the_queue_bound_and_a_failed_one_is_reported() {
-        let dir = std::env::temp_dir().join(format!("zk-agent-snapw-{}", std::process::id()));
-        std::fs::create_dir_all(&dir).unwrap();
-        let options = SnapshotOptions { dir: dir.clone(), cluster: 1, keep: 3 };
-        let (sender, receiver) = mpsc::channel();
-        let writer = SnapshotWriter::start(options, move || {
-            let _ = sender.send(());
-        });
-        let writer = writer.unwrap();
-        let wait_for_report = || {
-            let mut reports = Vec::new();
-            while reports.is_empty() {
-                receiver.recv_timeout(Duration::from_secs(10)).unwrap();
-                writer.take_reports(&mut reports);
-            }
-            reports.remove(0)
-        };
-        writer.begin(Zxid(4));
-        for _ in 0..100 {
-            while writer.room() < 64 << 10 {
-                receiver.recv_timeout(Duration::from_secs(10)).unwrap();
-            }
-            writer.piece(&[3u8; 64 << 10]);
+        let test = TestDir::new("snapshot-writer");
+        let options = SnapshotOptions { dir: test.0.clone(), cluster: 1, keep: 3 };
+        let mut writer = SnapshotWriter::start(options, &no_wake()).unwrap();
+        writer.begin(Zxid(4), false);
+        for number in 1..=100 {
+            wait(|| (writer.next_end().is_none() && writer.wanted_bytes() > 0).then_some(()));
+            writer.piece(&[3u8; 64 << 10], number == 100);
         }
-        writer.finish();
-        let taken = Report::SnapshotTaken { zxid: Zxid(4), oldest_kept: Zxid::ZERO };
-        assert_eq!(wait_for_report(), taken);
-        let file = open(&snapshot_path(&dir, Zxid(4))).unwrap();
+        assert_eq!(wait(|| writer.next_end()), SnapshotEnd::Taken(Zxid(4), Zxid::ZERO));
+        assert_eq!(writer.wanted_bytes(), 0);
+        let file = open(&snapshot_path(&test.0, Zxid(4))).unwrap();
         let mut reader = SnapshotReader::new(&file).unwrap();
-        let mut pieces = 0;
-        while reader.next_piece().unwrap().is_some() {
-            pieces += 1;
-        }
-        assert_eq!(pieces, 100);
-        writer.begin(Zxid(5));
-        writer.piece(b"never finished");
+        assert_eq!(std::iter::from_fn(|| reader.next_piece().unwrap().map(drop)).count(), 100);
+        writer.begin(Zxid(5), false);
+        writer.piece(b"never finished", false);
         writer.abandon();
-        writer.begin(Zxid(6));
-        writer.finish();
-        assert!(matches!(wait_for_report(), Report::SnapshotTaken { zxid: Zxid(6), .. }));
-        let kept: Vec<i64> = list_snapshots(&dir).unwrap().iter().map(|s| s.0.0).collect();
+        writer.begin(Zxid(6), false);
+        writer.piece(b"", true);
+        assert!(matches!(wait(|| writer.next_end()), SnapshotEnd::Taken(Zxid(6), _)));
+        let kept: Vec<i64> = list_snapshots(&test.0).unwrap().iter().map(|s| s.0.0).collect();
         assert_eq!(kept, [4, 6], "the abandoned one is gone");
-        // Given up when it may be on disk already: the next report is the next one's.
-        writer.begin(Zxid(8));
-        writer.finish();
-        writer.begin_received(Zxid(9));
-        writer.finish();
-        assert!(matches!(wait_for_report(), Report::SnapshotTaken { zxid: Zxid(9), .. }));
-        std::fs::remove_dir_all(&dir).unwrap();
-        writer.begin(Zxid(7));
-        assert!(matches!(wait_for_report(), Report::SnapshotFailed { .. }));
-        assert_eq!(list_snapshots(&dir).unwrap(), []);
+        // Abandoned when it may be on disk already: only the next snapshot is reported.
+        writer.begin(Zxid(8), false);
+        writer.piece(b"", true);
+        writer.begin(Zxid(9), true);
+        writer.piece(b"", true);
+        assert_eq!(wait(|| writer.next_end()), SnapshotEnd::Received(Zxid(9)));
+        std::fs::remove_dir_all(&test.0).unwrap();
+        writer.begin(Zxid(7), false);
+        assert!(matches!(wait(|| writer.next_end()), SnapshotEnd::Failed(_)));
     }
 }

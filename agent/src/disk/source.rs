@@ -12,7 +12,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 const AHEAD_BYTES: u64 = 4 << 20;
 
 /// Something with a length that can be read at any offset.
-pub trait Source: Sync {
+pub trait Source: Send + Sync {
     /// Bytes in it.
     ///
     /// # Errors
@@ -40,6 +40,16 @@ impl Source for File {
     }
 }
 
+impl<S: Source + ?Sized> Source for &S {
+    fn size(&self) -> io::Result<u64> {
+        (**self).size()
+    }
+
+    fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
+        (**self).read_at(offset, into)
+    }
+}
+
 impl Source for Vec<u8> {
     fn size(&self) -> io::Result<u64> {
         Ok(self.len() as u64)
@@ -55,7 +65,7 @@ impl Source for Vec<u8> {
 
 /// A buffer that moves over a source, mostly forwards.
 pub struct Window<'a> {
-    source: &'a dyn Source,
+    source: Box<dyn Source + 'a>,
     size: u64,
     chunk_bytes: usize,
     start: u64,
@@ -67,7 +77,7 @@ impl<'a> Window<'a> {
     ///
     /// # Errors
     /// When the size cannot be read.
-    pub fn new(source: &'a dyn Source) -> io::Result<Window<'a>> {
+    pub fn new(source: impl Source + 'a) -> io::Result<Window<'a>> {
         Window::with_chunks(source, CHUNK_BYTES)
     }
 
@@ -75,8 +85,9 @@ impl<'a> Window<'a> {
     ///
     /// # Errors
     /// When the size cannot be read.
-    pub fn with_chunks(source: &'a dyn Source, chunk_bytes: usize) -> io::Result<Window<'a>> {
-        Ok(Window { source, size: source.size()?, chunk_bytes, start: 0, buffer: Vec::new() })
+    pub fn with_chunks(source: impl Source + 'a, chunk_bytes: usize) -> io::Result<Window<'a>> {
+        let size = source.size()?;
+        Ok(Window { source: Box::new(source), size, chunk_bytes, start: 0, buffer: Vec::new() })
     }
 
     /// Bytes of the source.

@@ -30,6 +30,11 @@ impl Drop for TestDir {
     }
 }
 
+/// Wakes nothing.
+pub fn no_wake() -> crate::worker::Wake {
+    std::sync::Arc::new(|| ())
+}
+
 /// Keeps everything it is handed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Collect {
@@ -110,10 +115,7 @@ impl Log {
     /// Starts it anywhere.
     pub fn start_at(position: LogPosition) -> Log {
         let (sender, wakes) = channel();
-        let sender = std::sync::Mutex::new(sender);
-        let wake = move || {
-            let _ = sender.lock().unwrap().send(());
-        };
+        let wake = std::sync::Arc::new(move || sender.send(()).unwrap_or(()));
         Log { writer: LogWriter::start(position, true, wake).unwrap(), wakes }
     }
 

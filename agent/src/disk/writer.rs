@@ -23,6 +23,7 @@ use super::report::Report;
 use super::segment::{Header, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, Segment, SegmentInfo};
 use super::segment_allocator::{EmptySegment, RETRY, SegmentAllocator, SegmentDir};
 use crate::sys::file::is_full;
+use crate::worker::Wake;
 
 /// Room in the current segment below which writes are refused while there is no next one.
 const RESERVE_BYTES: u64 = 4 << 20;
@@ -59,7 +60,6 @@ pub struct LogStats {
 }
 
 /// The loop's end of the log.
-#[derive(Debug)]
 pub struct LogWriter {
     shared: Arc<Shared>,
     allocator: Arc<SegmentAllocator>,
@@ -128,11 +128,7 @@ impl LogWriter {
     ///
     /// # Errors
     /// When the segment cannot be opened or made, or no thread started.
-    pub fn start(
-        position: LogPosition,
-        force_sync: bool,
-        wake: impl Fn() + Send + Sync + 'static,
-    ) -> Result<LogWriter> {
+    pub fn start(position: LogPosition, force_sync: bool, wake: Wake) -> Result<LogWriter> {
         let LogPosition { mut site, last, current, mut segments, mut spares } = position;
         site.force_sync = force_sync;
         let dir = site.dir.clone();
@@ -152,9 +148,8 @@ impl LogWriter {
                 Segment::open(path, file, header, at).context("open a segment in", &dir)?
             }
         };
-        let wake: Arc<dyn Fn() + Send + Sync> = Arc::new(wake);
         let known_first = segments.last().is_some_and(|segment| segment.first.is_some());
-        let allocator = SegmentAllocator::start(site, segments, spares, Arc::clone(&wake));
+        let allocator = SegmentAllocator::start(site, segments, spares, &wake);
         let allocator = Arc::new(allocator.context("start a thread for", &dir)?);
         allocator.request(segment.header.serial + 1, next_size(segment.header.size));
         let shared = Arc::new(Shared::new(last, &segment));
@@ -316,7 +311,6 @@ impl LogWriter {
         {
             std::panic::resume_unwind(panic);
         }
-        self.allocator.stop();
     }
 }
 
@@ -341,7 +335,7 @@ fn next_size(size: u64) -> u64 {
 struct LogThread {
     shared: Arc<Shared>,
     allocator: Arc<SegmentAllocator>,
-    wake: Arc<dyn Fn() + Send + Sync>,
+    wake: Wake,
     segment: Segment,
     force_sync: bool,
     /// The allocator knows the first txn of the current segment.

@@ -7,14 +7,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mio::Waker;
 use zk_secure::certificate::{self, Facts, printable};
 use zk_secure::tls::{Client, Server, Tally};
 
-use crate::net::helpers::Helpers;
 use crate::settings::stores::{Stamp, Stores};
-use crate::settings::{QuorumTls, quorum, secure};
+use crate::settings::{QuorumTls, SecureSettings, quorum, secure};
 use crate::sys::clock;
+use crate::worker::{Pool, Wake};
 
 /// Time between two looks at the files, in ms.
 const LOOK_EVERY_MS: i64 = 10_000;
@@ -72,7 +71,7 @@ enum Look {
 pub struct Certificates {
     in_use: InUse,
     stamps: Vec<Stamp>,
-    helper: Helpers<Look>,
+    helper: Pool<Look>,
     due_ms: i64,
     own: Option<Expiry>,
     /// Of the lists of revoked certificates.
@@ -99,6 +98,12 @@ impl InUse {
             log::warn!("certificates: {text}");
         }
         Ok(InUse { stores: stores.clone(), server, client, expires_s })
+    }
+
+    /// The certificates for clients that the settings have opened, if they have.
+    pub fn for_clients(secure: &SecureSettings) -> Option<InUse> {
+        let (server, expires_s) = secure.opened.clone()?;
+        Some(InUse { stores: secure.stores.clone(), server, client: None, expires_s })
     }
 
     /// What the settings have opened for connections between servers; none where they are only looked at.
@@ -128,11 +133,11 @@ pub fn days_left(expires_s: i64, now_s: i64) -> i64 {
 impl Certificates {
     /// Looks after the files of these certificates from now on. Both ends count their handshakes where the
     /// server's end does.
-    pub fn new(mut in_use: InUse, waker: Arc<Waker>) -> Certificates {
+    pub fn new(mut in_use: InUse, wake: &Wake) -> Certificates {
         let tally = Arc::clone(in_use.server.tally());
         in_use.count_by(&tally);
         let stamps = in_use.stores.stamps();
-        let helper = Helpers::new("certificates", 1, waker);
+        let helper = Pool::new("certificates", 1, wake);
         let mut new = Certificates {
             in_use,
             stamps,
@@ -213,7 +218,7 @@ impl Certificates {
             self.due_ms = now_ms + LOOK_EVERY_MS;
             self.log_expiry();
             let (stores, before) = (self.in_use.stores.clone(), self.stamps.clone());
-            if let Err(error) = self.helper.ask(move || look(&stores, &before)) {
+            if let Err(error) = self.helper.run(move || look(&stores, &before)) {
                 log::error!("certificates: not_looked_at error=\"{error}\"");
             }
         }

@@ -21,7 +21,6 @@
 pub mod client_port;
 pub mod batch;
 pub mod throttle;
-pub mod helpers;
 pub mod complaints;
 pub mod certificates;
 pub mod stream;

@@ -20,16 +20,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::os::fd::BorrowedFd;
-use std::sync::Arc;
 
 use mio::event::Event;
-use mio::{Interest, Registry, Token, Waker};
+use mio::{Interest, Registry, Token};
 use zk_core::{PeerId, Port};
 
 use crate::net::Listener;
 use crate::net::conn::reset_on_close;
 use crate::net::resolver::Resolver;
 use crate::settings::PeerSettings;
+use crate::worker::Wake;
 pub use bind::bind;
 use link::{Link, Phase};
 use moved::Moves;
@@ -127,7 +127,7 @@ fn token_of(peer: PeerId) -> Token {
 }
 
 impl Peers {
-    /// Registers the listeners. `waker` wakes the poll that `registry` belongs to.
+    /// Registers the listeners. `wake` wakes the poll that `registry` belongs to.
     ///
     /// # Errors
     /// What the poll says.
@@ -135,7 +135,7 @@ impl Peers {
         settings: &PeerSettings,
         mut listeners: Vec<(Port, Listener)>,
         registry: &Registry,
-        waker: Arc<Waker>,
+        wake: &Wake,
     ) -> io::Result<Peers> {
         for (at, (_, listener)) in listeners.iter_mut().enumerate() {
             registry.register(listener.source(), Token(TOKENS + at), Interest::READABLE)?;
@@ -148,9 +148,9 @@ impl Peers {
             accepted: 0,
             next_accepted: PeerId::ACCEPTED,
             full: false,
-            secure: Secure::new(settings.tls.as_ref(), &waker),
-            proofs: Proofs::new(settings.sasl.as_ref(), &waker),
-            resolver: Resolver::new(waker),
+            secure: Secure::new(settings.tls.as_ref(), wake),
+            proofs: Proofs::new(settings.sasl.as_ref(), wake),
+            resolver: Resolver::new(wake),
             connect_ms: settings.connect_timeout_ms,
             keepalive: settings.tcp_keepalive,
             told: VecDeque::new(),

@@ -4,32 +4,21 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
-
-use mio::Waker;
 
 use crate::settings::hosts;
+use crate::worker::{Pool, Wake};
 
 /// One name that takes its time must not keep the others waiting.
 const THREADS: usize = 3;
-const STACK_BYTES: usize = 512 << 10;
 
 /// A host, by name or address, and a port.
 pub type HostPort = (String, u16);
 
-type Names = Vec<HostPort>;
 type Found<K> = (K, Vec<SocketAddr>);
 
-/// Looks names up. `K` says for whom.
+/// Looks up names. The key `K` identifies a lookup.
 #[derive(Debug)]
-pub struct Resolver<K> {
-    waker: Arc<Waker>,
-    asks: Option<Sender<(K, Names)>>,
-    found: Receiver<Found<K>>,
-    tell: Sender<Found<K>>,
-    waiting: usize,
-}
+pub struct Resolver<K: Send + 'static>(Pool<Found<K>>);
 
 /// The addresses themselves, when none of them is a name.
 pub fn literals(names: &[(String, u16)]) -> Option<Vec<SocketAddr>> {
@@ -55,59 +44,23 @@ pub fn look_up(names: &[(String, u16)]) -> Vec<SocketAddr> {
 }
 
 impl<K: Send + 'static> Resolver<K> {
-    /// `waker` is woken when something was found, or found not to be there.
-    pub fn new(waker: Arc<Waker>) -> Resolver<K> {
-        let (tell, found) = channel();
-        Resolver { waker, asks: None, found, tell, waiting: 0 }
+    /// `wake` is called when a lookup has ended.
+    pub fn new(wake: &Wake) -> Resolver<K> {
+        Resolver(Pool::new("resolver", THREADS, wake))
     }
 
-    /// Begins to look names up.
+    /// Starts a lookup.
     ///
     /// # Errors
     /// When no thread can be started.
-    pub fn ask(&mut self, key: K, names: Names) -> io::Result<()> {
-        if self.asks.is_none() {
-            self.asks = Some(self.start()?);
-        }
-        if let Some(asks) = &self.asks
-            && asks.send((key, names)).is_ok()
-        {
-            self.waiting += 1;
-        }
-        Ok(())
+    pub fn ask(&mut self, key: K, name: HostPort) -> io::Result<()> {
+        self.0.run(move || (key, look_up(&[name])))
     }
 
-    fn start(&self) -> io::Result<Sender<(K, Names)>> {
-        let (asks, asked) = channel::<(K, Names)>();
-        let asked = Arc::new(Mutex::new(asked));
-        for _ in 0..THREADS {
-            let (asked, tell) = (Arc::clone(&asked), self.tell.clone());
-            let waker = Arc::clone(&self.waker);
-            let work = move || {
-                loop {
-                    let next = asked.lock().unwrap_or_else(PoisonError::into_inner).recv();
-                    let Ok((key, names)) = next else { return };
-                    if tell.send((key, look_up(&names))).is_err() {
-                        return;
-                    }
-                    let _ = waker.wake();
-                }
-            };
-            let thread = std::thread::Builder::new().name("resolver".to_owned());
-            thread.stack_size(STACK_BYTES).spawn(work)?;
-        }
-        Ok(asks)
-    }
-
-    /// The next answer, if there is one; without an address when there is no such name.
+    /// The next result; it has no address when the name does not exist.
     #[inline]
     pub fn next_found(&mut self) -> Option<Found<K>> {
-        if self.waiting == 0 {
-            return None;
-        }
-        let found = self.found.try_recv().ok()?;
-        self.waiting -= 1;
-        Some(found)
+        self.0.next_result()
     }
 }
 

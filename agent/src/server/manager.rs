@@ -7,8 +7,7 @@ use zk_core::{Event, Port};
 use crate::admin::ensemble::{EnsembleFacts, role_line};
 use crate::net::socket_activation::{self, KEPT};
 use crate::net::{Peers, Ports};
-use crate::reload;
-use crate::server::{Core, Disk, End, Parts, STOP_MS, Server};
+use crate::server::{End, Parts, STOP_MS, Server};
 use crate::sys::signal::Request;
 use crate::systemd::Systemd;
 
@@ -34,7 +33,7 @@ pub fn keep_sockets(systemd: &Systemd, ports: &Ports, peers: Option<&Peers>) {
     }
 }
 
-impl<C: Core, D: Disk> Server<C, D> {
+impl Server {
     /// Tells the service manager that clients are served.
     pub fn announce(&mut self) {
         self.keep_sockets();
@@ -69,12 +68,12 @@ impl<C: Core, D: Disk> Server<C, D> {
         if self.stop_by_ms.is_some() || !systemd.wants_status(now_ms) {
             return;
         }
-        let status = core.status();
-        let apart = matches!(status.standing, Standing::Apart | Standing::ReadOnly);
+        let (status, standing) = (core.status(), core.standing());
+        let apart = matches!(standing, Standing::Apart | Standing::ReadOnly);
         let role = match &facts.ensemble {
             None => "Standalone".to_owned(),
             Some(facts) => {
-                let role = role_line(&status.standing, facts, status.epoch, now_ms);
+                let role = role_line(&standing, facts, now_ms);
                 format!("Server {} {role}", facts.me)
             }
         };
@@ -118,52 +117,6 @@ impl<C: Core, D: Disk> Server<C, D> {
                 }
             }
         }
-    }
-
-    fn reload(&mut self) {
-        self.reload_again = self.reload_runs;
-        if !self.reload_runs {
-            self.reload_runs = true;
-            self.parts.systemd.reloading();
-            (self.parts.reload.begin)();
-        }
-    }
-
-    pub(super) fn take_reloaded(&mut self) {
-        let Ok(reloaded) = self.parts.reload.done.try_recv() else { return };
-        let bounds = self.parts.memory.read();
-        self.parts.clients.bound(bounds.output_bytes, bounds.input_bytes);
-        let outcome = match reloaded {
-            Ok(mut reloaded) => {
-                reloaded.told.extend(self.parts.sasl.replace(reloaded.sasl));
-                self.parts.whitelist = reloaded.whitelist;
-                let limits = self.parts.clients.limits_mut();
-                limits.connections_per_ip_max = reloaded.connections_per_ip_max;
-                limits.connections_max = reloaded.connections_max;
-                let mut peers = self.parts.peers.as_mut();
-                let logins = peers.as_mut().and_then(|p| p.take_logins(reloaded.peer_sasl));
-                reloaded.told.extend(logins);
-                let known = self.parts.certificates.as_mut();
-                if let Some((known, new)) = known.zip(reloaded.certificates) {
-                    reloaded.told.extend(known.replace(new).err());
-                    self.parts.clients.show_certificates(known.in_use());
-                }
-                if let Some((peers, new)) = peers.zip(reloaded.peer_certificates) {
-                    reloaded.told.extend(peers.show_certificates(new).err());
-                }
-                Ok(reloaded.told)
-            }
-            Err(why) => Err(why),
-        };
-        self.reload_runs = false;
-        // A second reload was requested meanwhile: only its result is reported.
-        if std::mem::take(&mut self.reload_again) {
-            self.parts.systemd.ready();
-            return self.reload();
-        }
-        self.reloads += 1;
-        reload::tell(self.reloads, &outcome);
-        self.parts.systemd.reloaded(&reload::status_line(&outcome), self.now.mono_ms);
     }
 
     /// A stopping server ends when everything appended is durable, every reply is sent, and whoever

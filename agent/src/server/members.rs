@@ -11,10 +11,11 @@ use mio::{Interest, Registry};
 use zk_core::Members;
 
 use crate::admin::Facts;
+use crate::disk::Disk;
 use crate::dynamic::DynamicFiles;
 use crate::net::resolver::{self, Resolver};
 use crate::net::{Listener, Peers};
-use crate::server::{Core, Disk, End, LISTENER, Parts, Server};
+use crate::server::{End, LISTENER, Parts, Server};
 
 /// Time between two attempts to listen for clients, or to write a file, in ms.
 const PAUSE_MS: i64 = 1000;
@@ -167,7 +168,7 @@ impl Membership {
         self.asked = members.version;
         if let Some(addresses) = resolver::literals(std::slice::from_ref(&place)) {
             self.client = addresses.first().map(|address| (*address, i64::MIN));
-        } else if let Err(error) = self.resolver.ask(members.version, vec![place]) {
+        } else if let Err(error) = self.resolver.ask(members.version, place) {
             log::error!("server: client_port_refused error=\"{error}\"");
         }
     }
@@ -247,7 +248,7 @@ pub(super) fn propose(
     here: Option<&mut Membership>,
     next: &Members,
     now_ms: i64,
-    disk: &mut impl Disk,
+    disk: &mut Disk,
 ) -> Result<(), String> {
     if let Some(here) = here {
         disk.hold(!here.propose(next, now_ms)?);
@@ -255,7 +256,7 @@ pub(super) fn propose(
     Ok(())
 }
 
-impl<C: Core, D: Disk> Server<C, D> {
+impl Server {
     /// Tries again to write the files of the configuration, if there is need.
     pub(super) fn write_members(&mut self) {
         let Parts { members, disk, .. } = &mut self.parts;
@@ -282,9 +283,8 @@ mod tests {
         let file = dir.join("zoo.cfg");
         std::fs::write(&file, "clientPort=2181\n").unwrap();
         let files = DynamicFiles::new(&file, 1, None).unwrap();
-        let poll = mio::Poll::new().unwrap();
-        let waker = mio::Waker::new(poll.registry(), mio::Token(0)).unwrap();
-        Membership::new(1, Some(files), None, Resolver::new(Arc::new(waker)))
+        let wake: crate::worker::Wake = Arc::new(|| ());
+        Membership::new(1, Some(files), None, Resolver::new(&wake))
     }
 
     /// Lets every write of a file find no room: its temporary file is a link to `/dev/full`, which

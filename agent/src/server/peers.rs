@@ -4,7 +4,7 @@ use zk_core::{Effect, Event, Now};
 
 use crate::admin::ensemble::{EnsembleFacts, Proposals};
 use crate::net::{Clients, News, Peers};
-use crate::server::{Core, Disk, LOG_QUEUED_BYTES_MAX, Parts, Server};
+use crate::server::{LOG_QUEUED_BYTES_MAX, Parts, Server};
 use crate::systemd::Systemd;
 
 /// Bytes handed to the log and not yet on disk above which other servers are not read: four times
@@ -45,7 +45,7 @@ impl Ensemble<'_> {
     }
 }
 
-impl<C: Core, D: Disk> Server<C, D> {
+impl Server {
     fn peers_are_held(&self) -> bool {
         self.parts.disk.queued_bytes() > PEERS_QUEUED_BYTES_MAX
     }
@@ -78,6 +78,7 @@ impl<C: Core, D: Disk> Server<C, D> {
                 News::Bytes(peer, bytes) => Event::PeerBytes { peer: *peer, bytes },
                 News::Closed(peer) => Event::PeerClosed { peer: *peer },
             };
+            self.stepped = self.now;
             core.step(self.now, event, &mut self.effects);
             self.carry_out();
         }

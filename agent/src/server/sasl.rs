@@ -7,18 +7,17 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use mio::Waker;
 use zk_core::event::Proof;
 use zk_core::{ConnId, Event};
 use zk_secure::sasl::digest::{self, Users};
 use zk_secure::sasl::{Step, gssapi};
 
 use crate::net::complaints::Complaints;
-use crate::net::helpers::Helpers;
-use crate::server::{Core, Disk, Server};
+use crate::server::Server;
 use crate::settings::SaslSettings;
 use crate::settings::sasl::Judge;
 use crate::sys::file::random_bytes;
+use crate::worker::{Pool, Wake};
 
 /// Helper threads for Kerberos.
 const THREADS: usize = 2;
@@ -35,7 +34,7 @@ pub struct Sasl {
     exchanges: HashMap<u32, Exchange>,
     /// Exchanges that have begun since the start. A slot is used again, a number is not.
     begun: u64,
-    helpers: Helpers<(usize, Judged)>,
+    helpers: Pool<(usize, Judged)>,
     /// Bytes of the tokens that the helpers have.
     waiting_bytes: usize,
     judged: Vec<Judged>,
@@ -76,13 +75,13 @@ struct Judged {
 }
 
 impl Sasl {
-    /// No client has sent a token yet. `waker` is woken when a helper has judged one.
-    pub fn new(settings: Option<SaslSettings>, waker: Arc<Waker>) -> Sasl {
+    /// No client has sent a token yet. `wake` is woken when a helper has judged one.
+    pub fn new(settings: Option<SaslSettings>, wake: &Wake) -> Sasl {
         Sasl {
             settings,
             exchanges: HashMap::new(),
             begun: 0,
-            helpers: Helpers::new("sasl", THREADS, waker),
+            helpers: Pool::new("sasl", THREADS, wake),
             waiting_bytes: 0,
             judged: Vec::new(),
             complaints: Complaints::default(),
@@ -153,7 +152,7 @@ impl Sasl {
             let step = server.step(&token);
             (bytes, Judged { slot, number, side: Side::Gssapi(server), step })
         };
-        match self.helpers.ask(work) {
+        match self.helpers.run(work) {
             Ok(()) => self.waiting_bytes += bytes,
             Err(error) => self.refuse(slot, number, format!("no thread for Kerberos: {error}")),
         }
@@ -218,7 +217,7 @@ impl Sasl {
     }
 }
 
-impl<C: Core, D: Disk> Server<C, D> {
+impl Server {
     /// Tells the core what has come of the tokens of clients.
     #[inline]
     pub(super) fn authenticate_clients(&mut self) {

@@ -1,15 +1,14 @@
 //! The ports of a server that starts: new ones, or those that the service manager passes.
 
-use std::sync::Arc;
-
-use mio::{Poll, Waker};
+use mio::Poll;
 
 use super::{Failure, system};
 use crate::net::certificates::{Certificates, InUse};
 use crate::net::clients::Entrance;
 use crate::net::{Clients, PassedSockets, Peers, Ports, peers};
-use crate::settings::{PeerSettings, SecureSettings, Settings};
+use crate::settings::{PeerSettings, Settings};
 use crate::systemd::Systemd;
+use crate::worker::Wake;
 
 /// Opens the ports for clients: with TLS, without, or both.
 pub(super) fn open_ports(
@@ -32,19 +31,14 @@ pub(super) fn open_ports(
 pub(super) fn open_entrance(
     settings: &Settings,
     clients: &mut Clients,
-    waker: &Arc<Waker>,
+    wake: &Wake,
 ) -> Option<Certificates> {
     let secure = settings.secure.as_ref()?;
-    let in_use = in_use(secure)?;
-    clients.open_entrance(Entrance::new(secure, in_use.server.clone(), Arc::clone(waker)));
+    let in_use = InUse::for_clients(secure)?;
+    clients.open_entrance(Entrance::new(secure, in_use.server.clone(), wake));
     // A member of an ensemble serves when the core says so.
     clients.set_served(settings.peers.is_none());
-    Some(Certificates::new(in_use, Arc::clone(waker)))
-}
-
-pub(super) fn in_use(secure: &SecureSettings) -> Option<InUse> {
-    let (server, expires_s) = secure.opened.clone()?;
-    Some(InUse { stores: secure.stores.clone(), server, client: None, expires_s })
+    Some(Certificates::new(in_use, wake))
 }
 
 /// Closes stored sockets that are no longer needed, and warns of a unit's sockets that nothing
@@ -66,10 +60,10 @@ pub(super) fn listen_to_peers(
     settings: &PeerSettings,
     passed: &mut PassedSockets,
     poll: &Poll,
-    waker: &Arc<Waker>,
+    wake: &Wake,
 ) -> Result<Box<Peers>, Failure> {
     let listeners = peers::bind(settings, passed).map_err(Failure::Peers)?;
-    let peers = Peers::new(settings, listeners, poll.registry(), Arc::clone(waker));
+    let peers = Peers::new(settings, listeners, poll.registry(), wake);
     let peers = peers.map_err(system("register with the poll"))?;
     for (port, address) in peers.addresses() {
         log::info!("start: listening port={port:?} address={address}");

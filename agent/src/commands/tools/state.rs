@@ -63,9 +63,10 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<Recovered> {
 
 fn load_ours(path: &Path, load: &mut Loading<'_>) -> std::result::Result<(), String> {
     let file = snapshot::open(path).map_err(|error| error.to_string())?;
-    let mut reader = SnapshotReader::new(&file).map_err(|error| error.to_string())?;
-    each_piece(&mut reader, |piece| load.piece(piece)).map_err(|error| error.to_string())?;
-    load.snapshot_end(reader.zxid())
+    let reader = SnapshotReader::new(file).map_err(|error| error.to_string())?;
+    let zxid = reader.zxid();
+    each_piece(reader, |piece| load.piece(piece)).map_err(|error| error.to_string())?;
+    load.snapshot_end(zxid)
 }
 
 fn newest(dir: &Path) -> Result<std::path::PathBuf> {

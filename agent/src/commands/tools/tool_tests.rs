@@ -15,7 +15,7 @@ use crate::disk::apache::export::ApacheSnapshotWriter;
 use crate::disk::layout::{list_segments, segment_path};
 use crate::disk::snapshot::SnapshotFile;
 use crate::disk::testing::Collect;
-use crate::disk::testing::{Log, TestDir, recover_all};
+use crate::disk::testing::{Log, TestDir, no_wake, recover_all};
 use crate::disk::{DataDir, DiskError, LogPosition, LogWriter, apache, recover};
 
 fn session_txn(zxid: i64) -> Vec<u8> {
@@ -320,7 +320,7 @@ fn a_member_is_exported_with_a_warning() {
         let test = TestDir::new(&format!("tool-member-{server_id}"));
         let mut dir = DataDir::open(&test.0, None, server_id, 0).unwrap();
         let found = recover(&mut dir, &mut Collect::default()).unwrap();
-        LogWriter::start(found.log, true, || ()).unwrap().close().unwrap();
+        LogWriter::start(found.log, true, no_wake()).unwrap().close().unwrap();
         drop(dir);
         let (dir, mut said) = (test.0.display(), Vec::new());
         run_aloud("export", &format!("--data-dir {dir} {dir}/out"), &mut said).unwrap();

@@ -232,6 +232,7 @@ mod tests {
         let mut reader = LogReader::new(&bytes).unwrap().unwrap();
         assert!(matches!(reader.next_record().unwrap(), Next::Bad(_)));
         assert_eq!(reader.find_later().unwrap(), Some((77, Zxid::new(1, 2))));
+        drop(reader);
         bytes.truncate(100);
         let mut reader = LogReader::new(&bytes).unwrap().unwrap();
         assert_eq!(reader.find_later().unwrap(), None);

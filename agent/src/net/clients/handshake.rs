@@ -9,9 +9,7 @@
 use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::net::IpAddr;
-use std::sync::Arc;
 
-use mio::Waker;
 use zk_secure::identity::ClientId;
 use zk_secure::tls::{Error, Sealed, Server};
 
@@ -21,8 +19,8 @@ use crate::net::certificates::InUse;
 use crate::net::client_port::{BadLength, NO_TLS};
 use crate::net::complaints::Complaints;
 use crate::net::conn::{Conn, Entry, reset_on_close};
-use crate::net::helpers::Helpers;
 use crate::settings::{PortKind, SecureSettings};
+use crate::worker::{Pool, Wake};
 
 /// Helper threads for handshakes, at most. One processor is left to the loop.
 const THREADS_MAX: usize = 4;
@@ -66,7 +64,7 @@ pub struct Entrance {
     shut: bool,
     /// Slots of the clients whose handshake can go on.
     knocking: VecDeque<u32>,
-    helpers: Helpers<Shaken>,
+    helpers: Pool<Shaken>,
     origins: Origins,
     opened: Vec<Opened>,
     complaints: Complaints,
@@ -80,7 +78,7 @@ impl std::fmt::Debug for Shaken {
 
 impl Entrance {
     /// An entrance with these certificates.
-    pub fn new(secure: &SecureSettings, tls: Server, waker: Arc<Waker>) -> Entrance {
+    pub fn new(secure: &SecureSettings, tls: Server, wake: &Wake) -> Entrance {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         Entrance {
             tls,
@@ -90,8 +88,8 @@ impl Entrance {
             drops_early: secure.drops_early,
             shut: false,
             knocking: VecDeque::new(),
-            origins: Origins::new(secure.stores.checks_hosts, Arc::clone(&waker)),
-            helpers: Helpers::new("handshakes", (processors - 1).clamp(1, THREADS_MAX), waker),
+            origins: Origins::new(secure.stores.checks_hosts, wake),
+            helpers: Pool::new("handshakes", (processors - 1).clamp(1, THREADS_MAX), wake),
             opened: Vec::new(),
             complaints: Complaints::default(),
         }
@@ -99,7 +97,7 @@ impl Entrance {
 
     /// Whether a client waits and a helper has room for it.
     fn has_work(&self) -> bool {
-        !self.knocking.is_empty() && self.helpers.under_way() < STEPS_MAX
+        !self.knocking.is_empty() && self.helpers.pending() < STEPS_MAX
     }
 
     /// The id of a client whose handshake is over.
@@ -258,7 +256,7 @@ impl Clients {
             let result = sealed.shake();
             Shaken { slot, generation, sealed, result }
         };
-        if let Err(error) = entrance.helpers.ask(work) {
+        if let Err(error) = entrance.helpers.run(work) {
             log::error!("net: no_helper error=\"{error}\" at_ms={now_ms}");
             reset_on_close(conn.stream.socket());
             self.drop_now(slot);

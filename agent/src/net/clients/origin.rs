@@ -4,15 +4,13 @@
 //! name server delays no other handshake. No name is looked up by address: the owner of the address chooses that answer.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
-use mio::Waker;
 use zk_secure::certificate::{self, printable};
 use zk_secure::tls::Sealed;
 
 use crate::net::conn::Conn;
-use crate::net::helpers::Helpers;
 use crate::settings::hosts;
+use crate::worker::{Pool, Wake};
 
 const THREADS: usize = 4;
 /// Names of one certificate that are looked up. Further ones do not count.
@@ -32,12 +30,12 @@ pub(super) struct Verdict {
 #[derive(Debug)]
 pub(super) struct Origins {
     pub is_on: bool,
-    helpers: Helpers<Verdict>,
+    helpers: Pool<Verdict>,
 }
 
 impl Origins {
-    pub fn new(is_on: bool, waker: Arc<Waker>) -> Origins {
-        Origins { is_on, helpers: Helpers::new("client-names", THREADS, waker) }
+    pub fn new(is_on: bool, wake: &Wake) -> Origins {
+        Origins { is_on, helpers: Pool::new("client-names", THREADS, wake) }
     }
 
     /// True when the client may come in now; false when [`Origins::next_verdict`] will decide.
@@ -52,13 +50,13 @@ impl Origins {
         if facts.addresses.iter().any(|address| address.to_canonical() == from) {
             return Ok(true);
         }
-        if self.helpers.under_way() >= WAITING_MAX {
+        if self.helpers.pending() >= WAITING_MAX {
             return Err(format!(
                 "{WAITING_MAX} clients wait for the name server; put addresses into their certificates"
             ));
         }
         let work = move || Verdict { slot, generation, result: look_up(&facts, from) };
-        let asked = self.helpers.ask(work);
+        let asked = self.helpers.run(work);
         asked.map(|()| false).map_err(|error| format!("no thread can look up its names: {error}"))
     }
 

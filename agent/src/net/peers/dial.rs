@@ -57,7 +57,7 @@ impl Peers {
             if let Some(addresses) = resolver::literals(std::slice::from_ref(&name)) {
                 dialing.add(addresses);
             } else {
-                match self.resolver.ask(Lookup::Peer(peer), vec![name]) {
+                match self.resolver.ask(Lookup::Peer(peer), name) {
                     Ok(()) => dialing.lookups += 1,
                     Err(e) => log::error!("peers: resolver_failed error={e}"),
                 }

@@ -97,7 +97,7 @@ impl Peers {
                 self.try_at(port, place, literal.first().copied(), now_ms);
             } else {
                 let wants = Lookup::Listen(port, place.clone());
-                match self.resolver.ask(wants, vec![place.clone()]) {
+                match self.resolver.ask(wants, place.clone()) {
                     Ok(()) => self.moves.asked.push((port, place)),
                     Err(error) => self.try_later(port, &place, &error.to_string(), now_ms),
                 }

@@ -6,9 +6,7 @@
 //! files or asks a KDC is done by helper threads.
 
 use std::io::ErrorKind;
-use std::sync::Arc;
 
-use mio::Waker;
 use zk_core::{Members, PeerId, Port};
 
 use super::exchange::{self, Action, Packet, Party, may_begin, opening_length};
@@ -17,10 +15,10 @@ use super::link::{Link, Phase};
 use super::output::Output;
 use super::secure::why_no_tls;
 use super::{FIRST_BYTE_MS, Peers, Shown, Told, token_of};
-use crate::net::helpers::Helpers;
 use crate::settings::QuorumSasl;
 use crate::settings::quorum_sasl::Logins;
 use crate::sys::clock;
+use crate::worker::{Pool, Wake};
 
 /// How long a server may be silent that is dialled, in ms. One of Apache's may be busy with its start.
 const ANSWER_MS: i64 = 10_000;
@@ -45,19 +43,19 @@ pub(super) struct Proofs {
     insists: bool,
     logins: Logins,
     hosts: Hosts,
-    helpers: Helpers<(PeerId, Party, Action)>,
+    helpers: Pool<(PeerId, Party, Action)>,
 }
 
 impl Proofs {
     /// None where the settings have no SASL between servers.
-    pub fn new(sasl: Option<&QuorumSasl>, waker: &Arc<Waker>) -> Option<Box<Proofs>> {
+    pub fn new(sasl: Option<&QuorumSasl>, wake: &Wake) -> Option<Box<Proofs>> {
         let sasl = sasl?;
         Some(Box::new(Proofs {
             dials: sasl.dials,
             insists: sasl.insists,
             logins: sasl.logins.clone().expect("a server that starts has read its JAAS file"),
             hosts: Hosts::new(&sasl.members.0, sasl.members.1.as_ref()),
-            helpers: Helpers::new("peers-sasl", THREADS, Arc::clone(waker)),
+            helpers: Pool::new("peers-sasl", THREADS, wake),
         }))
     }
 }
@@ -185,7 +183,7 @@ impl Peers {
             let turn = step(&mut party, &hosts);
             (peer, party, turn)
         };
-        match proofs.helpers.ask(work) {
+        match proofs.helpers.run(work) {
             Ok(()) => self.give_time(peer, HELP_MS),
             Err(error) => self.give_up(peer, &format!("no thread for Kerberos: {error}")),
         }

@@ -8,9 +8,7 @@
 use std::fmt;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
-use mio::Waker;
 use zk_core::PeerId;
 use zk_secure::certificate;
 use zk_secure::tls::{Error, Sealed};
@@ -19,11 +17,11 @@ use super::exchange;
 use super::link::{Link, Phase};
 use super::{Peers, Told, token_of};
 use crate::net::certificates::{Certificates, InUse};
-use crate::net::helpers::Helpers;
 use crate::net::socket_activation;
 use crate::net::stream::Stream;
 use crate::settings::{PortKind, QuorumTls};
 use crate::sys::clock;
+use crate::worker::{Pool, Wake};
 
 /// Helper threads for handshakes. An ensemble has few connections.
 const THREADS: usize = 2;
@@ -60,19 +58,19 @@ pub(super) struct Secure {
     pub dials: bool,
     accepts: PortKind,
     certificates: Certificates,
-    helpers: Helpers<Shaken>,
+    helpers: Pool<Shaken>,
 }
 
 impl Secure {
     /// None where the settings have no TLS between servers.
-    pub fn new(tls: Option<&QuorumTls>, waker: &Arc<Waker>) -> Option<Box<Secure>> {
+    pub fn new(tls: Option<&QuorumTls>, wake: &Wake) -> Option<Box<Secure>> {
         let tls = tls?;
         let in_use = InUse::between_servers(tls).expect("a server that starts opens its stores");
         Some(Box::new(Secure {
             dials: tls.dials,
             accepts: tls.accepts,
-            certificates: Certificates::new(in_use, Arc::clone(waker)),
-            helpers: Helpers::new("peers-tls", THREADS, Arc::clone(waker)),
+            certificates: Certificates::new(in_use, wake),
+            helpers: Pool::new("peers-tls", THREADS, wake),
         }))
     }
 
@@ -191,7 +189,7 @@ impl Peers {
             let result = sealed.shake();
             Shaken { peer, sealed, result }
         };
-        if let Err(error) = secure.helpers.ask(work) {
+        if let Err(error) = secure.helpers.run(work) {
             self.give_up(peer, &format!("no thread can be started for its handshake: {error}"));
         }
     }

@@ -48,9 +48,9 @@ impl Side {
             sasl,
         };
         let poll = Poll::new().unwrap();
-        let waker = Arc::new(Waker::new(poll.registry(), Token(2)).unwrap());
+        let wake = crate::worker::wake_of(mio::Waker::new(poll.registry(), Token(2)).unwrap());
         let listeners = bind(&settings, &mut PassedSockets::default()).unwrap();
-        let peers = Peers::new(&settings, listeners, poll.registry(), waker).unwrap();
+        let peers = Peers::new(&settings, listeners, poll.registry(), &wake).unwrap();
         Side { poll, peers, seen: Vec::new(), bytes: Vec::new(), held: false }
     }
 

@@ -1,32 +1,25 @@
-//! `zk-agent reload`: asks a running server to read its settings again, and waits until it has.
+//! The result of a reload, which the server stores for `zk-agent reload`.
 //!
 //! The server writes what came of each reload into `$RUNTIME_DIRECTORY/reload`: a line with its process
 //! id, the number of the reload and `done` or `refused`, then what the reload changed, or why it was
 //! refused. Without that variable nothing is written, and nobody can wait.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
-
-/// How long a server may take to read its settings: a name server may be slow.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Time between two looks.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// Longest result that is looked at, in bytes.
 const RESULT_BYTES_MAX: usize = 64 << 10;
 
 /// What came of a reload: a line for each setting that differs, or why it was refused.
 pub type Outcome = Result<Vec<String>, String>;
 
-fn file() -> Option<PathBuf> {
+/// The path of the result; `None` without `$RUNTIME_DIRECTORY`.
+pub fn file() -> Option<PathBuf> {
     let list = std::env::var_os("RUNTIME_DIRECTORY").filter(|list| !list.is_empty())?;
     Some(std::env::split_paths(&list).next()?.join("reload"))
 }
 
 /// Writes down what came of this process's reload number `count`, for whoever waits for it.
-pub fn tell(count: u64, outcome: &Outcome) {
+pub fn store(count: u64, outcome: &Outcome) {
     let Some(path) = file() else { return };
     let head = |word: &str| format!("{} {count} {word}\n", std::process::id());
     let text = match outcome {
@@ -49,13 +42,16 @@ pub fn status_line(outcome: &Outcome) -> String {
     }
 }
 
-/// A result that was written down.
+/// A stored result.
 #[derive(Debug, PartialEq, Eq)]
-struct Stored {
+pub struct Stored {
     pid: i32,
-    count: u64,
-    done: bool,
-    text: String,
+    /// The number of the reload.
+    pub count: u64,
+    /// False when it was refused.
+    pub done: bool,
+    /// The changes, or the reason for the refusal.
+    pub text: String,
 }
 
 fn parse(text: &str) -> Option<Stored> {
@@ -67,34 +63,11 @@ fn parse(text: &str) -> Option<Stored> {
     Some(Stored { pid, count, done, text: rest.to_owned() })
 }
 
-fn read(pid: i32) -> Option<Stored> {
+/// The last result of the server with this process id.
+pub fn read(pid: i32) -> Option<Stored> {
     let bytes = std::fs::read(file()?).ok()?;
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(RESULT_BYTES_MAX)]).into_owned();
-    parse(&text).filter(|told| told.pid == pid)
-}
-
-/// Has the server with this process id read its settings again. Says what has changed, line by line.
-///
-/// # Errors
-/// Why it was refused, or that there is no such server, or that it took too long; one line.
-pub fn ask(pid: i32) -> Result<String, String> {
-    let before = read(pid).map_or(0, |told| told.count);
-    kill(Pid::from_raw(pid), Signal::SIGHUP).map_err(|e| format!("cannot signal {pid}: {e}"))?;
-    if file().is_none() {
-        return Ok("asked; without $RUNTIME_DIRECTORY nobody knows when it is done\n".to_owned());
-    }
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        match read(pid) {
-            Some(told) if told.count > before && told.done => return Ok(told.text),
-            Some(told) if told.count > before => return Err(told.text.trim_end().to_owned()),
-            _ => {}
-        }
-        if Instant::now() >= deadline {
-            return Err(format!("{pid} has not read its settings in {} s", PATIENCE.as_secs()));
-        }
-        std::thread::sleep(LOOK_EVERY);
-    }
+    parse(&text).filter(|stored| stored.pid == pid)
 }
 
 #[cfg(test)]
@@ -103,9 +76,9 @@ mod tests {
 
     #[test]
     fn results_are_read_back() {
-        let told = parse("12 3 done\nmaxCnxns=7\n").unwrap();
-        assert_eq!((told.pid, told.count, told.done), (12, 3, true));
-        assert_eq!(told.text, "maxCnxns=7\n");
+        let stored = parse("12 3 done\nmaxCnxns=7\n").unwrap();
+        assert_eq!((stored.pid, stored.count, stored.done), (12, 3, true));
+        assert_eq!(stored.text, "maxCnxns=7\n");
         assert!(!parse("12 3 refused\nwhy\n").unwrap().done);
         for nonsense in ["", "12 3 done", "x 3 done\n", "12 -1 done\n"] {
             assert_eq!(parse(nonsense), None, "{nonsense:?}");

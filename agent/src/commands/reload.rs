@@ -1,0 +1,37 @@
+//! `zk-agent reload`: signals a running server to read its settings again, and waits until it has.
+
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::reload_result::{file, read};
+
+/// How long a server may take to read its settings: a name server may be slow.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// Time between two looks.
+const LOOK_EVERY: Duration = Duration::from_millis(10);
+
+/// Has the server with this process id read its settings again. Says what has changed, line by line.
+///
+/// # Errors
+/// Why it was refused, or that there is no such server, or that it took too long; one line.
+pub fn ask(pid: i32) -> Result<String, String> {
+    let before = read(pid).map_or(0, |stored| stored.count);
+    kill(Pid::from_raw(pid), Signal::SIGHUP).map_err(|e| format!("cannot signal {pid}: {e}"))?;
+    if file().is_none() {
+        return Ok("asked; without $RUNTIME_DIRECTORY nobody knows when it is done\n".to_owned());
+    }
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match read(pid) {
+            Some(stored) if stored.count > before && stored.done => return Ok(stored.text),
+            Some(stored) if stored.count > before => return Err(stored.text.trim_end().to_owned()),
+            _ => {}
+        }
+        if Instant::now() >= deadline {
+            return Err(format!("{pid} has not read its settings in {} s", PATIENCE.as_secs()));
+        }
+        std::thread::sleep(LOOK_EVERY);
+    }
+}

@@ -1,0 +1,148 @@
+//! Reloads the settings after SIGHUP. A helper thread reads them, because a file system or a name
+//! server may be slow; the loop applies them.
+
+use crate::logging;
+use crate::net::certificates::InUse;
+use crate::reload_result::{self, Outcome};
+use crate::server::{Parts, Server};
+use crate::settings::{self, Settings, Source};
+use crate::worker::{Pool, Wake};
+
+/// The new settings with a line for each difference, or why they were refused.
+type Reloaded = Result<Box<(Settings, Vec<String>)>, String>;
+
+/// The state of reloads.
+pub struct Reloader {
+    source: Source,
+    /// The settings as they were last read, as text.
+    current: String,
+    pool: Pool<Reloaded>,
+    /// Another reload was requested while one was running.
+    again: bool,
+    count: u64,
+}
+
+impl Reloader {
+    /// For a server that was started with `settings` from `source`.
+    pub fn new(source: Source, settings: &Settings, wake: &Wake) -> Reloader {
+        let pool = Pool::new("reload", 1, wake);
+        Reloader { source, current: settings.to_string(), pool, again: false, count: 0 }
+    }
+}
+
+impl Server {
+    pub(super) fn reload(&mut self) {
+        let Parts { reloader, systemd, .. } = &mut self.parts;
+        reloader.again = reloader.pool.pending() > 0;
+        if reloader.again {
+            return;
+        }
+        systemd.reloading();
+        let (source, before) = (reloader.source.clone(), reloader.current.clone());
+        if let Err(error) = reloader.pool.run(move || read_again(&source, &before)) {
+            log::error!("settings: reload_refused reason=\"{error}\"");
+            self.end_reload(&Err(error.to_string()));
+        }
+    }
+
+    #[inline]
+    pub(super) fn take_reloaded(&mut self) {
+        if let Some(reloaded) = self.parts.reloader.pool.next_result() {
+            let outcome = reloaded.map(|new| self.apply(new.0, new.1));
+            self.end_reload(&outcome);
+        }
+    }
+
+    /// Applies the settings that can change at run time. Returns `changes` with further lines.
+    fn apply(&mut self, new: Settings, mut changes: Vec<String>) -> Vec<String> {
+        let Parts { reloader, sasl, whitelist, clients, peers, certificates, .. } = &mut self.parts;
+        reloader.current = new.to_string();
+        changes.extend(sasl.replace(new.sasl));
+        *whitelist = new.whitelist;
+        let limits = clients.limits_mut();
+        limits.connections_per_ip_max = new.limits.connections_per_ip_max;
+        limits.connections_max = new.limits.connections_max;
+        let (peer_sasl, peer_tls) = new.peers.map_or((None, None), |new| (new.sasl, new.tls));
+        changes.extend(peers.as_mut().and_then(|peers| peers.take_logins(peer_sasl)));
+        let for_clients = new.secure.as_ref().and_then(InUse::for_clients);
+        if let Some((certificates, new)) = certificates.as_mut().zip(for_clients) {
+            changes.extend(certificates.replace(new).err());
+            clients.show_certificates(certificates.in_use());
+        }
+        let between_servers = peer_tls.as_ref().and_then(InUse::between_servers);
+        if let Some((peers, new)) = peers.as_mut().zip(between_servers) {
+            changes.extend(peers.show_certificates(new).err());
+        }
+        changes
+    }
+
+    fn end_reload(&mut self, outcome: &Outcome) {
+        let Parts { reloader, systemd, memory, clients, .. } = &mut self.parts;
+        let bounds = memory.read();
+        clients.bound(bounds.output_bytes, bounds.input_bytes);
+        // A second reload was requested meanwhile: only its result is reported.
+        if reloader.again {
+            systemd.ready();
+            return self.reload();
+        }
+        reloader.count += 1;
+        reload_result::store(reloader.count, outcome);
+        systemd.reloaded(&reload_result::status_line(outcome), self.now.mono_ms);
+    }
+}
+
+/// What a reload changes, by the beginnings of its lines.
+const TAKES_EFFECT: [&str; 5] =
+    ["4lw.commands.whitelist=", "maxClientCnxns=", "maxCnxns=", "agent.logLevel=", "ssl."];
+/// The same where there is SASL for clients.
+const SASL_TAKES_EFFECT: [&str; 4] =
+    ["java.security.auth.login.config=", "sasl.", "kerberos.", "security.auth_to_local="];
+/// The same where there is SASL between servers.
+const PEERS_SASL_TAKES_EFFECT: [&str; 4] = [
+    "java.security.auth.login.config=",
+    "quorum.auth.learner.",
+    "quorum.auth.server.",
+    "quorum.auth.kerberos.",
+];
+/// Lines that stand wherever there is SASL for clients, and between servers.
+const KNOW_SASL: [&str; 2] = ["\nallowSaslFailedClients=", "\nquorum.auth.enableSasl=true"];
+
+fn read_again(source: &Source, before: &str) -> Reloaded {
+    let settings = match settings::load(source) {
+        Ok(settings) => settings,
+        Err(refusal) => {
+            log::error!("settings: reload_refused reason=\"{refusal}\"");
+            return Err(refusal.to_string());
+        }
+    };
+    let (after, mut changes) = (settings.to_string(), Vec::new());
+    // Whether there is SASL is decided at the start.
+    let [clients, peers] = KNOW_SASL.map(|line| before.contains(line));
+    let takes_effect = |line: &str| {
+        let sasl = SASL_TAKES_EFFECT.iter().filter(|_| clients);
+        let sasl = sasl.chain(PEERS_SASL_TAKES_EFFECT.iter().filter(|_| peers));
+        // The core is changes the rule for members at the start.
+        let is_kept = line.starts_with("ssl.quorum.members=");
+        !is_kept && TAKES_EFFECT.iter().chain(sasl).any(|key| line.starts_with(key))
+    };
+    if KNOW_SASL.iter().any(|line| before.contains(line) && !after.contains(line)) {
+        log::warn!("settings: needs_restart no SASL");
+        changes.push("no SASL (needs a restart)".to_owned());
+    }
+    for line in after.lines().filter(|line| !before.lines().any(|old| old == *line)) {
+        // A reconfig changes them; it needs none.
+        let listed = ["# ", "server.", "group.", "weight."].iter().any(|key| line.starts_with(key));
+        if listed && settings.core.reconfig_enabled {
+            continue;
+        }
+        if takes_effect(line) {
+            log::info!("settings: reloaded {line}");
+            changes.push(line.to_owned());
+        } else {
+            log::warn!("settings: needs_restart {line}");
+            changes.push(format!("{line} (needs a restart)"));
+        }
+    }
+    logging::set_level(settings.log_level);
+    Ok(Box::new((settings, changes)))
+}
