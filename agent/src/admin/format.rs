@@ -89,8 +89,7 @@ fn connection(out: &mut String, conn: &Conn, status: Option<ConnStatus<'_>>, ful
     // After the bracket, where patterns for Apache's lines have ended.
     if let Some(sealed) = conn.stream.sealed().filter(|sealed| full && sealed.is_open()) {
         let _ = write!(out, " tls={}", sealed.protocol());
-        let leaf = sealed.certificates().and_then(|chain| chain.first());
-        if let Some(Ok(subject)) = leaf.map(|leaf| certificate::subject(leaf)) {
+        if let Some(Ok(subject)) = conn.stream.certificate().map(certificate::subject) {
             let _ = write!(out, " subject={}", certificate::printable(&subject));
         }
     }

@@ -15,10 +15,10 @@ use mio::event::Event;
 use mio::{Interest, Registry, Token};
 
 use crate::net::batch::Batch;
-use crate::net::complaints::Complaints;
 use crate::net::conn::{
     Conn, Entry, OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, READ_DIRECT_BYTES, Sent, reset_on_close,
 };
+use crate::net::log_limit::LogLimit;
 use crate::net::ports::Arrival;
 use crate::settings::{ClientLimits, PortKind};
 
@@ -69,7 +69,7 @@ pub struct Clients {
     /// How clients with TLS come in; `None` where no port takes them.
     entrance: Option<Box<Entrance>>,
     /// Clients that were refused for TLS on a port without it.
-    misdirected: Complaints,
+    misdirected: LogLimit,
     /// What has happened.
     pub counters: Counters,
     /// Probability with which the throttle drops handshakes, from 0 to 1, for operators.
@@ -101,7 +101,7 @@ impl Clients {
             output_bytes: 0,
             large_bytes: 0,
             entrance: None,
-            misdirected: Complaints::default(),
+            misdirected: LogLimit::for_clients(),
             counters: Counters::default(),
             drop_probability: 0.0,
         }
@@ -193,13 +193,11 @@ impl Clients {
     /// The poll has news about a connection.
     pub fn on_event(&mut self, slot: u32, event: &Event) {
         let Some(conn) = self.get_mut(slot) else { return };
-        if event.is_readable() || event.is_read_closed() || event.is_error() {
-            conn.readable = true;
-            conn.hung_up |= event.is_read_closed() || event.is_error();
+        if conn.io.on_event(event) {
             if conn.entry != Entry::Done {
                 return self.knock(slot);
             }
-            if conn.hung_up && !std::mem::replace(&mut conn.in_ready, true) {
+            if conn.io.hung_up && conn.io.enter_ready() {
                 self.parting.push_back(slot);
             }
             self.make_ready(slot);
@@ -211,8 +209,7 @@ impl Clients {
 
     fn on_writable(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
-        if conn.blocked {
-            conn.blocked = false;
+        if std::mem::take(&mut conn.io.blocked) {
             match conn.entry {
                 Entry::Done => self.make_dirty(slot),
                 _ => self.knock(slot),
@@ -222,16 +219,14 @@ impl Clients {
 
     fn make_ready(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
-        if conn.has_work() && !conn.in_ready {
-            conn.in_ready = true;
+        if conn.has_work() && conn.io.enter_ready() {
             self.ready.push_back(slot);
         }
     }
 
     fn make_dirty(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
-        if !conn.blocked && !conn.in_dirty {
-            conn.in_dirty = true;
+        if conn.io.enter_dirty() {
             self.dirty.push(slot);
         }
     }
@@ -245,7 +240,7 @@ impl Clients {
     pub fn pop_ready(&mut self) -> Option<u32> {
         let slot = self.ready.pop_front()?;
         if let Some(conn) = self.get_mut(slot) {
-            conn.in_ready = false;
+            conn.io.in_ready = false;
         }
         Some(slot)
     }
@@ -277,8 +272,8 @@ impl Clients {
         self.input_bytes -= start;
         conn.backlog = false;
         let (mut end, mut ended) = (start, false);
-        if conn.readable && !waiting {
-            match conn.read(&mut bytes[start..]) {
+        if conn.io.readable && !waiting {
+            match conn.stream.read(&mut bytes[start..], &mut conn.io) {
                 Ok(Some(0)) | Err(_) => ended = true,
                 Ok(Some(count)) => end += count,
                 Ok(None) => {}
@@ -434,7 +429,7 @@ impl Clients {
 
     fn flush(&mut self, slot: u32) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        conn.in_dirty = false;
+        conn.io.in_dirty = false;
         let before = conn.queue.len();
         let sent = conn.flush();
         self.output_bytes -= before - conn.queue.len();

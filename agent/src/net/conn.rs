@@ -4,7 +4,7 @@
 //! only what is no whole frame yet is kept here, so memory follows the bytes that have come and
 //! never a length that was announced.
 
-use std::io::{self, ErrorKind};
+use std::io::{ErrorKind, Write};
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
 
@@ -12,7 +12,7 @@ use mio::net::TcpStream;
 use nix::sys::socket::{setsockopt, sockopt};
 
 use crate::net::client_port::Framing;
-use crate::net::stream::Stream;
+use crate::net::stream::{Readiness, Stream};
 
 /// Bytes queued for a client above which its requests are not read.
 pub const OUTPUT_SOFT_BYTES: usize = 1 << 20;
@@ -98,12 +98,8 @@ pub struct Conn {
     pub accepted_wall_ms: i64,
     /// Bytes of a large request that are counted against the limit of all.
     pub large_bytes: usize,
-    /// The socket may have something to read.
-    pub readable: bool,
-    /// The other side has ended its half; read until the end shows.
-    pub hung_up: bool,
-    /// The kernel took no more; don't try before a writable event.
-    pub blocked: bool,
+    /// What the poll has reported.
+    pub io: Readiness,
     /// The core asked not to read.
     pub paused: bool,
     /// Too much output is queued to read on.
@@ -114,15 +110,10 @@ pub struct Conn {
     pub backlog: bool,
     /// The connection is queued for the next step of its handshake.
     pub in_knocking: bool,
-    /// Stands in the list of connections to be served.
-    pub in_ready: bool,
-    /// Stands in the list of connections to be flushed.
-    pub in_dirty: bool,
 }
 
 impl Conn {
-    /// Takes over a socket that was just accepted. Errors of options are not errors of the
-    /// connection.
+    /// Takes over a socket that was just accepted.
     pub fn new(
         socket: TcpStream,
         peer: SocketAddr,
@@ -130,12 +121,8 @@ impl Conn {
         wall_ms: i64,
         keepalive: bool,
     ) -> Conn {
-        let _ = socket.set_nodelay(true);
-        if keepalive {
-            let _ = setsockopt(&socket, sockopt::KeepAlive, &true);
-        }
         Conn {
-            stream: Stream::plain(socket),
+            stream: Stream::new(socket, keepalive),
             entry: Entry::Done,
             peer,
             generation,
@@ -145,16 +132,12 @@ impl Conn {
             received: 0,
             accepted_wall_ms: wall_ms,
             large_bytes: 0,
-            readable: false,
-            hung_up: false,
-            blocked: false,
+            io: Readiness::default(),
             paused: false,
             choked: false,
             closing: false,
             backlog: false,
             in_knocking: false,
-            in_ready: false,
-            in_dirty: false,
         }
     }
 
@@ -167,27 +150,7 @@ impl Conn {
     /// Whether there may be requests to look at.
     #[inline]
     pub fn has_work(&self) -> bool {
-        self.is_served() && self.entry == Entry::Done && (self.readable || self.backlog)
-    }
-
-    /// Reads once. `Ok(0)` is the end of the stream; `WouldBlock` is no error and gives `None`.
-    #[inline]
-    pub fn read(&mut self, room: &mut [u8]) -> io::Result<Option<usize>> {
-        match self.stream.read(room) {
-            Ok(got) => {
-                // A short read has emptied the socket, and what comes next makes a new event;
-                // the end of the stream doesn't when it was announced with this one.
-                if !got.more && !self.hung_up {
-                    self.readable = false;
-                }
-                Ok(Some(got.count))
-            }
-            Err(e) if e.kind() == ErrorKind::WouldBlock => {
-                self.readable = false;
-                Ok(None)
-            }
-            Err(e) => Err(e),
-        }
+        self.is_served() && self.entry == Entry::Done && (self.io.readable || self.backlog)
     }
 
     /// Sends `bytes` at once; what the kernel doesn't take is queued. Only when nothing is queued.
@@ -199,7 +162,7 @@ impl Conn {
             match self.stream.write_frames(&bytes[start..]) {
                 Ok(count) => start += count,
                 Err(e) if e.kind() == ErrorKind::WouldBlock => {
-                    self.blocked = true;
+                    self.io.blocked = true;
                     self.queue.push(&bytes[start..]);
                     return Sent::Blocked;
                 }
@@ -215,7 +178,7 @@ impl Conn {
             match self.stream.write_frames(&self.queue.bytes[self.queue.start..]) {
                 Ok(count) => self.queue.start += count,
                 Err(e) if e.kind() == ErrorKind::WouldBlock => {
-                    self.blocked = true;
+                    self.io.blocked = true;
                     return Sent::Blocked;
                 }
                 Err(_) => return Sent::Broken,
@@ -230,7 +193,7 @@ impl Conn {
         match self.stream.flush() {
             Ok(()) => Sent::All,
             Err(e) if e.kind() == ErrorKind::WouldBlock => {
-                self.blocked = true;
+                self.io.blocked = true;
                 Sent::Blocked
             }
             Err(_) => Sent::Broken,

@@ -21,7 +21,7 @@
 pub mod client_port;
 pub mod batch;
 pub mod throttle;
-pub mod complaints;
+pub mod log_limit;
 pub mod certificates;
 pub mod stream;
 pub mod conn;

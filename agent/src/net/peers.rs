@@ -17,7 +17,7 @@ mod secure;
 mod unreachable;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::io::{self, ErrorKind};
+use std::io::{self};
 use std::net::SocketAddr;
 use std::os::fd::BorrowedFd;
 
@@ -27,17 +27,19 @@ use zk_core::{PeerId, Port};
 
 use crate::net::Listener;
 use crate::net::conn::reset_on_close;
+use crate::net::log_limit::LogLimit;
 use crate::net::resolver::Resolver;
+use crate::net::stream::Stream;
 use crate::settings::PeerSettings;
 use crate::worker::Wake;
 pub use bind::bind;
+pub use link::Shown;
 use link::{Link, Phase};
 use moved::Moves;
 use prove::Proofs;
 pub use prove::SILENCE_MS;
 use secure::Secure;
-pub use secure::Shown;
-use unreachable::{Lines, Unreachable};
+use unreachable::Unreachable;
 
 /// The first of the peers' tokens; clients have the ones below.
 pub const TOKENS: usize = 1 << 40;
@@ -53,6 +55,8 @@ pub const FIRST_BYTE_MS: i64 = 10_000;
 pub const FLUSH_MS: i64 = 2000;
 /// Size of the buffer that all connections are read into.
 const BUFFER_BYTES: usize = 64 << 10;
+/// Different lines about other hosts that are logged in a minute at most.
+const LOGGED_LINES_MAX: usize = 64;
 /// Reads of each connection in a turn.
 const READS_PER_TURN: usize = 8;
 
@@ -71,14 +75,6 @@ pub enum News<'a> {
     Closed(PeerId),
 }
 
-#[derive(Debug)]
-enum Told {
-    Proven(PeerId, Shown),
-    Accepted(PeerId, Port),
-    Connected(PeerId),
-    Closed(PeerId),
-}
-
 /// All connections to other servers.
 #[derive(Debug)]
 pub struct Peers {
@@ -94,7 +90,7 @@ pub struct Peers {
     resolver: Resolver<Lookup>,
     connect_ms: i64,
     keepalive: bool,
-    told: VecDeque<Told>,
+    news: VecDeque<News<'static>>,
     ready: VecDeque<PeerId>,
     dirty: Vec<PeerId>,
     drained: Vec<PeerId>,
@@ -105,7 +101,7 @@ pub struct Peers {
     /// Where the last dial led nowhere, and why.
     unreachable: Unreachable,
     /// What the log has of connections from other hosts.
-    lines: Lines,
+    lines: LogLimit,
     /// TLS; none where all connections are plain.
     secure: Option<Box<Secure>>,
     /// SASL; none where nobody has to prove anything.
@@ -153,7 +149,7 @@ impl Peers {
             resolver: Resolver::new(wake),
             connect_ms: settings.connect_timeout_ms,
             keepalive: settings.tcp_keepalive,
-            told: VecDeque::new(),
+            news: VecDeque::new(),
             ready: VecDeque::new(),
             dirty: Vec::new(),
             drained: Vec::new(),
@@ -161,7 +157,7 @@ impl Peers {
             reads_left: 0,
             due_ms: i64::MAX,
             unreachable: Unreachable::default(),
-            lines: Lines::default(),
+            lines: LogLimit::new(LOGGED_LINES_MAX),
         })
     }
 
@@ -190,36 +186,23 @@ impl Peers {
         if link.is_arriving() {
             return self.go_on(peer);
         }
-        if event.is_readable() || event.is_read_closed() || event.is_error() {
-            link.readable = true;
-            link.hung_up |= event.is_read_closed() || event.is_error();
+        let unblocked = event.is_writable() && std::mem::take(&mut link.io.blocked);
+        if link.io.on_event(event) {
             self.make_ready(peer);
         }
-        if event.is_writable() {
-            self.on_writable(peer);
-        }
-    }
-
-    fn on_writable(&mut self, peer: PeerId) {
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        if link.blocked {
-            link.blocked = false;
+        if unblocked {
             self.make_dirty(peer);
         }
     }
 
     fn make_ready(&mut self, peer: PeerId) {
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        if !link.in_ready {
-            link.in_ready = true;
+        if self.links.get_mut(&peer).is_some_and(|link| link.io.enter_ready()) {
             self.ready.push_back(peer);
         }
     }
 
     fn make_dirty(&mut self, peer: PeerId) {
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        if !link.blocked && !link.in_dirty {
-            link.in_dirty = true;
+        if self.links.get_mut(&peer).is_some_and(|link| link.io.enter_dirty()) {
             self.dirty.push(peer);
         }
     }
@@ -238,7 +221,7 @@ impl Peers {
     /// Forgets a connection, and tells the core.
     fn drop_link(&mut self, peer: PeerId) {
         self.forget(peer);
-        self.told.push_back(Told::Closed(peer));
+        self.news.push_back(News::Closed(peer));
     }
 
     /// Queues bytes for a peer; they leave at [`Peers::flush`].
@@ -272,10 +255,10 @@ impl Peers {
             Phase::Open => {
                 // One whose certificate is refused comes again at once.
                 let has_tls = link.stream.as_ref().is_some_and(|stream| stream.sealed().is_some());
-                let told = |address: &SocketAddr| {
+                let is_due = |address: &SocketAddr| {
                     !has_tls || self.lines.is_due(address.ip(), "closing", now_ms)
                 };
-                if let Some(address) = link.address.filter(|_| link.accepted).filter(told) {
+                if let Some(address) = link.address.filter(|_| link.accepted).filter(is_due) {
                     // The core logs the reason; only this layer knows the address.
                     log::info!("peers: closing peer={peer} address={address}");
                 }
@@ -337,9 +320,9 @@ impl Peers {
                 log::warn!("peers: register_failed error={e}");
                 continue;
             }
-            let mut link = Link::accepted(socket, from, port, now_ms + FIRST_BYTE_MS);
-            link.set_options(self.keepalive, self.connect_ms);
-            link.phase = Phase::Undecided;
+            let stream = Stream::new(socket, self.keepalive);
+            let mut link = Link::accepted(stream, from, port, now_ms + FIRST_BYTE_MS);
+            link.set_timeout(self.connect_ms);
             self.links.insert(peer, link);
             self.accepted += 1;
             self.wake_by(now_ms + FIRST_BYTE_MS);
@@ -365,25 +348,18 @@ impl Peers {
 
     /// What the core has to hear next in this turn. While `held`, nobody is read.
     pub fn next(&mut self, held: bool) -> Option<News<'_>> {
-        while let Some(told) = self.told.pop_front() {
-            match told {
-                Told::Proven(peer, shown) => return Some(News::Proven(peer, shown)),
-                Told::Accepted(peer, port) => return Some(News::Accepted(peer, port)),
-                Told::Closed(peer) => return Some(News::Closed(peer)),
-                // Unless the core wants it no more.
-                Told::Connected(peer)
-                    if self.links.get(&peer).is_some_and(Link::is_known_to_core) =>
-                {
-                    return Some(News::Connected(peer));
-                }
-                Told::Connected(_) => {}
+        while let Some(news) = self.news.pop_front() {
+            // The core may have closed a dialed connection meanwhile.
+            let is_known = |peer| self.links.get(peer).is_some_and(Link::is_known_to_core);
+            if !matches!(&news, News::Connected(peer) if !is_known(peer)) {
+                return Some(news);
             }
         }
         while self.reads_left > 0 && !held {
             let peer = self.ready.pop_front()?;
             self.reads_left -= 1;
             let Some(link) = self.links.get_mut(&peer) else { continue };
-            link.in_ready = false;
+            link.io.in_ready = false;
             if let Some(count) = link.take_early(&mut self.buffer) {
                 if link.is_open() {
                     link.due_ms = i64::MAX;
@@ -394,7 +370,7 @@ impl Peers {
             if link.phase == Phase::Proving {
                 continue;
             }
-            let Some(count) = read(link, &mut self.buffer) else {
+            let Some(count) = link.read(&mut self.buffer) else {
                 self.note_end(peer);
                 self.forget(peer);
                 return Some(News::Closed(peer));
@@ -413,7 +389,7 @@ impl Peers {
                 self.unreachable.forget(&std::mem::take(&mut link.dialing.names));
             }
             let open = link.is_open();
-            if link.readable {
+            if link.io.readable {
                 self.make_ready(peer);
             }
             if open && count > 0 {
@@ -436,7 +412,7 @@ impl Peers {
 
     fn flush_one(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        link.in_dirty = false;
+        link.io.in_dirty = false;
         if link.broken || link.is_arriving() {
             return;
         }
@@ -446,7 +422,7 @@ impl Peers {
                 // away from the other side; so its end is waited for.
                 if !std::mem::replace(&mut link.shut, true) {
                     link.end();
-                    link.readable = true;
+                    link.io.readable = true;
                     self.make_ready(peer);
                 }
             }
@@ -455,10 +431,10 @@ impl Peers {
                     self.drained.push(peer);
                 }
             }
-            Ok(false) => link.blocked = true,
+            Ok(false) => link.io.blocked = true,
             Err(_) => {
                 link.broken = true;
-                link.readable = true;
+                link.io.readable = true;
                 link.output.clear();
                 self.make_ready(peer);
             }
@@ -477,7 +453,7 @@ impl Peers {
 
     /// Whether there is something to do at once. While `held`, nobody is read.
     pub fn has_work(&self, now_ms: i64, held: bool) -> bool {
-        !self.told.is_empty()
+        !self.news.is_empty()
             || (!self.ready.is_empty() && !held)
             || !self.dirty.is_empty()
             || !self.drained.is_empty()
@@ -505,27 +481,6 @@ impl Peers {
     /// Where it listens.
     pub fn addresses(&self) -> impl Iterator<Item = (Port, SocketAddr)> + '_ {
         self.listeners.iter().map(|(port, listener)| (*port, listener.address()))
-    }
-}
-
-/// Reads once. `None`: the connection has ended.
-fn read(link: &mut Link, buffer: &mut [u8]) -> Option<usize> {
-    match link.stream.as_mut()?.read(buffer) {
-        Ok(got) if got.count == 0 => None,
-        Ok(got) => {
-            // A short read has emptied the socket, and what comes next makes a new event; the end of
-            // the stream doesn't when it was announced with this one.
-            if !got.more && !link.hung_up && !link.broken {
-                link.readable = false;
-            }
-            Some(got.count)
-        }
-        Err(e) if e.kind() == ErrorKind::WouldBlock && !link.broken => {
-            // The end that was announced was of another address that was tried.
-            (link.readable, link.hung_up) = (false, false);
-            Some(0)
-        }
-        Err(_) => None,
     }
 }
 

@@ -25,11 +25,6 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// One port, for clients without TLS.
-    pub fn plain(listener: Listener) -> Ports {
-        Ports { main: listener, kind: PortKind::Plain, secure: None }
-    }
-
     /// Where clients with TLS alone connect.
     pub fn secure_address(&self) -> Option<SocketAddr> {
         match (&self.secure, self.kind) {

@@ -2,10 +2,19 @@
 //!
 //! The one place that knows readiness, short reads and how a connection is closed in order. It never waits.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, IoSlice, Read, Write};
 
+use mio::event::Event;
 use mio::net::TcpStream;
-use zk_secure::tls::Sealed;
+use nix::sys::socket::{setsockopt, sockopt};
+use zk_secure::tls::{Error, Sealed};
+
+/// The first byte of a connection with TLS. Without TLS a client begins with 0 to 3 or a letter, a
+/// server with 0 (proposals, votes of old versions), 0xff (votes) or 0x5f (SASL).
+pub const TLS_FIRST_BYTE: u8 = 0x16;
+
+/// The result of a handshake step: the connection's TLS state, and whether the handshake is complete.
+pub type Shaken = (Box<Sealed>, Result<bool, Error>);
 
 /// A connection's bytes.
 #[derive(Debug)]
@@ -14,19 +23,69 @@ pub struct Stream {
     sealed: Option<Box<Sealed>>,
 }
 
-/// What a read has brought.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Got {
-    /// Bytes; 0 at the end of the stream.
-    pub count: usize,
-    /// Whether there may be more to read before the next event.
-    pub more: bool,
+/// What the edge-triggered poll has reported of a socket, and in which queues of its table the
+/// connection is.
+#[derive(Debug, Default)]
+pub struct Readiness {
+    /// The socket may have something to read.
+    pub readable: bool,
+    /// The other side has closed its half; read until the end of the stream.
+    pub hung_up: bool,
+    /// The kernel's buffer was full; do not write before a writable event.
+    pub blocked: bool,
+    /// It is queued to be read.
+    pub in_ready: bool,
+    /// It is queued to be flushed.
+    pub in_dirty: bool,
+}
+
+impl Readiness {
+    /// Records an event; true when the socket should be read.
+    #[inline]
+    pub fn on_event(&mut self, event: &Event) -> bool {
+        let hung_up = event.is_read_closed() || event.is_error();
+        self.hung_up |= hung_up;
+        self.readable |= hung_up || event.is_readable();
+        hung_up || event.is_readable()
+    }
+
+    /// True when the caller has to queue the connection to be read.
+    #[inline]
+    pub fn enter_ready(&mut self) -> bool {
+        !std::mem::replace(&mut self.in_ready, true)
+    }
+
+    /// True when the caller has to queue the connection to be flushed.
+    #[inline]
+    pub fn enter_dirty(&mut self) -> bool {
+        !self.blocked && !std::mem::replace(&mut self.in_dirty, true)
+    }
 }
 
 impl Stream {
-    /// Without TLS.
-    pub fn plain(socket: TcpStream) -> Stream {
+    /// A new connection, without TLS so far. A socket option that fails does not end it.
+    pub fn new(socket: TcpStream, keepalive: bool) -> Stream {
+        let _ = socket.set_nodelay(true);
+        if keepalive {
+            let _ = setsockopt(&socket, sockopt::KeepAlive, &true);
+        }
         Stream { socket, sealed: None }
+    }
+
+    /// Peeks whether the other side begins with TLS; `None` when it has sent nothing yet.
+    ///
+    /// # Errors
+    /// When the connection has ended.
+    pub fn begins_with_tls(&self) -> io::Result<Option<bool>> {
+        let mut first = [0];
+        match self.socket.peek(&mut first) {
+            Ok(0) => Err(ErrorKind::UnexpectedEof.into()),
+            Ok(_) => Ok(Some(first[0] == TLS_FIRST_BYTE)),
+            Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {
+                Ok(None)
+            }
+            Err(e) => Err(e),
+        }
     }
 
     /// The socket, for its options and its registration.
@@ -39,9 +98,18 @@ impl Stream {
         self.sealed = Some(sealed);
     }
 
-    /// Takes the part out that does the cryptography, for a helper thread.
-    pub fn take_sealed(&mut self) -> Option<Box<Sealed>> {
-        self.sealed.take()
+    /// Takes the TLS state out and returns the next handshake step, for a helper thread.
+    pub fn take_handshake_step(&mut self) -> Option<impl FnOnce() -> Shaken + use<>> {
+        let mut sealed = self.sealed.take()?;
+        Some(move || {
+            let result = sealed.shake();
+            (sealed, result)
+        })
+    }
+
+    /// The other side's own certificate, if it has presented one.
+    pub fn certificate(&self) -> Option<&[u8]> {
+        Some(self.sealed()?.certificates()?.first()?)
     }
 
     /// The part that does the cryptography, together with the socket.
@@ -54,43 +122,31 @@ impl Stream {
         self.sealed.as_deref()
     }
 
-    /// Reads once.
+    /// Reads once. Returns 0 at the end of the stream, and `None` when there is nothing to read.
     ///
     /// # Errors
-    /// `WouldBlock` when there is nothing; anything else ends the connection.
+    /// When the connection is broken.
     #[inline]
-    pub fn read(&mut self, room: &mut [u8]) -> io::Result<Got> {
+    pub fn read(&mut self, into: &mut [u8], ready: &mut Readiness) -> io::Result<Option<usize>> {
         loop {
-            let got = match &mut self.sealed {
-                None => {
-                    self.socket.read(room).map(|count| Got { count, more: count == room.len() })
+            let read = match &mut self.sealed {
+                None => self.socket.read(into).map(|count| (count, count == into.len())),
+                Some(sealed) => (sealed.read(&mut self.socket, into))
+                    .map(|count| (count, sealed.has_more() || !sealed.is_drained())),
+            };
+            match read {
+                Ok((count, more)) => {
+                    // A short read has emptied the socket, and later bytes cause a new event. An end
+                    // of the stream that came with this event causes none.
+                    ready.readable &= more || ready.hung_up;
+                    return Ok(Some(count));
                 }
-                Some(sealed) => sealed.read(&mut self.socket, room).map(|count| {
-                    let more = sealed.has_more() || !sealed.is_drained();
-                    Got { count, more }
-                }),
-            };
-            match got {
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                got => return got,
-            }
-        }
-    }
-
-    /// Writes as much as goes, and returns how much that was.
-    ///
-    /// # Errors
-    /// `WouldBlock` when nothing goes; anything else ends the connection.
-    #[inline]
-    pub fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        loop {
-            let written = match &mut self.sealed {
-                None => self.socket.write(bytes),
-                Some(sealed) => sealed.write(&mut self.socket, bytes),
-            };
-            match written {
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                written => return written,
+                Err(e) if e.kind() == ErrorKind::WouldBlock => {
+                    ready.readable = false;
+                    return Ok(None);
+                }
+                Err(e) if e.kind() == ErrorKind::Interrupted => {}
+                Err(e) => return Err(e),
             }
         }
     }
@@ -101,18 +157,6 @@ impl Stream {
         match &mut self.sealed {
             None => self.write(bytes),
             Some(sealed) => sealed.write_frames(&mut self.socket, bytes),
-        }
-    }
-
-    /// Writes what TLS still has to send: encrypted bytes that the socket did not take, and its own messages.
-    ///
-    /// # Errors
-    /// `WouldBlock` while some of it is left; anything else ends the connection.
-    #[inline]
-    pub fn flush(&mut self) -> io::Result<()> {
-        match &mut self.sealed {
-            None => Ok(()),
-            Some(sealed) => sealed.flush(&mut self.socket),
         }
     }
 
@@ -128,6 +172,39 @@ impl Stream {
             sealed.end();
             // The other side does without it when the socket has no room.
             let _ = sealed.flush(&mut self.socket);
+        }
+    }
+}
+
+/// `WouldBlock` means that the socket is full; any other error ends the connection.
+impl Write for Stream {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        loop {
+            let written = match &mut self.sealed {
+                None => self.socket.write(bytes),
+                Some(sealed) => sealed.write(&mut self.socket, bytes),
+            };
+            match written {
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                written => return written,
+            }
+        }
+    }
+
+    fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        match self.sealed {
+            None => self.socket.write_vectored(slices),
+            Some(_) => self.write(slices.iter().find(|s| !s.is_empty()).map_or(&[], |s| s)),
+        }
+    }
+
+    /// Writes what TLS still has to send: encrypted bytes that the socket did not take, and its own messages.
+    #[inline]
+    fn flush(&mut self) -> io::Result<()> {
+        match &mut self.sealed {
+            None => Ok(()),
+            Some(sealed) => sealed.flush(&mut self.socket),
         }
     }
 }

@@ -12,7 +12,7 @@ use zk_core::{ConnId, Event};
 use zk_secure::sasl::digest::{self, Users};
 use zk_secure::sasl::{Step, gssapi};
 
-use crate::net::complaints::Complaints;
+use crate::net::log_limit::LogLimit;
 use crate::server::Server;
 use crate::settings::SaslSettings;
 use crate::settings::sasl::Judge;
@@ -38,7 +38,7 @@ pub struct Sasl {
     /// Bytes of the tokens that the helpers have.
     waiting_bytes: usize,
     judged: Vec<Judged>,
-    complaints: Complaints,
+    log_limit: LogLimit,
 }
 
 #[derive(Debug)]
@@ -84,7 +84,7 @@ impl Sasl {
             helpers: Pool::new("sasl", THREADS, wake),
             waiting_bytes: 0,
             judged: Vec::new(),
-            complaints: Complaints::default(),
+            log_limit: LogLimit::for_clients(),
         }
     }
 
@@ -238,7 +238,12 @@ impl Server {
             }
             Step::Refused(reason) => {
                 if let Some(peer) = peer {
-                    self.parts.sasl.complaints.tell("sasl", peer, reason, self.now.mono_ms);
+                    self.parts.sasl.log_limit.warn(
+                        "sasl: client_refused",
+                        peer,
+                        reason,
+                        self.now.mono_ms,
+                    );
                 }
                 Proof::Refused
             }

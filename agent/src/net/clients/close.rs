@@ -37,15 +37,15 @@ impl Clients {
         };
         // Unread input would turn the close into a reset, which takes our last reply with it.
         for _ in 0..LAST_READS_MAX {
-            let Some(shared) = self.shared.last_mut().filter(|_| conn.closing && conn.readable)
+            let Some(shared) = self.shared.last_mut().filter(|_| conn.closing && conn.io.readable)
             else {
                 break;
             };
-            if !matches!(conn.read(shared), Ok(Some(1..))) {
+            if !matches!(conn.stream.read(shared, &mut conn.io), Ok(Some(1..))) {
                 break;
             }
         }
-        if conn.closing || !conn.hung_up {
+        if conn.closing || !conn.io.hung_up {
             conn.stream.end();
         }
         self.forget_handshake(&conn);

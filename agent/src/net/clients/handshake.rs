@@ -7,18 +7,19 @@
 //! have begun go first. So the loop does little for them in each turn.
 
 use std::collections::VecDeque;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::net::IpAddr;
 
 use zk_secure::identity::ClientId;
-use zk_secure::tls::{Error, Sealed, Server};
+use zk_secure::tls::Server;
 
 use super::Clients;
 use super::origin::{Origins, Verdict};
 use crate::net::certificates::InUse;
 use crate::net::client_port::{BadLength, NO_TLS};
-use crate::net::complaints::Complaints;
 use crate::net::conn::{Conn, Entry, reset_on_close};
+use crate::net::log_limit::LogLimit;
+use crate::net::stream::Shaken;
 use crate::settings::{PortKind, SecureSettings};
 use crate::worker::{Pool, Wake};
 
@@ -26,8 +27,6 @@ use crate::worker::{Pool, Wake};
 const THREADS_MAX: usize = 4;
 /// Steps of handshakes that the helpers have at a time, and that the loop begins in a turn. Other clients wait.
 const STEPS_MAX: usize = 32;
-/// The first byte of a connection with TLS. A frame begins with 0 to 3, a four-letter word with a letter.
-const HANDSHAKE: u8 = 0x16;
 
 /// A client whose handshake is over.
 #[derive(Debug)]
@@ -38,14 +37,6 @@ pub struct Opened {
     pub peer: IpAddr,
     /// Its id by the certificate that it has shown, if it has one.
     pub certificate: Option<String>,
-}
-
-/// The result of a helper's work for a handshake.
-struct Shaken {
-    slot: u32,
-    generation: u32,
-    sealed: Box<Sealed>,
-    result: Result<bool, Error>,
 }
 
 /// What clients with TLS need.
@@ -64,16 +55,11 @@ pub struct Entrance {
     shut: bool,
     /// Slots of the clients whose handshake can go on.
     knocking: VecDeque<u32>,
-    helpers: Pool<Shaken>,
+    /// Results come with the slot and the generation of their connection.
+    helpers: Pool<(u32, u32, Shaken)>,
     origins: Origins,
     opened: Vec<Opened>,
-    complaints: Complaints,
-}
-
-impl std::fmt::Debug for Shaken {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Shaken({})", self.slot)
-    }
+    log_limit: LogLimit,
 }
 
 impl Entrance {
@@ -91,7 +77,7 @@ impl Entrance {
             origins: Origins::new(secure.stores.checks_hosts, wake),
             helpers: Pool::new("handshakes", (processors - 1).clamp(1, THREADS_MAX), wake),
             opened: Vec::new(),
-            complaints: Complaints::default(),
+            log_limit: LogLimit::for_clients(),
         }
     }
 
@@ -105,13 +91,12 @@ impl Entrance {
     /// # Errors
     /// When its certificate is damaged.
     fn id_of(&mut self, conn: &Conn, now_ms: i64) -> Result<Option<String>, String> {
-        let certificates = conn.stream.sealed().and_then(Sealed::certificates);
-        let Some(leaf) = certificates.and_then(|chain| chain.first()) else { return Ok(None) };
+        let Some(leaf) = conn.stream.certificate() else { return Ok(None) };
         match (self.ids.of(leaf), &self.ids) {
             (Ok(id), _) => Ok(Some(id)),
             (Err(reason), ClientId::Subject) => Err(format!("its certificate: {reason}")),
             (Err(reason), ClientId::Alternative(_)) => {
-                self.complaints.tell_unnamed(conn.peer, reason, now_ms);
+                self.log_limit.warn("net: client_without_id", conn.peer, reason, now_ms);
                 Ok(None)
             }
         }
@@ -156,7 +141,7 @@ impl Clients {
     /// Answers a client that speaks TLS to a port without it, and logs that.
     pub fn refuse_tls(&mut self, slot: u32, why: BadLength, now_ms: i64) {
         let Some(peer) = self.get(slot).map(|conn| conn.peer) else { return };
-        self.misdirected.tell("net", peer, why, now_ms);
+        self.misdirected.warn("net: client_refused", peer, why, now_ms);
         self.send_now(slot, &NO_TLS);
     }
 
@@ -176,7 +161,7 @@ impl Clients {
 
     /// Goes on with the handshakes for which a helper is done, and with some whose clients have sent something.
     pub fn shake_hands(&mut self, now_ms: i64) {
-        while let Some(shaken) = self.next_shaken() {
+        while let Some(shaken) = self.entrance.as_mut().and_then(|e| e.helpers.next_result()) {
             self.take_back(shaken, now_ms);
         }
         while let Some(verdict) = self.entrance.as_mut().and_then(|e| e.origins.next_verdict()) {
@@ -191,10 +176,6 @@ impl Clients {
         }
     }
 
-    fn next_shaken(&mut self) -> Option<Shaken> {
-        self.entrance.as_mut()?.helpers.next_result()
-    }
-
     /// The next client whose handshake is over.
     pub fn next_opened(&mut self) -> Option<Opened> {
         self.entrance.as_mut()?.opened.pop()
@@ -205,14 +186,11 @@ impl Clients {
         let Some(entrance) = &mut self.entrance else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         if conn.entry == Entry::Undecided {
-            let mut first = [0];
-            match conn.stream.socket().peek(&mut first) {
-                Ok(1) if first[0] == HANDSHAKE => conn.entry = Entry::Shaking,
-                Ok(1) => return self.open(slot, None),
-                Err(e) if [ErrorKind::WouldBlock, ErrorKind::Interrupted].contains(&e.kind()) => {
-                    return;
-                }
-                _ => return self.drop_now(slot),
+            match conn.stream.begins_with_tls() {
+                Ok(Some(true)) => conn.entry = Entry::Shaking,
+                Ok(Some(false)) => return self.open(slot, None),
+                Ok(None) => return,
+                Err(_) => return self.drop_now(slot),
             }
         }
         if conn.entry == Entry::Shaking && !std::mem::replace(&mut conn.in_knocking, true) {
@@ -238,7 +216,7 @@ impl Clients {
         let heard = sealed.flush(socket).and_then(|()| sealed.fetch(socket));
         match heard {
             Err(e) if e.kind() == ErrorKind::WouldBlock => {
-                conn.blocked = conn.stream.owes();
+                conn.io.blocked = conn.stream.owes();
             }
             Ok(1..) => self.compute(slot, now_ms),
             _ => self.drop_now(slot),
@@ -249,14 +227,10 @@ impl Clients {
     fn compute(&mut self, slot: u32, now_ms: i64) {
         let Some(entrance) = &mut self.entrance else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        let Some(mut sealed) = conn.stream.take_sealed() else { return };
+        let Some(step) = conn.stream.take_handshake_step() else { return };
         conn.entry = Entry::Computing;
         let generation = conn.generation;
-        let work = move || {
-            let result = sealed.shake();
-            Shaken { slot, generation, sealed, result }
-        };
-        if let Err(error) = entrance.helpers.run(work) {
+        if let Err(error) = entrance.helpers.run(move || (slot, generation, step())) {
             log::error!("net: no_helper error=\"{error}\" at_ms={now_ms}");
             reset_on_close(conn.stream.socket());
             self.drop_now(slot);
@@ -264,15 +238,15 @@ impl Clients {
     }
 
     /// A helper is done with a client's handshake for now.
-    fn take_back(&mut self, shaken: Shaken, now_ms: i64) {
-        let Shaken { slot, generation, sealed, result } = shaken;
+    fn take_back(&mut self, shaken: (u32, u32, Shaken), now_ms: i64) {
+        let (slot, generation, (sealed, result)) = shaken;
         let Some(entrance) = &mut self.entrance else { return };
         let conn = self.slots.get_mut(slot as usize).and_then(Option::as_mut);
         let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
         conn.stream.seal(sealed);
         conn.entry = Entry::Shaking;
         // What the socket does not take now waits for its event.
-        conn.blocked = conn.stream.flush().is_err();
+        conn.io.blocked = conn.stream.flush().is_err();
         let checked = match result {
             Ok(false) => return self.knock(slot),
             Ok(true) => entrance.origins.check(slot, conn),
@@ -292,7 +266,7 @@ impl Clients {
         match result.and_then(|()| entrance.id_of(conn, now_ms)) {
             Ok(id) => self.open(slot, id),
             Err(reason) => {
-                entrance.complaints.tell("net", conn.peer, reason, now_ms);
+                entrance.log_limit.warn("net: client_refused", conn.peer, reason, now_ms);
                 self.drop_now(slot);
             }
         }
@@ -306,7 +280,7 @@ impl Clients {
         entrance.opened.push(Opened { slot, peer: conn.peer.ip(), certificate });
         conn.entry = Entry::Done;
         // What came together with the end of the handshake has no event of its own.
-        conn.readable = true;
+        conn.io.readable = true;
         self.make_ready(slot);
     }
 }

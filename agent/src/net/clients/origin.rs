@@ -6,7 +6,6 @@
 use std::net::IpAddr;
 
 use zk_secure::certificate::{self, printable};
-use zk_secure::tls::Sealed;
 
 use crate::net::conn::Conn;
 use crate::settings::hosts;
@@ -43,8 +42,7 @@ impl Origins {
     /// # Errors
     /// Why it is refused.
     pub fn check(&mut self, slot: u32, conn: &Conn) -> Result<bool, String> {
-        let chain = conn.stream.sealed().and_then(Sealed::certificates).filter(|_| self.is_on);
-        let Some(leaf) = chain.and_then(|chain| chain.first()) else { return Ok(true) };
+        let Some(leaf) = conn.stream.certificate().filter(|_| self.is_on) else { return Ok(true) };
         let facts = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
         let (from, generation) = (conn.peer.ip(), conn.generation);
         if facts.addresses.iter().any(|address| address.to_canonical() == from) {

@@ -3,7 +3,6 @@
 //! A server may be reached over several networks, of which any may be down, and a name may take its
 //! time: nothing waits for anything else. Names are looked up anew for each dial.
 
-use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
@@ -11,7 +10,7 @@ use mio::Interest;
 use mio::net::TcpStream;
 use zk_core::{PeerId, Port};
 
-use super::link::{Link, Phase};
+use super::link::{Dialing, Link, Phase};
 use super::{Lookup, Peers, token_of};
 use crate::net::stream::Stream;
 use crate::net::{resolver, socket_activation};
@@ -19,21 +18,6 @@ use crate::sys::clock;
 
 /// Addresses that are tried at the same time; the others when one of these has failed.
 const TRIES_MAX: usize = 8;
-
-/// What is tried for a connection.
-#[derive(Debug, Default)]
-pub struct Dialing {
-    /// Names that are being looked up.
-    lookups: usize,
-    tries: Vec<(SocketAddr, TcpStream)>,
-    rest: VecDeque<SocketAddr>,
-    seen: Vec<SocketAddr>,
-    /// What is dialed. A connection with TLS keeps it until the other side has sent something: it may
-    /// refuse our certificate as late as then.
-    pub(super) names: Vec<(String, u16)>,
-    /// Why the last attempt failed, if one did.
-    failed: Option<ErrorKind>,
-}
 
 impl Dialing {
     fn add(&mut self, addresses: Vec<SocketAddr>) {
@@ -151,10 +135,10 @@ impl Peers {
         let (address, socket) = dialing.tries.swap_remove(at);
         // The others end here.
         let dialed = std::mem::take(&mut link.dialing);
-        link.stream = Some(Stream::plain(socket));
+        link.stream = Some(Stream::new(socket, self.keepalive));
         link.awaits_writable = true;
         link.address = Some(address);
-        link.set_options(self.keepalive, self.connect_ms);
+        link.set_timeout(self.connect_ms);
         let by_tls = self.secure.as_ref().is_some_and(|secure| secure.dials);
         if by_tls || self.proofs.as_ref().is_some_and(|proofs| proofs.dials) {
             link.dialing.names = dialed.names;

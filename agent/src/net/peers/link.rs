@@ -1,5 +1,6 @@
 //! One connection to another server, from its dial to its end.
 
+use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Write};
 use std::net::{Shutdown, SocketAddr};
 
@@ -7,12 +8,10 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use nix::sys::socket::{setsockopt, sockopt};
 use zk_core::Port;
-use zk_secure::tls::Sealed;
 
-use crate::net::peers::dial::Dialing;
+use crate::net::peers::exchange::Party;
 use crate::net::peers::output::Output;
-use crate::net::peers::prove::Proof;
-use crate::net::stream::Stream;
+use crate::net::stream::{Readiness, Stream};
 
 /// How far a connection has come.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +30,50 @@ pub enum Phase {
     Open,
     /// The core wants it closed: what was sent before leaves, what comes is thrown away.
     Closing,
+}
+
+/// What is tried for a connection.
+#[derive(Debug, Default)]
+pub struct Dialing {
+    /// Names that are being looked up.
+    pub lookups: usize,
+    pub tries: Vec<(SocketAddr, TcpStream)>,
+    pub rest: VecDeque<SocketAddr>,
+    pub seen: Vec<SocketAddr>,
+    /// What is dialed. A connection with TLS keeps it until the other side has sent something: it may
+    /// refuse our certificate as late as then.
+    pub names: Vec<(String, u16)>,
+    /// Why the last attempt failed, if one did.
+    pub failed: Option<ErrorKind>,
+}
+
+/// What the other side of a connection has shown.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Shown {
+    /// The subject of its certificate, and the address that it came from.
+    pub subject: String,
+    /// The hosts that it names.
+    pub names: Vec<String>,
+}
+
+/// An exchange that is under way.
+#[derive(Debug, Default)]
+pub(super) struct Proof {
+    /// None before the other side has begun, and while a helper has it.
+    pub party: Option<Party>,
+    pub is_helped: bool,
+    /// The initial message: the other side's, or for a server that is dialled ours. None until it is there.
+    pub opening: Option<Vec<u8>>,
+    /// What came and is not taken yet.
+    pub input: Vec<u8>,
+    /// A packet that waits for our initial message.
+    pub packet: Vec<u8>,
+    /// What the core sends meanwhile.
+    pub held: Output,
+    /// What the certificate of the other side names. The core does not know it yet.
+    pub shown: Option<Shown>,
+    /// The core wants the connection closed once everything has left.
+    pub closes: bool,
 }
 
 /// A connection to another server.
@@ -58,14 +101,10 @@ pub struct Link {
     pub output: Output,
     /// When it has to have come further, `Now::mono_ms`.
     pub due_ms: i64,
-    /// The socket may have something to read.
-    pub readable: bool,
-    /// The other side has ended its half; read until the end shows.
-    pub hung_up: bool,
+    /// What the poll has reported.
+    pub io: Readiness,
     /// Writing has failed: what is still there is read, then it is gone.
     pub broken: bool,
-    /// The kernel took no more; don't try before a writable event.
-    pub blocked: bool,
     /// Registered for both directions: the kernel was full. Otherwise whatever comes in would tell as
     /// well that there is room, in a turn of its own.
     pub awaits_writable: bool,
@@ -73,10 +112,6 @@ pub struct Link {
     pub shut: bool,
     /// Something was sent since it was told to be drained.
     pub owes_drained: bool,
-    /// Stands in the list of connections to be read.
-    pub in_ready: bool,
-    /// Stands in the list of connections to be flushed.
-    pub in_dirty: bool,
 }
 
 impl Link {
@@ -94,41 +129,43 @@ impl Link {
             dialing: Dialing::default(),
             output: Output::default(),
             due_ms,
-            readable: false,
-            hung_up: false,
+            io: Readiness::default(),
             broken: false,
-            blocked: false,
             awaits_writable: false,
             shut: false,
             owes_drained: false,
-            in_ready: false,
-            in_dirty: false,
         }
     }
 
     /// A connection that came to us and has to say something in time.
-    pub fn accepted(socket: TcpStream, from: SocketAddr, port: Port, due_ms: i64) -> Link {
+    pub fn accepted(stream: Stream, from: SocketAddr, port: Port, due_ms: i64) -> Link {
         Link {
-            stream: Some(Stream::plain(socket)),
+            stream: Some(stream),
             address: Some(from),
             accepted: true,
-            phase: Phase::Open,
+            phase: Phase::Undecided,
             ..Link::dialed(port, due_ms)
         }
     }
 
-    /// Sets the options of a socket that is there. Errors of options are not the connection's.
-    pub fn set_options(&mut self, keepalive: bool, timeout_ms: i64) {
-        let Some(stream) = &mut self.stream else { return };
-        let socket = &*stream.socket();
-        let _ = socket.set_nodelay(true);
-        if keepalive {
-            let _ = setsockopt(socket, sockopt::KeepAlive, &true);
+    /// Bounds how long sent bytes may stay unacknowledged on an election connection. It is idle while
+    /// all is well, so a silent end of the other side would show only after minutes of resending.
+    pub fn set_timeout(&mut self, timeout_ms: i64) {
+        if let (Some(stream), Port::Election) = (&mut self.stream, self.port) {
+            let _ = setsockopt(stream.socket(), sockopt::TcpUserTimeout, &(timeout_ms as u32));
         }
-        if self.port == Port::Election {
-            // Nothing is said over it while all is well, so that the other side's silent end would
-            // show only after many minutes of sending again.
-            let _ = setsockopt(socket, sockopt::TcpUserTimeout, &(timeout_ms as u32));
+    }
+
+    /// Reads once. Returns 0 when there is nothing to read, and `None` when the connection has ended.
+    pub fn read(&mut self, buffer: &mut [u8]) -> Option<usize> {
+        self.io.hung_up |= self.broken;
+        match self.stream.as_mut()?.read(buffer, &mut self.io).ok()? {
+            Some(count) => (count > 0).then_some(count),
+            None => {
+                // The reported end was that of another address that was tried.
+                self.io.hung_up = false;
+                (!self.broken).then_some(0)
+            }
         }
     }
 
@@ -139,11 +176,12 @@ impl Link {
     /// When the connection is broken.
     pub fn send(&mut self, registry: &Registry, token: Token) -> io::Result<bool> {
         let Some(stream) = &mut self.stream else { return Ok(true) };
-        let (socket, sealed) = stream.parts();
-        let all = match sealed {
-            None => self.output.flush(socket)?,
-            Some(sealed) => flush_sealed(&mut self.output, socket, sealed)?,
+        let written = self.output.flush(stream)?;
+        let all = match stream.flush() {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => false,
+            flushed => flushed.map(|()| written)?,
         };
+        let socket = stream.socket();
         if self.awaits_writable == all {
             let both = Interest::READABLE | Interest::WRITABLE;
             registry.reregister(socket, token, if all { Interest::READABLE } else { both })?;
@@ -154,7 +192,7 @@ impl Link {
 
     /// Bytes that the core has sent and the kernel has not taken.
     pub fn queued_bytes(&self) -> usize {
-        self.output.len() + self.proof.as_ref().map_or(0, |proof| proof.held_bytes())
+        self.output.len() + self.proof.as_ref().map_or(0, |proof| proof.held.len())
     }
 
     /// Moves what came early into a buffer; `None` when there is nothing.
@@ -197,33 +235,5 @@ impl Link {
     /// Whether its bytes go to the core.
     pub fn is_open(&self) -> bool {
         self.phase == Phase::Open
-    }
-}
-
-/// Plain bytes that leave through TLS.
-struct Sealing<'a>(&'a mut TcpStream, &'a mut Sealed);
-
-impl Write for Sealing<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.1.write(self.0, bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.1.flush(self.0)
-    }
-}
-
-/// Sends what is queued through TLS, and what TLS itself has to send. True when nothing is left.
-fn flush_sealed(
-    output: &mut Output,
-    socket: &mut TcpStream,
-    sealed: &mut Sealed,
-) -> io::Result<bool> {
-    let mut sealing = Sealing(socket, sealed);
-    let all = output.flush(&mut sealing)?;
-    match sealing.flush() {
-        Ok(()) => Ok(all),
-        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(false),
-        Err(error) => Err(error),
     }
 }

@@ -5,16 +5,13 @@
 //! answers once the other side has begun or is quiet. The loop reads and writes and never waits; what reads
 //! files or asks a KDC is done by helper threads.
 
-use std::io::ErrorKind;
-
 use zk_core::{Members, PeerId, Port};
 
 use super::exchange::{self, Action, Packet, Party, may_begin, opening_length};
 use super::hosts::Hosts;
-use super::link::{Link, Phase};
-use super::output::Output;
+use super::link::{Link, Phase, Proof};
 use super::secure::why_no_tls;
-use super::{FIRST_BYTE_MS, Peers, Shown, Told, token_of};
+use super::{FIRST_BYTE_MS, News, Peers, Shown, token_of};
 use crate::settings::QuorumSasl;
 use crate::settings::quorum_sasl::Logins;
 use crate::sys::clock;
@@ -60,32 +57,7 @@ impl Proofs {
     }
 }
 
-/// An exchange that is under way.
-#[derive(Debug, Default)]
-pub(super) struct Proof {
-    /// None before the other side has begun, and while a helper has it.
-    party: Option<Party>,
-    is_helped: bool,
-    /// The initial message: the other side's, or for a server that is dialled ours. None until it is there.
-    opening: Option<Vec<u8>>,
-    /// What came and is not taken yet.
-    input: Vec<u8>,
-    /// A packet that waits for our initial message.
-    packet: Vec<u8>,
-    /// What the core sends meanwhile.
-    held: Output,
-    /// What the certificate of the other side names. The core does not know it yet.
-    shown: Option<Shown>,
-    /// The core wants the connection closed once everything has left.
-    closes: bool,
-}
-
 impl Proof {
-    /// Bytes that the core has sent meanwhile.
-    pub fn held_bytes(&self) -> usize {
-        self.held.len()
-    }
-
     /// Whether the other side has not begun yet.
     fn is_undecided(&self) -> bool {
         self.party.is_none() && !self.is_helped
@@ -145,8 +117,8 @@ impl Peers {
             Port::Election => {
                 // The initial message is the core's.
                 link.is_known = true;
-                self.told.extend(proof.shown.take().map(|shown| Told::Proven(peer, shown)));
-                self.told.push_back(Told::Connected(peer));
+                self.news.extend(proof.shown.take().map(|shown| News::Proven(peer, shown)));
+                self.news.push_back(News::Connected(peer));
             }
         }
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
@@ -284,11 +256,9 @@ impl Peers {
             }
             let Some(link) = self.links.get_mut(&peer) else { return };
             let (Some(stream), Some(proof)) = (&mut link.stream, &mut link.proof) else { return };
-            match stream.read(&mut self.buffer) {
-                Ok(got) if got.count > 0 => {
-                    proof.input.extend_from_slice(&self.buffer[..got.count]);
-                }
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
+            match stream.read(&mut self.buffer, &mut link.io) {
+                Ok(Some(count @ 1..)) => proof.input.extend_from_slice(&self.buffer[..count]),
+                Ok(None) => return,
                 _ => return self.on_end_while_proving(peer),
             }
         }
@@ -342,8 +312,8 @@ impl Peers {
         let Some(proof) = &mut link.proof else { return };
         link.early.extend_from_slice(proof.opening.as_deref().unwrap_or_default());
         link.is_known = true;
-        self.told.extend(proof.shown.take().map(|shown| Told::Proven(peer, shown)));
-        self.told.push_back(Told::Accepted(peer, link.port));
+        self.news.extend(proof.shown.take().map(|shown| News::Proven(peer, shown)));
+        self.news.push_back(News::Accepted(peer, link.port));
         self.make_ready(peer);
         self.give_time(peer, QUIET_MS);
     }

@@ -5,51 +5,24 @@
 //! certificate names goes to the core, which decides whether that makes a member. A server that cannot come in
 //! is named in the log with the reason, and not each time: it tries again several times a second.
 
-use std::fmt;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::net::SocketAddr;
 
 use zk_core::PeerId;
 use zk_secure::certificate;
-use zk_secure::tls::{Error, Sealed};
 
 use super::exchange;
-use super::link::{Link, Phase};
-use super::{Peers, Told, token_of};
+use super::link::{Link, Phase, Shown};
+use super::{News, Peers, token_of};
 use crate::net::certificates::{Certificates, InUse};
 use crate::net::socket_activation;
-use crate::net::stream::Stream;
+use crate::net::stream::{Shaken, Stream, TLS_FIRST_BYTE};
 use crate::settings::{PortKind, QuorumTls};
 use crate::sys::clock;
 use crate::worker::{Pool, Wake};
 
 /// Helper threads for handshakes. An ensemble has few connections.
 const THREADS: usize = 2;
-/// The first byte of a connection with TLS. Without it a connection begins with 0 (proposals, votes of old
-/// versions), 0xff (votes) or 0x5f (SASL).
-const HANDSHAKE: u8 = 0x16;
-
-/// What the other side of a connection has shown.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Shown {
-    /// The subject of its certificate, and the address that it came from.
-    pub subject: String,
-    /// The hosts that it names.
-    pub names: Vec<String>,
-}
-
-/// The result of a helper's work for a handshake.
-struct Shaken {
-    peer: PeerId,
-    sealed: Box<Sealed>,
-    result: Result<bool, Error>,
-}
-
-impl fmt::Debug for Shaken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Shaken({})", self.peer)
-    }
-}
 
 /// What connections with TLS need.
 #[derive(Debug)]
@@ -58,7 +31,7 @@ pub(super) struct Secure {
     pub dials: bool,
     accepts: PortKind,
     certificates: Certificates,
-    helpers: Pool<Shaken>,
+    helpers: Pool<(PeerId, Shaken)>,
 }
 
 impl Secure {
@@ -94,7 +67,7 @@ pub(super) fn why_unexpected(link: &Link, first: &[u8]) -> Option<&'static str> 
 /// Why the first bytes of a connection are refused that begin TLS on a plain one.
 pub(super) fn why_no_tls(stream: &Option<Stream>, first: &[u8]) -> Option<&'static str> {
     let is_plain = stream.as_ref().is_some_and(|stream| stream.sealed().is_none());
-    (is_plain && first.first() == Some(&HANDSHAKE)).then_some(
+    (is_plain && first.first() == Some(&TLS_FIRST_BYTE)).then_some(
         "it connects by TLS, and this server takes none; set portUnification=true here, and name the \
          stores by ssl.quorum.keyStore.location and ssl.quorum.trustStore.location",
     )
@@ -140,22 +113,21 @@ impl Peers {
         let (Some(secure), Some(link)) = (&self.secure, self.links.get_mut(&peer)) else { return };
         let Some(stream) = &mut link.stream else { return };
         if link.phase == Phase::Undecided {
-            let mut first = [0];
-            match stream.socket().peek(&mut first) {
-                Ok(1) if first[0] == HANDSHAKE => {
+            match stream.begins_with_tls() {
+                Ok(Some(true)) => {
                     stream.seal(Box::new(secure.certificates.in_use().server.open()));
                     link.phase = Phase::Shaking;
                 }
-                Ok(1) if secure.accepts == PortKind::Either => return self.let_in(peer, None),
-                Ok(1) => {
+                Ok(Some(false)) if secure.accepts == PortKind::Either => {
+                    return self.let_in(peer, None);
+                }
+                Ok(Some(false)) => {
                     let why = "it connects without TLS; set sslQuorum=true there, or \
                                portUnification=true here until it has TLS";
                     return self.give_up(peer, why);
                 }
-                Err(e) if [ErrorKind::WouldBlock, ErrorKind::Interrupted].contains(&e.kind()) => {
-                    return;
-                }
-                _ => return self.forget(peer),
+                Ok(None) => return,
+                Err(_) => return self.forget(peer),
             }
         }
         if link.phase != Phase::Shaking {
@@ -181,22 +153,17 @@ impl Peers {
         let (Some(secure), Some(link)) = (&mut self.secure, self.links.get_mut(&peer)) else {
             return;
         };
-        let Some(mut sealed) = link.stream.as_mut().and_then(|stream| stream.take_sealed()) else {
+        let Some(step) = link.stream.as_mut().and_then(Stream::take_handshake_step) else {
             return;
         };
         link.phase = Phase::Computing;
-        let work = move || {
-            let result = sealed.shake();
-            Shaken { peer, sealed, result }
-        };
-        if let Err(error) = secure.helpers.run(work) {
+        if let Err(error) = secure.helpers.run(move || (peer, step())) {
             self.give_up(peer, &format!("no thread can be started for its handshake: {error}"));
         }
     }
 
     /// A helper is done with a handshake for now.
-    fn take_back(&mut self, shaken: Shaken) {
-        let Shaken { peer, sealed, result } = shaken;
+    fn take_back(&mut self, (peer, (sealed, result)): (PeerId, Shaken)) {
         // It may have taken too long, or the core may not want it any more.
         let Some(link) = self.links.get_mut(&peer) else { return };
         let (Some(stream), Some(secure)) = (&mut link.stream, &mut self.secure) else { return };
@@ -204,7 +171,7 @@ impl Peers {
         link.phase = Phase::Shaking;
         let shown = match result {
             Ok(false) => return self.go_on(peer),
-            Ok(true) => shown(stream.sealed(), link.address, &mut secure.certificates),
+            Ok(true) => shown(stream, link.address, &mut secure.certificates),
             Err(error) => {
                 // An alert may wait, which is the other side's only hint.
                 let _ = stream.flush();
@@ -230,15 +197,15 @@ impl Peers {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.phase = Phase::Open;
         // What came together with the end of the handshake has no event of its own.
-        link.readable = true;
+        link.io.readable = true;
         if !link.accepted {
             link.due_ms = i64::MAX;
         }
         if !std::mem::take(&mut link.is_known) {
-            self.told.extend(shown.map(|shown| Told::Proven(peer, shown)));
-            self.told.push_back(match link.accepted {
-                true => Told::Accepted(peer, link.port),
-                false => Told::Connected(peer),
+            self.news.extend(shown.map(|shown| News::Proven(peer, shown)));
+            self.news.push_back(match link.accepted {
+                true => News::Accepted(peer, link.port),
+                false => News::Connected(peer),
             });
         }
         self.make_ready(peer);
@@ -277,11 +244,8 @@ impl Peers {
         let Some(link) = self.links.get(&peer) else { return };
         let Some(address) = link.address else { return };
         let port = socket_activation::name_of(link.port);
-        if self.lines.is_due(address.ip(), why, clock::now().mono_ms) {
-            log::warn!("peers: refused port={port} address={address} reason=\"{why}\"");
-        } else {
-            log::debug!("peers: refused port={port} address={address} reason=\"{why}\"");
-        }
+        let level = self.lines.level(address.ip(), why, clock::now().mono_ms);
+        log::log!(level, "peers: refused port={port} address={address} reason=\"{why}\"");
     }
 
     /// A connection that the core knows has ended. With TLS 1.3 the other side may refuse our certificate
@@ -302,12 +266,11 @@ impl Peers {
 /// What the certificate of the other side names. None without one, which the settings allow only where
 /// certificates do not decide about members.
 fn shown(
-    sealed: Option<&Sealed>,
+    stream: &Stream,
     from: Option<SocketAddr>,
     watched: &mut Certificates,
 ) -> Result<Option<Shown>, String> {
-    let leaf = sealed.and_then(Sealed::certificates).and_then(|chain| chain.first());
-    let Some(leaf) = leaf else { return Ok(None) };
+    let Some(leaf) = stream.certificate() else { return Ok(None) };
     let facts = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
     watched.watch_other(&facts);
     let names = certificate::hosts_named(&facts);

@@ -1,6 +1,6 @@
 //! Connections over loopback, as the loop drives them.
 
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream as Plain};
 use std::time::{Duration, Instant};
 

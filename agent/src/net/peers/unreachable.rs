@@ -2,7 +2,6 @@
 //! intervals, because a server that is away is dialed several times a second.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 use crate::net::resolver::HostPort;
 
@@ -64,29 +63,6 @@ impl Unreachable {
     }
 }
 
-/// Time between two lines of the same text about a host, in ms.
-const SAME_PAUSE_MS: i64 = 60_000;
-/// Lines that are remembered for that. While there are as many, there is no further one: what comes from
-/// strangers fills no log.
-const LINES_MAX: usize = 64;
-
-/// Lines about connections that came from other hosts, which try again several times a second.
-#[derive(Debug, Default)]
-pub struct Lines(BTreeMap<(IpAddr, String), i64>);
-
-impl Lines {
-    /// Whether it is time for a line with this text.
-    pub fn is_due(&mut self, host: IpAddr, text: &str, now_ms: i64) -> bool {
-        self.0.retain(|_, at_ms| now_ms - *at_ms < SAME_PAUSE_MS);
-        let key = (host.to_canonical(), text.to_owned());
-        let is_due = self.0.len() < LINES_MAX && !self.0.contains_key(&key);
-        if is_due {
-            self.0.insert(key, now_ms);
-        }
-        is_due
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -105,16 +81,5 @@ mod tests {
         assert_eq!(away.why(&place), Some("no such host"));
         away.forget(std::slice::from_ref(&place));
         assert_eq!(away.why(&place), None);
-    }
-
-    #[test]
-    fn a_line_about_a_host_comes_once_a_minute_and_strangers_fill_no_log() {
-        let (mut lines, host) = (Lines::default(), IpAddr::from([10, 0, 0, 1]));
-        let due: Vec<bool> =
-            [0, 59_999, 60_000].map(|now_ms| lines.is_due(host, "a", now_ms)).to_vec();
-        assert_eq!(due, [true, false, true]);
-        assert!(lines.is_due(host, "b", 60_000), "another reason is told at once");
-        let more = (0..1000).filter(|at| lines.is_due(host, &at.to_string(), 60_001)).count();
-        assert_eq!(more, LINES_MAX - 2);
     }
 }

@@ -1,0 +1,73 @@
+//! Limits log lines about refused clients and servers, which reconnect several times a second: the
+//! same line about a host is logged once a minute.
+
+use std::collections::HashMap;
+use std::fmt::Display;
+use std::net::{IpAddr, SocketAddr};
+
+use log::Level;
+
+/// Time between two equal lines about a host, in ms.
+const PAUSE_MS: i64 = 60_000;
+/// Client addresses that are logged in a minute at most.
+const CLIENTS_MAX: usize = 1024;
+
+/// When each line was last logged.
+#[derive(Debug)]
+pub struct LogLimit {
+    logged_ms: HashMap<(IpAddr, String), i64>,
+    lines_max: usize,
+}
+
+impl LogLimit {
+    /// Allows `lines_max` different lines a minute, so that strangers cannot fill the log.
+    pub fn new(lines_max: usize) -> LogLimit {
+        LogLimit { logged_ms: HashMap::new(), lines_max }
+    }
+
+    /// The limit for lines about clients.
+    pub fn for_clients() -> LogLimit {
+        LogLimit::new(CLIENTS_MAX)
+    }
+
+    /// Whether a line with this text about this host may be logged now.
+    pub fn is_due(&mut self, host: IpAddr, text: &str, now_ms: i64) -> bool {
+        let is_recent = |at_ms: &i64| now_ms - *at_ms < PAUSE_MS;
+        if self.logged_ms.len() >= self.lines_max {
+            self.logged_ms.retain(|_, at_ms| is_recent(at_ms));
+        }
+        let key = (host.to_canonical(), text.to_owned());
+        let is_due = self.logged_ms.len() < self.lines_max
+            && !self.logged_ms.get(&key).is_some_and(is_recent);
+        if is_due {
+            self.logged_ms.insert(key, now_ms);
+        }
+        is_due
+    }
+
+    /// WARN when the line is due, else DEBUG.
+    pub fn level(&mut self, host: IpAddr, text: &str, now_ms: i64) -> Level {
+        if self.is_due(host, text, now_ms) { Level::Warn } else { Level::Debug }
+    }
+
+    /// Logs an event about a client: one warning a minute for each address, whatever the reason.
+    pub fn warn(&mut self, event: &str, peer: SocketAddr, reason: impl Display, now_ms: i64) {
+        let level = self.level(peer.ip(), "", now_ms);
+        log::log!(level, "{event} peer={peer} reason=\"{reason}\"");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_about_a_host_comes_once_a_minute_and_strangers_fill_no_log() {
+        let (mut lines, host) = (LogLimit::new(64), IpAddr::from([10, 0, 0, 1]));
+        let due = [0, 59_999, 60_000].map(|now_ms| lines.is_due(host, "a", now_ms));
+        assert_eq!(due, [true, false, true]);
+        assert!(lines.is_due(host, "b", 60_000), "another reason is logged at once");
+        let more = (0..1000).filter(|at| lines.is_due(host, &at.to_string(), 60_001)).count();
+        assert_eq!(more, 62);
+    }
+}
