@@ -5,8 +5,8 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use zk_agent::commands::line::{self, Command, Tool};
-use zk_agent::commands::tools::run;
+use zk_agent::commands::line::{self, Command};
+use zk_agent::commands::tools::run::{self, Arguments, Failure, Tool};
 use zk_agent::commands::{backup, container};
 use zk_agent::{logging, settings, start};
 
@@ -32,6 +32,13 @@ fn main() -> ExitCode {
         Command::Container => run_contained(),
         Command::Run { config, overrides } => run(config, overrides),
         Command::Tool(tool, arguments) => run_tool(tool, arguments),
+        Command::Backup(config, to, keep) => match settings::load(&line::source(config, vec![])) {
+            Ok(settings) => match backup::run(&settings, &to, keep, &mut logging::say) {
+                Ok(text) => print(&text),
+                Err(failure) => fail(&failure),
+            },
+            Err(refusal) => refuse(&refusal.to_string()),
+        },
     }
 }
 
@@ -64,18 +71,8 @@ fn run_contained() -> ExitCode {
 }
 
 /// The tools look where a server without a file keeps its data, unless told otherwise.
-fn run_tool(tool: Tool, arguments: Vec<OsString>) -> ExitCode {
-    let name = match tool {
-        Tool::Export => "export",
-        Tool::Log => "log",
-        Tool::Snapshot => "snapshot",
-        Tool::Verify => "verify",
-        Tool::Backup => return run_backup(arguments),
-    };
-    let (file, mut arguments) = match line::take_config(arguments) {
-        Ok(taken) => taken,
-        Err(mistake) => return refuse(&mistake),
-    };
+fn run_tool(tool: Tool, mut arguments: Arguments) -> ExitCode {
+    let file = arguments.config.take();
     let named = file.is_some();
     // The tools look at files: the settings need not be those of this host.
     let source = settings::Source { elsewhere: true, ..line::source(file, Vec::new()) };
@@ -83,39 +80,20 @@ fn run_tool(tool: Tool, arguments: Vec<OsString>) -> ExitCode {
         Ok(settings) => {
             let split = settings.log_dir != settings.data_dir;
             if split && matches!(tool, Tool::Export | Tool::Verify) {
-                arguments.extend(["--log-dir".into(), settings.log_dir.clone().into()]);
+                arguments.log_dir = Some(settings.log_dir.clone());
             }
             Some(if tool == Tool::Log { settings.log_dir } else { settings.data_dir })
         }
         Err(refusal) if named => return refuse(&refusal.to_string()),
         Err(_) => None,
     };
-    let mut say = |line: &str| logging::say(line);
-    match run::run(name, arguments, place, &mut std::io::stdout(), &mut say) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            logging::say(&failure.to_string());
-            ExitCode::from(failure.exit_code() as u8)
-        }
-    }
+    let done = run::run(tool, arguments, place, &mut std::io::stdout(), &mut logging::say);
+    done.map_or_else(|failure| fail(&failure), |()| ExitCode::SUCCESS)
 }
 
-fn run_backup(arguments: Vec<OsString>) -> ExitCode {
-    let (file, arguments) = match line::take_config(arguments) {
-        Ok(taken) => taken,
-        Err(mistake) => return refuse(&mistake),
-    };
-    let settings = match settings::load(&line::source(file, Vec::new())) {
-        Ok(settings) => settings,
-        Err(refusal) => return refuse(&refusal.to_string()),
-    };
-    match backup::run(&settings, arguments, &mut |line| logging::say(line)) {
-        Ok(text) => print(&text),
-        Err(failure) => {
-            logging::say(&failure.to_string());
-            ExitCode::from(failure.exit_code() as u8)
-        }
-    }
+fn fail(failure: &Failure) -> ExitCode {
+    logging::say(&failure.to_string());
+    ExitCode::from(failure.exit_code() as u8)
 }
 
 /// A reader who has gone away is no error.

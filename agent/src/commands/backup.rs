@@ -1,9 +1,8 @@
 //! `zk-agent backup`: asks the server what is committed, and has that copied.
 
-use std::ffi::OsString;
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::Duration;
 
 use zk_secure::tls::Client;
@@ -19,22 +18,22 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Longest answer that is looked at, in bytes.
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
 
-/// Runs it. `arguments`: `--to DIR [--keep N]`. Says what was made, line by line; `say` gets warnings.
+/// Makes a backup in `to` and returns the lines to print; `say` gets warnings.
 ///
 /// # Errors
 /// As the other tools.
 pub fn run(
     settings: &Settings,
-    arguments: Vec<OsString>,
+    to: &Path,
+    keep: Option<usize>,
     say: &mut dyn FnMut(&str),
 ) -> Result<String, Failure> {
-    let (to, keep) = parse(arguments)?;
     let through = committed(settings);
     let wanted = Wanted {
         data_dir: &settings.data_dir,
         log_dir: &settings.log_dir,
         through,
-        to: &to,
+        to,
         keep,
         now_ms: clock::now().wall_ms,
     };
@@ -50,25 +49,6 @@ pub fn run(
         text.push_str(&format!("removed={}\n", path.display()));
     }
     Ok(text)
-}
-
-fn parse(arguments: Vec<OsString>) -> Result<(PathBuf, Option<usize>), Failure> {
-    let usage =
-        || Failure::Usage("backup wants --config FILE --to DIR [--keep N], N from 1".into());
-    let (mut to, mut keep) = (None, None);
-    let mut arguments = arguments.into_iter();
-    while let Some(name) = arguments.next() {
-        let value = arguments.next().ok_or_else(usage)?;
-        match name.to_str() {
-            Some("--to") => to = Some(PathBuf::from(value)),
-            Some("--keep") => {
-                let count = value.to_str().and_then(|text| text.parse().ok());
-                keep = Some(count.filter(|count| *count >= 1).ok_or_else(usage)?);
-            }
-            _ => return Err(usage()),
-        }
-    }
-    Ok((to.ok_or_else(usage)?, keep))
 }
 
 /// The newest txn that the server of these settings has applied, and so committed; `None` when it does
@@ -116,16 +96,6 @@ fn zxid_of(answer: &str) -> Option<Zxid> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn arguments_are_read() {
-        let parsed = |line: &str| parse(line.split_whitespace().map(OsString::from).collect());
-        assert_eq!(parsed("--to /b").ok(), Some(("/b".into(), None)));
-        assert_eq!(parsed("--keep 3 --to /b").ok(), Some(("/b".into(), Some(3))));
-        for wrong in ["", "--keep 3", "--to", "--to /b --keep 0", "--to /b --keep x", "/b"] {
-            assert!(parsed(wrong).is_err(), "{wrong}");
-        }
-    }
 
     #[test]
     fn the_answer_of_a_server_says_what_is_committed() {

@@ -3,8 +3,10 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use lexopt::{Arg, Parser};
+use lexopt::{Arg, Error, Parser, ValueExt};
+use zk_wire::Zxid;
 
+use super::tools::run::{Arguments, Tool};
 use crate::admin::four_letter::version;
 use crate::settings::{self, Source, own_id};
 
@@ -59,111 +61,115 @@ pub enum Command {
     /// Serve with settings from the environment.
     Container,
     /// One of the offline tools, with its arguments.
-    Tool(Tool, Vec<OsString>),
+    Tool(Tool, Arguments),
+    /// `backup`: the settings, the target directory, and how many backups to keep.
+    Backup(Option<PathBuf>, PathBuf, Option<usize>),
     /// `--help`.
     Help,
     /// `--version`.
     Version,
 }
 
-/// The tools that work on the data directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tool {
-    /// Writes an Apache snapshot.
-    Export,
-    /// Prints txns.
-    Log,
-    /// Prints a snapshot.
-    Snapshot,
-    /// Checks files.
-    Verify,
-    /// Copies the data of a server that may run.
-    Backup,
+/// Parses the arguments after the program's name. The error is one line for the user.
+pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Command, String> {
+    server(&mut Parser::from_args(arguments)).map_err(|error| format!("{error}; see --help"))
 }
 
-/// Reads the arguments behind the program's name. The error is a line for whoever typed them.
-pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Command, String> {
-    let mut parser = Parser::from_args(arguments);
+fn server(parser: &mut Parser) -> Result<Command, Error> {
     let (mut config, mut overrides) = (None, Vec::new());
-    while let Some(argument) = parser.next().map_err(|e| e.to_string())? {
+    while let Some(argument) = parser.next()? {
         match argument {
-            Arg::Long("config") | Arg::Short('c') => {
-                config = Some(PathBuf::from(parser.value().map_err(|e| e.to_string())?));
-            }
+            Arg::Long("config") | Arg::Short('c') => config = Some(parser.value()?.into()),
             Arg::Short('D') => {
-                let value = parser.value().map_err(|e| e.to_string())?;
-                overrides.push(definition(&value)?);
+                // The text is not shown: it may be a password.
+                let text = parser.value()?.into_string().map_err(|_| "-D needs UTF-8")?;
+                let (name, value) = text.split_once('=').ok_or("-D needs name=value")?;
+                overrides.push((name.trim().to_owned(), value.to_owned()));
             }
             Arg::Long("help") | Arg::Short('h') => return Ok(Command::Help),
             Arg::Long("version") | Arg::Short('V') => return Ok(Command::Version),
             Arg::Value(name) if config.is_none() && overrides.is_empty() => {
-                return command(&name, &mut parser);
+                let command = command(&name.to_string_lossy(), parser)?;
+                return parser.next()?.map_or(Ok(command), |extra| Err(extra.unexpected()));
             }
-            other => return Err(format!("{}; see --help", other.unexpected())),
+            other => return Err(other.unexpected()),
         }
     }
     Ok(Command::Run { config, overrides })
 }
 
-fn definition(text: &OsString) -> Result<(String, String), String> {
-    let text = text.to_str().ok_or("-D wants readable text")?;
-    let (name, value) = text.split_once('=').ok_or("-D wants name=value")?;
-    Ok((name.trim().to_owned(), value.to_owned()))
+fn command(name: &str, parser: &mut Parser) -> Result<Command, Error> {
+    match name {
+        "check-config" => {
+            let file = parser.value().map_err(|_| "check-config needs a file")?;
+            Ok(Command::CheckConfig(file.into()))
+        }
+        "container" => Ok(Command::Container),
+        "reload" => reload_command(parser),
+        "backup" => backup_command(parser),
+        "export" => tool_command(Tool::Export, parser),
+        "log" => tool_command(Tool::Log, parser),
+        "snapshot" => tool_command(Tool::Snapshot, parser),
+        "verify" => tool_command(Tool::Verify, parser),
+        _ => Err(format!("no command {name:?}; pass a settings file with --config").into()),
+    }
 }
 
-fn command(name: &OsString, parser: &mut Parser) -> Result<Command, String> {
-    let tool = match name.to_str() {
-        Some("check-config") => {
-            let file = parser.value().map_err(|_| "check-config wants a file")?;
-            return match parser.next().map_err(|e| e.to_string())? {
-                None => Ok(Command::CheckConfig(PathBuf::from(file))),
-                Some(other) => Err(format!("{}; see --help", other.unexpected())),
-            };
-        }
-        Some("reload") => {
-            let rest = parser.raw_args().map_err(|e| e.to_string())?;
-            let (file, rest) = take_config(rest.collect())?;
-            let pid = rest.first().and_then(|text| text.to_str()?.parse().ok());
-            return match (file, pid) {
-                (Some(file), Some(pid)) if rest.len() == 1 && pid > 1 => {
-                    Ok(Command::Reload(file, pid))
-                }
-                _ => Err("reload wants --config FILE and the server's process id".to_owned()),
-            };
-        }
-        Some("container") => {
-            return match parser.next().map_err(|e| e.to_string())? {
-                None => Ok(Command::Container),
-                Some(other) => Err(format!("{}; see --help", other.unexpected())),
-            };
-        }
-        Some("export") => Tool::Export,
-        Some("log") => Tool::Log,
-        Some("snapshot") => Tool::Snapshot,
-        Some("verify") => Tool::Verify,
-        Some("backup") => Tool::Backup,
-        _ => {
-            let name = name.to_string_lossy();
-            return Err(format!("no command {name:?}; a file of settings goes behind --config"));
-        }
-    };
-    let rest = parser.raw_args().map_err(|e| e.to_string())?;
-    Ok(Command::Tool(tool, rest.collect()))
-}
-
-/// Takes `--config FILE` out of the arguments of a tool. The error is a line for whoever typed them.
-pub fn take_config(arguments: Vec<OsString>) -> Result<(Option<PathBuf>, Vec<OsString>), String> {
-    let (mut file, mut rest) = (None, Vec::new());
-    let mut arguments = arguments.into_iter();
-    while let Some(argument) = arguments.next() {
-        if argument == "--config" {
-            let value = arguments.next().ok_or("--config wants a file")?;
-            file = Some(PathBuf::from(value));
-        } else {
-            rest.push(argument);
+fn reload_command(parser: &mut Parser) -> Result<Command, Error> {
+    let (mut file, mut pid) = (None, None);
+    while let Some(argument) = parser.next()? {
+        match argument {
+            Arg::Long("config") => file = Some(parser.value()?.into()),
+            Arg::Value(text) if pid.is_none() => pid = Some(text.parse::<i32>()?),
+            other => return Err(other.unexpected()),
         }
     }
-    Ok((file, rest))
+    let given = file.zip(pid.filter(|pid| *pid > 1));
+    let (file, pid) = given.ok_or("reload needs --config FILE and the server's process id")?;
+    Ok(Command::Reload(file, pid))
+}
+
+fn backup_command(parser: &mut Parser) -> Result<Command, Error> {
+    let (mut config, mut to, mut keep) = (None, None, None);
+    while let Some(argument) = parser.next()? {
+        match argument {
+            Arg::Long("config") => config = Some(parser.value()?.into()),
+            Arg::Long("to") => to = Some(parser.value()?.into()),
+            Arg::Long("keep") => keep = Some(parser.value()?.parse()?),
+            other => return Err(other.unexpected()),
+        }
+    }
+    let to = to.filter(|_| keep != Some(0));
+    let to = to.ok_or("backup needs --config FILE --to DIR [--keep N], with N at least 1")?;
+    Ok(Command::Backup(config, to, keep))
+}
+
+fn tool_command(tool: Tool, parser: &mut Parser) -> Result<Command, Error> {
+    let mut given = Arguments::default();
+    while let Some(argument) = parser.next()? {
+        match argument {
+            Arg::Long("config") => given.config = Some(parser.value()?.into()),
+            Arg::Long("json") => given.json = true,
+            Arg::Long("tree") => given.tree = true,
+            Arg::Long("data") => given.data = true,
+            Arg::Long("extended-types") => given.extended_types = true,
+            Arg::Long("help") | Arg::Short('h') => given.help = true,
+            Arg::Long("from") => given.from = Some(parser.value()?.parse_with(zxid)?),
+            Arg::Long("to") => given.to = Some(parser.value()?.parse_with(zxid)?),
+            Arg::Long("cut") => given.cut = Some(parser.value()?.parse()?),
+            Arg::Long("data-dir") => given.data_dir = Some(parser.value()?.into()),
+            Arg::Long("log-dir") => given.log_dir = Some(parser.value()?.into()),
+            Arg::Value(path) if given.path.is_none() => given.path = Some(path.into()),
+            other => return Err(other.unexpected()),
+        }
+    }
+    Ok(Command::Tool(tool, given))
+}
+
+/// A zxid in hex, with or without `0x`.
+fn zxid(text: &str) -> Result<Zxid, &'static str> {
+    let number = i64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16);
+    number.map(Zxid).map_err(|_| "a zxid looks like 0x700000003")
 }
 
 /// Everything that settings come from: the file, `-D`, and Java's flags in the environment.
@@ -236,7 +242,9 @@ mod tests {
             Ok(run(Some("a"), &[("x", "1"), ("y", "2=3")]))
         });
         assert_eq!(parsed("check-config a"), Ok(Command::CheckConfig("a".into())));
-        let rest = vec![OsString::from("--json"), OsString::from("dir")];
+        let backup = Command::Backup(None, "/b".into(), Some(3));
+        assert_eq!(parsed("backup --keep 3 --to /b"), Ok(backup));
+        let rest = Arguments { json: true, path: Some("dir".into()), ..Arguments::default() };
         assert_eq!(parsed("log --json dir"), Ok(Command::Tool(Tool::Log, rest)));
         assert_eq!(parsed("container"), Ok(Command::Container));
         assert_eq!(parsed("--help"), Ok(Command::Help));
@@ -255,6 +263,10 @@ mod tests {
             "check-config",
             "check-config a b",
             "container a",
+            "backup --keep 3",
+            "backup --to /b --keep 0",
+            "backup --to /b --keep x",
+            "backup /b",
             "-Dx",
             "--config",
         ] {

@@ -1,11 +1,9 @@
 //! The tools as an operator calls them: arguments in, text out.
 
-use std::ffi::OsString;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use lexopt::{Arg, Parser};
 use zk_core::Config;
 use zk_wire::Zxid;
 
@@ -72,25 +70,35 @@ impl From<DiskError> for Failure {
     }
 }
 
-impl From<lexopt::Error> for Failure {
-    fn from(error: lexopt::Error) -> Failure {
-        Failure::Usage(error.to_string())
-    }
+/// The tools that work on a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tool {
+    /// Writes an Apache snapshot.
+    Export,
+    /// Prints txns.
+    Log,
+    /// Prints a snapshot.
+    Snapshot,
+    /// Checks files.
+    Verify,
 }
 
-#[derive(Default)]
-struct Arguments {
-    json: bool,
-    tree: bool,
-    data: bool,
-    extended_types: bool,
-    help: bool,
-    from: Option<Zxid>,
-    to: Option<Zxid>,
-    cut: Option<u64>,
-    data_dir: Option<PathBuf>,
-    log_dir: Option<PathBuf>,
-    path: Option<PathBuf>,
+/// The options of a tool; [`HELP`] describes them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each field is the option of its name")]
+pub struct Arguments {
+    pub config: Option<PathBuf>,
+    pub json: bool,
+    pub tree: bool,
+    pub data: bool,
+    pub extended_types: bool,
+    pub help: bool,
+    pub from: Option<Zxid>,
+    pub to: Option<Zxid>,
+    pub cut: Option<u64>,
+    pub data_dir: Option<PathBuf>,
+    pub log_dir: Option<PathBuf>,
+    pub path: Option<PathBuf>,
 }
 
 /// Runs one of `log`, `snapshot`, `verify` and `export`.
@@ -102,13 +110,12 @@ struct Arguments {
 /// # Errors
 /// See [`Failure`]; its line is for the operator.
 pub fn run(
-    tool: &str,
-    arguments: impl IntoIterator<Item = OsString>,
+    tool: Tool,
+    given: Arguments,
     default_dir: Option<PathBuf>,
     out: &mut dyn Write,
     say: &mut dyn FnMut(&str),
 ) -> Result<(), Failure> {
-    let given = parse(arguments)?;
     if given.help {
         return put(out, HELP);
     }
@@ -118,7 +125,7 @@ pub fn run(
     let place = path.ok_or_else(|| usage("no data directory is named"));
     let config = Config::default();
     match tool {
-        "log" => match given.cut {
+        Tool::Log => match given.cut {
             Some(offset) => {
                 let file = given.path.ok_or_else(|| usage("--cut wants the file"))?;
                 let aside = cut(&file, offset)?;
@@ -133,7 +140,7 @@ pub fn run(
                 Ok(())
             }
         },
-        "snapshot" => {
+        Tool::Snapshot => {
             let what = match (given.json, given.tree) {
                 (true, _) => Show::Json,
                 (_, true) => Show::Tree,
@@ -143,9 +150,8 @@ pub fn run(
             let state = load_snapshot(&place, &config)?;
             show(&state, what, data, &mut BufWriter::new(out)).map_err(|e| cannot_write(&e))
         }
-        "verify" => run_verify(&place?, given.log_dir.as_deref(), out, say),
-        "export" => run_export(given, default_dir, &config, out, say),
-        _ => Err(usage(&format!("no tool {tool:?}"))),
+        Tool::Verify => run_verify(&place?, given.log_dir.as_deref(), out, say),
+        Tool::Export => run_export(given, default_dir, &config, out, say),
     }
 }
 
@@ -228,39 +234,4 @@ fn put(out: &mut dyn Write, text: &str) -> Result<(), Failure> {
 
 fn cannot_write(error: &std::io::Error) -> Failure {
     Failure::Usage(format!("cannot write: {error}"))
-}
-
-fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Arguments, Failure> {
-    let mut parser = Parser::from_args(arguments);
-    let mut given = Arguments::default();
-    while let Some(argument) = parser.next()? {
-        match argument {
-            Arg::Long("json") => given.json = true,
-            Arg::Long("tree") => given.tree = true,
-            Arg::Long("data") => given.data = true,
-            Arg::Long("extended-types") => given.extended_types = true,
-            Arg::Long("help") | Arg::Short('h') => given.help = true,
-            Arg::Long("from") => given.from = Some(zxid(&parser.value()?)?),
-            Arg::Long("to") => given.to = Some(zxid(&parser.value()?)?),
-            Arg::Long("cut") => {
-                let value = parser.value()?;
-                let offset = value.to_str().and_then(|text| text.parse().ok());
-                let bad = || Failure::Usage(format!("--cut {value:?} is no offset in bytes"));
-                given.cut = Some(offset.ok_or_else(bad)?);
-            }
-            Arg::Long("data-dir") => given.data_dir = Some(parser.value()?.into()),
-            Arg::Long("log-dir") => given.log_dir = Some(parser.value()?.into()),
-            Arg::Value(path) if given.path.is_none() => given.path = Some(path.into()),
-            other => return Err(other.unexpected().into()),
-        }
-    }
-    Ok(given)
-}
-
-/// A zxid in hex, with or without `0x`, as everything of ours prints it.
-fn zxid(text: &OsString) -> Result<Zxid, Failure> {
-    let digits = text.to_str().map(|text| text.strip_prefix("0x").unwrap_or(text));
-    let number = digits.and_then(|digits| i64::from_str_radix(digits, 16).ok());
-    let bad = || Failure::Usage(format!("{text:?} is no zxid, which looks like 0x700000003"));
-    number.map(Zxid).ok_or_else(bad)
 }

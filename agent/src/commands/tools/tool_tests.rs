@@ -11,6 +11,7 @@ use zk_wire::{StatPersisted, Writer, Zxid};
 use super::cut::cut;
 use super::dump::{DumpOptions, dump};
 use super::verify::{Verdict, verify};
+use crate::commands::line::{Command, parse};
 use crate::disk::apache::export::ApacheSnapshotWriter;
 use crate::disk::layout::{list_segments, segment_path};
 use crate::disk::snapshot::SnapshotFile;
@@ -184,14 +185,21 @@ fn a_cut_makes_a_damaged_log_start_again() {
 
 /// Runs a tool; what it wrote, or why not.
 fn run(tool: &str, line: &str) -> Result<String, String> {
-    run_aloud(tool, line, &mut Vec::new())
+    run_aloud(tool, line, None, &mut Vec::new())
 }
 
-fn run_aloud(tool: &str, line: &str, said: &mut Vec<String>) -> Result<String, String> {
+fn run_aloud(
+    tool: &str,
+    line: &str,
+    place: Option<PathBuf>,
+    said: &mut Vec<String>,
+) -> Result<String, String> {
     let mut out = Vec::new();
     let mut say = |line: &str| said.push(line.to_owned());
-    let arguments = line.split(' ').filter(|word| !word.is_empty()).map(Into::into);
-    match super::run::run(tool, arguments, None, &mut out, &mut say) {
+    let words = [tool].into_iter().chain(line.split_whitespace()).map(Into::into);
+    let parsed = parse(words).map_err(|mistake| format!("78 {mistake}"))?;
+    let Command::Tool(tool, arguments) = parsed else { panic!("{parsed:?}") };
+    match super::run::run(tool, arguments, place, &mut out, &mut say) {
         Ok(()) => Ok(String::from_utf8(out).unwrap()),
         Err(failure) => Err(format!("{} {failure}", failure.exit_code())),
     }
@@ -258,14 +266,7 @@ fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
     fs::write(version2.join("snapshot.5"), writer.finish(Zxid(5), None).unwrap()).unwrap();
     drop(recover_all(&test.0).unwrap());
     let dir = test.0.display();
-    let export = |line: &str, said: &mut Vec<String>| {
-        let arguments = line.split(' ').map(Into::into);
-        let (place, mut out) = (Some(test.0.clone()), Vec::new());
-        let mut say = |line: &str| said.push(line.to_owned());
-        super::run::run("export", arguments, place, &mut out, &mut say)
-            .map(|()| String::from_utf8(out).unwrap())
-            .map_err(|failure| format!("{} {failure}", failure.exit_code()))
-    };
+    let export = |line: &str, said: &mut _| run_aloud("export", line, Some(test.0.clone()), said);
     let refused = export(&format!("{dir}/out"), &mut Vec::new()).unwrap_err();
     assert!(refused.starts_with("78 nothing is exported: 12 znodes have a TTL"), "{refused}");
     assert!(refused.contains("/t00, /t01") && refused.contains("/t09, ...;"), "{refused}");
@@ -323,7 +324,7 @@ fn a_member_is_exported_with_a_warning() {
         LogWriter::start(found.log, true, no_wake()).unwrap().close().unwrap();
         drop(dir);
         let (dir, mut said) = (test.0.display(), Vec::new());
-        run_aloud("export", &format!("--data-dir {dir} {dir}/out"), &mut said).unwrap();
+        run_aloud("export", &format!("--data-dir {dir} {dir}/out"), None, &mut said).unwrap();
         assert_eq!(said.len(), lines, "{said:?}");
         let told = |line: &String| line.contains("server 3") && line.contains("the newest zxid");
         assert!(said.iter().all(told), "{said:?}");
