@@ -462,3 +462,32 @@ fn a_stopped_process_expires_nobody() {
     assert!(receive(&mut silent).is_some(), "the stall counted as silence");
     assert!(receive(&mut silent).is_none(), "silence of its own does count");
 }
+
+/// Goal: a file that is shortened under a map is a disk error: exit code 74 and a line with its name.
+/// Method: `zk-agent log` blocks on its full stdout in the middle of a segment, which is then cut.
+#[test]
+fn a_file_that_is_shortened_under_a_map_is_a_disk_error() {
+    let scratch = Scratch::new("shortened");
+    let daemon = Daemon::configured(&scratch.config("forceSync=no"));
+    let (mut stream, _) = daemon.session(30_000);
+    let acl = [Acl::new(31, "world", "anyone")];
+    let mut bytes = Vec::new();
+    for xid in 1..=600 {
+        let path = format!("/{xid}");
+        let create = |out: &mut _| encode_create(out, &path, Some(&[7; 1000]), &acl, 0, None);
+        put_request(&mut bytes, xid, Op::CREATE, create);
+    }
+    stream.write_all(&bytes).unwrap();
+    (0..600).for_each(|_| drop(receive(&mut stream).unwrap()));
+    drop(daemon);
+    let segment = scratch.0.join("data/zk-agent/log-0000000000000001");
+    let name = segment.to_str().unwrap();
+    let mut tool = command().args(["log", "--data", name]).stdout(Stdio::piped()).spawn().unwrap();
+    tool.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    assert!(fs::read_to_string(format!("/proc/{}/maps", tool.id())).unwrap().contains(name));
+    fs::File::options().write(true).open(&segment).unwrap().set_len(8192).unwrap();
+    let output = tool.wait_with_output().unwrap();
+    let errors = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(74), "{errors}");
+    assert!(errors.contains(&format!("zk-agent: cannot read {name}: ")), "{errors}");
+}

@@ -101,6 +101,26 @@ CALL(ssize_t, "recv", readv, (int fd, const struct iovec *parts, int count), (fd
 CALL(ssize_t, "recv", recv, (int fd, void *data, size_t bytes, int flags), (fd, data, bytes, flags))
 CALL(int, "epoll_ctl", epoll_ctl, (int epoll, int op, int fd, struct epoll_event *event), (epoll, op, fd, event))
 
+/* Whether the descriptor is that of a file in a data directory. */
+static int is_data(int fd) {
+    char link[32], path[4096] = {0};
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return fd >= 0 && readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/zk-agent/") != NULL;
+}
+
+/* Only maps of data files fail: Rust's runtime aborts when it gets no map for a signal stack. While the
+ * sweep tests pread they all fail, so that the server falls back to pread for every read. */
+void *mmap64(void *at, size_t bytes, int protection, int flags, int fd, off64_t from) {
+    if (is_data(fd) && strcmp(wanted, "pread") == 0) return errno = ENODEV, MAP_FAILED;
+    if (is_data(fd) && fails("mmap")) return MAP_FAILED;
+    return (void *)syscall(SYS_mmap, at, bytes, protection, flags, fd, from);
+}
+
+/* Only MADV_POPULATE_READ (22) fails, which reads the pages of a map. */
+int madvise(void *at, size_t bytes, int advice) {
+    return advice == 22 && fails("madvise") ? -1 : syscall(SYS_madvise, at, bytes, advice);
+}
+
 int getaddrinfo(const char *host, const char *service, const struct addrinfo *hints, struct addrinfo **found) {
     static int (*real)(const char *, const char *, const struct addrinfo *, struct addrinfo **);
     if (real == NULL) real = (int (*)(const char *, const char *, const struct addrinfo *, struct addrinfo **))dlsym(RTLD_NEXT, "getaddrinfo");

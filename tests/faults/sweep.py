@@ -26,12 +26,14 @@ from alone import Alone
 from member import SITUATIONS, Ensemble
 from server import FOREVER, HERE, Fault
 
-# Names of calls, and the errors that their manual pages name. getaddrinfo: 3 is EAI_AGAIN. Not mmap: only
-# the runtime of Rust calls it, for the stack of its signal handler, and it aborts where it gets none.
+# Names of calls, and the errors that their manual pages name. getaddrinfo: 3 is EAI_AGAIN. madvise: EFAULT is
+# a page that cannot be read, EINVAL a kernel before 5.14.
 CALLS = {
     "open": [errno.EMFILE, errno.ENOSPC, errno.EIO],
     "pwrite": [errno.ENOSPC, errno.EIO, errno.EDQUOT],
     "pread": [errno.EIO],
+    "mmap": [errno.ENOMEM, errno.ENODEV],
+    "madvise": [errno.EFAULT, errno.EINVAL],
     "read": [errno.EIO],
     "write": [errno.ENOSPC],
     "fsync": [errno.EIO, errno.ENOSPC],

@@ -7,7 +7,7 @@ use zk_wire::Zxid;
 
 /// Exit code after a failed write, sync or page fault: the disk cannot be believed (`EX_IOERR`).
 /// A restart may help.
-pub const EXIT_DISK: i32 = 74;
+pub const EXIT_DISK: i32 = crate::sys::map::EXIT_IO;
 
 /// Exit code while another process holds the directory: a restart may find it free.
 pub const EXIT_LOCKED: i32 = 1;

@@ -5,7 +5,6 @@
 //! removed meanwhile has records that do not fit its salt or do not follow, and the piece is none.
 //! Nothing is ever written here.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -15,8 +14,8 @@ use zk_wire::Zxid;
 use super::error::{Context, DiskError, Result};
 use super::layout::{list_segments, segment_path};
 use super::record::Kind;
-use super::scan::{Part, first_zxid, record_at};
-use super::segment::{Header, RECORDS_START};
+use super::scan::{SegmentFile, first_zxid, record_at};
+use super::segment::RECORDS_START;
 use super::source::Window;
 use crate::worker::Task;
 
@@ -111,20 +110,15 @@ impl Task for CatchUpReader {
 struct Cursor {
     /// The txn before it; none at the beginning of the log.
     last: Option<Zxid>,
-    path: PathBuf,
-    file: File,
-    header: Header,
+    segment: SegmentFile,
     offset: u64,
 }
 
 impl Cursor {
     fn open(path: &Path) -> Result<Cursor> {
-        let file = File::open(path).context("open", path)?;
-        let header = Header::read(&file).context("read", path)?;
-        let header =
-            header.map_err(|detail| DiskError::Replay { path: path.to_owned(), detail })?;
-        let offset = RECORDS_START;
-        Ok(Cursor { last: None, path: path.to_owned(), file, header, offset })
+        let refuse = |detail| DiskError::Replay { path: path.to_owned(), detail };
+        let segment = SegmentFile::open(path)?.map_err(refuse)?;
+        Ok(Cursor { last: None, segment, offset: RECORDS_START })
     }
 
     /// Behind the newest txn that is not above this one.
@@ -132,7 +126,7 @@ impl Cursor {
         let mut found = None;
         for (_, path) in list_segments(dir)?.into_iter().rev() {
             let cursor = Cursor::open(&path)?;
-            let first = first_zxid(&cursor.part())?;
+            let first = first_zxid(&cursor.segment.part())?;
             let begins_below = first.is_some_and(|first| first <= after);
             if first.is_some() || found.is_none() {
                 found = Some(cursor);
@@ -145,9 +139,10 @@ impl Cursor {
             let detail = "there is no segment".to_owned();
             return Err(DiskError::Replay { path: dir.to_owned(), detail });
         };
-        let mut window = Window::new(&cursor.file).context("read", &cursor.path)?;
+        let mut window =
+            Window::new(&cursor.segment.source).context("read", &cursor.segment.source.path)?;
         let (mut offset, mut last) = (cursor.offset, None);
-        while let Some(record) = record_at(&mut window, &cursor.part(), offset)? {
+        while let Some(record) = record_at(&mut window, &cursor.segment.part(), offset)? {
             if record.zxid > after {
                 // What directly precedes the first txn of the log is not in it, and known.
                 last = last.or((after.next() == Some(record.zxid)).then_some(after));
@@ -159,10 +154,6 @@ impl Cursor {
         drop(window);
         (cursor.offset, cursor.last) = (offset, last);
         Ok(cursor)
-    }
-
-    fn part(&self) -> Part<'_> {
-        Part { path: &self.path, header: self.header, source: &self.file }
     }
 
     /// The next piece, and the place behind it.
@@ -181,24 +172,27 @@ impl Cursor {
 
     /// The beginning of the next segment, once that has a record.
     fn next_segment(&self, dir: &Path) -> Result<Option<Cursor>> {
-        let path = segment_path(dir, self.header.serial + 1);
+        let path = segment_path(dir, self.segment.header.serial + 1);
         if !path.exists() {
             return Ok(None);
         }
         let cursor = Cursor::open(&path)?;
-        let used = first_zxid(&cursor.part())?.is_some();
+        let used = first_zxid(&cursor.segment.part())?.is_some();
         Ok(Some(cursor).filter(|_| used))
     }
 
     /// Takes txns of this segment; true when it has no more of them.
     fn read_segment(&mut self, ask: &Ask, piece: &mut LogPiece) -> Result<bool> {
-        let mut window = Window::new(&self.file).context("read", &self.path)?;
+        let mut window =
+            Window::new(&self.segment.source).context("read", &self.segment.source.path)?;
         let (mut offset, mut last) = (self.offset, self.last);
         let ended = loop {
             if piece.bytes() >= ask.bytes_max {
                 break false;
             }
-            let Some(record) = record_at(&mut window, &self.part(), offset)? else { break true };
+            let Some(record) = record_at(&mut window, &self.segment.part(), offset)? else {
+                break true;
+            };
             if record.zxid > ask.through {
                 break false;
             }
@@ -208,7 +202,10 @@ impl Cursor {
                 });
                 if !follows {
                     let detail = format!("txn {} does not follow at {offset}", record.zxid);
-                    return Err(DiskError::Replay { path: self.path.clone(), detail });
+                    return Err(DiskError::Replay {
+                        path: self.segment.source.path.clone(),
+                        detail,
+                    });
                 }
                 piece.push(record.zxid, record.txn);
                 last = Some(record.zxid);
@@ -222,13 +219,13 @@ impl Cursor {
 
     /// Bytes of records from here to the end of the log.
     fn bytes_above(&self, dir: &Path, free_bytes: u64) -> Result<u64> {
-        let mut bytes = self.header.size.saturating_sub(self.offset);
+        let mut bytes = self.segment.header.size.saturating_sub(self.offset);
         for (serial, path) in list_segments(dir)? {
-            if serial > self.header.serial {
+            if serial > self.segment.header.serial {
                 let cursor = Cursor::open(&path)?;
                 // The next segment is there before it is needed.
-                let used = first_zxid(&cursor.part())?.is_some();
-                bytes += if used { cursor.header.size } else { 0 };
+                let used = first_zxid(&cursor.segment.part())?.is_some();
+                bytes += if used { cursor.segment.header.size } else { 0 };
             }
         }
         Ok(bytes.saturating_sub(free_bytes))

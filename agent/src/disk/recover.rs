@@ -6,7 +6,7 @@
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use zk_core::Epochs;
 use zk_wire::Zxid;
@@ -22,8 +22,8 @@ use super::rewrite::Rewrite;
 use super::scan::{End, Outcome, Part, first_zxid, part_above, record_at, scan_through};
 use super::segment::{Header, RECORDS_START, SegmentInfo};
 use super::segment_allocator::SegmentDir;
-use super::snapshot::{self, SnapshotError, SnapshotReader};
-use super::source::Window;
+use super::snapshot::{SnapshotError, SnapshotReader};
+use super::source::{MappedFile, Window};
 use super::writer::LogPosition;
 use crate::sys::file::{is_full, sync_dir};
 
@@ -92,15 +92,14 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
 
 /// A segment that was opened and whose header is good.
 struct Opened {
-    path: PathBuf,
-    file: File,
+    source: MappedFile,
     header: Header,
     first: Option<Zxid>,
 }
 
 impl Opened {
     fn part(&self) -> Part<'_> {
-        Part { path: &self.path, header: self.header, source: &self.file }
+        Part { path: &self.source.path, header: self.header, source: &self.source }
     }
 }
 
@@ -119,7 +118,7 @@ fn open_segments(dir: &DataDir) -> Result<Vec<Opened>> {
             return Err(DiskError::History {
                 detail: format!(
                     "{} is followed by {}: the log segments between are missing",
-                    before.path.display(),
+                    before.source.path.display(),
                     path.display()
                 ),
                 remedy: "restore them from a copy".into(),
@@ -132,7 +131,8 @@ fn open_segments(dir: &DataDir) -> Result<Vec<Opened>> {
             last_good: opened.last().and_then(|before| before.first).unwrap_or(Zxid::ZERO),
             detail,
         };
-        let header = Header::read(&file).context("read", &path)?.map_err(refuse)?;
+        let source = MappedFile::new(file, &path);
+        let header = Header::read(&source).context("read", &path)?.map_err(refuse)?;
         if header.serial != serial || header.cluster != dir.identity().cluster {
             let detail = "this segment belongs elsewhere: its header has another serial number \
                           or cluster id than its place";
@@ -140,8 +140,8 @@ fn open_segments(dir: &DataDir) -> Result<Vec<Opened>> {
         }
         // Only what is on disk counts, so it is put there before it is looked at. (After a failed
         // write, `LogFile` made sure that the page cache holds nothing but what is there.)
-        file.sync_data().context("sync", &path)?;
-        opened.push(Opened { path, file, header, first: None });
+        source.file.sync_data().context("sync", &path)?;
+        opened.push(Opened { source, header, first: None });
     }
     for segment in &mut opened {
         segment.first = first_zxid(&segment.part())?;
@@ -196,7 +196,7 @@ fn load_one(
     cluster: u128,
     replay: &mut dyn Replay,
 ) -> std::result::Result<(), SnapshotError> {
-    let reader = SnapshotReader::new(snapshot::open(path)?)?;
+    let reader = SnapshotReader::new(MappedFile::open(path)?)?;
     if reader.zxid() != zxid || reader.cluster() != cluster {
         let detail = "its header has another zxid or cluster id than its place";
         return Err(SnapshotError::Refused(detail.to_owned()));
@@ -325,7 +325,7 @@ fn settle(
     // The newest goes first, and all before anything is wiped: wherever this stops, the next start
     // finds a log without holes and the same end.
     let later = segments.split_off(segments.len().min(end.index + 1));
-    for Opened { path, header, .. } in later.iter().rev() {
+    for Opened { source: MappedFile { path, .. }, header, .. } in later.iter().rev() {
         let spare = spare_path(dir.logs(), header.serial);
         match std::fs::rename(path, &spare) {
             // On btrfs that takes room. Without records the file may stay: the next segment replaces it.
@@ -340,7 +340,7 @@ fn settle(
         if index == end.index && end.dirty {
             wipe_after(&segment, end.offset)?;
         }
-        let Opened { path, header, first, .. } = segment;
+        let Opened { source: MappedFile { path, .. }, header, first, .. } = segment;
         if index == end.index {
             if end.dirty {
                 let what = match cut {
@@ -373,8 +373,8 @@ fn settle(
 /// Wipes the end of a segment. A good record there goes last: as long as it is there, a
 /// start knows by it that the log is cut here and not damaged.
 fn wipe_after(segment: &Opened, offset: u64) -> Result<()> {
-    let Opened { path, file, header, .. } = segment;
-    let mut window = Window::new(file).context("read", path)?;
+    let Opened { source: source @ MappedFile { path, file, .. }, header, .. } = segment;
+    let mut window = Window::new(source).context("read", path)?;
     let record = record_at(&mut window, &segment.part(), offset)?;
     let behind = offset + record.map_or(0, |record| record.bytes() as u64);
     wipe(file, behind, header.size).context("wipe the end of", path)?;

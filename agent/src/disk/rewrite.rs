@@ -5,7 +5,7 @@
 //! leaves the old history or the new one and never a mixture. Nothing is removed before what takes its
 //! place was found on this disk.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -16,8 +16,7 @@ use super::identity::{Fields, read, replace, seal};
 use super::layout::{
     DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
 };
-use super::scan::{Part, first_watermark};
-use super::segment::Header;
+use super::scan::{SegmentFile, first_watermark};
 use super::segment_allocator::SegmentDir;
 use super::snapshot::looks_complete;
 use super::writer::LogPosition;
@@ -76,11 +75,9 @@ impl Rewrite {
         let Some((_, path)) = list_segments(dir.logs())?.into_iter().next() else {
             return Ok(false);
         };
-        let file = File::open(&path).context("open", &path)?;
-        let Ok(header) = Header::read(&file).context("read", &path)? else { return Ok(false) };
+        let Ok(segment) = SegmentFile::open(&path)? else { return Ok(false) };
         let base = dir.identity().imported_zxid.unwrap_or(Zxid::ZERO);
-        let part = Part { path: &path, header, source: &file };
-        Ok(first_watermark(&part)?.is_some_and(|known| known <= base))
+        Ok(first_watermark(&segment.part())?.is_some_and(|known| known <= base))
     }
 
     /// Writes it down, durably.

@@ -21,7 +21,7 @@ use zk_wire::Zxid;
 use super::error::{Context, DiskError, Result};
 use super::record::{HEAD_BYTES, Kind, Record, claimed_bytes, parse};
 use super::segment::{Header, RECORDS_START};
-use super::source::{Source, Window};
+use super::source::{MappedFile, Source, Window};
 
 /// Bytes that are looked through at once for records behind a bad one.
 const SEARCH_BYTES: u64 = 256 << 10;
@@ -37,6 +37,31 @@ pub struct Part<'a> {
     pub header: Header,
     /// Its bytes.
     pub source: &'a dyn Source,
+}
+
+/// A segment file with a valid header.
+pub struct SegmentFile {
+    /// The file.
+    pub source: MappedFile,
+    /// Its header.
+    pub header: Header,
+}
+
+impl SegmentFile {
+    /// Opens a segment for reading. The inner error describes an invalid header.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn open(path: &Path) -> Result<std::result::Result<SegmentFile, String>> {
+        let source = MappedFile::open(path).context("open", path)?;
+        let header = Header::read(&source).context("read", path)?;
+        Ok(header.map(|header| SegmentFile { source, header }))
+    }
+
+    /// The segment as input of a scan.
+    pub fn part(&self) -> Part<'_> {
+        Part { path: &self.source.path, header: self.header, source: &self.source }
+    }
 }
 
 /// What takes the txns: path and offset of the record, zxid, bytes. An error stops the scan.

@@ -16,7 +16,7 @@ use zk_wire::Zxid;
 
 use super::layout::{segment_path, spare_path, temporary_path};
 use super::log_file::LogFile;
-use super::scan::part_above;
+use super::scan::{SegmentFile, part_above};
 use super::segment::{Header, RECORDS_START, SegmentInfo};
 use crate::sys::file::{allocate, is_full, random_u64, sync_dir, write_in_place};
 use crate::worker::{Task, Wake, Worker};
@@ -113,7 +113,7 @@ impl SegmentDir {
     /// on a full disk leaves it there.
     fn left(&self, serial: u64, size: u64) -> Option<EmptySegment> {
         let path = segment_path(&self.dir, serial);
-        let header = Header::read(&File::open(&path).ok()?).ok()?.ok()?;
+        let header = SegmentFile::open(&path).ok()?.ok()?.header;
         let fits = header.serial == serial && header.cluster == self.cluster && header.size >= size;
         let file = fits.then(|| LogFile::open(&path, self.force_sync).ok())??;
         Some(EmptySegment { path, file, header })
@@ -382,7 +382,7 @@ mod tests {
     fn a_segment_is_made_grown_and_recycled() {
         let site = site("life");
         let first = site.make(1, 1 << 20, &|| ()).unwrap();
-        assert_eq!(Header::read(&File::open(&first.path).unwrap()).unwrap(), Ok(first.header));
+        assert_eq!(SegmentFile::open(&first.path).unwrap().unwrap().header, first.header);
         let info = SegmentInfo { serial: 1, first: Some(Zxid(1)), size: 1 << 20, path: first.path };
         let allocator =
             SegmentAllocator::start(site.clone(), vec![info], Vec::new(), &no_wake()).unwrap();

@@ -20,8 +20,8 @@ use zk_wire::Zxid;
 
 use super::layout::{snapshot_path, temporary_path};
 use super::record::{u32_at, u64_at};
-use super::source::{Source, Window};
-use crate::sys::file::{finish_writeback, random_u64, start_writeback, sync_dir, will_read_on};
+use super::source::{MappedFile, Source, Window};
+use crate::sys::file::{finish_writeback, random_u64, start_writeback, sync_dir};
 
 /// Bytes of a piece at most, uncompressed.
 pub const PIECE_BYTES_MAX: usize = 1 << 30;
@@ -323,22 +323,11 @@ impl<'a> SnapshotReader<'a> {
     }
 }
 
-/// Opens a snapshot file to be read from front to end.
-///
-/// # Errors
-/// What the operating system says.
-pub fn open(path: &Path) -> io::Result<File> {
-    let file = File::open(path)?;
-    will_read_on(&file);
-    Ok(file)
-}
-
 /// Whether header and trailer stand where they should: cheap, and true for every snapshot that was
 /// finished and not damaged at its ends.
 pub fn looks_complete(path: &Path) -> bool {
     let check = || -> Result<bool, SnapshotError> {
-        let file = File::open(path)?;
-        let mut reader = SnapshotReader::new(&file)?;
+        let mut reader = SnapshotReader::new(MappedFile::open(path)?)?;
         let bytes = PIECE_HEAD_BYTES + TRAILER_BYTES;
         let Some(at) = reader.window.size().checked_sub(bytes as u64) else { return Ok(false) };
         let Some(end) = reader.window.view(at, bytes)? else { return Ok(false) };

@@ -212,7 +212,8 @@ impl Drop for Writing {
 #[cfg(test)]
 mod tests {
     use super::super::layout::list_snapshots;
-    use super::super::snapshot::{SnapshotReader, open};
+    use super::super::snapshot::SnapshotReader;
+    use super::super::source::MappedFile;
     use super::*;
     use crate::disk::testing::{TestDir, no_wake};
     use std::time::{Duration, Instant};
@@ -240,7 +241,7 @@ mod tests {
         }
         assert_eq!(wait(|| writer.next_end()), SnapshotEnd::Taken(Zxid(4), Zxid::ZERO));
         assert_eq!(writer.wanted_bytes(), 0);
-        let file = open(&snapshot_path(&test.0, Zxid(4))).unwrap();
+        let file = MappedFile::open(&snapshot_path(&test.0, Zxid(4))).unwrap();
         let mut reader = SnapshotReader::new(&file).unwrap();
         assert_eq!(std::iter::from_fn(|| reader.next_piece().unwrap().map(drop)).count(), 100);
         writer.begin(Zxid(5), false);

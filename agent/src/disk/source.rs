@@ -3,11 +3,16 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use crate::sys::file::will_read;
+use crate::sys::map::Map;
 
 /// Bytes read at once.
 const CHUNK_BYTES: usize = 256 << 10;
+/// Reads up to this size, such as that of a header, do not use the map: one call is cheaper.
+const UNMAPPED_BYTES_MAX: usize = 4096;
 /// Bytes that the kernel is asked to fetch ahead.
 const AHEAD_BYTES: u64 = 4 << 20;
 
@@ -26,17 +31,51 @@ pub trait Source: Send + Sync {
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()>;
 }
 
-impl Source for File {
+/// A file that is read through a read-only memory map, which is made at the first long read.
+pub struct MappedFile {
+    /// Where it was opened.
+    pub path: PathBuf,
+    /// The open file.
+    pub file: File,
+    map: OnceLock<Option<Map>>,
+}
+
+impl MappedFile {
+    /// Opens a file for reading.
+    ///
+    /// # Errors
+    /// Those of `open`.
+    pub fn open(path: &Path) -> io::Result<MappedFile> {
+        Ok(MappedFile::new(File::open(path)?, path))
+    }
+
+    /// Wraps a file that was opened at `path`.
+    pub fn new(file: File, path: &Path) -> MappedFile {
+        MappedFile { path: path.to_owned(), file, map: OnceLock::new() }
+    }
+}
+
+impl Source for MappedFile {
     fn size(&self) -> io::Result<u64> {
-        Ok(self.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         if into.len() >= CHUNK_BYTES / 2 {
-            // Long reads go on forwards; the disk may fetch what follows meanwhile.
-            will_read(self, offset + into.len() as u64, AHEAD_BYTES);
+            // Long reads are sequential: the disk can fetch the next bytes meanwhile.
+            will_read(&self.file, offset + into.len() as u64, AHEAD_BYTES);
         }
-        self.read_exact_at(into, offset)
+        if into.len() > UNMAPPED_BYTES_MAX
+            && let Some(map) = self.map.get_or_init(|| Map::new(&self.file, &self.path).ok())
+            && map.read_at(offset, into).is_ok()
+        {
+            return Ok(());
+        }
+        // Where the map fails, `pread` either succeeds or returns the exact error.
+        self.file.read_exact_at(into, offset).map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => io::Error::new(error.kind(), "the file was shortened"),
+            _ => error,
+        })
     }
 }
 

@@ -4,6 +4,7 @@
 //! used for.
 
 pub mod file;
+pub mod map;
 pub mod clock;
 pub mod date;
 pub mod limits;

@@ -3,15 +3,14 @@
 //! Reads files of stopped servers, ours and Apache's, and changes none.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::path::Path;
 
 use zk_agent::disk::DiskError;
 use zk_agent::disk::apache::log::{LogReader, Next};
 use zk_agent::disk::apache::names::ApacheFiles;
 use zk_agent::disk::layout::{list_segments, list_snapshots};
-use zk_agent::disk::scan::{Part, scan_log};
-use zk_agent::disk::segment::Header;
+use zk_agent::disk::scan::{Part, SegmentFile, scan_log};
+use zk_agent::disk::source::MappedFile;
 use zk_core::txn::{Body, Txn, TxnHeader};
 use zk_wire::{Code, Op, Reader};
 
@@ -122,7 +121,7 @@ impl Witness {
 }
 
 fn read_apache(path: &Path, log: &mut Log) {
-    let file = File::open(path).expect("a log file");
+    let file = MappedFile::open(path).expect("a log file");
     // A file may have been begun and no more when its server was killed.
     let Ok(mut reader) = LogReader::new(&file).expect("a log can be read") else { return };
     while let Next::Record(record) = reader.next_record().expect("a log can be read") {
@@ -137,17 +136,10 @@ fn read_ours(dir: &Path, log: &mut Log) -> Result<(), DiskError> {
     }
     let mut opened = Vec::new();
     for (_, path) in list_segments(dir)? {
-        let fail = |error| DiskError::Io { what: "read", path: path.clone(), error };
-        let file = File::open(&path).map_err(fail)?;
-        match Header::read(&file).map_err(fail)? {
-            Ok(header) => opened.push((path, file, header)),
-            Err(_) => break,
-        }
+        let Ok(segment) = SegmentFile::open(&path)? else { break };
+        opened.push(segment);
     }
-    let parts: Vec<Part<'_>> = opened
-        .iter()
-        .map(|(path, source, header)| Part { path, header: *header, source })
-        .collect();
+    let parts: Vec<Part<'_>> = opened.iter().map(SegmentFile::part).collect();
     let outcome = scan_log(&parts, None, &mut |_, _, zxid, txn| {
         log.insert(zxid.0, txn.to_vec());
         Ok(())

@@ -4,7 +4,7 @@
 //! reads makes it begin anew. The copy is read back and compared before it gets its name; a directory
 //! with that name is whole, and nothing else looks like one.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -19,8 +19,7 @@ use crate::disk::layout::list_segments;
 use crate::disk::loading::Loading;
 use crate::disk::recover::load_newest;
 use crate::disk::replay::Replay;
-use crate::disk::scan::{Part, scan_through};
-use crate::disk::segment::Header;
+use crate::disk::scan::{Part, SegmentFile, scan_through};
 use crate::sys::date::Date;
 use crate::sys::file::sync_dir;
 
@@ -145,18 +144,13 @@ fn read(wanted: &Wanted<'_>, identity: &Identity, config: &Config) -> Result<Sta
     let through = wanted.through.map(|through| through.max(base));
     let mut files = Vec::new();
     for (serial, path) in list_segments(&wanted.log_dir.join("zk-agent"))? {
-        let file = File::open(&path).context("open", &path)?;
-        let header = Header::read(&file).context("read", &path)?;
         // One that is being made has none yet, and is the last; one that went has another.
-        if let Ok(header) = header
-            && header.serial == serial
-            && header.cluster == identity.cluster
-        {
-            files.push((path, file, header));
-        }
+        let belongs = |file: &SegmentFile| {
+            file.header.serial == serial && file.header.cluster == identity.cluster
+        };
+        files.extend(SegmentFile::open(&path)?.ok().filter(belongs));
     }
-    let parts: Vec<Part<'_>> =
-        files.iter().map(|(path, source, header)| Part { path, header: *header, source }).collect();
+    let parts: Vec<Part<'_>> = files.iter().map(SegmentFile::part).collect();
     let mut newest = None;
     let outcome = scan_through(&parts, Some(base), through, &mut |_, _, zxid, bytes| {
         newest = Some((zxid, bytes.to_vec()));

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::layout::list_segments;
 use crate::disk::recover::wipe;
-use crate::disk::segment::{Header, RECORDS_START};
+use crate::disk::scan::SegmentFile;
+use crate::disk::segment::RECORDS_START;
 use crate::sys::file::{sync_dir, try_lock};
 
 /// Wipes a segment from an offset on and sets the later segments aside as `cut-log-...`, so that
@@ -35,7 +36,7 @@ pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
     let mut aside = &segments[index..];
     if offset != 0 {
         let file = File::options().read(true).write(true).open(&path).context("open", &path)?;
-        let header = Header::read(&file).context("read", &path)?.map_err(refuse)?;
+        let header = SegmentFile::open(&path)?.map_err(refuse)?.header;
         if !offset.is_multiple_of(8) || !(RECORDS_START..=header.size).contains(&offset) {
             return Err(refuse(format!("no record can begin at offset {offset}")));
         }

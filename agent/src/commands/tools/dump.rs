@@ -11,8 +11,8 @@ use crate::disk::apache::log::{LogReader, Next};
 use crate::disk::apache::names::ApacheFiles;
 use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::layout::list_segments;
-use crate::disk::scan::{Part, scan_log};
-use crate::disk::segment::Header;
+use crate::disk::scan::{Part, SegmentFile, scan_log};
+use crate::disk::source::MappedFile;
 
 /// What to show, and how.
 #[derive(Clone, Copy, Debug)]
@@ -121,17 +121,13 @@ impl Dumper<'_> {
     fn segments(&mut self, paths: &[PathBuf]) -> Result<()> {
         let mut opened = Vec::new();
         for path in paths {
-            let file = File::open(path).context("open", path)?;
-            let header = Header::read(&file).context("read", path)?.map_err(|detail| {
+            let segment = SegmentFile::open(path)?.map_err(|detail| {
                 let (path, last_good) = (path.clone(), Zxid::ZERO);
                 DiskError::Corrupt { path, offset: 0, last_good, detail }
             })?;
-            opened.push((path, file, header));
+            opened.push(segment);
         }
-        let parts: Vec<Part<'_>> = opened
-            .iter()
-            .map(|(path, source, header)| Part { path, header: *header, source })
-            .collect();
+        let parts: Vec<Part<'_>> = opened.iter().map(SegmentFile::part).collect();
         let mut index = 0;
         scan_log(&parts, None, &mut |path, offset, zxid, txn| {
             while parts[index].path != path {
@@ -144,8 +140,8 @@ impl Dumper<'_> {
     }
 
     fn apache(&mut self, path: &Path) -> Result<()> {
-        let file = File::open(path).context("open", path)?;
-        let size = file.metadata().context("read", path)?.len();
+        let file = MappedFile::open(path).context("open", path)?;
+        let size = file.file.metadata().context("read", path)?.len();
         let corrupt = |offset: u64, last_good: Zxid, detail: &str| DiskError::Corrupt {
             path: path.to_owned(),
             offset,

@@ -22,9 +22,10 @@ use crate::disk::layout::{DataDir, list_snapshots};
 use crate::disk::loading::Loading;
 use crate::disk::recover::recover;
 use crate::disk::replay::Replay;
-use crate::disk::scan::{Part, scan_log};
-use crate::disk::segment::Header;
-use crate::disk::snapshot::{self, SnapshotReader};
+use crate::disk::scan::{SegmentFile, scan_log};
+use crate::disk::segment::SegmentInfo;
+use crate::disk::snapshot::SnapshotReader;
+use crate::disk::source::MappedFile;
 
 /// Znodes with a TTL that a refused export names.
 const TTLS_NAMED_MAX: usize = 10;
@@ -62,7 +63,7 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<Recovered> {
 }
 
 fn load_ours(path: &Path, load: &mut Loading<'_>) -> std::result::Result<(), String> {
-    let file = snapshot::open(path).map_err(|error| error.to_string())?;
+    let file = MappedFile::open(path).map_err(|error| error.to_string())?;
     let reader = SnapshotReader::new(file).map_err(|error| error.to_string())?;
     let zxid = reader.zxid();
     each_piece(reader, |piece| load.piece(piece)).map_err(|error| error.to_string())?;
@@ -286,16 +287,12 @@ fn ttls_of(tree: &DataTree) -> Option<String> {
 }
 
 /// The bytes of a txn, if the newest segments still hold it.
-fn find_txn(segments: &[crate::disk::segment::SegmentInfo], zxid: Zxid) -> Result<Option<Vec<u8>>> {
-    let holds = |segment: &&crate::disk::segment::SegmentInfo| {
-        segment.first.is_some_and(|first| first <= zxid)
-    };
+fn find_txn(segments: &[SegmentInfo], zxid: Zxid) -> Result<Option<Vec<u8>>> {
+    let holds = |segment: &&SegmentInfo| segment.first.is_some_and(|first| first <= zxid);
     let Some(segment) = segments.iter().rev().find(holds) else { return Ok(None) };
-    let path = &segment.path;
-    let source = File::open(path).context("open", path)?;
-    let Ok(header) = Header::read(&source).context("read", path)? else { return Ok(None) };
+    let Ok(segment) = SegmentFile::open(&segment.path)? else { return Ok(None) };
     let mut found = None;
-    scan_log(&[Part { path, header, source: &source }], None, &mut |_, _, at, bytes| {
+    scan_log(&[segment.part()], None, &mut |_, _, at, bytes| {
         if at == zxid {
             found = Some(bytes.to_vec());
         }

@@ -1,6 +1,5 @@
 //! Looks at every byte of a data directory that has a checksum, and at what ties them together.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
@@ -13,9 +12,9 @@ use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::identity::{Identity, load_epochs};
 use crate::disk::layout::{list_segments, list_snapshots};
 use crate::disk::replay::Replay;
-use crate::disk::scan::{Outcome, Part, first_zxid, part_above, scan_log};
-use crate::disk::segment::Header;
-use crate::disk::snapshot::{self, SnapshotReader};
+use crate::disk::scan::{Outcome, Part, SegmentFile, first_zxid, part_above, scan_log};
+use crate::disk::snapshot::SnapshotReader;
+use crate::disk::source::MappedFile;
 
 /// What a finding means for the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -153,7 +152,7 @@ impl Check<'_> {
     }
 
     fn snapshot(&mut self, path: &Path) -> std::result::Result<u64, String> {
-        let file = snapshot::open(path).map_err(|error| error.to_string())?;
+        let file = MappedFile::open(path).map_err(|error| error.to_string())?;
         let mut reader = SnapshotReader::new(&file).map_err(|error| error.to_string())?;
         let mut pieces = 0;
         while reader.next_piece().map_err(|error| error.to_string())?.is_some() {
@@ -172,23 +171,19 @@ impl Check<'_> {
     ) -> Result<Option<Zxid>> {
         let mut opened = Vec::new();
         for (serial, path) in listed {
-            let file = File::open(path).context("open", path)?;
-            match Header::read(&file).context("read", path)? {
-                Ok(header) if header.serial == *serial => opened.push((path, file, header)),
+            match SegmentFile::open(path)? {
+                Ok(segment) if segment.header.serial == *serial => opened.push(segment),
                 Ok(_) => self.say(false, format!("{}: belongs elsewhere", path.display())),
                 Err(detail) => self.say(false, format!("{}: {detail}", path.display())),
             }
         }
-        for pair in opened.windows(2) {
-            if pair[0].2.serial + 1 != pair[1].2.serial {
-                let (before, after) = (pair[0].0.display(), pair[1].0.display());
+        let parts: Vec<Part<'_>> = opened.iter().map(SegmentFile::part).collect();
+        for pair in parts.windows(2) {
+            if pair[0].header.serial + 1 != pair[1].header.serial {
+                let (before, after) = (pair[0].path.display(), pair[1].path.display());
                 self.say(false, format!("{before} and {after}: segments between are missing"));
             }
         }
-        let parts: Vec<Part<'_>> = opened
-            .iter()
-            .map(|(path, source, header)| Part { path, header: *header, source })
-            .collect();
         let firsts = parts.iter().map(first_zxid).collect::<Result<Vec<_>>>()?;
         let (done, total) = (self.done, self.total);
         let progress = &mut self.progress;
@@ -278,7 +273,7 @@ impl Check<'_> {
     }
 
     fn apache_log(&mut self, path: &Path) -> Result<(bool, String)> {
-        let file = File::open(path).context("open", path)?;
+        let file = MappedFile::open(path).context("open", path)?;
         let mut reader = match LogReader::new(&file).context("read", path)? {
             Ok(reader) => reader,
             Err(detail) => return Ok((false, detail.to_owned())),

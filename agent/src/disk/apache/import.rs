@@ -4,7 +4,7 @@
 //! in silence is refused when it loses txns, and said when it does not.
 
 use std::collections::VecDeque;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -14,6 +14,7 @@ use zk_wire::Zxid;
 use super::super::error::{Context, DiskError, Result};
 use super::super::identity::check_epoch;
 use super::super::replay::Replay;
+use super::super::source::{MappedFile, Source};
 use super::log::{HEADER_BYTES, LogReader, LogRecord, Next};
 use super::names::ApacheFiles;
 use super::snapshot::{looks_complete, read_snapshot};
@@ -181,8 +182,8 @@ impl Logs<'_> {
     }
 
     fn read_one(&mut self, path: &Path, newest: bool) -> Result<()> {
-        let file = File::open(path).context("open", path)?;
-        let size = file.metadata().context("read", path)?.len();
+        let file = MappedFile::open(path).context("open", path)?;
+        let size = file.size().context("read", path)?;
         if size == 0 || (newest && unwritten(&file, size).context("read", path)?) {
             self.notes.push(format!("{} is empty", path.display()));
             return Ok(());
@@ -291,11 +292,10 @@ impl Logs<'_> {
 }
 
 /// Whether a crash left the file before its header was written.
-fn unwritten(file: &File, size: u64) -> io::Result<bool> {
-    use std::os::unix::fs::FileExt;
+fn unwritten(file: &MappedFile, size: u64) -> io::Result<bool> {
     let mut header = [0u8; HEADER_BYTES as usize];
     let bytes = HEADER_BYTES.min(size) as usize;
-    file.read_exact_at(&mut header[..bytes], 0)?;
+    file.read_at(0, &mut header[..bytes])?;
     Ok(size < HEADER_BYTES || header == [0; HEADER_BYTES as usize])
 }
 

@@ -1,0 +1,193 @@
+//! Read-only memory maps of files, and the SIGBUS handler that they need.
+//!
+//! A map hands out copies, never references: the log writer or another process may change the file
+//! at any time, so a checksum is only valid for a copy. Pages leave the resident set after each copy.
+//!
+//! Pages are faulted in with `MADV_POPULATE_READ` first, which reports a disk error or a shortened
+//! file as an error. Where that does not catch it (Linux before 5.14, or a race) the copy raises
+//! SIGBUS, and the handler ends the process with [`EXIT_IO`] and one line that names the file.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+
+use memmap2::{Advice, MmapOptions, MmapRaw, UncheckedAdvice};
+use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
+
+/// `EX_IOERR`, the exit code after a SIGBUS in a map.
+pub const EXIT_IO: i32 = 74;
+/// Maps that can exist at a time; [`Map::new`] fails beyond that.
+const MAPS_MAX: usize = 256;
+/// Bytes that are resident for one step of a copy.
+const STEP_BYTES: usize = 1 << 20;
+/// A fault also maps cached neighbours of its page, up to a huge page away.
+const AROUND_BYTES: usize = 2 << 20;
+
+/// An entry of the table that the handler reads. `start` is 0 while it is free; `end` is set last
+/// and cleared first.
+struct Slot {
+    start: AtomicUsize,
+    end: AtomicUsize,
+    /// Address and length of the line to write.
+    line: [AtomicUsize; 2],
+}
+
+static SLOTS: [Slot; MAPS_MAX] = [const {
+    let line = [AtomicUsize::new(0), AtomicUsize::new(0)];
+    Slot { start: AtomicUsize::new(0), end: AtomicUsize::new(0), line }
+}; MAPS_MAX];
+
+/// A read-only map of a whole file.
+pub struct Map {
+    raw: MmapRaw,
+    slot: &'static Slot,
+    /// Owns the bytes that the slot points to.
+    _line: String,
+}
+
+impl Map {
+    /// Maps the file with its present length; `path` is for the handler's line.
+    ///
+    /// # Errors
+    /// When the file cannot be mapped, or too many maps exist.
+    pub fn new(file: &File, path: &Path) -> io::Result<Map> {
+        install_handler()?;
+        let raw = MmapOptions::new().map_raw_read_only(file)?;
+        // Only a hint for readahead.
+        let _ = raw.advise(Advice::Sequential);
+        let start = raw.as_ptr() as usize;
+        let claim = |slot: &&Slot| slot.start.compare_exchange(0, start, SeqCst, SeqCst).is_ok();
+        let slot = SLOTS.iter().find(claim).ok_or(io::ErrorKind::OutOfMemory)?;
+        let path = path.display();
+        let line =
+            format!("zk-agent: cannot read {path}: the disk failed or the file was shortened\n");
+        slot.line[0].store(line.as_ptr() as usize, SeqCst);
+        slot.line[1].store(line.len(), SeqCst);
+        slot.end.store(start + raw.len(), SeqCst);
+        Ok(Map { raw, slot, _line: line })
+    }
+
+    /// Fills `into` with the bytes from `offset` on.
+    ///
+    /// # Errors
+    /// When the range is not in the map, or its pages cannot be read.
+    pub fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
+        let inside = |at: &usize| self.raw.len().checked_sub(*at) >= Some(into.len());
+        let at = usize::try_from(offset).ok().filter(inside).ok_or(io::ErrorKind::UnexpectedEof)?;
+        for (at, step) in (at..).step_by(STEP_BYTES).zip(into.chunks_mut(STEP_BYTES)) {
+            match self.raw.advise_range(Advice::PopulateRead, at, step.len()) {
+                // EINVAL: the kernel does not know this advice.
+                Err(error) if error.raw_os_error() != Some(libc::EINVAL) => return Err(error),
+                _ => self.copy(at, step),
+            }
+        }
+        Ok(())
+    }
+
+    fn copy(&self, at: usize, into: &mut [u8]) {
+        let (end, len) = (at + into.len(), self.raw.len());
+        assert!(end <= len, "bytes {at} to {end} of {len}");
+        // SAFETY: the range is in the map, which `into` cannot overlap. No reference to the map
+        // exists, and any bytes are valid in `into`. An unreadable page ends the process.
+        unsafe { self.raw.as_ptr().add(at).copy_to_nonoverlapping(into.as_mut_ptr(), into.len()) };
+        let from = at.saturating_sub(AROUND_BYTES);
+        let bytes = (end + AROUND_BYTES).min(len) - from;
+        // SAFETY: the range is in the map. The pages of a shared file map stay in the page cache, so
+        // no data is lost. A failure only leaves them resident.
+        let _ = unsafe { self.raw.unchecked_advise_range(UncheckedAdvice::DontNeed, from, bytes) };
+    }
+}
+
+impl Drop for Map {
+    fn drop(&mut self) {
+        self.slot.end.store(0, SeqCst);
+        self.slot.start.store(0, SeqCst);
+    }
+}
+
+fn install_handler() -> nix::Result<()> {
+    static INSTALLED: OnceLock<nix::Result<()>> = OnceLock::new();
+    *INSTALLED.get_or_init(|| {
+        let handler = SigHandler::SigAction(on_sigbus);
+        let action = SigAction::new(handler, SaFlags::SA_ONSTACK, SigSet::empty());
+        // SAFETY: the handler uses only atomics and async-signal-safe calls.
+        unsafe { sigaction(Signal::SIGBUS, &action) }.map(drop)
+    })
+}
+
+extern "C" fn on_sigbus(_: libc::c_int, info: *mut libc::siginfo_t, _: *mut libc::c_void) {
+    // SAFETY: the kernel passes a valid `siginfo_t`. It has an address if a fault caused the signal.
+    let address = unsafe { if (*info).si_code > 0 { (*info).si_addr() as usize } else { 0 } };
+    for slot in &SLOTS {
+        let (start, end) = (slot.start.load(SeqCst), slot.end.load(SeqCst));
+        // Another thread may have reused the slot between the two loads.
+        if start != 0 && (start..end).contains(&address) && slot.start.load(SeqCst) == start {
+            let (line, bytes) = (slot.line[0].load(SeqCst), slot.line[1].load(SeqCst));
+            let mut stderr = libc::pollfd { fd: 2, events: libc::POLLOUT, revents: 0 };
+            // SAFETY: this thread faulted in the map, so it borrows the `Map` that owns the line.
+            // The poll keeps a full stderr from blocking the exit for more than a second.
+            unsafe {
+                if libc::poll(&mut stderr, 1, 1000) != 0 {
+                    libc::write(2, line as *const libc::c_void, bytes);
+                }
+                libc::_exit(EXIT_IO);
+            }
+        }
+    }
+    // SAFETY: no memory is passed. The signal takes its default action when the handler returns.
+    unsafe {
+        libc::signal(libc::SIGBUS, libc::SIG_DFL);
+        libc::raise(libc::SIGBUS);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt;
+
+    use super::*;
+
+    /// Goal: a fault in a map gives the exit code and the line; any other SIGBUS kills as usual.
+    /// Method: the test runs itself as a child, which shortens a mapped file and copies from it.
+    #[test]
+    fn sigbus_in_a_map_is_a_disk_error() {
+        if let Some(path) = std::env::var_os("ZK_TEST_MAP") {
+            nix::sys::resource::setrlimit(nix::sys::resource::Resource::RLIMIT_CORE, 0, 0).unwrap();
+            let file = File::options().read(true).write(true).open(&path).unwrap();
+            let map = Map::new(&file, path.as_ref()).unwrap();
+            file.set_len(0).unwrap();
+            if std::env::var("ZK_TEST_MAP_KNOWN").unwrap() == "false" {
+                map.slot.end.store(0, SeqCst);
+            }
+            return map.copy(0, &mut [0; 8192]);
+        }
+        let path = std::env::temp_dir().join(format!("zk-agent-sigbus-{}", std::process::id()));
+        let [known, unknown] = ["true", "false"].map(|known| {
+            std::fs::write(&path, [1; 8192]).unwrap();
+            let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+            child.arg("sigbus_in_a_map").env("ZK_TEST_MAP", &path).env("ZK_TEST_MAP_KNOWN", known);
+            child.output().unwrap()
+        });
+        std::fs::remove_file(&path).unwrap();
+        let line = format!("zk-agent: cannot read {}: the disk failed", path.display());
+        assert!(known.stderr.starts_with(line.as_bytes()), "{known:?}");
+        assert_eq!((known.status.code(), unknown.status.signal()), (Some(74), Some(libc::SIGBUS)));
+    }
+
+    #[test]
+    fn bytes_are_copied_and_their_pages_do_not_stay_resident() {
+        let path = std::env::temp_dir().join(format!("zk-agent-map-{}", std::process::id()));
+        let bytes: Vec<u8> = (0..251).collect::<Vec<u8>>().repeat(30_000);
+        std::fs::write(&path, &bytes).unwrap();
+        let map = Map::new(&File::open(&path).unwrap(), &path).unwrap();
+        let mut copy = vec![0; bytes.len() - 77];
+        map.read_at(77, &mut copy).unwrap();
+        assert!(copy == bytes[77..] && map.read_at(78, &mut copy).is_err());
+        let maps = std::fs::read_to_string("/proc/self/smaps").unwrap();
+        let ours = maps.split_once(path.to_str().unwrap()).unwrap().1;
+        assert!(ours.lines().find(|line| line.starts_with("Rss:")).unwrap().ends_with(" 0 kB"));
+        std::fs::remove_file(&path).unwrap();
+    }
+}
