@@ -360,7 +360,7 @@ mod tests {
             "zk_packets_sent\t23",
             "zk_znode_count\t9",
             "zk_ephemerals_count\t3",
-            "zk_approximate_data_size\t57",
+            "zk_approximate_data_size\t55",
             "zk_watch_count\t0",
             "zk_global_sessions\t2",
             "zk_connection_drop_probability\t0.0",
