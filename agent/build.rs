@@ -1,5 +1,5 @@
-//! Notes which commit is built and when it was made, for the version that operators see. Without
-//! git (a source archive) the environment may say it: `ZK_AGENT_COMMIT`, `SOURCE_DATE_EPOCH`.
+//! Records the commit and its time for the version string. Without git (a source archive) they come
+//! from `ZK_AGENT_COMMIT` and `SOURCE_DATE_EPOCH`.
 
 use std::env;
 use std::process::Command;

@@ -1,7 +1,7 @@
-//! The audit log: one line for each change, in the words of Apache's server, through `log` with the
-//! target `audit`.
+//! The audit log: one line for each change, in Apache's format, through `log` with the target
+//! `audit`.
 //!
-//! Writes lines; decides nothing. What is told is made in the core.
+//! The core makes the records; this module only formats them.
 
 use std::fmt::Write;
 
@@ -15,35 +15,35 @@ use crate::logging::TABBED_TARGET as TARGET;
 #[derive(Debug)]
 pub struct AuditLog {
     on: bool,
-    /// Who runs the server.
+    /// The user that runs the server.
     user: String,
 }
 
 impl AuditLog {
-    /// The log, or one that writes nothing.
+    /// With `on` false it writes nothing.
     pub fn new(on: bool) -> AuditLog {
         let user = on.then(|| User::from_uid(Uid::current()).ok().flatten()).flatten();
         let user = user.map_or_else(|| Uid::current().to_string(), |user| user.name);
         AuditLog { on, user }
     }
 
-    /// A change.
+    /// Logs a change.
     pub fn change(&self, audit: &Audit) {
         let level = if audit.success { Level::Info } else { Level::Error };
         log::log!(target: TARGET, level, "audit: {}", self.line(audit));
     }
 
-    /// The server serves.
+    /// Logs that the server has started.
     pub fn started(&self) {
         self.server(Level::Info, "serverStart", "success");
     }
 
-    /// The server could not be started.
+    /// Logs that the start has failed.
     pub fn start_failed(&self) {
         self.server(Level::Error, "serverStart", "failure");
     }
 
-    /// The server was told to stop.
+    /// Logs a request to stop.
     pub fn stopping(&self) {
         self.server(Level::Info, "serverStop", "invoked");
     }
@@ -86,7 +86,7 @@ impl AuditLog {
     }
 }
 
-/// A value that a client chose can't begin a field of its own.
+/// Removes control characters, so that a client cannot forge a field.
 fn field(line: &mut String, key: &str, value: &str) {
     let _ = write!(line, "\t{key}=");
     line.extend(value.chars().filter(|c| !c.is_control()));

@@ -7,9 +7,9 @@
 //! zoo.cfg.dynamic.next     one that was proposed, with its version
 //! ```
 //!
-//! Each is replaced whole and durably, and in an order in which any of them may be the last that
-//! was written: `settings` makes sense of all of it. Of the settings only the lines go that the
-//! dynamic file replaces; all others stay as the operator wrote them.
+//! Each file is replaced whole and durably, in an order that allows a crash after any of them:
+//! `settings` can load every such state. Only the lines that the dynamic file replaces are removed
+//! from the settings; all others stay as the operator wrote them.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -28,9 +28,9 @@ use crate::sys::file::is_full;
 pub struct DynamicFiles {
     file: PathBuf,
     me: i64,
-    /// Version of what stands in the pending file.
+    /// The version in the pending file.
     pending: Option<i64>,
-    /// The settings are not kept yet, for want of room.
+    /// The backup of the settings is still to be written: the disk was full.
     backs_up: bool,
 }
 
@@ -43,7 +43,7 @@ impl DynamicFiles {
         let file = std::path::absolute(file)?;
         let probe = with_suffix(&file, ".dynamic.tmp");
         match fs::write(&probe, b"").and_then(|()| fs::remove_file(&probe)) {
-            // A full disk can be written once there is room.
+            // A full disk is writable once space is freed.
             Err(error) if !is_full(&error) => return Err(error),
             _ => {}
         }
@@ -51,10 +51,10 @@ impl DynamicFiles {
         Ok(DynamicFiles { file, me, pending, backs_up: false })
     }
 
-    /// Keeps the settings as they are, before the servers go from them. On a full disk that is done later.
+    /// Backs up the settings before the server lines are removed. On a full disk that is done later.
     ///
     /// # Errors
-    /// What is wrong with which file.
+    /// The file and the error.
     pub fn back_up(&mut self) -> Result<(), String> {
         match self.write_backup() {
             Err(error) if error.is_full() => {
@@ -73,10 +73,10 @@ impl DynamicFiles {
         replace(&with_suffix(&self.file, ".bak"), &bytes)
     }
 
-    /// Writes down what was proposed.
+    /// Saves a proposed configuration.
     ///
     /// # Errors
-    /// What is wrong with which file.
+    /// The file and the error.
     pub fn propose(&mut self, members: &Members) -> Result<(), DiskError> {
         let text = sorted(members, true);
         replace(&pending_file(&self.file), text.as_bytes())?;
@@ -84,10 +84,10 @@ impl DynamicFiles {
         Ok(())
     }
 
-    /// Writes down what is in force, and that it is.
+    /// Saves the configuration in force, and points the settings to it.
     ///
     /// # Errors
-    /// What is wrong with which file; the next start then begins where this one did.
+    /// The file and the error; the next start then finds the same configuration as this one did.
     pub fn activate(&mut self, members: &Members) -> Result<(), String> {
         let dynamic = with_suffix(&self.file, &format!(".dynamic.{:x}", members.version));
         let told = |error: DiskError| error.to_string();
@@ -98,7 +98,7 @@ impl DynamicFiles {
         replace(&dynamic, sorted(members, false).as_bytes()).map_err(told)?;
         let settings = self.read()?;
         let listed = members.clients.contains_key(&self.me);
-        // What the name stands for is replaced, not the name.
+        // If the file is a symbolic link, replace its target.
         let file = fs::canonicalize(&self.file).unwrap_or_else(|_| self.file.clone());
         replace(&file, &rewritten(&settings, &dynamic, listed)).map_err(told)?;
         if self.pending.take_if(|version| *version <= members.version).is_some() {
@@ -127,17 +127,17 @@ fn sorted(members: &Members, version: bool) -> String {
     lines.join("\n")
 }
 
-/// Whether a key goes from the settings when there is a dynamic file. `listed`: the server's line
-/// says where clients connect.
+/// Whether a key is removed from the settings when there is a dynamic file. `listed`: this server's
+/// line has a client address.
 fn goes(key: &str, listed: bool) -> bool {
     let prefixes = ["server.", "group", "weight", "dynamicConfigFile", "peerType"];
     prefixes.iter().any(|prefix| key.starts_with(prefix))
         || (listed && matches!(key, "clientPort" | "clientPortAddress"))
 }
 
-/// The settings without what the dynamic file says, and with its name.
+/// The settings without the keys that the dynamic file replaces, and with its name.
 fn rewritten(settings: &[u8], dynamic: &Path, listed: bool) -> Vec<u8> {
-    // With the mark the key of the first line would not be recognised.
+    // With a byte order mark the key of the first line would not be recognised.
     let settings = without_mark(settings).unwrap_or(settings);
     let text: String = settings.iter().copied().map(char::from).collect();
     let mut out = Vec::with_capacity(settings.len());
@@ -256,7 +256,7 @@ mod tests {
         assert_eq!(dir.found(), (0x1_0000_0000, Some(0x1_0000_0005)));
         files.activate(&next).unwrap();
         assert_eq!(dir.found(), (0x1_0000_0005, None));
-        // The pending file is still there: what is in force is as new.
+        // The pending file is still there, but is not newer than the configuration in force.
         fs::write(pending_file(&dir.file()), text).unwrap();
         assert_eq!(dir.found().0, 0x1_0000_0005);
         fs::write(pending_file(&dir.file()), "server.x=").unwrap();

@@ -1,5 +1,5 @@
-//! The daemon around the core: it touches the world (disk, sockets, signals, the service manager)
-//! and decides nothing about the protocol.
+//! The daemon around the core: it handles disk, sockets, signals and the service manager, and
+//! decides nothing about the protocol.
 //!
 //! The order of the modules below is the floor plan: a module uses only those above it.
 #![deny(unsafe_code)]

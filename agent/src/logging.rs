@@ -1,8 +1,8 @@
 //! The log: lines `level room: event key=value` on stderr, or entries of the journal when stderr leads
 //! to it.
 //!
-//! Writing a line never blocks and never fails: when nobody reads, lines are dropped and counted, and
-//! the count is the first line when there is room again.
+//! Writing a line never blocks and never fails. Lines that the reader does not accept are dropped,
+//! and their count is logged as soon as it accepts lines again.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -18,7 +18,7 @@ use crate::journal::{self, Journal};
 use crate::sys::clock;
 use crate::sys::date::Date;
 
-/// Longest line. The kernel promises that so much fits a pipe that says it is writable.
+/// Longest line: `PIPE_BUF`, which always fits into a writable pipe.
 const LINE_BYTES_MAX: usize = 4096;
 /// Lines of this target have fields between tabs.
 pub const TABBED_TARGET: &str = "audit";
@@ -26,7 +26,8 @@ pub const TABBED_TARGET: &str = "audit";
 /// Starts logging. `RUST_LOG` wins over `level` for as long as the process lives.
 pub fn start(level: LevelFilter) {
     let journal = Journal::of_stderr();
-    // Where the journal is and its socket is not, as in a root directory of its own, it takes lines.
+    // When stderr is the journal but its socket is unreachable, as in a chroot, lines get a
+    // priority prefix.
     let by_lines = journal.is_none() && std::env::var_os("JOURNAL_STREAM").is_some();
     let mut builder = Builder::new();
     match std::env::var("RUST_LOG") {
@@ -59,11 +60,10 @@ pub fn set_level(level: LevelFilter) {
     }
 }
 
-/// Tells why the process ends: an event of the log where that goes to the journal, or else a line for
-/// whoever typed the command.
+/// Logs why the process ends: as an event if stderr is the journal, else as a plain line.
 pub fn log_failure(why: &str, exit_code: i32) {
     if Journal::of_stderr().is_some() {
-        // Settings that were refused have not begun it.
+        // Logging has not started if the settings were refused.
         start(LevelFilter::Info);
         log::error!("start: failed exit_code={exit_code} reason=\"{why}\"");
     } else {
@@ -71,13 +71,12 @@ pub fn log_failure(why: &str, exit_code: i32) {
     }
 }
 
-/// Says a line on stderr before logging has begun, or to whoever typed the command.
+/// Prints a line on stderr, for the user of a command or before logging has started.
 pub fn say(line: &str) {
     let _ = writeln!(io::stderr(), "zk-agent: {line}");
 }
 
-/// A broken invariant ends the process: the line says where, the core dump has the rest. `before` is
-/// called in between.
+/// Makes a panic log its location, call `before`, and abort the process.
 pub fn abort_on_panic(before: fn()) {
     std::panic::set_hook(Box::new(move |panic| {
         let what = panic.payload();
@@ -90,7 +89,7 @@ pub fn abort_on_panic(before: fn()) {
     }));
 }
 
-/// The text of a record. It is one line, whatever stands in it.
+/// The text of a record as one line: control characters become spaces.
 fn text(record: &Record<'_>) -> String {
     let tabs = record.target() == TABBED_TARGET;
     let stays = |c: char| !c.is_ascii_control() || (tabs && c == '\t');
@@ -127,11 +126,11 @@ fn priority(level: Level) -> u8 {
     }
 }
 
-/// Lines that nobody read.
+/// The number of dropped lines.
 static LOST: AtomicU64 = AtomicU64::new(0);
 
-/// Where stderr leads when it is a pipe, opened once more: others may fill it between a look and a
-/// write, and what is not ours must not be made non-blocking.
+/// Reopens stderr as non-blocking if it is a pipe. Other processes may fill it between a poll and a
+/// write, and the shared descriptor must stay blocking.
 fn own_pipe() -> Option<File> {
     const STDERR: &str = "/proc/self/fd/2";
     let is_pipe = fs::metadata(STDERR).is_ok_and(|found| found.file_type().is_fifo());
@@ -164,7 +163,7 @@ impl Stderr {
     }
 }
 
-/// Hands a line over, after one about those that were lost before; or counts it as lost.
+/// Writes a line, after one about earlier lost lines; or counts it as lost.
 fn put_or_count(put: &dyn Fn(&[u8]) -> bool, line: &[u8], about: &dyn Fn(u64) -> Vec<u8>) {
     let lost = LOST.swap(0, Ordering::Relaxed);
     let told = lost == 0 || put(&about(lost));

@@ -10,7 +10,7 @@ use zk_agent::commands::tools::run::{self, Arguments, Failure, Tool};
 use zk_agent::commands::{backup, container};
 use zk_agent::{logging, settings, start};
 
-// Known bugs of others are switches for the simulator: no server is built that has them.
+// The simulator's planted bugs must never be compiled into a server.
 const _: () = assert!(!zk_core::bugs::COMPILED, "build zk-agent without zk-core's feature bugs");
 
 fn main() -> ExitCode {
@@ -70,11 +70,11 @@ fn run_contained() -> ExitCode {
     }
 }
 
-/// The tools look where a server without a file keeps its data, unless told otherwise.
+/// Without a path, a tool uses the directories of the settings.
 fn run_tool(tool: Tool, mut arguments: Arguments) -> ExitCode {
     let file = arguments.config.take();
     let named = file.is_some();
-    // The tools look at files: the settings need not be those of this host.
+    // The tools only read files, so the settings may be those of another host.
     let source = settings::Source { elsewhere: true, ..line::source(file, Vec::new()) };
     let place = match settings::load(&source) {
         Ok(settings) => {
@@ -96,7 +96,7 @@ fn fail(failure: &Failure) -> ExitCode {
     ExitCode::from(failure.exit_code() as u8)
 }
 
-/// A reader who has gone away is no error.
+/// A closed stdout is not an error.
 fn print(text: &str) -> ExitCode {
     let _ = std::io::stdout().write_all(text.as_bytes());
     ExitCode::SUCCESS

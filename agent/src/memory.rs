@@ -1,9 +1,8 @@
-//! The memory that this process may use, as its control group says, and what follows from it.
+//! The memory limit of this process's control group, and the bounds derived from it.
 //!
-//! Only what clients can make the server hold is bounded by it: queues of replies and unfinished
-//! requests. The tree is the users' data: it is told when it comes near the limit, and nothing is
-//! refused or thrown away for it. Read at the start and at each reload, for a limit can be raised while
-//! the server runs.
+//! The limit bounds only the memory that clients can cause: queued replies and incomplete requests.
+//! The tree is user data: nearing the limit is logged, but nothing is refused or discarded. The
+//! limit is read at the start and at each reload, because it can be raised while the server runs.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,14 +11,14 @@ use crate::net::clients::{INPUT_TOTAL_BYTES, OUTPUT_TOTAL_BYTES};
 
 /// Where control groups are.
 const CGROUPS: &str = "/sys/fs/cgroup";
-/// A larger number is how version 1 says that there is no limit.
+/// Control groups v1 express "no limit" as a number above this.
 const NO_LIMIT: u64 = 1 << 60;
-/// Of ten parts of the limit, so many used up are worth a line.
+/// Use of this many tenths of the limit is logged.
 const SCARCE_TENTHS: u64 = 9;
-/// Queues are never bounded below this, in bytes: one client may be owed 16 MiB.
+/// Queues are never bounded below this, in bytes: a single client may have 16 MiB queued.
 const QUEUES_MIN: usize = 32 << 20;
 
-/// A limit and the file that says it.
+/// A limit and the file that sets it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limit {
     /// Bytes.
@@ -31,14 +30,15 @@ pub struct Limit {
 /// What clients may make the server hold, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// Replies that are not read.
+    /// Replies that clients have not read.
     pub output_bytes: usize,
-    /// Requests that are not whole.
+    /// Incomplete requests.
     pub input_bytes: usize,
 }
 
 impl Bounds {
-    /// Half of the limit is the tree's and the disk's; of the other half most is the replies'.
+    /// A quarter of the limit for replies and a sixteenth for requests; the rest is for the tree
+    /// and the disk.
     pub fn of(limit: Option<&Limit>) -> Bounds {
         let bytes = limit.map_or(u64::MAX, |limit| limit.bytes);
         let share = |part: u64, most: usize| {
@@ -65,12 +65,12 @@ fn limit_in(root: &Path, groups: &str) -> Option<Limit> {
         let (base, files): (PathBuf, &[&str]) = match controllers {
             "" => (root.to_owned(), &["memory.max", "memory.high"]),
             list if list.split(',').any(|one| one == "memory") => {
-                // The soft limit of version 1 does not limit a group while there is room.
+                // The soft limit of version 1 does not limit a group while the host has free memory.
                 (root.join("memory"), &["memory.limit_in_bytes"])
             }
             _ => continue,
         };
-        // In a container its own group may be what is seen as the root.
+        // In a container the process's own group may be mounted as the root.
         let own = base.join(path.trim_start_matches('/'));
         let own = if own.is_dir() { own } else { base.clone() };
         for dir in own.ancestors().take_while(|dir| dir.starts_with(&base)) {
@@ -90,8 +90,8 @@ fn number(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
-/// Bytes of memory of this process that the kernel cannot take back without swapping; 0 when `/proc`
-/// doesn't tell.
+/// Bytes of memory of this process that the kernel cannot take back without swapping; 0 when
+/// `/proc` is unreadable.
 pub fn used() -> u64 {
     let Ok(text) = fs::read_to_string("/proc/self/statm") else { return 0 };
     let mut pages = text.split(' ').skip(1).map_while(|number| number.parse::<u64>().ok());
@@ -104,21 +104,21 @@ fn page_bytes() -> u64 {
     size.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or(4096)
 }
 
-/// Looks from time to time how much of the limit is used.
+/// Checks periodically how much of the limit is used.
 #[derive(Debug, Default)]
 pub struct Watch {
     limit: Option<Limit>,
-    /// How much of it is used, in percent, if that is worth a word.
+    /// The used share of the limit in percent, while memory is scarce.
     scarce: Option<u64>,
-    /// When it is looked at again, `Now::mono_ms`.
+    /// The time of the next check, `Now::mono_ms`.
     look_ms: i64,
 }
 
-/// Time between two looks, in ms.
+/// Time between two checks, in ms.
 const LOOK_EVERY_MS: i64 = 10_000;
 
 impl Watch {
-    /// Reads the limit anew, tells it when it is another one, and says what follows.
+    /// Reads the limit again, logs it if it has changed, and returns the bounds.
     pub fn read(&mut self) -> Bounds {
         let limit = limit();
         let bounds = Bounds::of(limit.as_ref());
@@ -134,8 +134,7 @@ impl Watch {
         bounds
     }
 
-    /// Looks how much of the limit is used, when it is time to. Tells it once each time that memory
-    /// becomes scarce.
+    /// Checks the use of memory when that is due. Logs once each time that memory becomes scarce.
     pub fn look(&mut self, now_ms: i64) {
         let Some(limit) = self.limit.as_ref().filter(|_| now_ms >= self.look_ms) else { return };
         self.look_ms = now_ms + LOOK_EVERY_MS;
@@ -148,7 +147,7 @@ impl Watch {
         self.scarce = scarce.then(|| used.saturating_mul(100) / limit.bytes.max(1));
     }
 
-    /// How much of the limit was used at the last look, in percent, if that is worth a word.
+    /// The used share of the limit at the last check, in percent, if memory was scarce.
     pub fn scarce(&self) -> Option<u64> {
         self.scarce
     }

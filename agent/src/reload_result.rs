@@ -1,15 +1,15 @@
 //! The result of a reload, which the server stores for `zk-agent reload`.
 //!
-//! The server writes what came of each reload into `$RUNTIME_DIRECTORY/reload`: a line with its process
-//! id, the number of the reload and `done` or `refused`, then what the reload changed, or why it was
-//! refused. Without that variable nothing is written, and nobody can wait.
+//! The server writes the result of each reload into `$RUNTIME_DIRECTORY/reload`: a line with its
+//! process id, the number of the reload and `done` or `refused`, then what the reload changed, or
+//! why it was refused. Without that variable nothing is written, and the command cannot wait.
 
 use std::path::PathBuf;
 
-/// Longest result that is looked at, in bytes.
+/// Longest result that is read, in bytes.
 const RESULT_BYTES_MAX: usize = 64 << 10;
 
-/// What came of a reload: a line for each setting that differs, or why it was refused.
+/// The result of a reload: a line for each setting that differs, or why it was refused.
 pub type Outcome = Result<Vec<String>, String>;
 
 /// The path of the result; `None` without `$RUNTIME_DIRECTORY`.
@@ -18,7 +18,7 @@ pub fn file() -> Option<PathBuf> {
     Some(std::env::split_paths(&list).next()?.join("reload"))
 }
 
-/// Writes down what came of this process's reload number `count`, for whoever waits for it.
+/// Stores the result of this process's reload number `count`.
 pub fn store(count: u64, outcome: &Outcome) {
     let Some(path) = file() else { return };
     let head = |word: &str| format!("{} {count} {word}\n", std::process::id());

@@ -1,8 +1,8 @@
-//! The loop: one turn polls, asks the core about everything that has happened, and carries out
-//! what it says, in order.
+//! The event loop: each turn polls, passes every event to the core, and carries out the core's
+//! effects in order.
 //!
-//! The only place where disk, sockets and core meet. It decides what is looked at first and how
-//! much of it; it decides nothing about the protocol.
+//! The only place where disk, sockets and core meet. It decides the order and the amount of work in
+//! a turn; it decides nothing about the protocol.
 
 mod disk;
 mod manager;
@@ -42,18 +42,18 @@ pub use sasl::Sasl;
 
 const LISTENER: Token = Token(0);
 const SIGNALS: Token = Token(1);
-/// The token of the waker of other threads; whoever makes the waker needs it.
+/// The token of the waker that other threads use.
 pub const DISK: Token = Token(2);
 const SECURE: Token = Token(3);
 const CLIENTS: usize = 4;
 
-/// The loop looks around this often at least, in ms.
+/// The longest timeout of the poll, in ms.
 const POLL_MS_MAX: i64 = 1000;
-/// Turning up so much later than asked for counts as a stall of our own, in ms.
+/// A turn that begins this much later than planned counts as a stall of this process, in ms.
 const STALL_MS: i64 = 500;
-/// Turns after a stall in which clients are heard before time passes for the core.
+/// Turns after a stall in which clients are read before the core gets a tick.
 const STALL_TURNS_MAX: u32 = 256;
-/// Clients that are answered before other servers are told of anything.
+/// Up to this many clients are flushed before the other servers.
 const REPLIES_FIRST_MAX: usize = 4;
 /// Bytes handed to the log and not yet on disk above which clients are not read.
 const LOG_QUEUED_BYTES_MAX: usize = 64 << 20;
@@ -63,7 +63,7 @@ const EFFECT_BYTES_MAX: usize = 256 << 10;
 const EFFECT_BYTES_KEPT_MAX: usize = 4 << 20;
 /// Bytes of a snapshot that are asked for in one turn.
 const SNAPSHOT_SLICE_BYTES: usize = 32 << 10;
-/// How long a stopping server waits for what is on its way, in ms.
+/// How long a stopping server waits for pending writes and replies, in ms.
 const STOP_MS: i64 = 4000;
 
 /// Why the loop ended.
@@ -93,9 +93,9 @@ pub struct Parts {
     pub certificates: Option<Certificates>,
     /// The authentication of clients.
     pub sasl: Sasl,
-    /// The other servers; `None` for a server that is alone.
+    /// The other servers; `None` for a standalone server.
     pub peers: Option<Box<Peers>>,
-    /// Its place among them; `None` for a server that is alone.
+    /// The membership; `None` for a standalone server.
     pub members: Option<Membership>,
     /// The table of clients, empty.
     pub clients: Clients,
@@ -103,17 +103,17 @@ pub struct Parts {
     pub signals: Signals,
     /// The service manager.
     pub systemd: Systemd,
-    /// Where changes are told.
+    /// The audit log.
     pub audit: AuditLog,
     /// The throttle of handshakes.
     pub throttle: Throttle,
     /// Four-letter words that are answered.
     pub whitelist: Whitelist,
-    /// What doesn't change and is told to operators.
+    /// Facts for the four-letter words.
     pub facts: Facts,
     /// Reads the settings again.
     pub reloader: Reloader,
-    /// How much memory there is.
+    /// The memory limit.
     pub memory: memory::Watch,
 }
 
@@ -127,13 +127,13 @@ pub struct Server {
     now: Now,
     /// The time of the core's last step; its session deadlines are relative to it.
     stepped: Now,
-    /// When the poll was to come back at the latest.
+    /// When the poll should have returned at the latest.
     due_ms: i64,
-    /// Turns that are left in which time doesn't pass for the core.
+    /// The remaining turns after a stall in which the core gets no tick.
     stall_turns: u32,
     /// Txns were appended in this turn.
     appended: bool,
-    /// The client port is another one.
+    /// The client port has moved.
     moved: bool,
     /// When stopping ends at the latest.
     stop_by_ms: Option<i64>,
@@ -167,7 +167,7 @@ impl Server {
         })
     }
 
-    /// Turns until somebody stops it or the disk fails.
+    /// Runs turns until the server is stopped or the disk fails.
     pub fn run(&mut self) -> io::Result<End> {
         let mut events = Events::with_capacity(1024);
         loop {
@@ -209,7 +209,7 @@ impl Server {
         let wait_ms = self.wait_ms();
         self.due_ms = self.now.mono_ms + wait_ms;
         let polled = self.parts.poll.poll(events, Some(Duration::from_millis(wait_ms as u64)));
-        // As when the process was stopped: nobody was heard yet.
+        // For example after SIGSTOP; no socket has been polled yet.
         let interrupted =
             polled.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Interrupted);
         if interrupted {
@@ -246,7 +246,7 @@ impl Server {
         Ok(())
     }
 
-    /// How long nothing has to be done, in ms.
+    /// The timeout of the next poll, in ms.
     fn wait_ms(&self) -> i64 {
         let parts = &self.parts;
         let busy = (parts.clients.ready_count() > 0 && self.may_serve())
@@ -308,7 +308,7 @@ impl Server {
         self.parts.clients.expire(now.mono_ms);
     }
 
-    /// Tells the core of clients whose handshake of TLS is over.
+    /// Reports to the core the clients whose TLS handshake is complete.
     fn open_clients(&mut self) {
         let Parts { certificates, clients, .. } = &mut self.parts;
         if let Some(new) = certificates.as_mut().and_then(|c| c.look(self.now.mono_ms)) {
@@ -321,7 +321,7 @@ impl Server {
         }
     }
 
-    /// While the log is far behind, nobody is served: what they ask for would only wait.
+    /// While the log is far behind, no client is served: its requests would only wait.
     fn may_serve(&self) -> bool {
         self.parts.disk.queued_bytes() < LOG_QUEUED_BYTES_MAX && self.stop_by_ms.is_none()
     }
@@ -330,8 +330,7 @@ impl Server {
         let mut ready = self.parts.clients.ready_count();
         let mut batches = std::mem::take(&mut self.batches);
         while ready > 0 && self.may_serve() {
-            // Several are heard before the first is served: what they will look up is fetched
-            // side by side.
+            // Read several clients first, so that the core can prefetch their znodes together.
             let count = ready.min(crate::net::clients::BATCHES_MAX);
             ready -= count;
             for _ in 0..count {
@@ -346,7 +345,7 @@ impl Server {
         self.batches = batches;
     }
 
-    /// Looks at what a client has sent, as far as its share of the turn goes.
+    /// Handles a client's requests, up to its share of the turn.
     fn serve_client(&mut self, slot: u32, mut batch: Batch) {
         let conn = ConnId(slot);
         let length_max = self.parts.clients.limits().request_bytes_max;
@@ -398,7 +397,7 @@ impl Server {
     }
 
     fn admits_handshake(&mut self, frame: &[u8]) -> bool {
-        // xorshift: nobody gains by guessing which handshakes are dropped.
+        // xorshift is enough: predicting which handshakes are dropped gains nothing.
         self.chance ^= self.chance << 13;
         self.chance ^= self.chance >> 7;
         self.chance ^= self.chance << 17;
@@ -410,7 +409,7 @@ impl Server {
         admitted
     }
 
-    /// Whether the newest effects say that the client's next request must wait.
+    /// Whether the newest effects mean that the client's next request must wait.
     #[inline]
     fn must_stop_reading(&self, conn: ConnId, seen: &mut usize) -> bool {
         let new = &self.effects.list[*seen..];
@@ -430,7 +429,7 @@ impl Server {
         clients.close(slot, self.now.mono_ms);
     }
 
-    /// Tells the core who is gone; only then their slots are free.
+    /// Reports closed connections to the core; only then are their slots free.
     fn release_closed_clients(&mut self) {
         while let Some(slot) = self.parts.clients.pop_gone() {
             self.step(Event::ClientClosed { conn: ConnId(slot) });
@@ -439,8 +438,8 @@ impl Server {
         }
     }
 
-    /// Lets time pass for the core. After a stall of our own the clients are heard first: who has
-    /// spoken meanwhile must not be taken for silent.
+    /// Sends the core a tick when one is due. After a stall the clients are read first, so that no
+    /// session expires whose client has sent something meanwhile.
     fn pass_time(&mut self) {
         if self.stall_turns > 0 {
             self.stall_turns -= 1;
@@ -469,8 +468,8 @@ impl Server {
         self.carry_out();
     }
 
-    /// Carries out what the core said, in order, and forgets it. When something fails that the rest
-    /// builds on, nothing more is done: not the rest, nor anything later.
+    /// Carries out the core's effects in order. After a disk failure no effect is carried out any
+    /// more, because later ones may depend on the failed one.
     fn carry_out(&mut self) {
         if self.has_failed() {
             self.effects.list.clear();
@@ -532,8 +531,7 @@ impl Server {
         self.forget_bytes();
     }
 
-    /// The bytes of the effects have gone where they belong. One huge reply must not cost its memory for
-    /// ever.
+    /// Empties the effects' buffer, and frees it after a huge reply.
     fn forget_bytes(&mut self) {
         let bytes = &mut self.effects.bytes;
         bytes.clear();

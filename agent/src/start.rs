@@ -1,5 +1,5 @@
-//! Puts a server together in the order that lets each step fail with a clear word: settings,
-//! log, limits, port, recovery, loop.
+//! Starts a server in the order that gives each step a clear error: settings, log, limits, ports,
+//! recovery, loop.
 
 mod ports;
 
@@ -47,16 +47,17 @@ pub enum Failure {
     Data(i32, String),
     /// The disk failed while the server ran.
     Disk(String),
-    /// The service manager passes sockets that are for nothing.
+    /// The service manager passes sockets that this server cannot use.
     Sockets(String),
-    /// A port for the other servers can't be had: what was tried, and what it said.
+    /// A port for the other servers cannot be bound: the address and the error.
     Peers(String),
-    /// The operating system refused something: what was tried, and what it said.
+    /// The operating system refused something: what was tried, and the error.
     System(String, io::Error),
 }
 
 impl Failure {
-    /// 78 for settings, 74 for the disk, 14 for the ports of peers as in Apache's server, 1 for the rest; the data directory's own.
+    /// 78 for settings, 74 for the disk, 14 for the ports of peers (as Apache's server), else 1 or
+    /// the code in `Data`.
     pub fn exit_code(&self) -> i32 {
         match self {
             Failure::Settings(_) | Failure::Sockets(_) => 78,
@@ -81,8 +82,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Runs a server until it is stopped. `recover` opens the data directory and gives core and disk.
-/// The service manager is told of a failure.
+/// Runs a server until it is stopped. A failure is also reported to the service manager.
 pub fn run(source: &Source) -> Result<(), Failure> {
     let ended = run_to_the_end(source);
     if let Err(failure) = &ended {
@@ -100,7 +100,7 @@ fn run_to_the_end(source: &Source) -> Result<(), Failure> {
     let mut signals = Signals::open().map_err(system("receive signals"))?;
     let Some(settings) = settings_in_time(source, &mut signals)? else { return Ok(()) };
     logging::start(settings.log_level);
-    // It may have begun before, with another level.
+    // Logging may have started earlier, with another level.
     logging::set_level(settings.log_level);
     if let Some(ensemble) = &settings.core.ensemble {
         journal::set_server_id(ensemble.me);
@@ -118,7 +118,7 @@ fn run_to_the_end(source: &Source) -> Result<(), Failure> {
     let end = server.run().map_err(system("poll"))?;
     let parts = server.parts;
     if end == End::StoppedAtOnce {
-        // What was acknowledged is on disk; the log needs no farewell.
+        // All acknowledged txns are on disk, so the log need not be closed.
         log::warn!("start: stopped_at_once");
         std::process::exit(1);
     }
@@ -138,15 +138,15 @@ fn run_to_the_end(source: &Source) -> Result<(), Failure> {
     }
 }
 
-/// Time between two attempts to read the settings while a name has no answer.
+/// Time between two attempts to read the settings while a name does not resolve.
 const ATTEMPT_EVERY: Duration = Duration::from_secs(1);
-/// Time between two looks for a signal to stop meanwhile.
+/// Time between two checks for a stop signal meanwhile.
 const SIGNAL_EVERY: Duration = Duration::from_millis(50);
 /// Longest time between two lines about a wait, which begin a second apart and become rarer.
 const LOG_EVERY_MAX: Duration = Duration::from_secs(300);
 
-/// Reads the settings, and waits for what may pass by itself: after a reboot the name server often comes
-/// later than this one. None when the server is to stop before that.
+/// Reads the settings, and retries while a name does not resolve: after a reboot the name server
+/// often starts later than this server. `None` when a signal stops the server first.
 fn settings_in_time(source: &Source, signals: &mut Signals) -> Result<Option<Settings>, Failure> {
     let (mut tell_at, mut tell_every) = (Instant::now(), ATTEMPT_EVERY);
     loop {
@@ -184,7 +184,7 @@ pub fn assemble(source: &Source, settings: Settings, signals: Signals) -> Result
     let poll = Poll::new().map_err(system("poll"))?;
     let wake = &wake_of(Waker::new(poll.registry(), DISK).map_err(system("make a waker"))?);
     let mut passed = PassedSockets::take().map_err(Failure::Sockets)?;
-    // Before recovery, which may take long: a taken port is known at once.
+    // Before recovery, which may take long, so that a port in use is reported at once.
     let ports = open_ports(&settings, &mut passed)?;
     let (address, secure_address) = (ports.main.address(), ports.secure_address());
     let peers = match &settings.peers {
@@ -259,7 +259,7 @@ fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, bool, i64
     Ok((Replica::new(config, recovered, clock::now()), disk, wants_snapshot, epoch))
 }
 
-/// An ensemble that may be reconfigured is written down beside the file of the settings.
+/// With `reconfigEnabled`, configurations are saved beside the settings file.
 fn membership(settings: &Settings, wake: &Wake) -> Result<Option<Membership>, Failure> {
     let Some(ensemble) = &settings.core.ensemble else { return Ok(None) };
     let mut files = None;
@@ -279,7 +279,8 @@ fn membership(settings: &Settings, wake: &Wake) -> Result<Option<Membership>, Fa
     Ok(Some(Membership::new(ensemble.me, files, settings.backlog, Resolver::new(wake))))
 }
 
-/// Makes the data directories unless `datadir.autocreate` says not to. Exit 3 as Apache's server.
+/// Makes the data directories unless `datadir.autocreate` is false. The exit code is 3, as in
+/// Apache's server.
 fn check_directories(settings: &Settings) -> Result<(), Failure> {
     for dir in [&settings.data_dir, &settings.log_dir] {
         let made = match settings.disk.create_directories {
@@ -306,8 +307,8 @@ fn chance() -> u64 {
     RandomState::new().hash_one(0)
 }
 
-/// Whether the operator says that an empty directory is that of a new ensemble. The word counts
-/// once.
+/// Removes the file `initialize`, by which the operator marks an empty directory as that of a new
+/// ensemble. True when it existed.
 fn take_initialize(log_dir: &Path) -> Result<bool, Failure> {
     let path = log_dir.join("initialize");
     match std::fs::remove_file(&path) {

@@ -1,4 +1,4 @@
-//! What the service manager is told: ready, status, reloading, stopping, and that the loop turns.
+//! Notifications to the service manager: ready, status, reloading, stopping, and watchdog pings.
 //!
 //! Without a service manager (no `NOTIFY_SOCKET`) nothing is sent. A message that can't be sent is
 //! no reason to fail.
@@ -13,11 +13,11 @@ use crate::sys::clock;
 #[derive(Debug)]
 pub struct Systemd {
     listens: bool,
-    /// Time between two signs of life in ms; none when no watchdog is set.
+    /// Time between two watchdog pings in ms; `None` without a watchdog.
     watchdog_ms: Option<i64>,
     next_ms: i64,
     status_ms: i64,
-    /// Signs of life are held back, which was told.
+    /// Pings are withheld, and that has been logged.
     withheld: bool,
 }
 
@@ -37,7 +37,7 @@ impl Systemd {
         Systemd { listens, watchdog_ms, next_ms: 0, status_ms: 0, withheld: false }
     }
 
-    /// One that nobody listens to.
+    /// One that sends nothing.
     pub fn absent() -> Systemd {
         Systemd { listens: false, watchdog_ms: None, next_ms: 0, status_ms: 0, withheld: false }
     }
@@ -47,7 +47,7 @@ impl Systemd {
         self.notify(&[NotifyState::Ready]);
     }
 
-    /// The settings were read again; a line about what came of it stays for a while.
+    /// Ends a reload; the status line with its result stays for a while.
     pub fn reloaded(&mut self, line: &str, now_ms: i64) {
         self.status_ms = now_ms + STATUS_EVERY_MS;
         self.notify(&[NotifyState::Ready, NotifyState::Status(line)]);
@@ -58,7 +58,7 @@ impl Systemd {
         self.notify(&[NotifyState::Status(line)]);
     }
 
-    /// Whether it is time for another line. Never when nobody listens.
+    /// Whether a new status line is due; never without a service manager.
     pub fn wants_status(&mut self, now_ms: i64) -> bool {
         let due = self.listens && now_ms >= self.status_ms;
         if due {
@@ -72,13 +72,13 @@ impl Systemd {
         self.status_ms = 0;
     }
 
-    /// The line said that something is wrong: the next one is due soon.
+    /// The status line reports a problem, so the next one is due soon.
     pub fn status_is_bad(&mut self, now_ms: i64) {
         self.status_ms = now_ms + STATUS_WHILE_WRONG_MS;
     }
 
-    /// A long step goes on: don't give up for another 30 seconds. It is a sign of life, too: only
-    /// what makes progress calls this.
+    /// Extends the service manager's timeout by 30 seconds and pings the watchdog. Only work that
+    /// makes progress may call this.
     pub fn long_step(&self, line: &str) {
         let states = [NotifyState::Status(line), NotifyState::ExtendTimeoutUsec(EXTEND_US)];
         self.notify(&states);
@@ -97,7 +97,7 @@ impl Systemd {
         }
     }
 
-    /// Has it close everything that it keeps under a name.
+    /// Makes the service manager close all sockets that it keeps under a name.
     pub fn forget(&self, name: &str) {
         self.notify(&[NotifyState::FdStoreRemove, NotifyState::FdName(name)]);
     }
@@ -108,7 +108,7 @@ impl Systemd {
         self.notify(&[NotifyState::Reloading, NotifyState::MonotonicUsec(now_us)]);
     }
 
-    /// The server stops: it hands over and sends what is on its way.
+    /// The server stops: it hands over leadership and sends pending replies.
     pub fn stopping(&self) {
         let line = NotifyState::Status("Stopping: handing over, and sending what is on its way");
         let extend = NotifyState::ExtendTimeoutUsec(EXTEND_US);
@@ -120,7 +120,7 @@ impl Systemd {
         self.long_step("Stopping: writing the last txns");
     }
 
-    /// The server did not start or has failed: why, and the system's number of the error, if any.
+    /// The server did not start or has failed: why, and the errno, if any.
     pub fn failed(&self, why: &str, errno: Option<i32>) {
         let line = format!("Failed: {why}");
         self.notify(&[NotifyState::Status(&line)]);
@@ -129,9 +129,8 @@ impl Systemd {
         }
     }
 
-    /// A full turn of the loop is done. Together with proof that the log's thread is not stuck it is
-    /// the only sign of life that counts; `stuck` is asked when one is due, and says since when, in
-    /// ms, if that is too long.
+    /// Pings the watchdog after a complete turn, when that is due, unless the log's thread hangs.
+    /// `stuck` returns for how many ms it has hung, if it does.
     pub fn after_turn(&mut self, now_ms: i64, stuck: impl FnOnce() -> Option<i64>) {
         let Some(interval_ms) = self.watchdog_ms.filter(|_| now_ms >= self.next_ms) else { return };
         self.next_ms = now_ms + interval_ms;
@@ -148,7 +147,7 @@ impl Systemd {
         }
     }
 
-    /// When the next sign of life is due, `Now::mono_ms`.
+    /// When the next watchdog ping is due, `Now::mono_ms`.
     pub fn deadline_ms(&self) -> i64 {
         if self.watchdog_ms.is_some() { self.next_ms } else { i64::MAX }
     }
@@ -166,12 +165,12 @@ impl Systemd {
     }
 }
 
-/// Bytes loaded between two looks at the clock.
+/// Bytes loaded between two readings of the clock.
 const LOOK_EVERY_BYTES: u64 = 16 << 20;
 /// Time between two messages about a load, in ms.
 const NOTIFY_EVERY_MS: i64 = 5000;
 
-/// How far a load has come; as long as it goes on, the service manager doesn't give up.
+/// The progress of a load, which keeps extending the service manager's timeout.
 #[derive(Debug)]
 pub struct Progress<'a> {
     systemd: &'a Systemd,
@@ -181,7 +180,7 @@ pub struct Progress<'a> {
 }
 
 impl Progress<'_> {
-    /// So many bytes more are loaded.
+    /// Counts loaded bytes.
     #[inline]
     pub fn add(&mut self, bytes: usize) {
         self.bytes += bytes as u64;
@@ -201,8 +200,7 @@ impl Progress<'_> {
     }
 }
 
-/// An invariant is broken: the service manager should not wait for the watchdog's time. From wherever
-/// that is found.
+/// Triggers the watchdog at once, after a panic in any thread.
 pub fn trigger() {
     let _ = sd_notify::notify(&[NotifyState::WatchdogTrigger]);
 }

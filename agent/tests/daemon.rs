@@ -1,5 +1,5 @@
-//! The real binary as a service manager and an operator see it: start, signals, notifications,
-//! exit codes, a log that nobody reads, a stall.
+//! The real binary as a service manager and an operator see it: start, signals, notifications, exit
+//! codes, an unread log, a stall.
 
 use std::fs;
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
@@ -73,7 +73,7 @@ fn command() -> Command {
 }
 
 impl Daemon {
-    /// Starts it and waits until it says where it serves.
+    /// Starts it and waits until it logs its address.
     fn start(mut command: Command) -> Daemon {
         let mut child = command.spawn().unwrap();
         let stderr = BufReader::new(child.stderr.take().unwrap());
@@ -186,7 +186,7 @@ fn wait_exit(child: &mut Child, limit: Duration) -> ExitStatus {
     panic!("still running after {limit:?}");
 }
 
-/// What a command that ends by itself says and gives.
+/// The exit code and stderr of a command that ends by itself.
 fn outcome(command: &mut Command) -> (i32, String) {
     let mut child = command.spawn().unwrap();
     let code = wait_exit(&mut child, PATIENCE).code().unwrap();
@@ -209,7 +209,7 @@ fn sigterm_ends_it_in_order() {
     daemon.wait_for_line("start: stopped");
 }
 
-/// Goal: while a server that was told to stop still has something to do, nobody new waits for it.
+/// Goal: a stopping server that still has work refuses new connections.
 /// Method: a client that doesn't read its replies holds the end up.
 #[test]
 fn a_stopping_server_does_not_listen() {
@@ -311,7 +311,7 @@ fn sighup_reloads_what_can_be_reloaded() {
     daemon.signal(Signal::SIGHUP);
     daemon.wait_for_line("settings: needs_restart tickTime=4000");
     daemon.wait_for_line("settings: reloaded maxClientCnxns=7");
-    // The loop takes what was read a moment after that was told.
+    // The loop applies the settings a moment after they were logged.
     let deadline = std::time::Instant::now() + Duration::from_secs(5);
     while daemon.word("ruok") != "imok" {
         assert!(std::time::Instant::now() < deadline, "the whitelist never changed");
@@ -324,7 +324,7 @@ fn sighup_reloads_what_can_be_reloaded() {
 }
 
 /// Goal: clients are served while the settings are read, however long that takes.
-/// Method: the file becomes a pipe, which is read only when somebody writes to it.
+/// Method: the file becomes a pipe, which is read only when the test writes to it.
 #[test]
 fn a_slow_reload_keeps_nobody_waiting() {
     let scratch = Scratch::new("slow");
@@ -334,7 +334,7 @@ fn a_slow_reload_keeps_nobody_waiting() {
     fs::remove_file(&config).unwrap();
     mkfifo(&config, Mode::S_IRUSR | Mode::S_IWUSR).unwrap();
     daemon.signal(Signal::SIGHUP);
-    // A pipe can be opened for writing without waiting only while somebody reads it.
+    // A pipe can be opened for writing without waiting only while it has a reader.
     let deadline = Instant::now() + PATIENCE;
     let mut pipe = loop {
         let mut options = fs::File::options();
@@ -395,7 +395,7 @@ fn check_config_prints_settings_and_warnings() {
     assert!(text.contains("serverCnxnFactory: has no effect: a matter of"), "{text}");
 }
 
-/// Goal: a log that nobody reads neither blocks nor kills the server.
+/// Goal: an unread log neither blocks nor kills the server.
 /// Method: stderr is a full pipe, then a closed one, while every connection makes a line.
 #[test]
 fn nobody_has_to_read_the_log() {
@@ -430,7 +430,7 @@ fn nobody_has_to_read_the_log() {
         stream.read_to_string(&mut text).unwrap();
         assert!(text.contains("Mode: standalone"), "{round}");
     };
-    // Our own end of the pipe fills it, so that the daemon's lines find no room.
+    // The test fills the pipe, so that the daemon's lines do not fit.
     let fill = std::thread::spawn(move || {
         let _ = writer.write_all(&vec![b'\n'; 1 << 20]);
     });
@@ -443,7 +443,7 @@ fn nobody_has_to_read_the_log() {
     child.wait().unwrap();
 }
 
-/// Goal: a stall of the server's own expires nobody.
+/// Goal: a stall of the server expires no session.
 /// Method: the process is stopped for several session timeouts; one client speaks meanwhile and
 /// one after it.
 #[test]

@@ -1,4 +1,4 @@
-//! Files of ensembles: what they make, and what is refused and how.
+//! Settings files of ensembles: their meaning, and their refusals.
 
 use std::fs;
 use std::path::PathBuf;
@@ -19,7 +19,7 @@ impl Place {
         Place(path)
     }
 
-    /// A file with these lines behind dataDir, which is the first one.
+    /// A file with these lines after dataDir, which is the first one.
     fn source(&self, lines: &str) -> Source {
         let file = self.0.join("zoo.cfg");
         fs::write(&file, format!("dataDir={}\n{lines}\n", self.0.display())).unwrap();
@@ -144,7 +144,7 @@ fn what_an_operator_should_know_is_said() {
     assert!(even.contains("4 voters survive no more failures than 3"), "{even}");
 }
 
-/// Lines behind dataDir, and what is said about them by server 1.
+/// Lines after dataDir, and server 1's refusal of them.
 const REFUSED: &[(&str, &str)] = &[
     (
         "clientPort=2181\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2",
@@ -234,7 +234,7 @@ fn each_refusal_names_line_value_and_remedy() {
     }
 }
 
-/// Goal: without `myid` a server is the one with an address of its host, and says so; `myid` wins.
+/// Goal: without `myid` a server is the one with an address of its host, and logs that; `myid` wins.
 #[test]
 fn without_myid_the_address_says_who_this_is() {
     let host = || vec!["127.0.0.1".parse().unwrap(), "10.9.0.2".parse().unwrap()];

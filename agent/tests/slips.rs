@@ -1,5 +1,5 @@
-//! What people write by a slip, or for another program: understood, or refused with file, line and
-//! remedy, where it decides who belongs to the ensemble, where data lies, or who is let in.
+//! Typos, and settings meant for another program, that decide membership, the place of the data, or
+//! access: they are understood, or refused with file, line and remedy.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -137,7 +137,7 @@ fn dynamic_files_repeat_no_server() {
     assert_eq!(place.load(&main).unwrap_err(), "myid: myid: is UTF-16; save it as UTF-8");
 }
 
-/// Goal: a path that surely means another one is refused, unless there is data.
+/// Goal: an obviously mistyped path is refused, unless it holds data.
 #[test]
 fn a_path_with_something_after_it_makes_no_directory() {
     let place = Scratch::new("path");
@@ -166,7 +166,8 @@ fn a_path_with_something_after_it_makes_no_directory() {
     assert!(warnings(&settings).contains("dataDir: is the directory"), "{settings:?}");
 }
 
-/// Goal: a path in UTF-8 is that path; one that a server made that reads files as Java does is found.
+/// Goal: a path in UTF-8 is read as UTF-8; a directory that a Java server made from the same bytes
+/// is found too.
 #[test]
 fn a_path_in_utf8_is_found() {
     let place = Scratch::new("utf8");
@@ -283,7 +284,7 @@ fn command() -> Command {
     command
 }
 
-/// Goal: an ensemble's file can be judged where it is kept, and is refused only for what is wrong in it.
+/// Goal: an ensemble's file can be checked on another host, and is refused only for its own errors.
 #[test]
 fn a_file_is_checked_away_from_its_hosts() {
     let place = Scratch::new("elsewhere");
@@ -293,7 +294,7 @@ fn a_file_is_checked_away_from_its_hosts() {
         let all = [output.stdout, output.stderr].concat();
         (output.status.code(), place.clean(&String::from_utf8(all).unwrap()))
     };
-    // Addresses that no interface has: the kernel gives none of them to anybody.
+    // Addresses that no interface can have.
     let list = "server.1=240.0.0.1:1:2\nserver.2=240.0.0.2:1:2\nserver.3=240.0.0.3:1:2\n\
                 server.4=240.0.0.4:1:2\nclientPortAddress=zk1.invalid\n";
     let (code, text) = check(&format!("{MEMBER}{list}"));
@@ -358,8 +359,8 @@ fn terminate(server: &mut Server) -> Option<i32> {
     }
 }
 
-/// Goal: a name that has no answer yet is waited for, and the server can be stopped meanwhile.
-/// Method: the name gets an answer by being corrected, for the file is read again each time.
+/// Goal: a name that does not resolve yet is waited for, and the server can be stopped meanwhile.
+/// Method: the test corrects the name, because the file is read again for each attempt.
 #[test]
 fn a_name_without_an_answer_is_waited_for() {
     let place = Scratch::new("waits");
@@ -368,7 +369,7 @@ fn a_name_without_an_answer_is_waited_for() {
     let said = wait_for(&log, "waiting");
     assert!(said.contains("zoo.cfg:3: clientPortAddress=zk1.invalid: the name"), "{said}");
     assert!(!place.0.join("data").exists());
-    // Whole at any time, for the server reads it meanwhile.
+    // Replaced atomically, because the server reads it meanwhile.
     let beside = place.0.join("new.cfg");
     fs::write(&beside, ALONE.replace('@', &place.0.display().to_string())).unwrap();
     fs::rename(&beside, place.0.join("zoo.cfg")).unwrap();

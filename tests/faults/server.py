@@ -40,7 +40,7 @@ def create(path, data=b"x" * 500):
 
 
 class Session(Client):
-    """A client that waits so long at most, in s, for each answer."""
+    """A client that waits at most `seconds` for each answer."""
 
     def __init__(self, port, seconds):
         self.socket = socket.create_connection(("127.0.0.1", port), seconds)

@@ -71,7 +71,7 @@ def kinds_of(situations, calls):
         for call in calls:
             for code in CALLS[call]:
                 for times in (1, FOREVER):
-                    # Signals are read too: who cannot read any of them cannot be asked to stop.
+                    # Signals are read too: a server whose reads all fail cannot be stopped.
                     unstoppable = call == "read" and situation in (ALONE, "stop")
                     if times == 1 or not unstoppable:
                         yield situation, call, code, times
@@ -110,7 +110,7 @@ class Sweep:
         self.tried, self.wrong = {}, 0
 
     def points(self):
-        """Kind and number of the next points; told of each whether a call failed."""
+        """Kind and number of the next points; receives for each whether a call failed."""
         if self.options.point:
             yield from (parse(point) for point in self.take(self.options.point))
         elif self.options.all:

@@ -86,7 +86,7 @@ def write_of(root, index):
 
 
 def state_after(count):
-    """Children and data of the root after so many writes."""
+    """Children and data of the root after this many writes."""
     created, deleted = (count + 1) // 2, max(0, count // 2 - WINDOW)
     sets = [i for i in range(1, min(count, 2 * WINDOW), 2)]
     data = struct.pack(">q", sets[-1]) if sets else b""
@@ -305,7 +305,7 @@ def main():
 
 
 if __name__ == "__main__":
-    # In mounts of its own: a container that somebody starts meanwhile would have a copy of ours, and
+    # In mounts of its own: a container that is started meanwhile would have a copy of ours, and
     # what is unmounted here would live on in there, still without power.
     if os.environ.pop("ZK_POWER_MOUNTS", None) is None:
         os.environ["ZK_POWER_MOUNTS"] = "own"

@@ -107,7 +107,7 @@ reloads() {
     check "a good file is taken again" on h1 systemctl reload zk-agent
 }
 
-# Somebody connects all the time, and is heard or at least not refused; from outside of the host.
+# A client connects all the time, and is served or at least not refused; from outside of the host.
 restart_refuses_nobody() { # restart_refuses_nobody WHAT COMMAND..
     local what=$1 address log
     shift
@@ -250,7 +250,7 @@ ensemble() {
     on "$leader" systemctl start zk-agent
 }
 
-hold_log() { # hold_log NAME LOG: the log's thread of a server stands still until the process in $held ends
+hold_log() { # hold_log NAME LOG: the log's thread of a server is stopped until the process in $held ends
     local pid
     pid=$(docker top "$1" -eo pid,comm | awk '$2 == "zk-agent" { print $1 }')
     # What the last call left there must not be taken for the answer to this one.
@@ -260,7 +260,7 @@ hold_log() { # hold_log NAME LOG: the log's thread of a server stands still unti
     wait_for 5 grep -q held "$2"
 }
 
-# A disk that hangs ends nobody, and a leader lets others lead.
+# A disk that hangs kills no server, and a leader lets others lead.
 disks_hang() {
     local name leader follower before log servers
     log=$(mktemp)
@@ -276,7 +276,7 @@ disks_hang() {
     [ "$leader" != h1 ] || follower=h2
     hold_log $follower "$log"
     before=$(property $follower MainPID)
-    # Who is connected to it waits; all others do not notice.
+    # Its own clients wait; all others do not notice.
     check "the others go on" \
         on h1 zkctl -s "$(host_address "$leader"):2181" create /while-one-hangs
     sleep 25

@@ -1,6 +1,6 @@
 """Holds one thread of a process still, as a disk that hangs would: hang.py PID THREAD
 
-Says "held" once it stands still, and ends when the thread is gone or on SIGTERM, which lets it go on.
+Prints "held" once it is stopped, and ends when the thread is gone or on SIGTERM, which lets it go on.
 Needs root. The other threads of the process go on.
 """
 
@@ -34,7 +34,7 @@ going = []
 signal.signal(signal.SIGTERM, lambda *_: going.append(True))
 print("held", flush=True)
 while not going:
-    # Whoever traces a thread has to bury it.
+    # The tracer of a thread has to reap it.
     try:
         found, status = os.waitpid(thread, WALL | os.WNOHANG)
     except ChildProcessError:

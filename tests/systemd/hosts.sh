@@ -149,7 +149,7 @@ host_network() {
 
 hosts_having() { ip -o -4 address | grep -cF " $1" || true; }
 
-# The word behind systemd is for 256 and newer, which boot with version 1 of control groups only when told to;
+# The argument after systemd is for 256 and newer, which boot with version 1 of control groups only on request;
 # older ones know it not and do not mind.
 host_start() { # host_start NAME [NETWORK [ADDRESS]]
     local name=$1 network=${2:-none} address=${3:-}

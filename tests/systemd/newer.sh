@@ -90,7 +90,7 @@ is_run() {
     on zkctl create /kept here > /dev/null
 }
 
-# Somebody connects all the time.
+# A client connects all the time.
 refuses_nobody() { # refuses_nobody WHAT SCRIPT: what makes another process of it
     local log pid
     sh_on 'rm -f /tmp/connects'
@@ -119,7 +119,7 @@ keeps_its_sockets() {
     [ "$version" -lt 257 ] || check "... as the same process" is "$bound" property MainPID bound
 }
 
-# Each failure is waited for a little longer than the one before, until somebody says that it is mended.
+# Each failure is waited for a little longer than the one before, until reset-failed.
 fails_again_and_again() {
     local pid
     check "one failure is counted" is 1 property NRestarts

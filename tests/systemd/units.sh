@@ -65,7 +65,7 @@ if ! diff <(plain "$units/zk-agent.service") \
     bad "zk-agent@.service is not zk-agent.service"
 fi
 
-# A comment behind a value is part of the value.
+# A comment after a value is part of the value.
 if grep -nE '^[A-Za-z]+=.*[[:space:]]#' "$units"/*.{service,socket,target,slice,timer,conf} >&2; then
     bad "a comment behind a value"
 fi

@@ -1,4 +1,4 @@
-//! The audit log in an ensemble: each change is told by the server whose client asked for it.
+//! The audit log in an ensemble: each change is logged by the server whose client asked for it.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use zk_tests::{record, tools};
 use zk_wire::Op;
 use zk_wire::request::flags;
 
-/// The operations, paths and results that each server has told.
+/// The operations, paths and results that each server has logged.
 fn told(ensemble: &Ensemble) -> Vec<BTreeMap<String, u64>> {
     let of = |output: String| {
         let mut found = BTreeMap::new();
@@ -32,7 +32,7 @@ fn change(conn: &mut Conn, name: &str) {
     conn.code(Op::DELETE, &record::path_int(name, -1));
 }
 
-/// What the server tells that the client of these changes is connected to.
+/// The lines of the server that the client of these changes is connected to.
 fn lines(name: &str) -> [String; 6] {
     [
         format!("create\tznode={name}\tznode_type=persistent\tresult=success"),
@@ -44,9 +44,9 @@ fn lines(name: &str) -> [String; 6] {
     ]
 }
 
-/// Goal: changes that a follower or an observer hands to the leader are told by the former, once, and
-/// by nobody else; the ephemerals of a session that ends by every server. Genuine servers do the
-/// same in this test.
+/// Goal: changes that a follower or an observer hands to the leader are logged once, by that server
+/// only; the ephemerals of a session that ends by every server. Genuine servers do the same in this
+/// test.
 #[test]
 fn each_server_tells_the_changes_of_its_own_clients() {
     for kind in [Kind::Ours, Kind::Apache(Release::Apache39)] {

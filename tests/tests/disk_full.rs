@@ -1,8 +1,8 @@
 //! A full disk on a filesystem that copies on write.
 //!
 //! Goal: writes into the segments that are there go on, reads too, and a new start serves.
-//! Method: btrfs in a file, mounted for the test, which takes root and btrfs-progs; a file of somebody
-//! else takes all that is free.
+//! Method: btrfs in a file, mounted for the test, which takes root and btrfs-progs; an unrelated
+//! file takes all free space.
 
 use std::fs::File;
 use std::io::Write;
@@ -17,7 +17,7 @@ use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools;
 use zk_wire::{Code, Op};
 
-/// What btrfs wants at least, and room for a few segments.
+/// What btrfs wants at least, and space for a few segments.
 const IMAGE_BYTES: u64 = 200 << 20;
 
 /// A mounted filesystem; unmounted on drop.
@@ -47,7 +47,7 @@ fn btrfs(scratch: &Scratch) -> Result<Mounted, String> {
     }
 }
 
-/// Takes all room that is left.
+/// Takes all space that is left.
 fn fill(folder: &Path) {
     let mut file = File::create(folder.join("fill")).expect("a file");
     for size in [1 << 20, 4096] {
@@ -55,7 +55,8 @@ fn fill(folder: &Path) {
     }
 }
 
-/// Goal: a log that waits for room is not logged as a slow disk, and it goes on when there is room.
+/// Goal: a log that waits for free space is not logged as a slow disk, and it continues when space
+/// is freed.
 /// Method: the segments are copies, which btrfs does not write in place, as those of older versions.
 #[test]
 fn a_wait_for_room_is_no_slow_sync() {

@@ -2,8 +2,8 @@
 //!
 //! Goal: a server that has to cut its log and cannot read it ends with the file's name and the remedy,
 //! and removes nothing.
-//! Method: a leader dies with a write that nobody else has, and comes back when another one leads: that
-//! write has to go. Before it hears of the others its log is damaged.
+//! Method: a leader dies with a write that no other server has, and comes back when another one
+//! leads: that write has to go. Before it hears of the others its log is damaged.
 
 use std::fs;
 use std::path::PathBuf;

@@ -19,7 +19,7 @@ use zk_wire::{Code, Op};
 const EPOCHS: i64 = 12;
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Writes until it is told to end. The newest epoch that it saw, and the longest wait for a reply.
+/// Writes until it is stopped. The newest epoch that it saw, and the longest wait for a reply.
 fn write_on(address: SocketAddr, path: &str, ends: &AtomicBool) -> (i64, Duration) {
     let mut conn = Conn::open(address);
     conn.create(path, 0);

@@ -74,7 +74,7 @@ fn data_of_another_ensemble_is_refused() {
 fn another_myid_is_refused() {
     let Some(mut ensemble) = tools::need(Ensemble::start(&[VOTER; 3], &[])) else { return };
     ensemble.wait_serving(3);
-    // The other one's ports are free, so that its line is no reason.
+    // The other process's ports are free, so that its server line is not the cause.
     ensemble.servers[1].kill();
     ensemble.servers[2].kill();
     std::fs::write(ensemble.data_dir(1).join("myid"), b"3\n").expect("a test may write");
@@ -125,9 +125,9 @@ fn any_address_of_a_line_will_do() {
     }
 }
 
-/// Goal: a second process with the id of a member that serves is refused, both sides say so and what
-/// to do, and nobody else feels it, the member's clients included; a member that was killed comes
-/// back without being taken for one; when the member has gone, the other may have its place.
+/// Goal: a second process with the id of a member that serves is refused, both sides log that with
+/// the remedy, and no other server or client notices; a member that was killed comes back without
+/// being taken for one; when the member has gone, the other may have its place.
 #[test]
 fn a_second_process_with_one_id_is_refused() {
     let Some(mut ensemble) = tools::need(Ensemble::start(&[VOTER; 3], &[])) else { return };

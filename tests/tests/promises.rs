@@ -141,7 +141,7 @@ fn keys_and_events_stay() {
     });
 }
 
-/// Numbers that stand for how a program ended, in its help.
+/// The exit codes in a program's help.
 fn exit_codes(program: &str, heading: &str) -> BTreeSet<u32> {
     let binary = built(program).expect("a part of the workspace");
     let output = Command::new(binary).arg("--help").output().expect("it runs");

@@ -161,7 +161,7 @@ fn assert_same(told: &BTreeMap<String, String>, found: &BTreeMap<String, String>
     }
 }
 
-/// Sessions go on, and what is new stands after what was there.
+/// Sessions continue, and new data follows the old.
 fn goes_on(server: &Server, told: &Told) {
     for old in &told.alive {
         let conn = Conn::reattach(server.address(), old, 86_400_000).expect("an answer");

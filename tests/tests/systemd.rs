@@ -52,8 +52,8 @@ fn sources(dir: &Path, all: &mut String) {
     }
 }
 
-/// Goal: an operator finds an explanation of every event in both languages, and none of an event that
-/// is no more.
+/// Goal: an operator finds an explanation of every event in both languages, and none of an event
+/// that no longer exists.
 #[test]
 fn events_and_catalogs_are_the_same() {
     let (english, chinese) = (catalog("zk-agent.catalog"), catalog("zk-agent.zh_CN.catalog"));
@@ -153,8 +153,8 @@ fn listening() -> (OwnedFd, OwnedFd, SocketAddr) {
     (socket.into(), second.into(), address)
 }
 
-/// Goal: a passed socket is used, a difference to the settings is told, and who connects while nobody
-/// runs is neither refused nor lost.
+/// Goal: a passed socket is used, a difference to the settings is logged, and a client that
+/// connects while no server runs is neither refused nor lost.
 #[test]
 fn a_passed_socket_outlives_the_server() {
     let (held, passed, address) = listening();
@@ -251,7 +251,7 @@ fn a_reload_is_waited_for() {
     let (code, text) = reload(&format!("{local}\nmaxClientCnxns=8"));
     assert_eq!((code, text.contains("maxClientCnxns=8")), (Some(0), true), "{text}");
     let config = home.join("zoo.cfg").display().to_string();
-    // The process id of somebody who is gone.
+    // The id of a process that has ended.
     let mut gone = Command::new("true").spawn().expect("true runs");
     let gone_pid = gone.id().to_string();
     gone.wait().expect("it ends");

@@ -1,4 +1,4 @@
-//! What operators are told of the ensemble.
+//! Facts and figures about the ensemble, for operators.
 
 use std::fmt::Write;
 
@@ -8,13 +8,13 @@ use zk_core::{Config, Members};
 use crate::net::resolver::HostPort;
 use crate::settings::PeerSettings;
 
-/// The answer to words that need a server that serves.
+/// The answer to most four-letter words while the server does not serve.
 pub const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
-/// What stands before the members in `conf`.
+/// The line before the members in `conf`.
 const MEMBERSHIP: &str = "membership: \n";
 
-/// What the core doesn't tell of this server's place in its ensemble.
+/// Facts about this member of an ensemble that the core does not provide.
 #[derive(Clone, Debug)]
 pub struct EnsembleFacts {
     /// The server's id.
@@ -25,23 +25,23 @@ pub struct EnsembleFacts {
     pub voters: usize,
     /// The other voters, and where they listen for votes.
     pub other_voters: Vec<(i64, Vec<HostPort>)>,
-    /// The lines of `conf` behind those that every server has, up to those about the members.
+    /// The lines of `conf` that depend on the ensemble but not on its members.
     limits: String,
     conf: String,
-    /// Sizes of proposals since it serves.
+    /// Sizes of the proposals since the server began to serve.
     pub proposals: Proposals,
-    /// Since when it serves or doesn't, `Now::mono_ms`.
+    /// When the server last began or ceased to serve, `Now::mono_ms`.
     pub since_ms: i64,
 }
 
 /// Sizes of proposals in bytes; -1 before the first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proposals {
-    /// The newest one's.
+    /// The newest proposal.
     pub last: i64,
-    /// The smallest one's.
+    /// The smallest proposal.
     pub min: i64,
-    /// The largest one's.
+    /// The largest proposal.
     pub max: i64,
 }
 
@@ -52,7 +52,7 @@ impl Default for Proposals {
 }
 
 impl Proposals {
-    /// Counts one.
+    /// Counts a proposal.
     pub fn add(&mut self, bytes: usize) {
         let bytes = bytes as i64;
         self.last = bytes;
@@ -62,7 +62,7 @@ impl Proposals {
 }
 
 impl EnsembleFacts {
-    /// From the settings; `None` for a server that is alone.
+    /// From the settings; `None` for a standalone server.
     pub fn new(
         core: &Config,
         peers: Option<&PeerSettings>,
@@ -115,7 +115,7 @@ impl EnsembleFacts {
         conf.push_str(&members.text);
     }
 
-    /// The lines of `conf`, without a newline behind the last one.
+    /// The lines of `conf`, without a newline after the last one.
     pub fn conf(&self) -> &str {
         &self.conf
     }
@@ -161,7 +161,7 @@ pub fn figures(
     out
 }
 
-/// `zk_peer_state` of `mntr`; none for a server that is alone, or that serves read-only.
+/// `zk_peer_state` of `mntr`; `None` for a standalone or read-only server.
 pub fn peer_state(standing: &Standing) -> Option<&'static str> {
     match standing {
         Standing::Alone | Standing::ReadOnly => None,
@@ -172,7 +172,7 @@ pub fn peer_state(standing: &Standing) -> Option<&'static str> {
     }
 }
 
-/// What the service manager is told of the role.
+/// The role, for the status line of the service manager.
 pub fn role_line(standing: &Standing, facts: &EnsembleFacts, now_ms: i64) -> String {
     let (epoch, apart_s) = (facts.epoch, (now_ms - facts.since_ms) / 1000);
     match standing {

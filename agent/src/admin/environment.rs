@@ -5,7 +5,7 @@ use std::env;
 use std::fmt::Write;
 use std::fs;
 
-/// What a value is that doesn't exist here.
+/// The value of a key that has no meaning here.
 const NONE: &str = "<NA>";
 
 /// All lines.

@@ -1,4 +1,4 @@
-//! What operators are told that the core doesn't know.
+//! Facts for operators that the core does not know.
 
 use std::net::SocketAddr;
 
@@ -8,12 +8,12 @@ use crate::admin::ensemble::EnsembleFacts;
 use crate::admin::secured::Secured;
 use crate::settings::Settings;
 
-/// What doesn't change while the server runs, and the trace mask, which means nothing here.
+/// Facts from the settings, and the trace mask, which has no effect here.
 #[derive(Clone, Debug)]
 pub struct Facts {
     /// Where clients connect.
     pub address: SocketAddr,
-    /// Where clients connect by TLS alone.
+    /// The port that accepts only TLS.
     pub secure_address: Option<SocketAddr>,
     /// Absolute directory of the snapshots, as Apache names it.
     pub data_dir: String,
@@ -27,9 +27,9 @@ pub struct Facts {
     pub backlog: i32,
     /// When the server was started, `Now::mono_ms`.
     pub started_ms: i64,
-    /// Set by `stmk`, told by `gtmk`.
+    /// Set by `stmk`, returned by `gtmk`.
     pub trace_mask: i64,
-    /// Its place in its ensemble; `None` for a server that is alone.
+    /// `None` for a standalone server.
     pub ensemble: Option<EnsembleFacts>,
     /// TLS.
     pub secured: Secured,

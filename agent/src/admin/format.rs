@@ -86,7 +86,7 @@ fn connection(out: &mut String, conn: &Conn, status: Option<ConnStatus<'_>>, ful
         );
     }
     out.push(')');
-    // After the bracket, where patterns for Apache's lines have ended.
+    // After the bracket, so that patterns for Apache's lines still match.
     if let Some(sealed) = conn.stream.sealed().filter(|sealed| full && sealed.is_open()) {
         let _ = write!(out, " tls={}", sealed.protocol());
         if let Some(Ok(subject)) = conn.stream.certificate().map(certificate::subject) {
@@ -110,7 +110,7 @@ pub fn expiry_sets(out: &mut String, name: &str, now: Now, sets: &[(i64, Vec<Str
     }
 }
 
-/// A heading for each group, then its members, each behind a tab; then an empty line.
+/// A heading for each group, then its members, each after a tab; then an empty line.
 pub fn groups(out: &mut String, groups: impl Iterator<Item = (String, Vec<String>)>) {
     for (heading, members) in groups {
         let _ = writeln!(out, "{heading}");

@@ -25,19 +25,19 @@ pub fn version() -> String {
     )
 }
 
-/// A word that somebody sent.
+/// A four-letter word from a client, with what is needed to answer it.
 pub struct Asked<'a> {
-    /// Which one.
+    /// The word.
     pub word: Word,
-    /// The mask behind `stmk`, if it came.
+    /// The mask after `stmk`, if there is one.
     pub mask: Option<i64>,
     /// The words that are answered.
     pub whitelist: &'a Whitelist,
-    /// Now.
+    /// The current time.
     pub now: Now,
     /// The time of the core's last step, `Now::mono_ms`.
     pub stepped_ms: i64,
-    /// Bytes on disk: of snapshots, of the log. Asked only if needed: it reads directories.
+    /// Bytes on disk: of snapshots, of the log. Called only if needed: it reads directories.
     pub sizes: &'a dyn Fn() -> (u64, u64),
 }
 
@@ -171,7 +171,7 @@ fn srvr(core: &Replica, clients: &Clients, facts: &Facts, now: Now) -> String {
         let Proposals { last, min, max } = facts.proposals;
         let _ = writeln!(out, "Proposal sizes last/min/max: {last}/{min}/{max}");
     }
-    // Lines of ours, and only then: `zkctl health` looks for them.
+    // Apache's server has no such lines. They appear only when they apply; `zkctl health` reads them.
     if !status.disk_has_room {
         out.push_str("Disk: full\n");
     }
@@ -227,7 +227,7 @@ fn dump(core: &Replica, clients: &Clients, now: Now, stepped_ms: i64) -> String 
     out
 }
 
-/// The sessions of `dump`. A server that learns does not know when those of the ensemble end.
+/// The sessions of `dump`. A learner does not know when global sessions expire.
 fn dump_sessions(out: &mut String, core: &Replica, now: Now, stepped_ms: i64) {
     let named = |ids: Vec<i64>| ids.into_iter().map(session).collect();
     let named = |sets: BTreeMap<i64, Vec<i64>>| -> Vec<(i64, Vec<String>)> {
@@ -252,8 +252,7 @@ fn dump_sessions(out: &mut String, core: &Replica, now: Now, stepped_ms: i64) {
     }
 }
 
-/// Connections by the time at which Apache's server would take them for idle, if none of them
-/// said anything from now on.
+/// Groups the connections by when Apache's server would expire them if they stayed silent.
 fn connection_sets(core: &Replica, clients: &Clients, now: Now) -> Vec<(i64, Vec<String>)> {
     let width_ms = clients.limits().handshake_ms;
     let mut sets: BTreeMap<i64, Vec<String>> = BTreeMap::new();

@@ -52,7 +52,7 @@ pub fn text(version: &str, core: &Replica, clients: &Clients, facts: &Facts, now
     line("agent_output_overflows", &counters.output_overflows);
     line("agent_buffered_input_bytes", &input_bytes);
     line("agent_buffered_output_bytes", &output_bytes);
-    // As in Apache's server, who serves read-only tells no more than one that is alone.
+    // As in Apache's server, a read-only member reports no more than a standalone server.
     if let Some(facts) = &facts.ensemble
         && standing != Standing::ReadOnly
     {

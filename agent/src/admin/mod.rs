@@ -1,4 +1,4 @@
-//! What operators ask a running server: the four-letter words.
+//! The four-letter words, which operators send to a running server.
 //!
 //! Pure formatting of what the core and the loop know, in Apache's exact format, because scripts
 //! and exporters parse it. Never changes anything but statistics and the trace mask.

@@ -1,7 +1,6 @@
-//! Figures about TLS for operators: the days that are left of this server's certificates, and its handshakes.
+//! Figures about TLS for operators: the days until this server's certificates expire, and its handshakes.
 //!
-//! A server without TLS has no such figures. A certificate that ends changes nothing but these lines: whether the server
-//! is ready does not depend on it.
+//! A server without TLS has no such figures. An expired certificate does not affect readiness.
 
 use std::sync::Arc;
 
@@ -12,10 +11,10 @@ use zk_secure::tls::Tally;
 use crate::net::certificates::days_left;
 use crate::settings::Settings;
 
-/// From this many days before a certificate ends, the status of the service names it.
+/// The status line names a certificate from this many days before it expires.
 const WARNING_DAYS: i64 = 30;
 
-/// The ends of TLS that this server has.
+/// The TLS counters of this server.
 #[derive(Clone, Debug, Default)]
 pub struct Secured {
     /// For clients.
@@ -47,7 +46,7 @@ impl Secured {
             out.extend(days);
             out.extend([(names[1], tally.done() as i64), (names[2], tally.failed() as i64)]);
         };
-        // The last one's name is Apache's, and so is that of what was exceeded.
+        // `unsuccessful_handshake` and `tls_handshake_exceeded` are Apache's names.
         let names = ["tls_certificate_days", "tls_handshakes", "unsuccessful_handshake"];
         tell(&self.clients, names);
         let names = [
@@ -84,8 +83,8 @@ impl Secured {
         }
     }
 
-    /// The certificate that ends first, if that is soon or has been, or else files that were refused: a few
-    /// words for the service manager.
+    /// A warning for the status line: the first certificate to expire, if soon or already, or else
+    /// refused files.
     pub fn warning(&self, now: Now) -> Option<String> {
         let (whom, expires_s) = self.certificates().min_by_key(|(_, expires_s)| *expires_s)?;
         let day = certificate::day(expires_s);
@@ -99,7 +98,7 @@ impl Secured {
         }
     }
 
-    /// Whom each certificate is for, and when it ends.
+    /// The purpose of each certificate, and when it expires.
     fn certificates(&self) -> impl Iterator<Item = (&'static str, i64)> {
         let all = [("clients", &self.clients), ("servers", &self.servers)];
         all.into_iter().filter_map(|(whom, tally)| Some((whom, tally.as_ref()?.expires_s()?)))
@@ -112,7 +111,7 @@ mod tests {
 
     const DAY_S: i64 = 86_400;
 
-    /// An end of TLS whose certificate ends at this time, in seconds since 1970.
+    /// Counters of a certificate that expires at this time, in seconds since 1970.
     fn end(expires_s: i64) -> Option<Arc<Tally>> {
         let tally = Tally::default();
         tally.set_expires_s(Some(expires_s));

@@ -1,4 +1,4 @@
-//! `zk-agent backup`: asks the server what is committed, and has that copied.
+//! `zk-agent backup`: asks the server for its committed zxid, and copies the data up to it.
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
@@ -15,7 +15,7 @@ use crate::sys::clock;
 
 /// How long a server may take to answer.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Longest answer that is looked at, in bytes.
+/// Longest answer that is read, in bytes.
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
 
 /// Makes a backup in `to` and returns the lines to print; `say` gets warnings.
@@ -69,10 +69,10 @@ fn committed(settings: &Settings) -> Option<Zxid> {
     zxid_of(&answer)
 }
 
-/// Asks a server that takes TLS alone, with its own certificate as the client's.
+/// Asks a server that accepts only TLS, using the server's own certificate as the client's.
 fn ask_by_tls(settings: &Settings, mut socket: TcpStream) -> Option<String> {
     let mut tls = settings.secure.as_ref()?.stores.open().ok()?.tls;
-    // The trust store is for clients: the issuer of our own certificate may stand in the key store alone.
+    // The trust store is for clients: the issuer of our own certificate may be in the key store only.
     tls.trusted.extend(tls.chain.iter().cloned());
     let mut sealed = Client::new(&tls).ok()?.open("localhost").ok()?;
     sealed.shake_hands(&mut socket).ok().filter(|is_over| *is_over)?;

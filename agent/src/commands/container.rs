@@ -1,13 +1,12 @@
 //! `zk-agent container`: the settings of a server in a container, from the variables that people know
 //! from the official ZooKeeper image, and those of Bitnami's for TLS and SASL.
 //!
-//! Reads the environment, the files that it names, the host's name and addresses; writes below the data
-//! directory `conf/zoo.cfg`, files with passwords beside it, and `myid`, and nothing else. A `zoo.cfg`
-//! in the configuration directory goes before all variables. What the settings think of a value is told
-//! with the variable's name.
+//! Reads the environment, the files that it names, and the host's name and addresses. Writes only
+//! `conf/zoo.cfg`, password files beside it, and `myid`, all in the data directory. A `zoo.cfg` in
+//! the configuration directory overrides all variables. An error about a value names its variable.
 //!
-//! The file is made anew at each start, so that a changed variable takes effect although the volume
-//! is the old one. Only a membership that reconfigs have made outlives that.
+//! The file is rewritten at each start, so that a changed variable takes effect on an existing
+//! volume. Only a membership that reconfigs have made is kept.
 
 mod variables;
 mod passwords;
@@ -25,11 +24,11 @@ use crate::settings::paths;
 pub use passwords::hide_passwords;
 use secure::Secure;
 
-/// The environment, or what stands for it in a test.
+/// The environment variables.
 pub type Variables = BTreeMap<String, String>;
 
-/// Variables that become a line each: their name, the key, and what the official image has without
-/// them. No default where ours is the better one.
+/// Variables that become one line each: name, key, and the official image's default (`None` where
+/// ours is better).
 const PLAIN: &[(&str, &str, Option<&str>)] = &[
     ("ZOO_TICK_TIME", "tickTime", Some("2000")),
     ("ZOO_INIT_LIMIT", "initLimit", Some("5")),
@@ -56,15 +55,15 @@ const OTHERS: &[&str] = &[
     "ZOO_LOG4J_PROP",
 ];
 
-/// Where things are unless a variable says otherwise.
+/// The default directories.
 const CONF_DIR: &str = "/conf";
 const DATA_DIR: &str = "/data";
 const LOG_DIR: &str = "/datalog";
 
-/// The client port where nobody names one.
+/// The default client port.
 const CLIENT_PORT: u16 = 2181;
 
-/// Longest `myid` or settings file of a former start that is looked at, in bytes.
+/// Longest `myid` or settings file of a former start that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// What the server is started with.
@@ -72,11 +71,11 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 pub struct Prepared {
     /// The file of the settings.
     pub config: PathBuf,
-    /// What the operator should know.
+    /// Warnings for the operator.
     pub remarks: Vec<String>,
 }
 
-/// What this host is called, and where.
+/// The name and the addresses of this host.
 #[derive(Clone, Debug, Default)]
 pub struct Host {
     /// Its name.
@@ -99,7 +98,7 @@ impl Host {
         Host { name, addresses }
     }
 
-    /// The number behind the last dash of the name, as in the pods of a StatefulSet.
+    /// The number after the last dash of the name, as in the pods of a StatefulSet.
     fn ordinal(&self) -> Option<i64> {
         let label = self.name.split('.').next().unwrap_or_default();
         let (_, digits) = label.rsplit_once('-')?;
@@ -120,7 +119,7 @@ impl Host {
     }
 }
 
-/// A line of the settings, and the variable it comes from.
+/// The lines of the settings, each with the variable it comes from.
 struct Lines(Vec<(String, &'static str)>);
 
 impl Lines {
@@ -183,10 +182,10 @@ fn directory(variable: &str, given: Option<&str>, default: &str) -> Result<PathB
     }
 }
 
-/// A variable that cannot be passed over: its name, the reason and the remedy.
+/// A variable that stops the start: its name, the reason and the remedy.
 type Refused<'a> = (&'a str, String, &'static str);
 
-/// Variables that are none of ours: a remark for each, and the first that has to stop the start.
+/// Unknown `ZOO_*` variables: a warning for each, and the first one that must stop the start.
 fn unknown(variables: &Variables) -> (Vec<String>, Option<Refused<'_>>) {
     let (mut remarks, mut refusal) = (Vec::new(), None);
     for (name, value) in variables.iter().filter(|(name, _)| name.starts_with("ZOO_")) {
@@ -199,7 +198,7 @@ fn unknown(variables: &Variables) -> (Vec<String>, Option<Refused<'_>>) {
     (remarks, refusal)
 }
 
-/// Makes what the server is started with. The error is a line for the operator.
+/// Writes the settings file and `myid`. The error is a line for the operator.
 pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     let get = |name: &str| variables.get(name).map(|v| v.trim()).filter(|v| !v.is_empty());
     let (mut remarks, refusal) = unknown(variables);
@@ -234,14 +233,14 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     let before = read(&config);
     let lines = lines(variables, &servers, [&data, &log], id, before.as_deref(), &secure);
     let text = lines.text();
-    // The settings look for these files. What they refuse leaves no mark on the volume.
+    // Loading the settings needs these files. They are removed again if the settings are refused.
     secure.write(&conf)?;
     let path = data.join("myid");
     let fresh = !path.exists();
     if fresh {
         fs::write(&path, format!("{id}\n")).map_err(|e| failed(&path, "ZOO_DATA_DIR", &e))?;
     }
-    // A name that has no answer yet is waited for by the server.
+    // The server itself waits for a name that does not resolve yet.
     if let Err(refusal) = load_bytes(&config, text.as_bytes())
         && !refusal.may_pass
     {
@@ -259,7 +258,7 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     Ok(Prepared { config, remarks })
 }
 
-/// A refusal with the variable in the place of the line.
+/// Replaces the line number in a refusal by the variable.
 fn by_variable(refusal: Refusal, lines: &Lines) -> String {
     let origin = match &refusal.origin {
         Origin::File(_, line) => lines.variable(*line).map(Origin::Environment),
@@ -269,8 +268,8 @@ fn by_variable(refusal: Refusal, lines: &Lines) -> String {
     Refusal { origin, ..refusal }.to_string()
 }
 
-/// Who this server is: as `myid` of the volume says, `ZOO_MY_ID`, the only line or that with this host, or
-/// the ordinal of a StatefulSet, whose pods begin with 0 and members with 1.
+/// This server's id, from the first of: `myid` on the volume, `ZOO_MY_ID`, the only server line,
+/// the line with this host, the StatefulSet ordinal plus 1.
 fn identity(
     given: Option<i64>,
     servers: &[String],
@@ -334,7 +333,7 @@ fn lines(
     let extra: Vec<&str> = get("ZOO_CFG_EXTRA").unwrap_or("").split_whitespace().collect();
     let has_extra = |key: &str| extra.iter().any(|entry| entry.split('=').next() == Some(key));
     for (name, key, default) in PLAIN {
-        // What is given as an extra takes the default's place; a warning would name both lines.
+        // A key in `ZOO_CFG_EXTRA` replaces the default; with both lines there would be a warning.
         if let Some(value) = get(name).or(default.filter(|_| !has_extra(key))) {
             lines.add(format!("{key}={value}"), name);
         }
@@ -359,7 +358,7 @@ fn lines(
     lines
 }
 
-/// The lines of a former start that name the members as reconfigs have left them.
+/// The lines of the previous settings file that hold the membership made by reconfigs.
 fn kept_members(before: Option<&str>) -> Option<Vec<String>> {
     let lines: Vec<&str> = before?.lines().collect();
     let file = lines.iter().find_map(|line| line.strip_prefix("dynamicConfigFile="))?;
@@ -573,7 +572,7 @@ mod tests {
         volume.prepare(&[given[0], extra], "box").unwrap();
         let text = volume.settings();
         assert!(text.contains(&kept) && !text.contains("server."), "{text}");
-        // Without reconfigs the variables say it.
+        // Without reconfigs the variables define the members.
         volume.prepare(&[given[0]], "box").unwrap();
         assert!(volume.settings().contains("server.3="));
     }

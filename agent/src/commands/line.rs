@@ -1,4 +1,4 @@
-//! The command line: what was asked for, and which exit code it gives.
+//! The command line of `zk-agent`: one parser for all commands.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -44,7 +44,7 @@ exit codes: 0 done or stopped; 1 unexpected error; 3 data directory not accessib
 14 no port for other servers; 74 the disk failed; 78 settings or data refused
 ";
 
-/// What was asked for.
+/// A parsed command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     /// Serve.
@@ -54,7 +54,7 @@ pub enum Command {
         /// `-D`.
         overrides: Vec<(String, String)>,
     },
-    /// Look at settings.
+    /// Check a settings file.
     CheckConfig(PathBuf),
     /// Have a server read its settings again: the file, and the server's process id.
     Reload(PathBuf, i32),
@@ -186,7 +186,7 @@ pub fn source(config: Option<PathBuf>, mut overrides: Vec<(String, String)>) -> 
     Source { file: config, overrides, state_dir, credentials, own_addresses, elsewhere: false }
 }
 
-/// Where a server without a file keeps its data.
+/// The data directory of a server without a settings file.
 fn state_dir() -> Option<PathBuf> {
     let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
     if let Some(list) = variable("STATE_DIRECTORY") {
@@ -198,9 +198,9 @@ fn state_dir() -> Option<PathBuf> {
     variable("HOME").map(|home| PathBuf::from(home).join(".local/state/zk-agent"))
 }
 
-/// `reload`: what the server has changed; or why the settings are refused, by us or by it.
+/// `reload`: returns what the server has changed, or why the settings are refused.
 pub fn reload(file: PathBuf, pid: i32) -> Result<String, String> {
-    // The same reason in the same words, without asking a server that serves.
+    // Invalid settings are refused here, without disturbing the running server.
     settings::load(&source(Some(file), Vec::new())).map_err(|refusal| refusal.to_string())?;
     super::reload::ask(pid)
 }

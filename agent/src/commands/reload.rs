@@ -9,10 +9,10 @@ use crate::reload_result::{file, read};
 
 /// How long a server may take to read its settings: a name server may be slow.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Time between two looks.
+/// Time between two checks for the result.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// Has the server with this process id read its settings again. Says what has changed, line by line.
+/// Makes the server with this process id reload its settings. Returns the changes, one per line.
 ///
 /// # Errors
 /// Why it was refused, or that there is no such server, or that it took too long; one line.

@@ -1,5 +1,4 @@
-//! For how long a thread has been at its present piece of work, for others to look at: a disk that
-//! hangs is noticed by it.
+//! Lets other threads see how long a thread has been at its current work, to detect a hung disk.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -8,12 +7,12 @@ use std::time::Instant;
 #[derive(Debug)]
 pub struct Busy {
     started: Instant,
-    /// µs after `started`; 0 while there is nothing to do, or no room to do it.
+    /// µs after `started`; 0 while the thread is idle or waits for free space.
     since_us: AtomicU64,
 }
 
 impl Busy {
-    /// Of a thread that has nothing to do.
+    /// The thread is idle at first.
     pub fn idle() -> Busy {
         Busy { started: Instant::now(), since_us: AtomicU64::new(0) }
     }
@@ -24,7 +23,7 @@ impl Busy {
         self.since_us.store(now_us.max(1), Ordering::Relaxed);
     }
 
-    /// There is nothing to do, or no room to do it.
+    /// The thread is idle, or waits for free space.
     pub fn end(&self) {
         self.since_us.store(0, Ordering::Relaxed);
     }

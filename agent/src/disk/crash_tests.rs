@@ -36,7 +36,7 @@ fn write(name: &str, size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
     live(&test, (made.path, made.header), batches)
 }
 
-/// As [`write`], in a segment that had a life before and is full of its records.
+/// As [`write`], in a recycled segment that is full of old records.
 fn write_again(name: &str, size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
     let test = TestDir::new(name);
     let made = site(&test).make(1, size, &|| ()).unwrap();
@@ -100,7 +100,7 @@ fn check(found: &[(i64, Vec<u8>)], acked: i64, written: i64, bytes: fn(i64) -> u
     }
 }
 
-/// What recovery does with a dirty end, and then one more txn: nothing old may come back behind it.
+/// Wipes a dirty end as recovery does and appends a txn: no old record may reappear after it.
 fn go_on(mut image: Vec<u8>, outcome: &Outcome, found: usize) {
     let fresh = End { index: 0, offset: RECORDS_START, dirty: false, dropped: 0 };
     let end = outcome.end.unwrap_or(fresh);
@@ -153,8 +153,8 @@ fn small_bytes(zxid: i64) -> usize {
     [300, 64, 1, 1500, 8, 470, 1100][zxid as usize % 7]
 }
 
-/// The last block of the batch before is written again in place: the sectors of it that hold
-/// acknowledged records must be worth the same before and after, wherever the power goes.
+/// The last block of the previous batch is rewritten in place: its sectors with acknowledged
+/// records must be the same before and after, wherever the power fails.
 #[test]
 fn every_subset_of_unwritten_sectors_keeps_what_was_acknowledged() {
     let batches: [Batch; 2] = [(1, 9, small_bytes), (10, 18, small_bytes)];
@@ -165,7 +165,7 @@ fn every_subset_of_unwritten_sectors_keeps_what_was_acknowledged() {
         let sectors = differing(synced, written, SECTOR);
         let blocks = differing(synced, written, PAGE);
         assert!((9..=17).contains(&sectors.len()), "{} sectors", sectors.len());
-        // The first one holds acknowledged records; there is one behind it.
+        // The first block holds acknowledged records, and another block follows it.
         assert!(blocks.len() >= 2, "{blocks:?}");
         let first = &synced[blocks[0] * PAGE..sectors[0] * SECTOR];
         assert!(first.iter().any(|byte| *byte != 0), "the batch must begin within a block");
@@ -240,7 +240,7 @@ fn short(_: i64) -> usize {
     100
 }
 
-/// The highest watermark of the image below: what a cut must never lose.
+/// Flips each bit; txns up to `watermark` must survive. Counts unchanged, cut and refused results.
 fn flip_all(image: &[u8], txns: i64, watermark: i64) -> [u64; 3] {
     let (mut same, mut cut, mut refused) = (0, 0, 0);
     let mut bad = image.to_vec();
@@ -264,7 +264,7 @@ fn every_flipped_bit_of_a_log_is_harmless_or_a_cut_above_the_watermark_or_refuse
     let images = write("crash-bits", 8 << 10, &batches);
     let record = super::record::bytes_for(100) as u64 * 8;
     let header = super::segment::HEADER_BYTES as u64 * 8;
-    // The process was killed: the last batch says of itself only that 9 was durable.
+    // The process was killed: the last batch proves only that 9 was durable.
     let [same, cut, refused] = flip_all(&images[3], 14, 9);
     assert_eq!((cut, refused), (5 * record, header + 9 * record));
     assert_eq!(same, (8 << 10) * 8 - cut - refused);

@@ -1,5 +1,5 @@
-//! Writes the epochs down on a thread of its own: it takes four syncs, and clients may be served
-//! meanwhile, when a leader begins the next epoch without an election.
+//! Saves the epochs on a helper thread. That takes four syncs, and clients may be connected when a
+//! leader begins the next epoch without an election.
 //!
 //! A full disk is no failure: the write is tried again every second. Until it succeeds nothing is
 //! reported, so this server acknowledges no epoch that is not on its disk.
@@ -14,16 +14,16 @@ use super::identity::save_epochs;
 use super::segment_allocator::RETRY;
 use crate::worker::{Pool, Wake};
 
-/// The loop's end of it.
+/// The loop's handle of the thread.
 pub struct EpochWriter {
     path: PathBuf,
     pool: Pool<(Epochs, Result<()>)>,
     /// The result of a write on the loop, when no thread could be started.
     inline: Option<(Epochs, Result<()>)>,
     wake: Wake,
-    /// What found no room on the disk, and when it is tried again.
+    /// Epochs that wait for free space, and when to try again.
     waiting: Option<(Epochs, Instant)>,
-    /// The log has a line about the missing room.
+    /// The full disk has been logged.
     logged: bool,
 }
 
@@ -44,8 +44,8 @@ impl EpochWriter {
         }
     }
 
-    /// The epochs once they are on the disk, or why they cannot be written. To be asked once a second
-    /// at least: the next attempt on a full disk begins here.
+    /// Returns the epochs once they are on disk, or the error. Call it at least once a second: it
+    /// also starts the next attempt on a full disk.
     pub fn next_report(&mut self) -> Option<Result<Epochs>> {
         if let Some((epochs, _)) = self.waiting.take_if(|(_, at)| *at <= Instant::now()) {
             self.save(epochs);
@@ -98,7 +98,7 @@ mod tests {
         }
     }
 
-    /// Goal: epochs that find no room are reported once there is some, and not before.
+    /// Goal: epochs that find no free space are reported once there is some, and not before.
     /// Method: the temporary file is a link to `/dev/full`, which answers ENOSPC to every write.
     #[test]
     fn epochs_wait_for_room() {

@@ -1,12 +1,12 @@
-//! What can be wrong with the disk, as an operator reads it.
+//! Errors of the disk, worded for operators.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-/// Exit code after a failed write, sync or page fault: the disk cannot be believed (`EX_IOERR`).
-/// A restart may help.
+/// Exit code after a failed write, sync or page fault: the disk cannot be trusted (`EX_IOERR`). A
+/// restart may help.
 pub const EXIT_DISK: i32 = crate::sys::map::EXIT_IO;
 
 /// Exit code while another process holds the directory: a restart may find it free.
@@ -25,7 +25,7 @@ pub enum DiskError {
         what: &'static str,
         /// On which file or directory.
         path: PathBuf,
-        /// What it said.
+        /// The error of the operating system.
         error: io::Error,
     },
     /// Another process holds the directory.
@@ -33,9 +33,9 @@ pub enum DiskError {
         /// The lock file.
         path: PathBuf,
     },
-    /// The directory belongs to somebody else, or to another version.
+    /// The directory belongs to another server or version, or a text file in it is invalid.
     Identity {
-        /// The file that says so.
+        /// The file concerned.
         path: PathBuf,
         /// What is wrong and what to do.
         detail: String,
@@ -44,7 +44,7 @@ pub enum DiskError {
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// The first bad byte's place: of the record, or of the piece.
+        /// The offset of the damaged record or piece.
         offset: u64,
         /// Everything up to this zxid is fine.
         last_good: Zxid,
@@ -58,11 +58,11 @@ pub enum DiskError {
         /// What an operator can do.
         remedy: String,
     },
-    /// The core did not take what was read.
+    /// The core refused the data.
     Replay {
-        /// Where it came from.
+        /// The file that it came from.
         path: PathBuf,
-        /// What the core said.
+        /// The core's reason.
         detail: String,
     },
 }
@@ -77,7 +77,7 @@ impl DiskError {
         }
     }
 
-    /// Whether there is only no room: what was tried may be tried again.
+    /// Whether the disk is merely full, so that the operation may be tried again.
     pub fn is_full(&self) -> bool {
         matches!(self, DiskError::Io { error, .. } if crate::sys::file::is_full(error))
     }
@@ -124,7 +124,7 @@ impl std::fmt::Display for DiskError {
 
 impl std::error::Error for DiskError {}
 
-/// Shorthand of this room.
+/// A result with a [`DiskError`].
 pub type Result<T> = std::result::Result<T, DiskError>;
 
 /// Adds to an I/O error what was tried on which file.

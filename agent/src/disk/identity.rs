@@ -31,7 +31,7 @@ const FILE_BYTES_MAX: u64 = 4096;
 
 const IDENTITY_TITLE: &str = "zk-agent identity";
 const EPOCHS_TITLE: &str = "zk-agent epochs";
-/// All other files of the directory name the id that is in it.
+/// The identity cannot be recreated: all other files of the directory contain its id.
 const IDENTITY_REMEDY: &str = "restore the file from a copy";
 const EPOCHS_REMEDY: &str = "restore the file from a copy, or remove it: the next start takes the \
                              epoch of the newest txn";
@@ -39,12 +39,12 @@ const EPOCHS_REMEDY: &str = "restore the file from a copy, or remove it: the nex
 /// The highest epoch that a server can be in. The next one must fit the 32 bits of a packet too.
 pub const EPOCH_MAX: i64 = i32::MAX as i64 - 1;
 
-/// Whose data directory this is.
+/// The identity of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Drawn when the directory was made; 128 bits. Tells its files from those of another one.
+    /// Random, made with the directory. Distinguishes its files from those of another directory.
     pub cluster: u128,
-    /// The id of its ensemble, and whether all have agreed on it; none when it was in none.
+    /// The id of its ensemble, and whether all have agreed on it; `None` when it never joined one.
     pub ensemble: Option<(u128, bool)>,
     /// The server id (`myid`) it was made for.
     pub server_id: i64,
@@ -102,7 +102,7 @@ impl Identity {
     /// Replaces the file durably.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     pub fn save(&self, path: &Path) -> Result<()> {
         let mut text = format!(
             "{IDENTITY_TITLE}\nformat={FORMAT}\ncluster={:032x}\nserver={}\ncreated_ms={}\n",
@@ -137,12 +137,12 @@ pub fn load_epochs(path: &Path) -> Result<Option<Epochs>> {
 /// Replaces the epochs file durably.
 ///
 /// # Errors
-/// What the operating system says.
+/// An error of the operating system.
 pub fn save_epochs(path: &Path, Epochs { accepted, current }: Epochs) -> Result<()> {
     replace(path, &seal(format!("{EPOCHS_TITLE}\naccepted={accepted}\ncurrent={current}\n")))
 }
 
-/// The epoch, if a server can be in it.
+/// Returns the epoch if it is in the valid range.
 ///
 /// # Errors
 /// The number and its bounds.
@@ -156,7 +156,7 @@ pub fn check_epoch(epoch: i64) -> std::result::Result<i64, String> {
 /// The lines of such a file.
 pub(crate) struct Fields<'a> {
     lines: Vec<(&'a str, &'a str)>,
-    /// What an operator can do about a bad one.
+    /// The remedy for a damaged file.
     remedy: &'static str,
 }
 
@@ -250,7 +250,7 @@ mod tests {
             let mut bad = good.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
             std::fs::write(&path, &bad).unwrap();
-            // The last newline is the only byte that says nothing.
+            // Only the last newline can change without an error.
             match Identity::load(&path) {
                 Ok(read) => assert_eq!(read, Some(identity.clone()), "bit {bit}"),
                 Err(error) => assert_eq!(error.exit_code(), super::super::EXIT_REFUSED),
@@ -272,7 +272,7 @@ mod tests {
         std::fs::remove_file(&path).unwrap();
     }
 
-    /// Goal: the values of a file are judged, however well it is sealed.
+    /// Goal: invalid values are refused even when the crc is correct.
     #[test]
     fn values_that_cannot_be_are_refused_with_file_value_and_remedy() {
         let path = std::env::temp_dir().join(format!("zk-agent-values-{}", std::process::id()));

@@ -1,4 +1,4 @@
-//! Which file stands where, and whose directory it is.
+//! The names of the files in a data directory, its lock and its owner.
 //!
 //! ```text
 //! <dataDir>/
@@ -50,10 +50,10 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Makes the directories where missing, locks them, and checks whose they are.
+    /// Makes the directories where missing, locks them, and checks their identity.
     ///
     /// - `data_dir`, `log_dir`: as in zoo.cfg; `log_dir` is `data_dir` when not set.
-    /// - `server_id`: what `myid` says; a directory made for another one is refused.
+    /// - `server_id`: from `myid`; a directory made for another one is refused.
     /// - `wall_ms`: goes into the identity of a new directory.
     ///
     /// # Errors
@@ -82,7 +82,7 @@ impl DataDir {
             }
         };
         if identity.server_id == 0 && server_id != 0 {
-            // It was alone and is a member now.
+            // A standalone server has become a member.
             identity.server_id = server_id;
             identity.save(&path)?;
         }
@@ -155,15 +155,15 @@ impl DataDir {
         &self.apache_logs
     }
 
-    /// Whose directory it is.
+    /// The identity of the directory.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// Remembers durably up to where Apache's files were read.
+    /// Saves durably up to which zxid Apache's files were read.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     pub fn save_imported(&mut self, zxid: Zxid) -> Result<()> {
         let identity = Identity { imported_zxid: Some(zxid), ..self.identity.clone() };
         identity.save(&self.data.join("identity"))?;
@@ -171,10 +171,10 @@ impl DataDir {
         Ok(())
     }
 
-    /// Remembers durably of which ensemble this directory is; `agreed`: all of its servers say so.
+    /// Saves the id of the ensemble durably; `agreed`: all of its voters have the id.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     pub fn save_ensemble(&mut self, id: u128, agreed: bool) -> Result<()> {
         let identity = Identity { ensemble: Some((id, agreed)), ..self.identity.clone() };
         identity.save(&self.data.join("identity"))?;
@@ -205,7 +205,7 @@ pub fn list_snapshots(dir: &Path) -> Result<Vec<(Zxid, PathBuf)>> {
     Ok(found.into_iter().map(|(zxid, path)| (Zxid(zxid as i64), path)).collect())
 }
 
-/// Segments that wait to be written again.
+/// Segments that wait to be recycled.
 ///
 /// # Errors
 /// When the directory cannot be read.
@@ -254,7 +254,7 @@ fn list(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>> {
     Ok(found)
 }
 
-/// Makes one of our directories and takes its lock before anything in it is looked at.
+/// Makes one of our directories and takes its lock before anything in it is read.
 fn prepare(dir: &Path) -> Result<FileLock> {
     if !dir.is_dir() {
         fs::create_dir_all(dir).context("create", dir)?;
@@ -273,7 +273,7 @@ fn same_place(a: &Path, b: &Path) -> Result<bool> {
     if a == b {
         return Ok(true);
     }
-    // A directory that is not there yet is not the one that is.
+    // A directory that does not exist yet cannot be the same as `a`.
     let Ok(b) = b.canonicalize() else { return Ok(false) };
     Ok(a.canonicalize().context("find", a)? == b)
 }

@@ -1,4 +1,4 @@
-//! Goal: what was reported durable comes back, in every way a log and its snapshots can live.
+//! Goal: what was reported durable comes back, whatever happens to the log and its snapshots.
 //! Method: a real directory, the real threads; a "crash" leaves the files as they are.
 
 use std::fs;
@@ -108,7 +108,7 @@ fn a_torn_tail_is_wiped_and_the_log_goes_on() {
     let record = super::record::bytes_for(200) as u64;
     let at = super::segment::RECORDS_START + 14 * record;
     file.write_all_at(&[0xff; 16], at + 40).unwrap();
-    // The mark of the clean drop stands behind: it says that 20 was durable.
+    // The mark of the clean drop follows, and proves that 20 was durable.
     assert!(matches!(recover_all(&test.0), Err(DiskError::Corrupt { .. })));
     let mark = super::segment::RECORDS_START + 20 * record;
     file.write_all_at(&[0; 40], mark).unwrap();
@@ -163,16 +163,16 @@ fn snapshots_without_any_good_one_and_without_the_whole_log_are_refused() {
     let error = recover_all(&test.0).unwrap_err();
     assert!(error.to_string().contains("no snapshot that can be read"), "{error}");
     assert_eq!(error.exit_code(), super::EXIT_REFUSED);
-    // A disk that does not answer: a folder can be opened, and not read.
+    // A read error: a directory can be opened, but not read.
     fs::remove_file(&path).unwrap();
     fs::create_dir(&path).unwrap();
     let error = recover_all(&test.0).unwrap_err();
     assert_eq!(error.exit_code(), super::EXIT_DISK, "{error}");
 }
 
-/// Goal: when there is no room for the next segment, writes are refused early enough that all of
-/// those handed over still fit, and go on by themselves when there is room.
-/// Method: "no room" is a directory that is not there: segments that are open stay writable.
+/// Goal: when there is no free space for the next segment, writes are refused early enough that all
+/// of those handed over still fit, and go on by themselves when space is freed.
+/// Method: "no free space" is a directory that is not there: segments that are open stay writable.
 #[test]
 fn a_full_disk_refuses_early_and_recovers_by_itself() {
     let test = TestDir::new("full");
@@ -254,7 +254,7 @@ fn closing_without_room_says_what_is_not_written() {
     assert_txns(&state, 1..=recovery.last.0, 1000);
 }
 
-/// Goal: a write that fails is reported as the end, and nothing of it or after it is durable.
+/// Goal: a write that fails is reported as fatal, and nothing of it or after it is durable.
 /// Method: the segment is this process' memory at an address that no process has: writes there fail
 /// with EIO.
 #[test]
@@ -270,8 +270,8 @@ fn a_failed_write_is_the_end() {
     assert!(log.writer.close().is_err());
 }
 
-/// Goal: a disk that has no room even for a write into an allocated segment, as btrfs may, refuses
-/// writes and acknowledges nothing; it is no failure, and a stop does not hang.
+/// Goal: a disk that has no free space even for a write into an allocated segment, as btrfs may,
+/// refuses writes and acknowledges nothing; it is no failure, and a stop does not hang.
 /// Method: the segment is `/dev/full`, which answers ENOSPC to every write.
 #[test]
 fn a_write_without_room_waits_and_refuses_the_next_ones() {

@@ -1,18 +1,18 @@
-//! The core's loader behind the door that recovery knows: every snapshot and log comes in by here,
-//! whether the server starts or a tool looks.
+//! Connects recovery to the core's loader. Every snapshot and log is loaded through it, at a start
+//! and in the tools.
 
 use zk_core::{Config, Loader};
 use zk_wire::{StatPersisted, Zxid};
 
 use super::replay::Replay;
 
-/// The core's loader as the disk feeds it.
+/// The core's loader as a [`Replay`].
 pub struct Loading<'a> {
-    /// Where everything goes.
+    /// Builds the state.
     pub loader: Loader,
-    /// Told of the bytes of each thing that came.
+    /// Called with the size of each piece, znode and txn.
     pub progress: Option<Box<dyn FnMut(usize) + 'a>>,
-    /// Bytes of txns that came.
+    /// Bytes of the txns that were replayed.
     pub replayed_bytes: u64,
 }
 

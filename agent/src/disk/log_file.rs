@@ -1,5 +1,5 @@
-//! The file of a segment as the log writes it: past the page cache, and on the disk when a write
-//! returns.
+//! The file of a segment as the log writes it: bypassing the page cache, and on the disk when a
+//! write returns.
 //!
 //! Opened with `O_DIRECT` and `O_DSYNC`, a write is one call and one or two requests to the device:
 //! no page fault, no dirty page, no search for dirty pages. Where the filesystem or the device
@@ -14,8 +14,8 @@ use std::sync::Once;
 
 use crate::sys::file::{drop_cache, leave_direct};
 
-/// What direct writes are aligned to, in memory and in the file: a page, which is a multiple of
-/// every logical block that filesystems of today stand on. A larger one refuses.
+/// The alignment of direct writes, in memory and in the file: a page, which is a multiple of all
+/// usual logical block sizes. A device with larger blocks refuses them.
 pub const BLOCK_BYTES: usize = 4096;
 
 /// A prepared segment, open for the log.
@@ -32,7 +32,7 @@ impl LogFile {
     /// - `force_sync`: false leaves what is written in the page cache until [`LogFile::sync`].
     ///
     /// # Errors
-    /// What `open` says, unless it only refuses direct writes.
+    /// An error of `open`, unless it only refuses direct writes.
     pub fn open(path: &Path, force_sync: bool) -> io::Result<LogFile> {
         let mut options = File::options();
         options.read(true).write(true);
@@ -41,7 +41,7 @@ impl LogFile {
         }
         match options.custom_flags(libc::O_DSYNC | libc::O_DIRECT).open(path) {
             Ok(file) => {
-                // Cached pages would have to be dropped one by one, by the writes.
+                // Otherwise the writes would have to drop the cached pages one by one.
                 drop_cache(&file, 0, 0);
                 Ok(LogFile { file, direct: true, force_sync })
             }
@@ -55,11 +55,11 @@ impl LogFile {
     }
 
     /// Writes all of the bytes; they are durable when it returns, unless syncs are not forced.
-    /// Offset, length and place in memory are to be multiples of [`BLOCK_BYTES`].
+    /// Offset, length and address must be multiples of [`BLOCK_BYTES`].
     ///
     /// # Errors
-    /// What `pwrite` says. It is final: what is on the disk now is not known, and the page cache
-    /// cannot be believed.
+    /// An error of `pwrite`. It is fatal: the contents of the disk are unknown, and the page cache
+    /// cannot be trusted.
     pub fn write(&mut self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let mut result = self.file.write_all_at(bytes, offset);
         if let Err(error) = &result
@@ -69,16 +69,16 @@ impl LogFile {
             log_refusal(error);
             leave_direct(&self.file)?;
             self.direct = false;
-            // All of it once more: how far the refused write came is not told.
+            // Write all of it again: how far the refused write got is unknown.
             result = self.file.write_all_at(bytes, offset);
         }
         result.inspect_err(|_| self.forget())
     }
 
-    /// Makes everything durable that was written; nothing is left to do where each write did so.
+    /// Makes all writes durable; does nothing with `force_sync`, where they already are.
     ///
     /// # Errors
-    /// What `fdatasync` says. It is final, as in [`LogFile::write`].
+    /// An error of `fdatasync`. It is fatal, as in [`LogFile::write`].
     pub fn sync(&mut self) -> io::Result<()> {
         if self.force_sync {
             return Ok(());
@@ -86,14 +86,14 @@ impl LogFile {
         self.file.sync_data().inspect_err(|_| self.forget())
     }
 
-    /// The kernel marks pages clean that it could not write. The next start must not take them for
-    /// what is on the disk.
+    /// The kernel marks pages clean even if it could not write them. The next start must not read
+    /// them as the contents of the disk.
     fn forget(&self) {
         drop_cache(&self.file, 0, 0);
     }
 }
 
-/// What filesystems and devices answer that have no direct writes, or none of this alignment.
+/// Whether the error means that direct writes are unsupported, or unsupported at this alignment.
 fn is_refusal(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP))
 }

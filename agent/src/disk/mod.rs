@@ -1,8 +1,8 @@
-//! The disk: where txns and snapshots live, how they get there, and how they come back.
+//! The disk: the files of txns and snapshots, and how they are written and read back.
 //!
-//! Formats are drawn in `docs/DISK.md`. Nothing is acknowledged before the sync that covers it; a
-//! failed sync is final. This room knows nothing of sessions, watches or the tree: a txn and a
-//! piece of a snapshot are bytes to it. Only `apache` and `tools` look into txns.
+//! `docs/DISK.md` describes the formats. Nothing is acknowledged before the sync that covers it; a
+//! failed sync is fatal. Txns and pieces of snapshots are plain bytes here: only `apache` looks
+//! into them.
 //!
 //! The order of the modules below is the floor plan: a module uses only those above it.
 

@@ -1,4 +1,4 @@
-//! Which snapshots may go.
+//! Removes old snapshots.
 
 use std::fs;
 use std::path::Path;
@@ -15,8 +15,8 @@ pub const KEEP_MIN: usize = 3;
 
 /// Removes all but the newest `keep` complete snapshots (at least [`KEEP_MIN`]).
 ///
-/// Returns the zxid of the oldest one kept, for the log below it may go; 0, so that all of the log
-/// stays, while there are fewer.
+/// Returns the zxid of the oldest one kept, below which the log is not needed. While there are
+/// fewer than `keep` it returns 0, so that the whole log stays.
 ///
 /// # Errors
 /// When the directory cannot be read or synced, or a file not removed.
@@ -36,7 +36,7 @@ pub fn purge_snapshots(dir: &Path, keep: usize) -> Result<Zxid> {
         }
     }
     if removed {
-        // The log below is let go of afterwards: a snapshot must never outlive its log.
+        // The log is purged next, and a snapshot must never outlive the log that follows it.
         sync_dir(dir).context("sync", dir)?;
     }
     Ok(oldest)

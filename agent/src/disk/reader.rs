@@ -1,9 +1,8 @@
-//! Reads the log back for learners while it is written, in a thread of its own.
+//! Reads txns from the log for learners that catch up, on a worker, while the log is being written.
 //!
-//! Only what is durable is asked for. A piece begins anywhere: where the last one ended the place is
-//! known, else it is looked for. Segments are not held back for it: one that is used again or
-//! removed meanwhile has records that do not fit its salt or do not follow, and the piece is none.
-//! Nothing is ever written here.
+//! Only durable txns are requested. A piece continues at the cursor of the previous one, or its
+//! start is searched for. Segments are not pinned: the records of one that is recycled or removed
+//! meanwhile fail their checksum or do not follow, and the reading ends. Nothing is written here.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -19,19 +18,19 @@ use super::segment::RECORDS_START;
 use super::source::Window;
 use crate::worker::Task;
 
-/// Places that are remembered; the one that was not asked for the longest goes.
+/// Cursors that are kept; the least recently used one is dropped.
 const CURSORS_MAX: usize = 8;
-/// After so long without a request nothing is remembered, and no file is open.
+/// After this time without a request all cursors are dropped, and their files closed.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// What is asked for.
+/// A request for a piece of the log.
 #[derive(Clone, Copy, Debug)]
 pub struct Ask {
-    /// For whom.
+    /// The learner.
     pub peer: PeerId,
-    /// Behind which txn.
+    /// As in the request.
     pub after: Zxid,
-    /// Up to which one.
+    /// It ends with this txn at the latest.
     pub through: Zxid,
     /// Bytes of txns after which the piece ends.
     pub bytes_max: usize,
@@ -39,14 +38,14 @@ pub struct Ask {
     pub free_bytes: u64,
 }
 
-/// What was found; no piece when the log cannot be read there.
+/// The result of a request.
 #[derive(Debug)]
 pub struct Answer {
-    /// For whom.
+    /// The learner.
     pub peer: PeerId,
-    /// Behind which txn.
+    /// As in the request.
     pub after: Zxid,
-    /// The piece.
+    /// `None` when the log cannot be read there.
     pub piece: Option<Box<LogPiece>>,
 }
 
@@ -106,7 +105,7 @@ impl Task for CatchUpReader {
     }
 }
 
-/// A place in the log, behind a txn.
+/// A position in the log, after a txn.
 struct Cursor {
     /// The txn before it; none at the beginning of the log.
     last: Option<Zxid>,
@@ -121,7 +120,7 @@ impl Cursor {
         Ok(Cursor { last: None, segment, offset: RECORDS_START })
     }
 
-    /// Behind the newest txn that is not above this one.
+    /// The position after the newest txn that is not above `after`.
     fn find(dir: &Path, after: Zxid) -> Result<Cursor> {
         let mut found = None;
         for (_, path) in list_segments(dir)?.into_iter().rev() {
@@ -144,7 +143,7 @@ impl Cursor {
         let (mut offset, mut last) = (cursor.offset, None);
         while let Some(record) = record_at(&mut window, &cursor.segment.part(), offset)? {
             if record.zxid > after {
-                // What directly precedes the first txn of the log is not in it, and known.
+                // The txn just before the log's first one is not in the log, but its zxid is known.
                 last = last.or((after.next() == Some(record.zxid)).then_some(after));
                 break;
             }
@@ -156,12 +155,12 @@ impl Cursor {
         Ok(cursor)
     }
 
-    /// The next piece, and the place behind it.
+    /// Reads the next piece; returns it with the position after it.
     fn read(mut self, dir: &Path, ask: &Ask, bytes_above: u64) -> Result<(LogPiece, Cursor)> {
         let mut piece = LogPiece::new(self.last, bytes_above);
         while self.read_segment(ask, &mut piece)? {
             let Some(next) = self.next_segment(dir)? else { break };
-            // The old segment is whole once the new one has a record; perhaps it was not before.
+            // The old segment is complete only once the new one has a record: read it again.
             if !self.read_segment(ask, &mut piece)? {
                 break;
             }
@@ -286,17 +285,17 @@ mod tests {
             }
         }
         assert!(pieces >= 80, "{pieces}");
-        // What is above is known when a place is looked for; the last segment counts as full.
+        // `bytes_above` is computed when a position is searched; the last segment counts as full.
         let above = |after| reading.ask(after, 4500).unwrap().bytes_above;
         let (all, half) = (above(1), above(2250));
         assert!((4_500_000..9_500_000).contains(&all) && all - half >= 2_200_000, "{all} {half}");
-        // One that comes back to another place.
+        // A learner that continues at another position.
         assert_eq!(zxids(&reading.ask(9, 11).unwrap()), [10, 11]);
         assert_eq!(reading.ask(0, 11).unwrap().before, Some(Zxid(0)), "the first txn follows it");
         assert_eq!(zxids(&reading.ask(11, 12).unwrap()), [12]);
     }
 
-    /// Goal: what a learner has and the log has not is seen, and so is a log that begins later.
+    /// Goal: the answer shows when the log lacks the learner's txn, or begins after it.
     #[test]
     fn what_stands_before_a_piece_is_told() {
         let test = TestDir::new("read-gap");
@@ -316,7 +315,7 @@ mod tests {
         assert_eq!(of(second + 1), (Some(second + 1), None));
     }
 
-    /// Goal: segments that go while they are read end the reading, and give nothing wrong.
+    /// Goal: segments that are purged while they are read end the reading, and give no wrong txn.
     #[test]
     fn a_log_that_is_let_go_cannot_be_read_on() {
         let test = TestDir::new("read-purged");

@@ -11,8 +11,8 @@
 //! 32  n bytes of txn, then zeros up to a multiple of 8
 //!  .  u64  end mark
 //! ```
-//! The crc covers the salt and the offset, so neither a record of a recycled segment's former life
-//! nor one that landed in the wrong place is ever taken for a record.
+//! The crc covers the salt and the offset, so neither an old record of a recycled segment nor a
+//! misplaced one is ever accepted.
 
 use zk_wire::Zxid;
 
@@ -20,7 +20,7 @@ use zk_wire::Zxid;
 pub const HEAD_BYTES: usize = 32;
 /// Bytes of a record beside the txn and its padding.
 pub const OVERHEAD_BYTES: usize = HEAD_BYTES + 8;
-/// Length of a txn at most: what a jute length can say, with room for the overhead.
+/// The largest txn: the largest jute length, less the overhead.
 pub const TXN_BYTES_MAX: usize = 0x7fff_ff00;
 
 const END_MARK: u64 = 0x646e_652e_6761_6b7a;
@@ -30,7 +30,7 @@ const END_MARK: u64 = 0x646e_652e_6761_6b7a;
 pub enum Kind {
     /// A txn.
     Txn,
-    /// Says only that everything before it was durable.
+    /// Proves only that everything before it was durable.
     Mark,
 }
 
@@ -43,7 +43,7 @@ impl Kind {
     }
 }
 
-/// A record that was read and whose crc fits.
+/// A record that was read and whose crc matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
     /// What it is.
@@ -104,8 +104,8 @@ pub fn seal(record: &mut [u8], salt: u64, offset: u64, watermark: Zxid) {
     record[..4].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// The length in bytes that a record claims whose first [`HEAD_BYTES`] bytes are given, or `None`
-/// when it cannot be one of this life of the segment.
+/// The length in bytes that a record's first [`HEAD_BYTES`] bytes claim; `None` when they are not
+/// those of a record with this salt.
 pub fn claimed_bytes(head: &[u8], salt: u64) -> Option<usize> {
     let txn_bytes = u32_at(head, 4) as usize;
     let kind = u32_at(head, 12);
@@ -113,7 +113,7 @@ pub fn claimed_bytes(head: &[u8], salt: u64) -> Option<usize> {
     (ours && (kind == 1 || kind == 2) && txn_bytes <= TXN_BYTES_MAX).then(|| bytes_for(txn_bytes))
 }
 
-/// Reads a record of exactly the claimed length; `None` when the crc does not fit.
+/// Reads a record of exactly the claimed length; `None` when the crc does not match.
 pub fn parse(record: &[u8], salt: u64, offset: u64) -> Option<Record<'_>> {
     if u32_at(record, 0) != crc_of(record, salt, offset) {
         return None;

@@ -1,8 +1,8 @@
 //! From files to a state: the newest good snapshot, then the log above it.
 //!
-//! On the first start on a directory of Apache's, that is read instead. Nothing is served before
-//! everything that was read is known to be on disk: what stands in the page cache after a crash of
-//! the process may never have been synced.
+//! On the first start in a directory of Apache's server, its files are read instead. Nothing is
+//! served before all data that was read is known to be on disk: after a crash of the process, the
+//! page cache may hold data that was never synced.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -63,7 +63,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
     let loaded = load_newest(dir.data(), cluster, cut, replay, &mut notes, &mut unread)?;
     let FirstBase { base, wants_snapshot, epochs } = match loaded {
         Some(base) => FirstBase { base, wants_snapshot: false, epochs: Epochs::default() },
-        // A disk that does not answer is no lost state: another start may read it.
+        // A read error does not mean that the state is lost: another start may succeed.
         None => first_base(dir, &segments, replay, &mut notes)
             .map_err(|refused| unread.unwrap_or(refused))?,
     };
@@ -106,7 +106,7 @@ impl Opened {
 fn open_segments(dir: &DataDir) -> Result<Vec<Opened>> {
     let mut listed = list_segments(dir.logs())?;
     if let Some((_, path)) = listed.last() {
-        // No record can be in a file without a byte.
+        // An empty file holds no record.
         if std::fs::metadata(path).context("read", path)?.len() == 0 {
             std::fs::remove_file(path).context("remove", path)?;
             listed.pop();
@@ -138,8 +138,8 @@ fn open_segments(dir: &DataDir) -> Result<Vec<Opened>> {
                           or cluster id than its place";
             return Err(DiskError::Identity { path, detail: detail.into() });
         }
-        // Only what is on disk counts, so it is put there before it is looked at. (After a failed
-        // write, `LogFile` made sure that the page cache holds nothing but what is there.)
+        // Only data on disk counts, so the file is synced before it is read. (After a failed write,
+        // `LogFile` has dropped the cached pages.)
         source.file.sync_data().context("sync", &path)?;
         opened.push(Opened { source, header, first: None });
     }
@@ -150,9 +150,8 @@ fn open_segments(dir: &DataDir) -> Result<Vec<Opened>> {
     Ok(opened)
 }
 
-/// Loads the newest snapshot that is good, if there is one; those that are not are noted. `data`: where
-/// ours are. `through`: one that stands above it is not looked at. `unread`: set when the operating system
-/// could not read one.
+/// Loads the newest good snapshot in `data`, if there is one, and notes the bad ones. Snapshots
+/// above `through` are ignored. `unread` is set when the operating system could not read one.
 ///
 /// # Errors
 /// When the directory cannot be read.
@@ -209,7 +208,7 @@ fn load_one(
 struct FirstBase {
     base: Zxid,
     wants_snapshot: bool,
-    /// The epochs that Apache's files say.
+    /// The epochs from Apache's files.
     epochs: Epochs,
 }
 
@@ -275,7 +274,7 @@ fn first_base(
     Ok(found)
 }
 
-/// Says that Apache's files have gone on without us.
+/// Warns when Apache's files are newer than the state that was imported from them.
 fn warn_of_newer(dir: &DataDir, notes: &mut Vec<String>) {
     let newest = [dir.apache_data(), dir.apache_logs()]
         .into_iter()
@@ -291,7 +290,7 @@ fn warn_of_newer(dir: &DataDir, notes: &mut Vec<String>) {
     }
 }
 
-/// Hands on the txns above `base` and finds the end of the log.
+/// Replays the txns above `base` and finds the end of the log.
 fn replay_log(
     segments: &[Opened],
     base: Zxid,
@@ -309,7 +308,7 @@ fn replay_log(
     Ok(outcome)
 }
 
-/// Wipes what stands behind the end, retires what was never used, and says where the log goes on.
+/// Wipes the bytes after the end, retires unused segments, and returns where the log continues.
 fn settle(
     dir: &DataDir,
     mut segments: Vec<Opened>,
@@ -322,13 +321,14 @@ fn settle(
     let site = SegmentDir { dir: dir_path, cluster, force_sync: true };
     let end = outcome.end.expect("replay_log gives one to every log");
     let last = outcome.last.unwrap_or(base).max(base);
-    // The newest goes first, and all before anything is wiped: wherever this stops, the next start
-    // finds a log without holes and the same end.
+    // The newest is retired first, and all before the wipe: after a crash at any point the next
+    // start finds a log without holes and with the same end.
     let later = segments.split_off(segments.len().min(end.index + 1));
     for Opened { source: MappedFile { path, .. }, header, .. } in later.iter().rev() {
         let spare = spare_path(dir.logs(), header.serial);
         match std::fs::rename(path, &spare) {
-            // On btrfs that takes room. Without records the file may stay: the next segment replaces it.
+            // On btrfs a rename needs free space. A file without records may stay: the next segment
+            // replaces it.
             Err(error) if is_full(&error) && end.dropped == 0 => break,
             other => other.context("rename", path)?,
         }
@@ -354,7 +354,7 @@ fn settle(
                     end.dropped
                 ));
             }
-            // Behind a log that ends below the snapshot a new segment must begin.
+            // After a log that ends below the snapshot a new segment must begin.
             if outcome.last.is_none_or(|logged| logged >= base) {
                 current = Some((path.clone(), header, end.offset));
             } else {
@@ -370,8 +370,8 @@ fn settle(
     Ok(LogPosition { site, last, current, segments: kept, spares })
 }
 
-/// Wipes the end of a segment. A good record there goes last: as long as it is there, a
-/// start knows by it that the log is cut here and not damaged.
+/// Wipes the end of a segment. A good record at `offset` is wiped last: while it exists, a start
+/// knows that the log is being cut here and is not damaged.
 fn wipe_after(segment: &Opened, offset: u64) -> Result<()> {
     let Opened { source: source @ MappedFile { path, file, .. }, header, .. } = segment;
     let mut window = Window::new(source).context("read", path)?;

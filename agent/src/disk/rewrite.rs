@@ -1,9 +1,8 @@
-//! Changes of history: a log that is cut, or a database that was received in place of everything.
+//! Changes of history: cutting the log, or replacing all data by a database from the leader.
 //!
-//! Each takes several steps on disk. What is to be done is written down first, durably, in the file
-//! `rewrite`; a start that finds it does the steps, again if need be, and removes it. So a crash
-//! leaves the old history or the new one and never a mixture. Nothing is removed before what takes its
-//! place was found on this disk.
+//! Each takes several steps on disk. The intent is first saved durably in the file `rewrite`; a
+//! start that finds the file repeats the steps and removes it. So a crash leaves the old history or
+//! the new one, never a mixture. Nothing is removed before its replacement was found on this disk.
 
 use std::fs;
 use std::io;
@@ -25,12 +24,12 @@ use crate::sys::file::sync_dir;
 const TITLE: &str = "zk-agent rewrite";
 const REMEDY: &str = "restore the file from a copy, or remove it to start from the data as it is";
 
-/// What is to be done.
+/// An intended change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rewrite {
-    /// Everything above this txn goes.
+    /// All txns above this one are removed.
     Cut(Zxid),
-    /// The snapshot in [`received_path`], which stands here, takes the place of all there is.
+    /// The snapshot in [`received_path`], at this zxid, replaces all data.
     Replace(Zxid),
 }
 
@@ -44,7 +43,7 @@ pub fn received_path(dir: &Path) -> PathBuf {
 }
 
 impl Rewrite {
-    /// What was written down and is not done; `None` when there is nothing.
+    /// Reads the unfinished change; `None` when there is none.
     ///
     /// # Errors
     /// When the file cannot be read or is damaged.
@@ -64,7 +63,7 @@ impl Rewrite {
     /// Whether the log can be cut there: there must be a state of ours at or below it.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     pub fn can_cut(dir: &DataDir, zxid: Zxid) -> Result<bool> {
         if list_snapshots(dir.data())?.iter().any(|(stands, _)| *stands <= zxid) {
             return Ok(true);
@@ -80,10 +79,10 @@ impl Rewrite {
         Ok(first_watermark(&segment.part())?.is_some_and(|known| known <= base))
     }
 
-    /// Writes it down, durably.
+    /// Saves the intent durably.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     pub fn save(self, dir: &DataDir) -> Result<()> {
         let (kind, zxid) = match self {
             Rewrite::Cut(zxid) => ("cut", zxid),
@@ -100,16 +99,16 @@ impl Rewrite {
         }
     }
 
-    /// Does what comes before the state is loaded: a database that was received takes its place. A
-    /// cut begins with reading, and recovery wipes the log once all that is left was found good.
+    /// The step before the state is loaded: a received database is moved into place. A cut does
+    /// nothing here: recovery wipes the log once it has found the remaining txns intact.
     ///
     /// # Errors
-    /// [`DiskError::History`] when the received database is not there; what the operating system
-    /// says.
+    /// [`DiskError::History`] when the received database is not there; or an error of the operating
+    /// system.
     pub fn perform(self, dir: &DataDir) -> Result<()> {
         let Rewrite::Replace(zxid) = self else { return Ok(()) };
         let (received, place) = (received_path(dir.data()), snapshot_path(dir.data(), zxid));
-        // It has its new name already when this is done again.
+        // When this step is repeated, the file has its new name already.
         let found = if received.exists() { &received } else { &place };
         if !looks_complete(found) {
             return Err(DiskError::History {
@@ -135,10 +134,10 @@ impl Rewrite {
         sync_dir(dir.logs()).context("sync", dir.logs())
     }
 
-    /// Ends it once the new history stands: snapshots above a cut go, and then the note of it.
+    /// The last step: removes the snapshots above a cut, and then the file `rewrite`.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     pub fn finish(self, dir: &DataDir) -> Result<()> {
         if let Some(cut) = self.cut() {
             remove_snapshots(dir, |zxid| zxid > cut)?;
@@ -151,7 +150,7 @@ impl Rewrite {
     /// Removes a database that was not received to its end.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     pub fn forget_received(dir: &DataDir) -> Result<()> {
         let path = received_path(dir.data());
         match fs::remove_file(&path) {
@@ -170,10 +169,10 @@ fn remove_snapshots(dir: &DataDir, goes: impl Fn(Zxid) -> bool) -> Result<()> {
     sync_dir(dir.data()).context("sync", dir.data())
 }
 
-/// Puts the database that was received in the place of everything. Says where the log goes on.
+/// Replaces all data by the received database. Returns where the log continues.
 ///
 /// # Errors
-/// What the operating system says; a restart then goes on where this stopped.
+/// An error of the operating system; a restart then goes on where this stopped.
 pub fn replace_history(dir: &DataDir, zxid: Zxid) -> Result<LogPosition> {
     let rewrite = Rewrite::Replace(zxid);
     rewrite.save(dir)?;
@@ -195,10 +194,10 @@ mod tests {
         list_snapshots(dir.data()).unwrap().into_iter().map(|(zxid, _)| zxid.0).collect()
     }
 
-    /// Goal: a log that is cut holds what is left and goes on behind that, whatever a crash left of
+    /// Goal: a cut log keeps the remaining txns and continues after them, whatever a crash left of
     /// the rest.
-    /// Method: the cut is written down and the tail damaged at each of many places, as a crash
-    /// while it is wiped would leave it; then two starts follow.
+    /// Method: the cut is saved and the tail damaged at each of many places, as a crash while it is
+    /// wiped would leave it; then two starts follow.
     #[test]
     fn a_cut_is_done_however_far_it_had_come() {
         for damaged in 0..12 {
@@ -242,8 +241,7 @@ mod tests {
         std::os::unix::fs::FileExt::write_all_at(&file, bytes, at).unwrap();
     }
 
-    /// Goal: a cut excuses no damage to what it leaves, and nothing is removed then: the file is
-    /// refused as in any other start.
+    /// Goal: damage below a cut is refused as in any other start, and nothing is removed.
     /// Method: damage in each record up to the cut; a snapshot above the cut holds those txns too.
     #[test]
     fn damage_below_a_cut_is_refused_and_nothing_is_removed() {
@@ -296,7 +294,7 @@ mod tests {
             }
             let (record, end) = (4096 + 8 * 5_040, fs::metadata(&first).unwrap().len());
             match step {
-                // Pages of what follows the first record that goes, in any order.
+                // Pages after the first record to be removed, in any order.
                 3 => change(&first, record + 3 * 5_040, &[0; 20_000]),
                 4 => {
                     change(&first, record + 5_040, &vec![0; (end - record - 5_040) as usize]);
@@ -343,7 +341,7 @@ mod tests {
     }
 
     /// Goal: a database that was received takes the place of everything, or of nothing.
-    /// Method: the steps are stopped behind each, and a start follows.
+    /// Method: the steps are stopped after each one, and a start follows.
     #[test]
     fn a_received_database_replaces_everything_or_nothing() {
         for step in 0..5 {

@@ -27,7 +27,7 @@ use crate::sys::clock;
 use crate::systemd::Systemd;
 use crate::worker::{Wake, Worker};
 
-/// Bytes of txns behind the newest snapshot above which a start takes a snapshot of its own.
+/// A start takes a snapshot when it has replayed more bytes of txns than this.
 const REPLAYED_BYTES_MAX: u64 = 16 << 20;
 
 /// What the disk reports to the loop.
@@ -53,9 +53,9 @@ enum Log {
     Open(LogWriter),
     /// The history is being changed, within one call.
     Closed,
-    /// The disk cannot be believed, and the process ends. The reason is there until the loop takes it,
-    /// as the last report. What the loop still hands over in that turn is dropped: no report
-    /// acknowledges it.
+    /// The disk has failed, and the process ends. The reason stays here until the loop takes it as
+    /// the last report. Txns that the loop still appends in that turn are dropped, and never
+    /// acknowledged.
     Failed(Option<String>),
 }
 
@@ -65,14 +65,14 @@ impl Log {
     }
 }
 
-/// What is done on the loop's thread, and again every second while there is no room for it on the disk.
+/// Work on the loop's thread, which is repeated every second while the disk is full.
 #[derive(Clone, Copy, Debug)]
 enum Chore {
-    /// The id of the ensemble is written down. Until then the others have it, and this process.
+    /// Save the id of the ensemble. Until then only this process and the other servers have it.
     Cluster(Cluster),
-    /// The log is cut, and the state loaded anew.
+    /// Cut the log and load the state again.
     Reload(Option<Zxid>),
-    /// The database that was received takes the place of everything.
+    /// Replace all data by the received database.
     Replace(Zxid),
 }
 
@@ -93,20 +93,20 @@ pub struct Disk {
     /// Takes the pieces of snapshots.
     pub snapshots: SnapshotWriter,
     epochs: EpochWriter,
-    /// What is appended is not handed to the log, and epochs wait here.
+    /// While set, appended txns are not handed to the log writer, and epochs wait in `epochs_held`.
     held: bool,
     epochs_held: Option<Epochs>,
-    /// Reads the log for learners, once one was in need of it.
+    /// Reads the log for learners; started with the first request.
     reader: Option<Worker<CatchUpReader>>,
     /// Reports of the log writer that the loop has not taken, oldest first.
     reports: Vec<Report>,
-    /// What the log had done at the last look, and the time of syncs between two looks that is
-    /// worth a line, in µs.
+    /// The log's figures at the last check, and the sync time between two checks that is logged, in
+    /// µs.
     seen: LogStats,
     slow_sync_us: u64,
-    /// What the loop is told next, before what the threads have to say.
+    /// Reports of this type itself, which go before those of the threads.
     own: VecDeque<DiskReport>,
-    /// What waits for room on the disk, and when it is tried again.
+    /// Chores that wait for free space, and when to try again.
     later: VecDeque<(Chore, Instant)>,
     options: SnapshotOptions,
     force_sync: bool,
@@ -194,7 +194,7 @@ impl Disk {
                 self.own.pop_front().or_else(|| self.next_of_threads())
             }
         };
-        // That look may have ended in a failure.
+        // Taking the report may have failed the disk.
         match &mut self.log {
             Log::Failed(reason) => {
                 reason.take().map(|error| DiskReport::Log(Report::Failed { error }))
@@ -213,7 +213,7 @@ impl Disk {
 
     /// Saves the id of the ensemble. Waits for the disk, which happens once.
     pub fn save_cluster(&mut self, cluster: Cluster) {
-        // A newer one takes the place of one that waits.
+        // A newer id replaces one that is waiting.
         self.later.retain(|(task, _)| !matches!(task, Chore::Cluster(_)));
         self.perform(Chore::Cluster(cluster), false);
     }
@@ -268,14 +268,14 @@ impl Disk {
         (bytes(self.dir.data()), bytes(self.dir.logs()))
     }
 
-    /// Nothing is written or reported from now on but this reason.
+    /// From now on nothing is written, and only this reason is reported.
     fn fail(&mut self, error: String) {
         if !matches!(self.log, Log::Failed(_)) {
             self.log = Log::Failed(Some(error));
         }
     }
 
-    /// What the threads have to say.
+    /// The next report of one of the threads.
     fn next_of_threads(&mut self) -> Option<DiskReport> {
         let Log::Open(log) = &mut self.log else { return None };
         if self.reports.is_empty() {
@@ -318,7 +318,7 @@ impl Disk {
     /// Ends the log's thread; everything that was appended is on disk then.
     fn close_log(&mut self) -> Result<(), String> {
         self.reports.clear();
-        // What comes in its place may have other txns at the same zxids.
+        // The new history may have other txns at the same zxids.
         self.reader = None;
         match std::mem::replace(&mut self.log, Log::Closed) {
             Log::Open(writer) => self.close_writer(writer),
@@ -326,7 +326,7 @@ impl Disk {
         }
     }
 
-    /// Ends its thread. What is held back never gets to the disk.
+    /// Ends the writer's thread. Held txns are never written.
     fn close_writer(&self, mut writer: LogWriter) -> Result<(), String> {
         if self.held {
             writer.discard();
@@ -334,7 +334,7 @@ impl Disk {
         writer.close()
     }
 
-    /// Does what waited for room, when it is due.
+    /// Retries the chore that waits for free space, when that is due.
     fn try_again(&mut self) -> Option<DiskReport> {
         let (_, at) = self.later.front()?;
         if *at > Instant::now() {
@@ -344,7 +344,7 @@ impl Disk {
         self.perform(task, true)
     }
 
-    /// Does it now, or later if there is no room on the disk. `again`: it was tried before.
+    /// Does it now, or later if there is no free space on the disk. `again`: it was tried before.
     fn perform(&mut self, task: Chore, again: bool) -> Option<DiskReport> {
         let done = match task {
             Chore::Cluster(cluster) => {
@@ -396,7 +396,7 @@ impl Disk {
     }
 
     fn load_anew(&mut self, cut: Option<Zxid>) -> Result<Recovered, DiskError> {
-        // A snapshot under way must not come to its end behind the cut: the thread is ended first.
+        // A running snapshot must not be finished after the cut, so its thread is ended first.
         let fresh = SnapshotWriter::start(self.options.clone(), &self.wake);
         let fresh = fresh.context("start a thread for", self.dir.data())?;
         drop(std::mem::replace(&mut self.snapshots, fresh));
@@ -405,7 +405,6 @@ impl Disk {
         {
             Rewrite::Cut(cut).save(&self.dir)?;
         }
-        // Nobody turns the loop meanwhile: what is loaded is the sign of life.
         let (recovered, position, _) = load(&mut self.dir, &self.config)?;
         self.open_log(position)?;
         Ok(recovered)
@@ -431,8 +430,8 @@ impl Drop for Disk {
     }
 }
 
-/// Brings back what the directory holds. Says where the log goes on, and whether a snapshot should
-/// be taken soon.
+/// Loads the directory. Returns the state, where the log continues, and whether a snapshot should
+/// be taken soon. Progress goes to the service manager's watchdog, because the loop does not turn.
 pub fn load(
     dir: &mut DataDir,
     config: &Config,
@@ -467,7 +466,7 @@ pub fn load(
         recovered.tree.len(),
         recovered.sessions.len(),
     );
-    // The next start need not pay for a long replay again.
+    // A snapshot spares the next start a long replay.
     let wants_snapshot = found.wants_snapshot || replayed_bytes > REPLAYED_BYTES_MAX;
     Ok((recovered, found.log, wants_snapshot))
 }

@@ -8,9 +8,9 @@
 //! - a record further on whose watermark is at or above the missing one: durable data is damaged,
 //!   refused.
 //!
-//! A good record whose zxid does not follow, or whose watermark is above everything before it, is
-//! a lost write: refused. A record of another life of the segment, or of another place, is no
-//! record: its crc does not fit.
+//! A good record whose zxid does not follow, or whose watermark is above everything before it, is a
+//! lost write: refused. An old record of a recycled segment, or a misplaced one, does not count:
+//! its crc does not match.
 //!
 //! The search for records further on covers the rest of that segment and all later ones.
 
@@ -23,9 +23,9 @@ use super::record::{HEAD_BYTES, Kind, Record, claimed_bytes, parse};
 use super::segment::{Header, RECORDS_START};
 use super::source::{MappedFile, Source, Window};
 
-/// Bytes that are looked through at once for records behind a bad one.
+/// Bytes that are searched at once for records after a bad one.
 const SEARCH_BYTES: u64 = 256 << 10;
-/// Bytes read for a look at the first record.
+/// Bytes that are read to get the first record.
 const LOOK_BYTES: usize = 4096;
 
 /// An open segment to be read.
@@ -64,7 +64,7 @@ impl SegmentFile {
     }
 }
 
-/// What takes the txns: path and offset of the record, zxid, bytes. An error stops the scan.
+/// Receives the txns: path and offset of the record, zxid, bytes. An error stops the scan.
 pub type Visit<'v> = dyn FnMut(&Path, u64, Zxid, &[u8]) -> std::result::Result<(), String> + 'v;
 
 /// Where the log ends.
@@ -74,8 +74,7 @@ pub struct End {
     pub index: usize,
     /// Offset at which the next record belongs.
     pub offset: u64,
-    /// Something of an unfinished batch stands behind it and must be wiped before new records are
-    /// written.
+    /// Parts of an unfinished batch follow, and must be wiped before new records are written.
     pub dirty: bool,
     /// Whole records of that batch, which were never acknowledged.
     pub dropped: u64,
@@ -86,7 +85,7 @@ pub struct End {
 pub struct Outcome {
     /// The newest txn that is good; `None` when there is none.
     pub last: Option<Zxid>,
-    /// Txns handed on: those above the base.
+    /// Txns visited: those above the base.
     pub txns: u64,
     /// The end; `None` when there is no record at all.
     pub end: Option<End>,
@@ -112,7 +111,7 @@ pub fn first_watermark(part: &Part<'_>) -> Result<Option<Zxid>> {
     Ok(record_at(&mut window, part, RECORDS_START)?.map(|record| record.watermark))
 }
 
-/// With which part a scan above `base` begins, by the first zxid of each.
+/// The index of the part where a scan above `base` begins, given the first zxid of each.
 pub fn part_above(firsts: &[Option<Zxid>], base: Zxid) -> usize {
     let reaches = |first: Zxid| first <= base || base.next() == Some(first);
     firsts.iter().rposition(|first| first.is_some_and(reaches)).unwrap_or(0)
@@ -120,8 +119,8 @@ pub fn part_above(firsts: &[Option<Zxid>], base: Zxid) -> usize {
 
 /// Reads the parts, which are in the order of their serial numbers and without holes.
 ///
-/// - `base`: what the snapshot holds. Txns up to it are checked but not handed on; the first one
-///   above it must follow it. `None`: hand on everything, begin anywhere.
+/// - `base`: the zxid of the snapshot. Txns up to it are checked but not visited; the first one
+///   above it must follow it. `None`: visit all txns, wherever the log begins.
 ///
 /// # Errors
 /// [`DiskError::Corrupt`] by the table above; [`DiskError::Replay`] when `visit` refuses.
@@ -165,12 +164,12 @@ struct Scan<'p> {
     /// `through` itself.
     above_cut: bool,
     outcome: Outcome,
-    /// The end was found, here, and something stands behind it: no later record can be good.
+    /// The log ended here with bytes after the end: no later record can be valid.
     broken: Option<(&'p Path, u64)>,
 }
 
 impl<'p> Scan<'p> {
-    /// Takes records as long as they are good; returns the offset behind the last one.
+    /// Takes records as long as they are good; returns the offset after the last one.
     fn walk(
         &mut self,
         index: usize,
@@ -237,7 +236,7 @@ impl<'p> Scan<'p> {
         Ok(())
     }
 
-    /// Looks at what stands behind the last good record of this part.
+    /// Judges the bytes after the last good record of this part.
     fn judge_rest(
         &mut self,
         index: usize,
@@ -300,7 +299,7 @@ pub(super) fn record_at<'w>(
     Ok(record.and_then(|record| parse(record, salt, offset)))
 }
 
-/// Records behind a place where none could be read.
+/// The records after a position where none could be read.
 #[derive(Default)]
 struct Rest {
     records: u64,
@@ -316,7 +315,7 @@ fn search(window: &mut Window<'_>, part: &Part<'_>, from: u64) -> Result<Rest> {
         let bytes = SEARCH_BYTES.min(window.size() - offset) as usize;
         let Some(view) = window.view(offset, bytes).context("read", part.path)? else { break };
         let last = (bytes - HEAD_BYTES) / 8 * 8;
-        // The tag stands in the second eight bytes of a record.
+        // The tag is in the second eight bytes of a record.
         let mut eights = view[8..last + 16].chunks_exact(8);
         match eights.position(|eight| eight[..4] == tag).map(|index| index * 8) {
             None => offset += last as u64 + 8,

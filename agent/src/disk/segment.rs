@@ -1,4 +1,4 @@
-//! A segment of the log: a file of fixed size with a header and room for records.
+//! A segment of the log: a file of fixed size with a header and space for records.
 //!
 //! ```text
 //!    0  8 bytes  "zkag.log"
@@ -12,7 +12,7 @@
 //! 4096  records, back to back
 //! ```
 //! The header has a page of its own, which is durable under its final name before the first record
-//! is written and is never written again in this life.
+//! is written and is never written again until the file is recycled.
 
 use std::fs::File;
 use std::io;
@@ -27,7 +27,7 @@ use super::source::Source;
 
 /// Bytes before the first record.
 pub const RECORDS_START: u64 = 4096;
-/// Bytes of the header that say something.
+/// Bytes of the header that are used.
 pub const HEADER_BYTES: usize = 60;
 /// Size of the first segment of a fresh directory: small, so that a first start is quick.
 pub const SEGMENT_BYTES_MIN: u64 = 1 << 20;
@@ -39,7 +39,7 @@ const FORMAT: u32 = 1;
 /// Bytes of a batch that leave in one write; a larger batch takes several. Whole blocks.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// What the header says.
+/// The fields of the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     /// Number of the segment, counted up by one.
@@ -48,7 +48,7 @@ pub struct Header {
     pub salt: u64,
     /// Bytes of the file.
     pub size: u64,
-    /// Whose log it is.
+    /// The id of the data directory.
     pub cluster: u128,
 }
 
@@ -71,7 +71,7 @@ impl Header {
     /// Reads and checks the header; the inner error says what is wrong with it.
     ///
     /// # Errors
-    /// What reading says.
+    /// An error while reading.
     pub fn read(source: &dyn Source) -> io::Result<Result<Header, String>> {
         let size = source.size()?;
         if size < RECORDS_START {
@@ -140,14 +140,14 @@ pub struct Segment {
 }
 
 impl Segment {
-    /// Goes on in a prepared segment; the next record begins at `at`.
+    /// Continues in a prepared segment; the next record begins at `at`.
     ///
     /// # Errors
     /// When the block that `at` is in cannot be read.
     pub fn open(path: PathBuf, file: LogFile, header: Header, at: u64) -> io::Result<Segment> {
         assert!(at >= RECORDS_START && at <= header.size, "offset {at} of {}", header.size);
         assert_eq!(at % 8, 0, "records are aligned");
-        // Never made longer, so the place of the aligned byte stays.
+        // Never resized, so that the aligned byte keeps its address.
         let mut buffer = vec![0u8; BUFFER_BYTES + BLOCK_BYTES];
         let aligned = buffer.as_ptr().align_offset(BLOCK_BYTES);
         let start = at - at % BLOCK_BYTES as u64;
@@ -158,7 +158,7 @@ impl Segment {
         Ok(Segment { header, path, file, buffer, aligned, start, filled, pending: false })
     }
 
-    /// Goes on at the beginning of another prepared segment. The buffer is kept.
+    /// Continues at the beginning of another prepared segment. The buffer is kept.
     pub fn change(&mut self, path: PathBuf, file: LogFile, header: Header) {
         assert!(!self.pending, "what the old segment was given is written before it is left");
         (self.path, self.file, self.header) = (path, file, header);
@@ -175,8 +175,8 @@ impl Segment {
         self.header.size - self.at()
     }
 
-    /// Takes sealed records for the next place, as many bytes of them as the buffer has room for, and
-    /// returns their number. The rest goes in after a [`Segment::write`].
+    /// Buffers as many bytes of sealed records as fit, and returns their number. The rest fits
+    /// after a [`Segment::write`].
     pub fn append(&mut self, records: &[u8]) -> usize {
         assert!(records.len() as u64 <= self.free_bytes(), "no room for {}", records.len());
         let now = &records[..records.len().min(BUFFER_BYTES - self.filled)];
@@ -191,8 +191,8 @@ impl Segment {
     /// syncs are not forced.
     ///
     /// # Errors
-    /// What `pwrite` returns. Nothing of it counts as written then: when the disk is only full, the same
-    /// bytes may be handed over again. All other errors are final.
+    /// An error of `pwrite`. Nothing counts as written then: if the disk is merely full, the call
+    /// may be repeated. All other errors are fatal.
     pub fn write(&mut self) -> io::Result<()> {
         if !self.pending {
             return Ok(());
@@ -213,7 +213,7 @@ impl Segment {
     /// Makes everything that was appended durable.
     ///
     /// # Errors
-    /// What `pwrite` or `fdatasync` says. It is final.
+    /// An error of `pwrite` or `fdatasync`. It is fatal.
     pub fn sync(&mut self) -> io::Result<()> {
         self.write()?;
         self.file.sync()

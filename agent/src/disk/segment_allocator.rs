@@ -1,8 +1,8 @@
-//! Makes the next segment before it is needed, and clears away those that no longer are.
+//! Makes the next segment before it is needed, and recycles or removes old ones.
 //!
-//! A thread of its own, so that neither the loop nor the log waits for allocation, zeros or
-//! directory syncs. A segment gets its final name only when all its bytes, its header and the name
-//! are durable; that a disk is full is noticed here, while the current segment still has room.
+//! It runs on a worker, so that neither the loop nor the log waits for allocation, zeros or directory
+//! syncs. A segment gets its final name only when all its bytes are durable, and is used only when the name
+//! is too. A full disk is noticed here, while the current segment still has free space.
 
 use std::fs::{self, File};
 use std::io;
@@ -25,11 +25,11 @@ use crate::worker::{Task, Wake, Worker};
 pub const RETRY: Duration = Duration::from_secs(1);
 /// Zeros written between two pauses.
 const ZEROS_BYTES: u64 = 1 << 20;
-/// Zeros written at once. The page cache keeps what is written at once in one piece, and a sync
-/// writes whole pieces: with a MiB at once, each sync of one record would write a MiB where direct
-/// writes are refused.
+/// Zeros written in one call. The page cache keeps the bytes of one call in one folio, and a sync
+/// writes whole folios: with 1 MiB, each sync of a record would write 1 MiB where direct writes are
+/// refused.
 const PAGE_BYTES: usize = 4096;
-/// Pause after each of these, so that the log's syncs get their turn on the disk.
+/// Pause after each `ZEROS_BYTES`, so that the log's syncs are not delayed.
 const PAUSE: Duration = Duration::from_millis(3);
 /// Used-up segments that are kept for the next ones.
 const SPARES_MAX: usize = 2;
@@ -45,7 +45,7 @@ pub struct EmptySegment {
     pub header: Header,
 }
 
-/// What a directory's segments have in common.
+/// A directory of segments, with the options that all of them share.
 #[derive(Clone, Debug)]
 pub struct SegmentDir {
     /// The directory.
@@ -60,7 +60,7 @@ impl SegmentDir {
     /// Makes a segment of at least `size` bytes. `pause` runs between portions of the work.
     ///
     /// # Errors
-    /// What the operating system says. Nothing is left behind.
+    /// An error of the operating system. Nothing is left behind.
     pub fn make(&self, serial: u64, size: u64, pause: &dyn Fn()) -> io::Result<EmptySegment> {
         let path = segment_path(&self.dir, serial);
         let temporary = temporary_path(&path);
@@ -80,8 +80,8 @@ impl SegmentDir {
         }
     }
 
-    /// Makes the first segment of a history. On a full disk it is a used-up one: the room that those take
-    /// is not given back before there is a log.
+    /// Makes the first segment of a history. On a full disk it recycles a spare, because the space
+    /// of spares is not freed before there is a log.
     ///
     /// # Errors
     /// As [`SegmentDir::make`].
@@ -109,8 +109,8 @@ impl SegmentDir {
         }
     }
 
-    /// The segment that was made before the last stop and not used, if it is still in its place: a start
-    /// on a full disk leaves it there.
+    /// The unused segment from before the last stop, if it is still there: a start on a full disk
+    /// leaves it.
     fn left(&self, serial: u64, size: u64) -> Option<EmptySegment> {
         let path = segment_path(&self.dir, serial);
         let header = SegmentFile::open(&path).ok()?.ok()?.header;
@@ -119,7 +119,7 @@ impl SegmentDir {
         Some(EmptySegment { path, file, header })
     }
 
-    /// Gives a used-up segment a new life; its old records have another salt.
+    /// Recycles a used-up segment. The new salt invalidates its old records.
     fn recycle(&self, spare: &Path, serial: u64) -> io::Result<EmptySegment> {
         let file = File::options().read(true).write(true).open(spare)?;
         let header = self.header(serial, file.metadata()?.len())?;
@@ -344,9 +344,8 @@ impl Allocation {
     }
 }
 
-/// Renames the newest few to be used again, and removes the others. The oldest goes first, and
-/// durably so: a hole in the serial numbers must never be seen. What cannot be cleared stays, with all
-/// after it, until a later start.
+/// Keeps the newest few as spares and removes the others. The oldest goes first, durably, so that
+/// the serial numbers never have a hole. After a failure the rest stays until a later start.
 fn clear(site: &SegmentDir, gone: Vec<SegmentInfo>, spares: usize) -> Vec<PathBuf> {
     let removed = gone.len().saturating_sub(SPARES_MAX.saturating_sub(spares));
     let mut kept = Vec::new();
@@ -396,7 +395,7 @@ mod tests {
         assert_ne!(third.header.size, 1 << 20, "segment 1 holds txn 8 and must stay");
         allocator.note_first(Zxid(10));
         allocator.release(Zxid(9));
-        // The release comes first in the thread, so the next one is one of the two let go.
+        // The thread handles the release first, so it recycles one of the two released segments.
         allocator.request(4, 1 << 19);
         let fourth = allocator.take(4, 1 << 19).unwrap();
         assert!([1 << 20, 3 << 20].contains(&fourth.header.size), "{:?}", fourth.header);

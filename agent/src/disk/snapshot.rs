@@ -55,15 +55,15 @@ impl SnapshotFile {
     /// Begins a snapshot under its temporary name.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     pub fn create(dir: &Path, zxid: Zxid, cluster: u128) -> io::Result<SnapshotFile> {
         SnapshotFile::create_as(snapshot_path(dir, zxid), zxid, cluster)
     }
 
-    /// As `create`, under this name in the end.
+    /// As `create`, with this final name.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     pub fn create_as(path: PathBuf, zxid: Zxid, cluster: u128) -> io::Result<SnapshotFile> {
         let temporary = temporary_path(&path);
         let salt = random_u64()?;
@@ -90,10 +90,10 @@ impl SnapshotFile {
         })
     }
 
-    /// Adds a piece. An empty one is nothing.
+    /// Adds a piece; an empty one is skipped.
     ///
     /// # Errors
-    /// What the operating system says; the snapshot is then to be given up.
+    /// An error of the operating system; the snapshot must be discarded then.
     ///
     /// # Panics
     /// When the piece is larger than [`PIECE_BYTES_MAX`].
@@ -111,7 +111,7 @@ impl SnapshotFile {
     /// Writes the trailer and makes the snapshot durable under its name.
     ///
     /// # Errors
-    /// What the operating system says; nothing is left behind.
+    /// An error of the operating system; nothing is left behind.
     pub fn finish(mut self) -> io::Result<()> {
         let result = self.complete();
         if result.is_err() {
@@ -182,12 +182,12 @@ pub enum SnapshotError {
     Io(io::Error),
     /// The bytes are not those of a complete snapshot.
     Bad {
-        /// Where.
+        /// The offset of the damage.
         offset: u64,
         /// What is wrong.
         detail: String,
     },
-    /// It is whole, and does not belong here or was not taken.
+    /// It is intact, but belongs to another directory or was refused by the core.
     Refused(String),
 }
 
@@ -259,12 +259,12 @@ impl<'a> SnapshotReader<'a> {
         })
     }
 
-    /// The zxid the snapshot stands at.
+    /// The zxid of the snapshot.
     pub fn zxid(&self) -> Zxid {
         self.zxid
     }
 
-    /// Whose snapshot it is.
+    /// The id of the data directory that wrote it.
     pub fn cluster(&self) -> u128 {
         self.cluster
     }
@@ -277,7 +277,7 @@ impl<'a> SnapshotReader<'a> {
     /// The next piece; `None` once the trailer was found complete and in its place.
     ///
     /// # Errors
-    /// When something does not fit; nothing more can be read then.
+    /// When the file is damaged; nothing more can be read then.
     pub fn next_piece(&mut self) -> Result<Option<&[u8]>, SnapshotError> {
         if self.ended {
             return Ok(None);
@@ -323,8 +323,7 @@ impl<'a> SnapshotReader<'a> {
     }
 }
 
-/// Whether header and trailer stand where they should: cheap, and true for every snapshot that was
-/// finished and not damaged at its ends.
+/// Whether header and trailer are intact: a cheap check that ignores the pieces.
 pub fn looks_complete(path: &Path) -> bool {
     let check = || -> Result<bool, SnapshotError> {
         let mut reader = SnapshotReader::new(MappedFile::open(path)?)?;

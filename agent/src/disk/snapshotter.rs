@@ -1,8 +1,8 @@
-//! Writes snapshots beside the traffic, on a thread of low priority.
+//! Writes snapshots on a worker of low priority, while the server serves.
 //!
-//! The loop asks the core for a piece only when there is room for it, so no more than
-//! [`QUEUE_BYTES_MAX`] and one piece are ever held. A snapshot that fails is given up and reported;
-//! the log is still whole, so nothing is lost.
+//! The loop asks the core for a piece only when the queue has space, so at most [`QUEUE_BYTES_MAX`]
+//! and one piece are in memory. A failed snapshot is discarded and reported; the log is kept, so
+//! nothing is lost.
 
 use std::io;
 use std::path::PathBuf;

@@ -1,4 +1,5 @@
-//! Bytes that can be read anywhere: a file, or an image of one in a test.
+//! Random access to the log and to snapshots: a memory-mapped file, or an image of one in a test.
+//! Bytes are copied into a [`Window`] before they are checked, because a file may change meanwhile.
 
 use std::fs::File;
 use std::io;
@@ -21,13 +22,13 @@ pub trait Source: Send + Sync {
     /// Bytes in it.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     fn size(&self) -> io::Result<u64>;
 
     /// Fills the buffer from an offset on.
     ///
     /// # Errors
-    /// What the operating system says; `UnexpectedEof` when there are too few bytes.
+    /// An error of the operating system; `UnexpectedEof` when there are too few bytes.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()>;
 }
 
@@ -120,7 +121,7 @@ impl<'a> Window<'a> {
         Window::with_chunks(source, CHUNK_BYTES)
     }
 
-    /// As [`Window::new`], but reads less at once: for a look at one place.
+    /// As [`Window::new`], but reads less at once, to get a single record.
     ///
     /// # Errors
     /// When the size cannot be read.
@@ -134,11 +135,11 @@ impl<'a> Window<'a> {
         self.size
     }
 
-    /// The bytes of a range; `None` when it reaches beyond the end. Takes memory for what is there
-    /// and no more.
+    /// The bytes of a range; `None` when it reaches beyond the end. Never allocates more than the
+    /// source holds.
     ///
     /// # Errors
-    /// What reading says.
+    /// An error while reading.
     pub fn view(&mut self, offset: u64, bytes: usize) -> io::Result<Option<&[u8]>> {
         let Some(end) = offset.checked_add(bytes as u64).filter(|end| *end <= self.size) else {
             return Ok(None);
@@ -150,7 +151,7 @@ impl<'a> Window<'a> {
             self.buffer.copy_within(from.., 0);
             let want = (bytes.max(self.chunk_bytes) as u64).min(self.size - offset);
             self.buffer.resize(want as usize, 0);
-            // Nothing is held should the read fail half way.
+            // If the read fails, the buffer counts as empty.
             self.start = u64::MAX - want;
             self.source.read_at(offset + kept as u64, &mut self.buffer[kept..])?;
             self.start = offset;

@@ -1,4 +1,4 @@
-//! What the tests of this room share: a directory that removes itself, and a state made of lists.
+//! Shared by the disk's tests: a directory that removes itself, and a state made of lists.
 
 use std::fs;
 use std::path::{Path, PathBuf};

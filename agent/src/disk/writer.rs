@@ -3,7 +3,7 @@
 //! The loop drafts records into a buffer and hands it over once a turn; the thread takes all
 //! buffers that have come in while it was writing, and writes them as one piece that is durable
 //! when the call returns. Nothing is reported durable before the write that covers it has returned.
-//! A failed write is the end: nothing is written after it. Buffers are recycled; there is no
+//! A failed write is fatal: nothing is written after it. Buffers are recycled; there is no
 //! allocation once warm.
 
 use std::collections::VecDeque;
@@ -25,7 +25,7 @@ use super::segment_allocator::{EmptySegment, RETRY, SegmentAllocator, SegmentDir
 use crate::sys::file::is_full;
 use crate::worker::Wake;
 
-/// Room in the current segment below which writes are refused while there is no next one.
+/// Free space in the current segment below which writes are refused while there is no next one.
 const RESERVE_BYTES: u64 = 4 << 20;
 /// Buffers kept for the next batches.
 const POOL_MAX: usize = 8;
@@ -41,8 +41,8 @@ pub struct LogPosition {
     pub site: SegmentDir,
     /// The newest txn there is, in the log or a snapshot; everything up to it is durable.
     pub last: Zxid,
-    /// The segment to go on in: its file, header and the offset of the next record. `None`: a new
-    /// one is begun.
+    /// The segment to continue in: its file, header and the offset of the next record. `None`: a
+    /// new one is begun.
     pub current: Option<(PathBuf, Header, u64)>,
     /// All segments that exist, by serial number, the current one last.
     pub segments: Vec<SegmentInfo>,
@@ -50,7 +50,7 @@ pub struct LogPosition {
     pub spares: Vec<PathBuf>,
 }
 
-/// What the log's thread has done so far.
+/// Figures of the log's thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct LogStats {
     /// Synced writes that returned.
@@ -59,7 +59,7 @@ pub struct LogStats {
     pub sync_us: u64,
 }
 
-/// The loop's end of the log.
+/// The loop's handle of the log.
 pub struct LogWriter {
     shared: Arc<Shared>,
     allocator: Arc<SegmentAllocator>,
@@ -77,7 +77,7 @@ struct Shared {
     work: Condvar,
     durable: AtomicI64,
     failed: AtomicBool,
-    /// The disk has no room for a write into the current segment.
+    /// The disk has no free space for a write into the current segment.
     stuck: AtomicBool,
     queued_bytes: AtomicU64,
     free_bytes: AtomicU64,
@@ -238,7 +238,7 @@ impl LogWriter {
         self.space && free.saturating_sub(self.queued_bytes()) >= reserve
     }
 
-    /// Appends what happened since the last call, oldest first.
+    /// Appends the reports since the last call, oldest first.
     pub fn take_reports(&mut self, reports: &mut Vec<Report>) {
         let durable = Zxid(self.shared.durable.load(Ordering::Acquire));
         if durable > self.reported {
@@ -257,7 +257,7 @@ impl LogWriter {
         }
     }
 
-    /// Lets go of the segments that hold nothing above `zxid`, in the background.
+    /// Recycles or removes the segments that hold nothing above `zxid`, in the background.
     pub fn purge(&self, zxid: Zxid) {
         self.allocator.release(zxid);
     }
@@ -267,13 +267,12 @@ impl LogWriter {
         self.shared.free_bytes.load(Ordering::Acquire)
     }
 
-    /// For how long the thread has been at its present write, in ms; 0 when it is at none. A disk
-    /// without room is no write that hangs.
+    /// The duration of the thread's current write in ms; 0 when it is idle or waits for free space.
     pub fn busy_ms(&self) -> i64 {
         self.shared.busy.ms()
     }
 
-    /// What was done so far.
+    /// The figures so far.
     pub fn stats(&self) -> LogStats {
         LogStats {
             syncs: self.shared.syncs.load(Ordering::Relaxed),
@@ -285,7 +284,7 @@ impl LogWriter {
     /// ends the threads.
     ///
     /// # Errors
-    /// When the last write or sync failed, or there was no room for it.
+    /// When the last write or sync failed, or there was no free space for it.
     pub fn close(mut self) -> std::result::Result<(), String> {
         self.submit();
         self.stop();
@@ -344,16 +343,16 @@ struct LogThread {
     copied: Zxid,
     /// The newest txn that is durable: the watermark.
     synced: Zxid,
-    /// What there was when the thread started.
+    /// The newest txn when the thread started.
     started_at: Zxid,
-    /// How long the present sync has waited for room on the disk.
+    /// How long the present sync has waited for free space.
     waited: Duration,
 }
 
 /// Why the thread ends.
 enum Ending {
     Failed(String),
-    /// Stopped while it waited for room.
+    /// Stopped while it waited for free space.
     Stopped,
 }
 
@@ -450,8 +449,8 @@ impl LogThread {
         }
     }
 
-    /// Writes what the segment was given. A filesystem that copies on write (btrfs) takes new room
-    /// even for blocks that are allocated: while there is none, this waits and tries again.
+    /// Writes what the segment was given. A filesystem that copies on write (btrfs) needs free
+    /// space even for blocks that are allocated: while there is none, this waits and tries again.
     fn write(&mut self) -> std::result::Result<(), Ending> {
         while let Err(error) = self.segment.write() {
             if !is_full(&error) {
@@ -473,7 +472,7 @@ impl LogThread {
             log::error!("disk: no room to write the log file={path} error=\"{error}\"");
             (self.wake)();
         }
-        // A disk without room is no write that hangs.
+        // Waiting for free space does not count as a hung write.
         self.shared.busy.end();
         let state = self.shared.lock();
         if state.stop {
@@ -486,7 +485,7 @@ impl LogThread {
         Ok(())
     }
 
-    /// Goes on in the next segment, once the current one is durable: a record of the new one
+    /// Continues in the next segment, once the current one is durable: a record of the new one
     /// proves by its watermark that the old one was complete.
     fn change_segment(&mut self, record_bytes: u64) -> std::result::Result<(), Ending> {
         let old = self.segment.header;
@@ -495,7 +494,7 @@ impl LogThread {
         self.shared.free_bytes.store(0, Ordering::Release);
         (self.wake)();
         let size = super::segment::RECORDS_START + record_bytes;
-        // How long a segment is waited for says nothing about this thread.
+        // Waiting for a segment does not count as a hung write.
         self.shared.busy.end();
         let next = self.allocator.take(old.serial + 1, size).ok_or(Ending::Stopped)?;
         self.shared.busy.begin();
@@ -524,7 +523,7 @@ impl LogThread {
         self.write()?;
         self.segment.sync().map_err(|error| failed("write", &self.segment.path, &error))?;
         self.synced = self.copied;
-        // A disk without room is not slow.
+        // Waiting for free space does not count as a slow sync.
         let us = start.elapsed().saturating_sub(self.waited).as_micros() as u64;
         self.shared.syncs.fetch_add(1, Ordering::Relaxed);
         self.shared.sync_us.fetch_add(us, Ordering::Relaxed);

@@ -1,9 +1,9 @@
-//! The events that an operator meets: a 128-bit id for each, by how its line begins. The ids are those
-//! of systemd/zk-agent.catalog and systemd/zk-agent.zh_CN.catalog, which explain them.
+//! The message ids of the journal: a 128-bit id for each event, found by the beginning of its line.
+//! systemd/zk-agent.catalog and systemd/zk-agent.zh_CN.catalog explain them.
 //!
-//! An id is for ever: a line may be worded anew, and what it stands for may not change.
+//! An id never changes its meaning, even if its line is reworded.
 
-/// Id and beginning of the line, behind `core: ` where it comes from the core.
+/// Id and beginning of the line, after `core: ` where it comes from the core.
 pub const EVENTS: &[(u128, &str)] = &[
     (0x4704432b_19d95a17_98d37477_21e3642d, "start: serving"),
     (0x4f8be54d_75f156f7_8f8f24e3_54813d69, "start: failed"),
@@ -48,10 +48,10 @@ pub const EVENTS: &[(u128, &str)] = &[
     (0x1653b82b_f4395f3d_9bb1bbaf_8b172919, "audit:"),
 ];
 
-/// The id of a line, if it is one of an event.
+/// The id of a line, if it has one.
 pub fn id_of(line: &str) -> Option<u128> {
     let found = EVENTS.iter().find(|(_, begins)| {
-        // "disk: no room" is not the beginning of "disk: no roomier disk".
+        // The match must end at a word boundary.
         line.strip_prefix(begins).is_some_and(|rest| {
             let next = rest.bytes().next();
             next.is_none_or(|byte| !byte.is_ascii_alphanumeric() && byte != b'_')

@@ -1,10 +1,10 @@
 //! The journal's own protocol: a line with its fields as one datagram, instead of text on stderr.
 //!
 //! Used when stderr leads to the journal (`JOURNAL_STREAM`), so that a shell or `docker logs` still get
-//! text. Never waits: what the journal does not take at once is the caller's to count. A line is
+//! text. Never waits: the caller counts the entries that the journal does not accept at once. A line is
 //! bounded far below the size of a datagram, so nothing ever has to go through a memory file.
 //!
-//! Fields come out of the line itself, which has the form `room: event key=value`, in one place.
+//! The fields are parsed from the line, which has the form `room: event key=value`.
 
 pub mod events;
 
@@ -21,10 +21,10 @@ use nix::sys::stat::fstat;
 const SOCKET: &str = "/run/systemd/journal/socket";
 /// Longest line: the least buffer of a datagram socket is 200 KiB.
 pub const LINE_BYTES_MAX: usize = 32 << 10;
-/// Pairs of a line that are looked at, and the longest value that becomes a field.
+/// Pairs of a line that are parsed, and the longest value that becomes a field.
 const PAIRS_MAX: usize = 32;
 const VALUE_BYTES_MAX: usize = 4096;
-/// No id: a server that is alone.
+/// No id: a standalone server.
 const NO_ID: i64 = i64::MIN;
 
 static SERVER_ID: AtomicI64 = AtomicI64::new(NO_ID);
@@ -52,19 +52,19 @@ impl Journal {
     /// The journal that listens at a path.
     ///
     /// # Errors
-    /// When no socket can be made, or nobody listens there.
+    /// When no socket can be made, or no process listens there.
     pub fn at(path: &Path) -> io::Result<Journal> {
         let socket = UnixDatagram::unbound()?;
         socket.set_nonblocking(true)?;
         let journal = Journal { socket, path: path.to_owned() };
-        // An empty entry is none: the journal passes it over.
+        // The journal ignores an empty entry.
         journal.socket.send_to(b"", path)?;
         Ok(journal)
     }
 
     /// Whether the entry was taken.
     pub fn put(&self, entry: &[u8]) -> bool {
-        // By its path each time: the journal may have been started anew.
+        // Sent by path each time, because the journal may have been restarted.
         self.socket.send_to(entry, &self.path).is_ok()
     }
 }
@@ -87,7 +87,7 @@ pub fn entry(record: &Record<'_>, line: &str, priority: u8) -> Vec<u8> {
     field("PRIORITY", &priority.to_string());
     field("SYSLOG_IDENTIFIER", "zk-agent");
     let from_core = record.target() == "core";
-    // All messages of the core are logged from one source line, so its place is of no use.
+    // All messages of the core are logged from one source line, so file and line would be useless.
     if let (false, Some(file), Some(at)) = (from_core, record.file(), record.line()) {
         field("CODE_FILE", file);
         field("CODE_LINE", &at.to_string());
@@ -97,7 +97,7 @@ pub fn entry(record: &Record<'_>, line: &str, priority: u8) -> Vec<u8> {
         field("ZK_SERVER_ID", &server.to_string());
     }
     let line = line.strip_prefix("core: ").filter(|_| from_core).unwrap_or(line);
-    // What clients sent appears at debug level only, and is no event.
+    // Data from clients appears at debug level only, and must not get a message id.
     if record.level() <= Level::Info
         && let Some(id) = events::id_of(line)
     {

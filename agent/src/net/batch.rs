@@ -1,4 +1,4 @@
-//! What one read of a connection gave, on its way to be cut into items.
+//! The bytes of one read from a client.
 
 use crate::net::client_port::{Framing, Item};
 
@@ -14,7 +14,7 @@ pub struct Batch {
     pub(super) frames: usize,
     /// Bytes that the unfinished item lacks at least; 0 when the batch was left before its end.
     pub(super) missing: usize,
-    /// The stream has ended behind these bytes.
+    /// The stream has ended after these bytes.
     pub ended: bool,
 }
 

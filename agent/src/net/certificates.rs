@@ -1,8 +1,8 @@
-//! Takes new certificates into use while the server runs.
+//! Reloads certificates while the server runs.
 //!
-//! The files are looked at every ten seconds, on a helper thread. Files that cannot be used change nothing: the
-//! certificate in use stays, and the log names the reason. The log warns some days before it expires, and so for
-//! the certificates of other servers.
+//! A helper thread checks the files every ten seconds. Invalid files are logged, and the current
+//! certificate stays in use. The log warns some days before a certificate expires, also one of
+//! another server.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,19 +15,19 @@ use crate::settings::{QuorumTls, SecureSettings, quorum, secure};
 use crate::sys::clock;
 use crate::worker::{Pool, Wake};
 
-/// Time between two looks at the files, in ms.
+/// Time between two checks of the files, in ms.
 const LOOK_EVERY_MS: i64 = 10_000;
 const DAY_S: i64 = 86_400;
-/// Days before a certificate expires on which the log has a line about it.
+/// A warning is logged this many days before a certificate expires.
 const WARNING_DAYS: [i64; 5] = [1, 3, 7, 14, 30];
-/// Certificates of other servers whose end is watched. Further ones are not.
+/// Certificates of other servers whose expiry is watched. Further ones are not.
 const OTHERS_MAX: usize = 256;
 
 /// When a certificate or revocation list expires, and which warning was logged last.
 #[derive(Debug)]
 struct Expiry {
     at_s: i64,
-    /// The smallest of [`WARNING_DAYS`] that has its line; -1 after the end.
+    /// The smallest of [`WARNING_DAYS`] that was logged; -1 after the expiry.
     warned_days: i64,
 }
 
@@ -50,15 +50,15 @@ impl Expiry {
 pub struct InUse {
     /// What they were read from.
     pub stores: Stores,
-    /// The server's end.
+    /// The TLS configuration for accepted connections.
     pub server: Server,
-    /// The client's end, for other servers that are dialled; none for certificates that clients see.
+    /// The one for connections to other servers; `None` for the client port.
     pub client: Option<Client>,
-    /// When our own one ends, in seconds since 1970.
+    /// When this server's certificate expires, in seconds since 1970.
     pub expires_s: Option<i64>,
 }
 
-/// What a look has brought.
+/// The result of a check of the files.
 #[derive(Debug)]
 enum Look {
     Same,
@@ -106,14 +106,14 @@ impl InUse {
         Some(InUse { stores: secure.stores.clone(), server, client: None, expires_s })
     }
 
-    /// What the settings have opened for connections between servers; none where they are only looked at.
+    /// The certificates between servers that the settings have opened, if they have.
     pub fn between_servers(tls: &QuorumTls) -> Option<InUse> {
         let (ends, expires_s) = tls.opened.clone()?;
         let (server, client) = (ends.server, Some(ends.client));
         Some(InUse { stores: tls.stores.clone(), server, client, expires_s })
     }
 
-    /// Counts handshakes there, and notes there when the certificate ends.
+    /// Records handshakes and expiry times in `tally`.
     fn count_by(&mut self, tally: &Arc<Tally>) {
         tally.set_expires_s(self.expires_s);
         tally.set_revoked_until_s(self.server.tally().revoked_until_s());
@@ -125,14 +125,14 @@ impl InUse {
     }
 }
 
-/// Days that are left of a certificate; below 0 when it has ended. Both times are in seconds since 1970.
+/// Days until a certificate expires; below 0 afterwards. Both times are in seconds since 1970.
 pub fn days_left(expires_s: i64, now_s: i64) -> i64 {
     (expires_s - now_s).div_euclid(DAY_S)
 }
 
 impl Certificates {
-    /// Looks after the files of these certificates from now on. Both ends count their handshakes where the
-    /// server's end does.
+    /// Watches the files of these certificates. Accepted and dialed handshakes are counted
+    /// together.
     pub fn new(mut in_use: InUse, wake: &Wake) -> Certificates {
         let tally = Arc::clone(in_use.server.tally());
         in_use.count_by(&tally);
@@ -151,17 +151,17 @@ impl Certificates {
         new
     }
 
-    /// What new connections get.
+    /// The certificates for new connections.
     pub fn in_use(&self) -> &InUse {
         &self.in_use
     }
 
-    /// When the files are looked at next.
+    /// When the files are checked next.
     pub fn deadline_ms(&self) -> i64 {
         self.due_ms
     }
 
-    /// Takes what the files hold now.
+    /// Switches to new certificates.
     ///
     /// # Errors
     /// When that is another certificate which has expired: the old ones stay in use.
@@ -195,7 +195,7 @@ impl Certificates {
         self.log_expiry();
     }
 
-    /// Another server has shown this certificate.
+    /// Watches the expiry of another server's certificate.
     pub fn watch_other(&mut self, facts: &Facts) {
         let name = printable(&format!(
             "{} for {}",
@@ -212,7 +212,7 @@ impl Certificates {
         }
     }
 
-    /// Looks at the files when that is due. Returns new certificates that are to be shown from now on.
+    /// Checks the files when that is due. Returns new certificates, if there are any.
     pub fn look(&mut self, now_ms: i64) -> Option<&InUse> {
         if now_ms >= self.due_ms {
             self.due_ms = now_ms + LOOK_EVERY_MS;
@@ -237,7 +237,7 @@ impl Certificates {
         }
     }
 
-    /// Logs what ends in some days, or has ended.
+    /// Logs the certificates that expire soon or have expired.
     fn log_expiry(&mut self) {
         if let Some((day, left)) = self.own.as_mut().and_then(Expiry::take_due) {
             let file = self.in_use.stores.shown();

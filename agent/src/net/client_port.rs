@@ -12,12 +12,12 @@ use crate::settings::words::{Word, four_letter};
 
 /// Largest frame whose body is skipped so that its request can be answered with an error.
 pub const OVERSIZED_BYTES_MAX: usize = 64 << 20;
-/// At least so many bytes of an oversized frame are shown: its xid and its opcode.
+/// The core gets at least this many bytes of an oversized frame: its xid and its opcode.
 pub const OVERSIZED_HEAD_BYTES: usize = 8;
-/// At most so many.
+/// It gets at most this many.
 const OVERSIZED_HEAD_BYTES_MAX: usize = 4096;
 
-/// Where a connection stands in its stream of bytes.
+/// The state of the framing of one connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Framing {
     /// The handshake has been received.
@@ -43,13 +43,13 @@ pub enum Item<'a> {
     Oversized(&'a [u8]),
     /// A four-letter word, with the mask if it is `stmk` and the mask is there.
     Word(Word, Option<i64>),
-    /// Nothing yet: at least so many bytes are missing.
+    /// Incomplete: at least this many bytes are missing.
     Wait(usize),
-    /// Nothing more will come of this stream.
+    /// The stream is invalid, and must be closed.
     Refused(BadLength),
 }
 
-/// A length that no frame has.
+/// An invalid frame length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadLength {
     /// The length as sent.
@@ -82,7 +82,7 @@ impl Framing {
         self.greeted
     }
 
-    /// Takes the next item from the front of `bytes` and says how many bytes it used up.
+    /// Takes the next item from the front of `bytes` and returns it with the bytes consumed.
     #[inline]
     pub fn next<'a>(&mut self, bytes: &'a [u8], length_max: usize) -> (Item<'a>, usize) {
         if self.skip > 0 {
@@ -131,7 +131,7 @@ impl Framing {
     }
 }
 
-/// Whether a ConnectRequest asks for a session that there is already. Anything else doesn't.
+/// Whether a frame is a ConnectRequest for an existing session.
 pub fn renews(frame: &[u8]) -> bool {
     frame.get(16..24).is_some_and(|session_id| session_id != [0; 8])
 }

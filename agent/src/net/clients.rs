@@ -1,4 +1,4 @@
-//! The table of clients: who is connected, whose turn it is, what is still to be sent.
+//! The table of client connections, with the queues of those to be read and those to be flushed.
 //!
 //! A client's number is its slot. A slot whose connection has ended is used again only after
 //! [`Clients::release`], so that the core never confuses two clients.
@@ -29,13 +29,13 @@ pub use handshake::{Entrance, Opened};
 pub const OUTPUT_TOTAL_BYTES: usize = 1 << 30;
 /// Bytes of unfinished frames of all clients; the one that needs more is closed.
 pub const INPUT_TOTAL_BYTES: usize = 256 << 20;
-/// Requests of one client that are looked at in one turn.
+/// Requests of one client that are handled in one turn.
 pub const REQUESTS_PER_TURN_MAX: usize = 1024;
-/// Clients that are heard before the first of them is served.
+/// Clients that are read before the first of them is served.
 pub const BATCHES_MAX: usize = 16;
 /// Size of each of the buffers that all connections read into.
 const SHARED_BYTES: usize = 64 << 10;
-/// Buffers of emptied queues that are kept for the next one who needs one, and their size.
+/// How many buffers of emptied queues are kept for reuse, and their largest size.
 const SPARE_BUFFERS_MAX: usize = 64;
 const SPARE_BUFFER_BYTES_MAX: usize = 64 << 10;
 
@@ -53,12 +53,12 @@ pub struct Clients {
     generation: u32,
     per_ip: HashMap<IpAddr, u32>,
     ready: VecDeque<u32>,
-    /// Clients that have hung up, and wait for their place in `ready`.
+    /// Clients that have hung up, and wait to be moved to `ready`.
     parting: VecDeque<u32>,
     dirty: Vec<u32>,
     gone: Vec<u32>,
-    /// When a connection has to have greeted or to be flushed: time, slot, generation. In order,
-    /// because all waits have the same length.
+    /// Deadlines for the handshake or the last flush: time, slot, generation. Sorted, because all
+    /// timeouts are equal.
     deadlines: VecDeque<(i64, u32, u32)>,
     /// As many as batches at once; the one used last comes first.
     shared: Vec<Vec<u8>>,
@@ -66,18 +66,18 @@ pub struct Clients {
     input_bytes: usize,
     output_bytes: usize,
     large_bytes: usize,
-    /// How clients with TLS come in; `None` where no port takes them.
+    /// TLS handshakes; `None` when no port accepts TLS.
     entrance: Option<Box<Entrance>>,
     /// Clients that were refused for TLS on a port without it.
     misdirected: LogLimit,
-    /// What has happened.
+    /// Figures for operators.
     pub counters: Counters,
     /// Probability with which the throttle drops handshakes, from 0 to 1, for operators.
     pub drop_probability: f64,
 }
 
 impl Clients {
-    /// No clients yet. `descriptors_max`: connections that the limit of open files leaves room for.
+    /// No clients yet. `descriptors_max`: connections that the limit of open files allows.
     pub fn new(limits: ClientLimits, descriptors_max: usize) -> Clients {
         Clients {
             limits,
@@ -94,7 +94,7 @@ impl Clients {
             dirty: Vec::new(),
             gone: Vec::new(),
             deadlines: VecDeque::new(),
-            // Zeroed by the system when they are used: an idle server has not one of them.
+            // The kernel provides the pages at first use, so an idle server pays for none.
             shared: (0..BATCHES_MAX).map(|_| vec![0; SHARED_BYTES]).collect(),
             spare: Vec::new(),
             input_bytes: 0,
@@ -112,12 +112,12 @@ impl Clients {
         (self.output_total_max, self.input_total_max) = (output_bytes, input_bytes);
     }
 
-    /// The limits that hold; some may be changed while clients are connected.
+    /// The current limits; some may be changed while clients are connected.
     pub fn limits_mut(&mut self) -> &mut ClientLimits {
         &mut self.limits
     }
 
-    /// The limits that hold.
+    /// The current limits.
     pub fn limits(&self) -> &ClientLimits {
         &self.limits
     }
@@ -142,8 +142,8 @@ impl Clients {
         slots.filter_map(|(slot, conn)| Some((slot as u32, conn.as_ref()?)))
     }
 
-    /// Takes in a connection that was just accepted, or refuses it with a reset. Returns its slot, unless
-    /// the client has to come in by TLS or may: then [`Clients::next_opened`] does.
+    /// Adds an accepted connection, or refuses it with a reset. Returns its slot on a plain port;
+    /// on a port with TLS [`Clients::next_opened`] returns it later.
     pub fn admit(
         &mut self,
         (socket, peer, kind): Arrival,
@@ -190,7 +190,7 @@ impl Clients {
         (kind == PortKind::Plain).then_some(slot)
     }
 
-    /// The poll has news about a connection.
+    /// Handles an event of the poll.
     pub fn on_event(&mut self, slot: u32, event: &Event) {
         let Some(conn) = self.get_mut(slot) else { return };
         if conn.io.on_event(event) {
@@ -251,11 +251,11 @@ impl Clients {
         if !conn.has_work() {
             return None;
         }
-        // What waits is served before more is read, or it would grow with every turn.
+        // Serve the backlog before reading more, or it would grow with every turn.
         let waiting = conn.backlog;
         let own = waiting || conn.partial.len() >= READ_DIRECT_BYTES;
         let (mut bytes, start) = if own {
-            // Growing by what has come at most: memory follows the bytes received.
+            // Grow by the bytes received at most, never by an announced length.
             let start = conn.partial.len();
             let mut bytes = std::mem::take(&mut conn.partial);
             if !waiting {
@@ -365,7 +365,7 @@ impl Clients {
         true
     }
 
-    /// Sends bytes to a client that is owed nothing else in this turn, without a copy if possible.
+    /// Sends bytes to a client that gets nothing else in this turn, without a copy if possible.
     #[inline]
     pub fn send_now(&mut self, slot: u32, bytes: &[u8]) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
@@ -422,7 +422,7 @@ impl Clients {
             self.flush(slot);
         }
         dirty.clear();
-        // Connections that got dirty meanwhile, because one of them was dropped, are none.
+        // A flush makes no connection dirty.
         debug_assert!(self.dirty.is_empty());
         self.dirty = dirty;
     }
@@ -472,17 +472,17 @@ impl Clients {
         }
     }
 
-    /// Forgets how many packets each client has sent.
+    /// Resets the packet count of each client.
     pub fn reset_received(&mut self) {
         self.slots.iter_mut().flatten().for_each(|conn| conn.received = 0);
     }
 
-    /// Forgets what has happened.
+    /// Resets the counters.
     pub fn reset_counters(&mut self) {
         self.counters = Counters::default();
     }
 
-    /// Stops or goes on reading a client's requests.
+    /// Stops or resumes reading a client's requests.
     pub fn set_paused(&mut self, slot: u32, paused: bool) {
         if let Some(conn) = self.get_mut(slot) {
             conn.paused = paused;
@@ -490,7 +490,7 @@ impl Clients {
         }
     }
 
-    /// Whether a client's requests may be looked at now.
+    /// Whether a client's requests may be handled now.
     #[inline]
     pub fn is_served(&self, slot: u32) -> bool {
         self.get(slot).is_some_and(Conn::is_served)

@@ -1,8 +1,8 @@
 //! One client's socket and what is kept for it: unfinished input and unsent output.
 //!
-//! An idle connection keeps no buffer. Input is read into a buffer that all connections share;
-//! only what is no whole frame yet is kept here, so memory follows the bytes that have come and
-//! never a length that was announced.
+//! An idle connection keeps no buffer. Input is read into a buffer that all connections share; only
+//! an incomplete frame is kept here, so memory grows with the bytes received, never with an
+//! announced length.
 
 use std::io::{ErrorKind, Write};
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ pub const OUTPUT_SOFT_BYTES: usize = 1 << 20;
 /// Bytes queued for a client above which nothing more is queued: it is closed, its session lives.
 /// One reply of any size is still taken below this.
 pub const OUTPUT_HARD_BYTES: usize = 16 << 20;
-/// From so many unfinished bytes on, input is read straight behind them and not copied.
+/// From this many bytes of an incomplete frame on, input is read directly into its buffer.
 pub const READ_DIRECT_BYTES: usize = 16 << 10;
 
 /// Output that the kernel didn't take yet.
@@ -51,23 +51,23 @@ impl Queue {
     }
 }
 
-/// What became of an attempt to send.
+/// The result of an attempt to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sent {
     /// Everything is with the kernel.
     All,
-    /// The kernel's buffer is full; a writable event will tell.
+    /// The kernel's buffer is full; a writable event will follow.
     Blocked,
     /// The connection is broken.
     Broken,
 }
 
-/// How far a connection has come before the core hears of its client.
+/// The stage of a connection before the core learns of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entry {
     /// The first byte decides whether the client speaks TLS.
     Undecided,
-    /// The handshake of TLS waits for the client.
+    /// The TLS handshake waits for the client.
     Shaking,
     /// A helper thread computes for the handshake, or looks up the names in the certificate.
     Computing,
@@ -80,15 +80,15 @@ pub enum Entry {
 pub struct Conn {
     /// Carries its bytes. Registered once, for both directions, edge-triggered.
     pub stream: Stream,
-    /// How far it has come before the core hears of it.
+    /// Its stage.
     pub entry: Entry,
     /// Where it comes from; IPv4-mapped addresses are IPv4 here.
     pub peer: SocketAddr,
-    /// Tells this connection from an earlier one in the same slot.
+    /// Distinguishes this connection from an earlier one in the same slot.
     pub generation: u32,
-    /// Where its stream of bytes stands.
+    /// The state of its framing.
     pub framing: Framing,
-    /// Input that is no whole frame yet, or that must wait.
+    /// An incomplete frame, or frames that must wait.
     pub partial: Vec<u8>,
     /// Output that the kernel didn't take yet.
     pub queue: Queue,
@@ -141,13 +141,13 @@ impl Conn {
         }
     }
 
-    /// Whether its requests may be looked at now.
+    /// Whether its requests may be handled now.
     #[inline]
     pub fn is_served(&self) -> bool {
         !self.paused && !self.choked && !self.closing
     }
 
-    /// Whether there may be requests to look at.
+    /// Whether there may be requests to handle.
     #[inline]
     pub fn has_work(&self) -> bool {
         self.is_served() && self.entry == Entry::Done && (self.io.readable || self.backlog)
@@ -187,7 +187,7 @@ impl Conn {
         self.flush_stream()
     }
 
-    /// Sends what TLS owes.
+    /// Sends the bytes that TLS has buffered.
     #[inline]
     fn flush_stream(&mut self) -> Sent {
         match self.stream.flush() {
@@ -214,7 +214,7 @@ impl Conn {
     }
 }
 
-/// Makes the close that follows a reset, so that a refused client learns at once.
+/// Makes the next close send a reset, so that a refused client notices at once.
 pub fn reset_on_close(socket: &impl AsFd) {
     let linger = libc::linger { l_onoff: 1, l_linger: 0 };
     let _ = setsockopt(socket, sockopt::Linger, &linger);

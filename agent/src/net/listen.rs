@@ -11,10 +11,10 @@ use nix::sys::socket::{
     sockopt,
 };
 
-/// How long accepting rests after an error that isn't the connection's own, such as running out
-/// of descriptors.
+/// How long accepting pauses after an error that isn't the connection's own, such as running out of
+/// descriptors.
 pub const ACCEPT_PAUSE_MS: i64 = 10;
-/// Attempts to accept one connection that may fail by themselves, one after the other.
+/// Consecutive transient failures of `accept` that are retried at once.
 const ATTEMPTS_MAX: u32 = 16;
 /// Connections accepted in one turn at most; the clients that are connected have their turn too.
 pub const ACCEPTS_PER_TURN_MAX: usize = 256;
@@ -29,9 +29,9 @@ pub struct Listener {
     ready: bool,
     /// Don't accept before this time, `Now::mono_ms`.
     resume_ms: i64,
-    /// The last attempt ended in an error, which was told.
+    /// The last attempt failed, and the error was returned.
     failing: bool,
-    /// No socket unit has opened it.
+    /// It was not passed by a socket unit.
     own: bool,
 }
 
@@ -63,7 +63,7 @@ impl Listener {
     /// listens already. `backlog`: as for [`Listener::bind`]; `None` leaves the queue as it is.
     ///
     /// # Errors
-    /// What the kernel says.
+    /// An error of the operating system.
     pub fn passed(fd: OwnedFd, backlog: Option<Option<i32>>) -> io::Result<Listener> {
         if let Some(backlog) = backlog {
             listen(&fd, queue(backlog))?;
@@ -74,7 +74,7 @@ impl Listener {
         Ok(Listener {
             socket: Some(TcpListener::from_std(socket)),
             address,
-            // Somebody may have come before it was ours.
+            // Connections may be waiting already.
             ready: true,
             resume_ms: 0,
             failing: false,
@@ -98,11 +98,11 @@ impl Listener {
         self.socket.as_mut().expect("a server registers its listener before it closes it")
     }
 
-    /// Listens somewhere else. Who has connected stays; when the new place is not to be had, the old
-    /// one is given up first and it is tried once more. The poll does not know the new socket.
+    /// Moves to another address; open connections stay. If the address is in use, the old socket is
+    /// closed and the bind repeated. The new socket is not registered with the poll.
     ///
     /// # Errors
-    /// What the kernel says; it is closed then.
+    /// An error of the operating system; the listener is closed then.
     pub fn move_to(
         &mut self,
         address: SocketAddr,
@@ -126,44 +126,44 @@ impl Listener {
         !self.own
     }
 
-    /// Whether nobody can connect.
+    /// Whether the socket is closed.
     pub fn is_closed(&self) -> bool {
         self.socket.is_none()
     }
 
-    /// Ends listening, also for a poll that would go on to tell of a socket that others hold, too.
+    /// Deregisters and closes the socket. The poll would keep reporting one that another process holds.
     pub fn leave(&mut self, poll: &Registry) {
         if let Some(socket) = &mut self.socket {
-            // One that is not registered has nothing to be forgotten.
+            // It may not be registered.
             let _ = poll.deregister(socket);
         }
         self.close();
     }
 
-    /// Ends listening. Who waits to be accepted, or comes later, is refused by the kernel, unless the
-    /// service manager holds the socket, too: then they wait for the next start.
+    /// Closes the socket. The kernel refuses waiting and later connections, unless the service
+    /// manager holds the socket too: then they wait for the next start.
     pub fn close(&mut self) {
         self.socket = None;
         self.ready = false;
     }
 
-    /// The poll says that somebody waits.
+    /// The poll reports a waiting connection.
     pub fn on_ready(&mut self) {
         self.ready = self.socket.is_some();
     }
 
-    /// Whether somebody may be waiting that can be accepted at once.
+    /// Whether a connection may be waiting that can be accepted now.
     pub fn has_work(&self, now_ms: i64) -> bool {
         self.ready && now_ms >= self.resume_ms
     }
 
-    /// When accepting goes on after a pause.
+    /// When accepting resumes after a pause.
     pub fn deadline_ms(&self) -> Option<i64> {
         self.ready.then_some(self.resume_ms)
     }
 
-    /// The next connection, if any. After an error there is a pause; the same trouble is told
-    /// once and not again at each attempt.
+    /// The next connection, if any. After an error accepting pauses; of a series of errors only the
+    /// first is returned.
     pub fn accept(&mut self, now_ms: i64) -> io::Result<Option<(TcpStream, SocketAddr)>> {
         let Some(socket) = &self.socket else { return Ok(None) };
         let mut attempts = 0;
@@ -189,7 +189,7 @@ impl Listener {
     }
 }
 
-/// Whether an attempt to accept fails by itself, and the next one may not.
+/// Whether an error of `accept` is transient.
 fn passes(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::ConnectionAborted)
 }
@@ -210,8 +210,8 @@ fn open(address: SocketAddr, backlog: Option<i32>) -> nix::Result<OwnedFd> {
     Ok(fd)
 }
 
-/// The length of an accept queue. The kernel cuts what is above net.core.somaxconn; the wrapper takes no
-/// number above the usual value of that, only "as long as may be".
+/// The length of an accept queue. The kernel caps it at net.core.somaxconn; nix accepts no number
+/// above the usual value of that, only "the maximum".
 fn queue(backlog: Option<i32>) -> Backlog {
     Backlog::new(backlog.unwrap_or(libc::SOMAXCONN)).unwrap_or(Backlog::MAXALLOWABLE)
 }

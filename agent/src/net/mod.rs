@@ -1,8 +1,7 @@
-//! Sockets: who may connect, what they sent, what they are owed. Bounded everywhere.
+//! Sockets: listeners, and the connections of clients and other servers. Every buffer is bounded.
 //!
-//! Moves bytes and cuts them into frames; knows no opcode and decides nothing. Nobody here waits:
-//! each call does what the kernel allows at once and returns. The limits, and what happens at
-//! each:
+//! Moves bytes and cuts them into frames; knows no opcode and decides nothing. Nothing here blocks:
+//! each call does what the kernel allows at once and returns. The limits, and what happens at each:
 //!
 //! | limit | value | consequence |
 //! |---|---|---|

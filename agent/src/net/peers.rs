@@ -1,9 +1,8 @@
 //! The other servers: connections to and from them on the election and the quorum port.
 //!
-//! Carries bytes for the core and knows nothing of what they mean. Each connection has a number of
-//! its own, never used again; its end is told exactly once, whoever ends it, also for one that
-//! could not be made, and nothing is told of it afterwards. Nobody here waits: names are looked up
-//! on threads, everything else the kernel does at once or not at all.
+//! Carries bytes for the core without interpreting them. Each connection has a number that is never
+//! used again. Its end is reported exactly once, also if it was never established, and nothing is
+//! reported after that. Nothing here blocks: names are looked up on threads.
 
 mod bind;
 mod dial;
@@ -47,11 +46,11 @@ pub const TOKENS: usize = 1 << 40;
 const LISTENERS_MAX: usize = 64;
 /// Bytes queued for a peer above which its connection is closed.
 pub const OUTPUT_BYTES_MAX: usize = 256 << 20;
-/// Connections that came to us, at most.
+/// Accepted connections at most.
 pub const ACCEPTED_MAX: usize = 256;
-/// How long a connection that came to us may be silent at first, in ms.
+/// How long an accepted connection may stay silent at first, in ms.
 pub const FIRST_BYTE_MS: i64 = 10_000;
-/// How long a connection may go on to flush when it is closed, in ms.
+/// How long a closing connection may take to flush, in ms.
 pub const FLUSH_MS: i64 = 2000;
 /// Size of the buffer that all connections are read into.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -60,16 +59,16 @@ const LOGGED_LINES_MAX: usize = 64;
 /// Reads of each connection in a turn.
 const READS_PER_TURN: usize = 8;
 
-/// Something for the core.
+/// An event for the core.
 #[derive(Debug, PartialEq, Eq)]
 pub enum News<'a> {
-    /// The other side of a connection with TLS has shown this; what becomes of the connection follows.
+    /// The other side has presented this certificate; `Accepted` or `Connected` follows.
     Proven(PeerId, Shown),
-    /// Somebody has connected to one of our ports.
+    /// A connection to one of our ports was accepted.
     Accepted(PeerId, Port),
-    /// A dialed connection is there.
+    /// A dialed connection is established.
     Connected(PeerId),
-    /// Bytes came.
+    /// Bytes were received.
     Bytes(PeerId, &'a [u8]),
     /// A connection is gone or could not be made.
     Closed(PeerId),
@@ -85,7 +84,7 @@ pub struct Peers {
     links: BTreeMap<PeerId, Link>,
     accepted: usize,
     next_accepted: u64,
-    /// Somebody was refused because there are too many; said once.
+    /// A connection was refused for the limit, and that was logged.
     full: bool,
     resolver: Resolver<Lookup>,
     connect_ms: i64,
@@ -96,19 +95,19 @@ pub struct Peers {
     drained: Vec<PeerId>,
     buffer: Vec<u8>,
     reads_left: usize,
-    /// No connection has to have come further before this time, `Now::mono_ms`.
+    /// The earliest deadline of a connection or a port, `Now::mono_ms`.
     due_ms: i64,
-    /// Where the last dial led nowhere, and why.
+    /// The addresses whose last dial failed, and why.
     unreachable: Unreachable,
-    /// What the log has of connections from other hosts.
+    /// Limits log lines about connections from other hosts.
     lines: LogLimit,
     /// TLS; none where all connections are plain.
     secure: Option<Box<Secure>>,
-    /// SASL; none where nobody has to prove anything.
+    /// SASL; `None` when servers do not authenticate.
     proofs: Option<Box<Proofs>>,
 }
 
-/// For whom a name is looked up.
+/// The purpose of a name lookup.
 #[derive(Debug)]
 enum Lookup {
     /// A server is dialed.
@@ -117,7 +116,7 @@ enum Lookup {
     Listen(Port, (String, u16)),
 }
 
-/// Tokens and numbers are the same but for where the highest bit stands.
+/// A token is the connection's number with its highest bit rotated to the lowest.
 fn token_of(peer: PeerId) -> Token {
     Token(TOKENS + LISTENERS_MAX + peer.0.rotate_left(1) as usize)
 }
@@ -126,7 +125,7 @@ impl Peers {
     /// Registers the listeners. `wake` wakes the poll that `registry` belongs to.
     ///
     /// # Errors
-    /// What the poll says.
+    /// An error of the operating system.
     pub fn new(
         settings: &PeerSettings,
         mut listeners: Vec<(Port, Listener)>,
@@ -166,7 +165,7 @@ impl Peers {
         self.links.len()
     }
 
-    /// The poll has news about one of the peers' tokens.
+    /// Handles an event of the poll for one of the peers' tokens.
     pub fn on_event(&mut self, token: usize, event: &Event) {
         let at = token - TOKENS;
         if at < LISTENERS_MAX {
@@ -218,7 +217,7 @@ impl Peers {
         }
     }
 
-    /// Forgets a connection, and tells the core.
+    /// Removes a connection, and reports that to the core.
     fn drop_link(&mut self, peer: PeerId) {
         self.forget(peer);
         self.news.push_back(News::Closed(peer));
@@ -244,7 +243,7 @@ impl Peers {
         self.make_dirty(peer);
     }
 
-    /// Closes a connection once everything that was sent before has left, or soon anyway.
+    /// Closes a connection once its output is sent, or after [`FLUSH_MS`].
     pub fn close(&mut self, peer: PeerId, now_ms: i64) {
         if self.close_after_proof(peer) {
             return;
@@ -253,7 +252,7 @@ impl Peers {
         match link.phase {
             Phase::Closing => {}
             Phase::Open => {
-                // One whose certificate is refused comes again at once.
+                // A server whose certificate is refused reconnects at once.
                 let has_tls = link.stream.as_ref().is_some_and(|stream| stream.sealed().is_some());
                 let is_due = |address: &SocketAddr| {
                     !has_tls || self.lines.is_due(address.ip(), "closing", now_ms)
@@ -272,8 +271,7 @@ impl Peers {
         }
     }
 
-    /// Begins a turn: takes in who has connected and what was looked up, and ends what took too
-    /// long.
+    /// Begins a turn: takes the results of helpers, accepts connections, and handles timeouts.
     pub fn begin_turn(&mut self, now_ms: i64) {
         while let Some((wants, addresses)) = self.resolver.next_found() {
             match wants {
@@ -346,7 +344,7 @@ impl Peers {
         self.due_ms = due_ms.min(self.moves_due_ms());
     }
 
-    /// What the core has to hear next in this turn. While `held`, nobody is read.
+    /// The next event for the core in this turn. While `held`, no connection is read.
     pub fn next(&mut self, held: bool) -> Option<News<'_>> {
         while let Some(news) = self.news.pop_front() {
             // The core may have closed a dialed connection meanwhile.
@@ -418,8 +416,8 @@ impl Peers {
         }
         match link.send(&self.registry, token_of(peer)) {
             Ok(true) if link.phase == Phase::Closing => {
-                // What has come and is not read would make this a reset, which takes what was sent
-                // away from the other side; so its end is waited for.
+                // Unread input would turn the close into a reset, which discards what we sent; so
+                // read until the other side closes.
                 if !std::mem::replace(&mut link.shut, true) {
                     link.end();
                     link.io.readable = true;
@@ -441,7 +439,7 @@ impl Peers {
         }
     }
 
-    /// A connection of which everything that was sent has left, since it was asked the last time.
+    /// Takes a connection whose output has all been sent since the last call.
     pub fn pop_drained(&mut self) -> Option<PeerId> {
         loop {
             let peer = self.drained.pop()?;
@@ -451,7 +449,7 @@ impl Peers {
         }
     }
 
-    /// Whether there is something to do at once. While `held`, nobody is read.
+    /// Whether there is something to do at once. While `held`, no connection is read.
     pub fn has_work(&self, now_ms: i64, held: bool) -> bool {
         !self.news.is_empty()
             || (!self.ready.is_empty() && !held)
@@ -473,7 +471,7 @@ impl Peers {
         of_port.filter_map(|(_, listener)| listener.own_fd())
     }
 
-    /// Whether it listens elsewhere since it was asked the last time.
+    /// Whether a listener was opened or closed since the last call.
     pub fn take_moved(&mut self) -> bool {
         self.moves.take_moved()
     }

@@ -25,7 +25,7 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// Where clients with TLS alone connect.
+    /// The port that accepts only TLS.
     pub fn secure_address(&self) -> Option<SocketAddr> {
         match (&self.secure, self.kind) {
             (Some(listener), _) => Some(listener.address()),
@@ -34,10 +34,10 @@ impl Ports {
         }
     }
 
-    /// Has the poll tell of arrivals by these tokens.
+    /// Registers the listeners under these tokens.
     ///
     /// # Errors
-    /// What the kernel says.
+    /// An error of the operating system.
     pub fn register(&mut self, registry: &Registry, main: Token, secure: Token) -> io::Result<()> {
         registry.register(self.main.source(), main, Interest::READABLE)?;
         match &mut self.secure {
@@ -46,7 +46,7 @@ impl Ports {
         }
     }
 
-    /// The poll tells of arrivals at the second port.
+    /// The poll reports a connection at the second port.
     pub fn on_secure_ready(&mut self) {
         if let Some(secure) = &mut self.secure {
             secure.on_ready();
@@ -59,7 +59,7 @@ impl Ports {
         self.main.has_work(now_ms) || self.secure.as_ref().is_some_and(|port| port.has_work(now_ms))
     }
 
-    /// When accepting goes on after a pause.
+    /// When accepting resumes after a pause.
     pub fn deadline_ms(&self) -> Option<i64> {
         let secure = self.secure.as_ref().and_then(Listener::deadline_ms);
         self.main.deadline_ms().into_iter().chain(secure).min()

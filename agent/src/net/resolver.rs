@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use crate::settings::hosts;
 use crate::worker::{Pool, Wake};
 
-/// One name that takes its time must not keep the others waiting.
+/// One slow lookup must not delay the others.
 const THREADS: usize = 3;
 
 /// A host, by name or address, and a port.

@@ -1,4 +1,4 @@
-//! Sockets that the service manager holds: those of socket units, and our own over a restart.
+//! Sockets that the service manager holds: those of socket units, and our own across a restart.
 //!
 //! | name | from | what it is |
 //! |---|---|---|
@@ -7,8 +7,8 @@
 //! | `kept-client`, `kept-quorum`, `kept-election` | this program's last start | what it listened on |
 //! | `connection`, `state` | a later version | live connections and what belongs to them |
 //!
-//! A kept socket is used only where the settings would open the very same; all others are given
-//! back. What a later version has left is given back unseen, so that going back to this one works.
+//! A kept socket is reused only if the settings give the same address; all others are closed.
+//! Descriptors of a later version are closed unread, so that a downgrade works.
 
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -23,9 +23,9 @@ use crate::sys;
 pub const CLIENT: &str = "client";
 /// The name under which a socket unit passes the port for clients with TLS.
 const SECURE: &str = "secure";
-/// What stands before the names of sockets that this program has the service manager keep.
+/// The prefix of the names under which the service manager keeps our sockets.
 pub const KEPT: &str = "kept-";
-/// Names that a later version will give to what it leaves behind.
+/// Names that a later version will use for the descriptors that it stores.
 const LATER: [&str; 2] = ["connection", "state"];
 
 /// The name for a port of other servers.
@@ -36,7 +36,7 @@ pub fn name_of(port: Port) -> &'static str {
     }
 }
 
-/// What was passed and is not used yet.
+/// The passed sockets that are not used yet.
 #[derive(Debug, Default)]
 pub struct PassedSockets {
     sockets: Vec<(String, OwnedFd)>,
@@ -48,7 +48,7 @@ impl PassedSockets {
     /// Takes over what was passed to this process.
     ///
     /// # Errors
-    /// One line with the remedy, when it is not what it should be.
+    /// One line with the remedy, when a descriptor is invalid.
     pub fn take() -> Result<PassedSockets, String> {
         let all = sys::listen_fds::take();
         PassedSockets::new(
@@ -95,7 +95,7 @@ impl PassedSockets {
     /// Opens the client port: the socket of a unit, or the kept one of this address, or a new one.
     ///
     /// # Errors
-    /// What the kernel says.
+    /// An error of the operating system.
     pub fn client(
         &mut self,
         wanted: SocketAddr,
@@ -107,11 +107,11 @@ impl PassedSockets {
         }
     }
 
-    /// Opens the port for clients with TLS alone. It is kept under the name of the other port, because
-    /// earlier versions know no other and would not start.
+    /// Opens the port for clients that accepts only TLS. It is kept under the name of the other
+    /// port, because earlier versions know no other and would not start.
     ///
     /// # Errors
-    /// What the kernel says.
+    /// An error of the operating system.
     pub fn secure(
         &mut self,
         wanted: SocketAddr,
@@ -123,10 +123,10 @@ impl PassedSockets {
         }
     }
 
-    /// The socket of a unit, if there is one; the settings want another address, perhaps.
+    /// The socket of a unit, if there is one; warns if the settings give another address.
     ///
     /// # Errors
-    /// What the kernel says.
+    /// An error of the operating system.
     pub fn from_unit(
         &mut self,
         name: &str,
@@ -155,7 +155,7 @@ impl PassedSockets {
     /// A socket of our own: the one that was kept, or a new one.
     ///
     /// # Errors
-    /// What the kernel says.
+    /// An error of the operating system.
     pub fn own(
         &mut self,
         name: &str,
@@ -169,14 +169,14 @@ impl PassedSockets {
         if let Some(at) = self.sockets.iter().position(fits) {
             return Listener::passed(self.sockets.remove(at).1, Some(backlog));
         }
-        // What is kept and no longer wanted may be in the way of what is, and to close it here is not
-        // enough: the service manager holds it until it has heard that it need not.
+        // An unwanted kept socket may block the wanted address. Closing it here is not enough,
+        // because the service manager still holds it.
         self.sockets.retain(|(other, fd)| {
             let in_the_way = other.starts_with(KEPT)
                 && (other.strip_prefix(KEPT) == Some(name)
                     || address_of(fd).is_some_and(|address| address.port() == wanted.port()));
             if in_the_way {
-                // It ends listening for everybody who holds it. One that does so already is fine.
+                // This stops the listening in all processes; it may have stopped already.
                 let _ = shutdown(fd.as_raw_fd(), Shutdown::Both);
             }
             !in_the_way
@@ -184,13 +184,13 @@ impl PassedSockets {
         Listener::bind(wanted, backlog)
     }
 
-    /// The names under which something was kept: the service manager may forget all of it once what
-    /// is used is kept anew.
+    /// The names of the kept sockets, which the service manager may drop once those in use are
+    /// stored again.
     pub fn kept(&self) -> &[String] {
         &self.kept
     }
 
-    /// Sockets of units that nobody has asked for, by name and address.
+    /// The unused sockets of units, by name and address.
     pub fn unused(&self) -> impl Iterator<Item = (&str, Option<SocketAddr>)> {
         let units = self.sockets.iter().filter(|(name, _)| !name.starts_with(KEPT));
         units.map(|(name, fd)| (name.as_str(), address_of(fd)))
@@ -209,7 +209,7 @@ fn address_of(fd: &OwnedFd) -> Option<SocketAddr> {
     v4.or_else(|| address.as_sockaddr_in6().map(|a| SocketAddr::V6((*a).into())))
 }
 
-/// Whether two addresses are the same place; everywhere is the same in both families.
+/// Whether two addresses are the same; 0.0.0.0 and [::] count as equal.
 fn same(a: SocketAddr, b: SocketAddr) -> bool {
     let everywhere = a.ip().is_unspecified() && b.ip().is_unspecified();
     a.port() == b.port() && (everywhere || a.ip().to_canonical() == b.ip().to_canonical())
@@ -252,7 +252,7 @@ mod tests {
     fn a_kept_socket_is_used_only_where_it_was() {
         let (name, fd, address) = listening("kept-client");
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
-        // While it is open nobody else could bind it.
+        // While it is open, a new socket could not bind the address.
         let listener = passed.client(address, Some(7)).unwrap();
         assert_eq!(listener.address(), address);
         drop(listener);

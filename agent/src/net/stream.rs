@@ -1,6 +1,6 @@
-//! What carries the bytes of a connection: a socket, with TLS on it or without.
+//! The byte stream of a client or peer connection: a socket, with or without TLS.
 //!
-//! The one place that knows readiness, short reads and how a connection is closed in order. It never waits.
+//! The one place that handles readiness, short reads and the orderly end of TLS. It never blocks.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 
@@ -112,7 +112,7 @@ impl Stream {
         Some(self.sealed()?.certificates()?.first()?)
     }
 
-    /// The part that does the cryptography, together with the socket.
+    /// The socket and the TLS state.
     pub fn parts(&mut self) -> (&mut TcpStream, Option<&mut Sealed>) {
         (&mut self.socket, self.sealed.as_deref_mut())
     }
@@ -166,11 +166,11 @@ impl Stream {
         self.sealed.as_ref().is_some_and(|sealed| sealed.owed() > 0)
     }
 
-    /// Takes leave of the other side, as TLS wants it, before the socket is closed.
+    /// Sends TLS's close_notify, before the socket is closed.
     pub fn end(&mut self) {
         if let Some(sealed) = &mut self.sealed {
             sealed.end();
-            // The other side does without it when the socket has no room.
+            // It is omitted when the socket is full.
             let _ = sealed.flush(&mut self.socket);
         }
     }

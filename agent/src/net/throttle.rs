@@ -1,6 +1,6 @@
 //! The token bucket in front of handshakes (Apache's "BlueThrottle"). Off by default.
 //!
-//! Pure: time and chance come as parameters.
+//! Pure: the time and the random number are parameters.
 
 use crate::settings::ThrottleSettings;
 
@@ -21,8 +21,8 @@ impl Throttle {
         Throttle { settings, tokens, filled_ms: now_ms, drop_probability: 0.0, updated_ms: now_ms }
     }
 
-    /// Whether a handshake may go on. `renewal`: it asks for a session that there is already.
-    /// `chance`: a number from 0 to 1.
+    /// Whether a handshake may proceed. `renewal`: it asks for an existing session. `chance`: a
+    /// random number from 0 to 1.
     pub fn admits(&mut self, renewal: bool, now_ms: i64, chance: f64) -> bool {
         let settings = &self.settings;
         if settings.tokens <= 0 {

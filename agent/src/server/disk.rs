@@ -1,4 +1,4 @@
-//! What the loop hears of the disk.
+//! Passes the disk's reports to the core.
 
 use zk_core::Event;
 
@@ -7,7 +7,7 @@ use crate::disk::{DiskReport, Report};
 use crate::server::{End, Server};
 
 impl Server {
-    /// Tells the core what the disk's threads have done.
+    /// Handles all reports, until the disk fails.
     pub(super) fn take_disk_reports(&mut self) {
         while !self.has_failed()
             && let Some(report) = self.parts.disk.next_report()

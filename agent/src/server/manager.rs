@@ -1,5 +1,5 @@
-//! The loop's dealings with the service manager and with whoever sends it signals: ready, the line of
-//! `systemctl status`, signs of life, reload, stop.
+//! The loop's side of the service manager and of signals: readiness, the line of `systemctl
+//! status`, the watchdog, reload and stop.
 
 use zk_core::replica::Standing;
 use zk_core::{Event, Port};
@@ -11,10 +11,10 @@ use crate::server::{End, Parts, STOP_MS, Server};
 use crate::sys::signal::Request;
 use crate::systemd::Systemd;
 
-/// How long the log's thread may be at one write, in ms. Nobody waits for the disk of a follower; a
-/// leader whose disk hangs gives up by itself (the core's word); and who is alone has nobody to stand in
-/// for it. So this is longer than the kernel tries to reach a disk (30 s, six times): what takes longer
-/// is a thread that hangs, and no disk.
+/// How long one write of the log may take before the watchdog is withheld, in ms. A restart rarely
+/// helps: the ensemble does not wait for a follower's disk, a leader with a hung disk steps down by
+/// itself, and a standalone server has no substitute. So this covers the kernel's retries of a disk
+/// (6 times 30 s); anything longer is a hung thread.
 const STUCK_MS: i64 = 180_000;
 
 /// Has the service manager keep the sockets that this server listens on and that no socket unit holds:
@@ -34,7 +34,7 @@ pub fn keep_sockets(systemd: &Systemd, ports: &Ports, peers: Option<&Peers>) {
 }
 
 impl Server {
-    /// Tells the service manager that clients are served.
+    /// Notifies the service manager that clients are served.
     pub fn announce(&mut self) {
         self.keep_sockets();
         self.parts.systemd.ready();
@@ -47,7 +47,7 @@ impl Server {
         keep_sockets(systemd, ports, peers.as_deref());
     }
 
-    /// What ends a turn: a sign of life, when one is due, and the line of the status.
+    /// Ends a turn: pings the watchdog and updates the status line, when these are due.
     pub(super) fn notify_manager(&mut self) {
         if self.moved | self.parts.peers.as_mut().is_some_and(|peers| peers.take_moved()) {
             self.moved = false;
@@ -61,7 +61,7 @@ impl Server {
         self.notify_status();
     }
 
-    /// A line for the service manager, from time to time.
+    /// Sends the status line when it is due.
     fn notify_status(&mut self) {
         let Parts { core, clients, systemd, facts, peers, memory, .. } = &mut self.parts;
         let now_ms = self.now.mono_ms;
@@ -107,8 +107,8 @@ impl Server {
                 Request::Stop if self.stop_by_ms.is_some() => self.end = Some(End::StoppedAtOnce),
                 Request::Stop => {
                     log::info!("server: stopping clients={}", self.parts.clients.count());
-                    // Who comes now is refused at once and may go elsewhere; or, where the service
-                    // manager holds the socket, waits for the next start.
+                    // New clients are refused at once and can try another server; if the service
+                    // manager holds the socket, they wait for the next start.
                     self.parts.ports.leave(self.parts.poll.registry());
                     self.parts.systemd.stopping();
                     self.parts.audit.stopping();
@@ -119,12 +119,12 @@ impl Server {
         }
     }
 
-    /// A stopping server ends when everything appended is durable, every reply is sent, and whoever
-    /// it led can elect another.
+    /// A stopping server ends when everything appended is durable, every reply is sent, and its
+    /// followers can elect another leader.
     pub(super) fn end_if_stopped(&mut self) {
         let Some(stop_by_ms) = self.stop_by_ms else { return };
         if self.parts.disk.queued_bytes() == 0 {
-            // The last report may have come after the look at the reports of this turn.
+            // The last report may have arrived after this turn's reports were taken.
             self.take_disk_reports();
             self.parts.clients.flush_dirty();
         }

@@ -1,9 +1,9 @@
 //! What the loop does when the ensemble is reconfigured: files, and this server's own ports.
 //!
-//! A port that cannot be had is tried again every second; meanwhile the server goes on without it. So is
-//! a file that cannot be written. As long as a proposed configuration finds no room on the disk, the log
-//! takes nothing that came after it.
-//! The name of a host is looked up on a thread: the system's resolver may block for many seconds.
+//! A port that cannot be bound, or a file that cannot be written, is tried again every second;
+//! meanwhile the server runs without it. While a proposed configuration waits for free space, no
+//! later txn is logged. Host names are looked up on a thread, because the system's resolver may
+//! block for many seconds.
 
 use std::net::SocketAddr;
 
@@ -20,22 +20,22 @@ use crate::server::{End, LISTENER, Parts, Server};
 /// Time between two attempts to listen for clients, or to write a file, in ms.
 const PAUSE_MS: i64 = 1000;
 
-/// This server's place in an ensemble that changes.
+/// This server's files and client port in an ensemble that can be reconfigured.
 #[derive(Debug)]
 pub struct Membership {
     me: i64,
-    /// None when there is no file to keep them beside.
+    /// `None` without a settings file, or without `reconfigEnabled`.
     files: Option<DynamicFiles>,
     backlog: Option<i32>,
-    /// Where clients should find this server and do not yet, and when it is tried again.
+    /// The client address that is still to be bound, and when to try.
     client: Option<(SocketAddr, i64)>,
-    /// Looks up where that is, for a configuration by its version.
+    /// Looks up that address; the key is the version of the configuration.
     resolver: Resolver<i64>,
-    /// The newest configuration for which that was asked.
+    /// The newest version whose address was requested.
     asked: i64,
-    /// A proposed configuration that found no room on the disk.
+    /// A proposed configuration that found no free space on the disk.
     unproposed: Option<Members>,
-    /// The configuration in force, if it could not be written down.
+    /// The configuration in force, if it could not be saved.
     unwritten: Option<Members>,
     /// When writing these is tried again.
     write_at_ms: i64,
@@ -62,11 +62,11 @@ impl Membership {
         }
     }
 
-    /// Writes down what was proposed. False when there is no room on the disk: the log must take nothing
-    /// that comes later, until [`Membership::write_again`] returns true.
+    /// Saves a proposed configuration. False when the disk is full: no later txn may be logged
+    /// until [`Membership::write_again`] returns true.
     ///
     /// # Errors
-    /// Without it this server must not go on: after another start it would not know who decides.
+    /// Any other write error. The server must stop: after a restart it would not know the voters.
     pub fn propose(&mut self, members: &Members, now_ms: i64) -> Result<bool, String> {
         let Some(files) = &mut self.files else { return Ok(true) };
         let waited = self.unproposed.take().is_some();
@@ -94,8 +94,8 @@ impl Membership {
         }
     }
 
-    /// Tries again to write what could not be written, when that is due. True when a proposed
-    /// configuration is on the disk that was not.
+    /// Retries failed writes when that is due. True when a waiting proposed configuration is now on
+    /// disk.
     ///
     /// # Errors
     /// As [`Membership::propose`].
@@ -103,7 +103,7 @@ impl Membership {
         if now_ms < self.write_at_ms {
             return Ok(false);
         }
-        // The older one first: it removes the file of what was proposed, if that is not newer.
+        // The configuration in force first: it removes the pending file unless that is newer.
         if let Some(members) = self.unwritten.take() {
             self.write(&members, now_ms, true);
         }
@@ -113,14 +113,14 @@ impl Membership {
         }
     }
 
-    /// The last attempt to write down what is in force, before the server ends.
+    /// The last attempt to save the configuration in force, before the server ends.
     pub fn close(&mut self) {
         if let Some(members) = self.unwritten.take() {
             self.write(&members, 0, true);
         }
     }
 
-    /// Writes down what is in force. `again`: the log has a line already about an attempt that failed.
+    /// Saves the configuration in force. `again`: an earlier failure has been logged.
     fn write(&mut self, members: &Members, now_ms: i64, again: bool) {
         let Some(files) = &mut self.files else { return };
         let version = members.version;
@@ -140,7 +140,7 @@ impl Membership {
         }
     }
 
-    /// Writes down what is in force, and sees where this server listens from now on.
+    /// Saves the configuration in force, and starts to move this server's ports.
     pub fn activate(
         &mut self,
         members: &Members,
@@ -173,7 +173,7 @@ impl Membership {
         }
     }
 
-    /// Takes what was looked up, unless a newer configuration has come since.
+    /// Takes the results of lookups, except those for an outdated configuration.
     fn take_found(&mut self) {
         while let Some((version, addresses)) = self.resolver.next_found() {
             if version != self.asked {
@@ -195,7 +195,7 @@ impl Membership {
         client.into_iter().chain(waits.then_some(self.write_at_ms)).min()
     }
 
-    /// Lets clients find this server where its line says. True when it listens elsewhere now.
+    /// Moves the client port to the address in this server's line. True when the listener has changed.
     pub fn listen(
         &mut self,
         now_ms: i64,
@@ -240,7 +240,7 @@ impl Membership {
     }
 }
 
-/// Writes down what was proposed. On a full disk the log waits for it.
+/// Saves a proposed configuration. On a full disk the log waits for it.
 ///
 /// # Errors
 /// As [`Membership::propose`].
@@ -287,8 +287,8 @@ mod tests {
         Membership::new(1, Some(files), None, Resolver::new(&wake))
     }
 
-    /// Lets every write of a file find no room: its temporary file is a link to `/dev/full`, which
-    /// answers ENOSPC.
+    /// Lets every write of a file find no free space: its temporary file is a link to `/dev/full`,
+    /// which answers ENOSPC.
     fn without_room(dir: &Path, name: &str, test: impl FnOnce()) {
         let temporary = dir.join(format!("tmp-{name}"));
         std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();

@@ -1,4 +1,4 @@
-//! The loop's dealings with the other servers. A server that is alone has none of it.
+//! The loop's side of the connections to other servers. A standalone server uses none of it.
 
 use zk_core::{Effect, Event, Now};
 
@@ -8,9 +8,9 @@ use crate::server::{LOG_QUEUED_BYTES_MAX, Parts, Server};
 use crate::systemd::Systemd;
 
 /// Bytes handed to the log and not yet on disk above which other servers are not read: four times
-/// what clients may make of it, so that the ensemble goes on while they wait.
+/// the limit for clients, so that the ensemble continues while clients wait.
 const PEERS_QUEUED_BYTES_MAX: usize = 4 * LOG_QUEUED_BYTES_MAX;
-/// Times in a turn that a drained connection is asked for more.
+/// How often in a turn the core may refill a drained connection.
 const REFILLS_PER_TURN: usize = 8;
 
 /// What the effects of an ensemble need.
@@ -50,7 +50,7 @@ impl Server {
         self.parts.disk.queued_bytes() > PEERS_QUEUED_BYTES_MAX
     }
 
-    /// Whether another server is to be heard or told something at once.
+    /// Whether a connection to another server needs work now.
     #[inline]
     pub(super) fn peers_have_work(&self) -> bool {
         match &self.parts.peers {
@@ -59,7 +59,7 @@ impl Server {
         }
     }
 
-    /// Hears the other servers, each one a share of the turn.
+    /// Reads from the other servers, each up to its share of the turn.
     #[inline]
     pub(super) fn serve_peers(&mut self) {
         let Some(peers) = &mut self.parts.peers else { return };
@@ -84,7 +84,7 @@ impl Server {
         }
     }
 
-    /// Sends what was queued for the other servers, and what the core has for those who took all.
+    /// Flushes the connections to other servers, and lets the core refill the drained ones.
     #[inline]
     pub(super) fn flush_peers(&mut self) {
         if self.parts.peers.is_none() {

@@ -91,7 +91,7 @@ impl Server {
     }
 }
 
-/// What a reload changes, by the beginnings of its lines.
+/// The settings that a reload applies, by the beginnings of their lines.
 const TAKES_EFFECT: [&str; 5] =
     ["4lw.commands.whitelist=", "maxClientCnxns=", "maxCnxns=", "agent.logLevel=", "ssl."];
 /// The same where there is SASL for clients.
@@ -104,7 +104,7 @@ const PEERS_SASL_TAKES_EFFECT: [&str; 4] = [
     "quorum.auth.server.",
     "quorum.auth.kerberos.",
 ];
-/// Lines that stand wherever there is SASL for clients, and between servers.
+/// Lines that are present whenever SASL is enabled for clients, and between servers.
 const KNOW_SASL: [&str; 2] = ["\nallowSaslFailedClients=", "\nquorum.auth.enableSasl=true"];
 
 fn read_again(source: &Source, before: &str) -> Reloaded {
@@ -121,7 +121,7 @@ fn read_again(source: &Source, before: &str) -> Reloaded {
     let takes_effect = |line: &str| {
         let sasl = SASL_TAKES_EFFECT.iter().filter(|_| clients);
         let sasl = sasl.chain(PEERS_SASL_TAKES_EFFECT.iter().filter(|_| peers));
-        // The core is changes the rule for members at the start.
+        // The core gets the rule for members only at the start.
         let is_kept = line.starts_with("ssl.quorum.members=");
         !is_kept && TAKES_EFFECT.iter().chain(sasl).any(|key| line.starts_with(key))
     };
@@ -130,7 +130,7 @@ fn read_again(source: &Source, before: &str) -> Reloaded {
         changes.push("no SASL (needs a restart)".to_owned());
     }
     for line in after.lines().filter(|line| !before.lines().any(|old| old == *line)) {
-        // A reconfig changes them; it needs none.
+        // A reconfig changes these lines without a restart.
         let listed = ["# ", "server.", "group.", "weight."].iter().any(|key| line.starts_with(key));
         if listed && settings.core.reconfig_enabled {
             continue;

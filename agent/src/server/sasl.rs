@@ -1,8 +1,8 @@
-//! Judges the SASL tokens of clients; the core decides what follows.
+//! Checks the SASL tokens of clients; the core decides what follows.
 //!
-//! A token of DIGEST-MD5 is judged in the turn in which it comes. Kerberos reads files, so helper threads
-//! judge its tokens, one at a time for a connection: the core has no more of it read until it has the answer.
-//! A connection has an entry here from its first token to its end.
+//! A DIGEST-MD5 token is checked in the turn in which it arrives. Kerberos reads files, so helper
+//! threads check its tokens, one at a time for a connection: the core pauses the connection until
+//! it has the answer. A connection has an entry here from its first token to its end.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::worker::{Pool, Wake};
 const THREADS: usize = 2;
 /// Longest token in bytes. Windows makes no larger tickets.
 const TOKEN_BYTES_MAX: usize = 64 << 10;
-/// Bytes of all tokens that wait for a helper. A client whose token would be more is refused.
+/// Bytes of all tokens that wait for a helper. A client whose token would exceed it is refused.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// The authentication of all clients.
@@ -65,7 +65,7 @@ impl std::fmt::Debug for Side {
     }
 }
 
-/// What has come of a token.
+/// The result of a token.
 #[derive(Debug)]
 struct Judged {
     slot: u32,
@@ -75,7 +75,7 @@ struct Judged {
 }
 
 impl Sasl {
-    /// No client has sent a token yet. `wake` is woken when a helper has judged one.
+    /// `wake` is called when a helper has checked a token.
     pub fn new(settings: Option<SaslSettings>, wake: &Wake) -> Sasl {
         Sasl {
             settings,
@@ -91,7 +91,7 @@ impl Sasl {
     /// Takes the settings as they were read again. Exchanges that have begun go on with the users that were
     /// known then. Returns what has changed, unless the settings themselves show it.
     pub fn replace(&mut self, new: Option<SaslSettings>) -> Option<String> {
-        // The core learns at the start alone whether there is SASL.
+        // The core learns only at the start whether SASL is enabled.
         let (Some(settings), Some(new)) = (&mut self.settings, new) else { return None };
         let changed = match (&settings.judge, &new.judge) {
             (Judge::DigestMd5(old), Judge::DigestMd5(new)) => old != new,
@@ -104,7 +104,7 @@ impl Sasl {
         changed.then(|| "users of SASL".to_owned())
     }
 
-    /// Judges a client's next token; [`Sasl::next_judged`] has the result, perhaps later.
+    /// Checks a client's next token; [`Sasl::next_judged`] has the result, perhaps later.
     pub fn judge(&mut self, slot: u32, token: &[u8]) {
         let known = self.exchanges.get_mut(&slot);
         let (number, side) = match known {
@@ -181,7 +181,7 @@ impl Sasl {
         }
     }
 
-    /// The next token that was judged, by the slot of its client. One whose connection has ended is left out.
+    /// The next result, with the slot of its client. Results for closed connections are dropped.
     #[inline]
     pub fn next_judged(&mut self) -> Option<(u32, Step)> {
         loop {
@@ -197,7 +197,7 @@ impl Sasl {
         }
     }
 
-    /// Whether a token was judged and the core has not heard of it.
+    /// Whether a result has yet to be passed to the core.
     #[inline]
     pub fn has_judged(&self) -> bool {
         !self.judged.is_empty()
@@ -218,7 +218,7 @@ impl Sasl {
 }
 
 impl Server {
-    /// Tells the core what has come of the tokens of clients.
+    /// Passes the results of clients' tokens to the core.
     #[inline]
     pub(super) fn authenticate_clients(&mut self) {
         while let Some((slot, step)) = self.parts.sasl.next_judged() {

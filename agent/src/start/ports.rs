@@ -27,7 +27,7 @@ pub(super) fn open_ports(
     Ok(ports)
 }
 
-/// Lets clients with TLS in, where a port takes them.
+/// Enables TLS handshakes, if a port accepts TLS.
 pub(super) fn open_entrance(
     settings: &Settings,
     clients: &mut Clients,
@@ -36,7 +36,7 @@ pub(super) fn open_entrance(
     let secure = settings.secure.as_ref()?;
     let in_use = InUse::for_clients(secure)?;
     clients.open_entrance(Entrance::new(secure, in_use.server.clone(), wake));
-    // A member of an ensemble serves when the core says so.
+    // A member of an ensemble serves only after the core's `Effect::Serve`.
     clients.set_served(settings.peers.is_none());
     Some(Certificates::new(in_use, wake))
 }

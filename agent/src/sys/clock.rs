@@ -1,9 +1,9 @@
-//! The two clocks of the daemon. Read once a turn; nobody else asks for the time.
+//! The two clocks of the daemon. The loop reads them once a turn.
 
 use nix::time::{ClockId, clock_gettime};
 use zk_core::Now;
 
-/// What both clocks say now.
+/// The current time of both clocks.
 pub fn now() -> Now {
     Now { mono_ms: millis(ClockId::CLOCK_BOOTTIME), wall_ms: millis(ClockId::CLOCK_REALTIME) }
 }

@@ -15,10 +15,10 @@ pub struct FileLock {
     _lock: Flock<File>,
 }
 
-/// Takes the exclusive lock on a file, which is made when missing; `None` when another has it.
+/// Takes the exclusive lock on a file, which is made when missing; `None` when another process holds it.
 ///
 /// # Errors
-/// What `open` and `flock` say.
+/// An error of `open` and `flock`.
 pub fn try_lock(path: &Path) -> io::Result<Option<FileLock>> {
     let file = File::options().create(true).truncate(false).write(true).open(path)?;
     match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
@@ -32,7 +32,7 @@ pub fn try_lock(path: &Path) -> io::Result<Option<FileLock>> {
 /// cannot allocate ahead it does nothing: the caller writes zeros over all of it anyway.
 ///
 /// # Errors
-/// What `fallocate` says; `StorageFull` above all.
+/// An error of `fallocate`; `StorageFull` above all.
 pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     let bytes = i64::try_from(bytes).map_err(|_| io::Error::from(Errno::EFBIG))?;
     match nix::fcntl::fallocate(file, FallocateFlags::empty(), 0, bytes) {
@@ -42,11 +42,11 @@ pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
 }
 
 /// Asks a filesystem that copies on write (btrfs) to write this file in place, so that a write into
-/// allocated blocks needs no new room. The file must be empty. Others have nothing to do or refuse, so
-/// errors do not matter.
+/// allocated blocks needs no free space. The file must be empty. Other filesystems ignore or refuse
+/// it, so errors do not matter.
 pub fn write_in_place(file: &File) {
     const FS_NOCOW_FL: libc::c_int = 0x0080_0000;
-    // The kernel takes an int, some filesystems the long that the number of the call names.
+    // The kernel expects an int, but some filesystems a long, as the ioctl's number declares.
     let mut flags = [0 as libc::c_int; 2];
     // SAFETY: the descriptor is open for the length of the call, and the buffer has the size of a long.
     let got = unsafe { libc::ioctl(file.as_raw_fd(), libc::FS_IOC_GETFLAGS, flags.as_mut_ptr()) };
@@ -57,7 +57,7 @@ pub fn write_in_place(file: &File) {
     }
 }
 
-/// Whether the error means that there is no room: on the disk, or for this user.
+/// Whether the error means that there is no free space: on the disk, or for this user.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::ENOSPC | libc::EDQUOT))
 }
@@ -65,7 +65,7 @@ pub fn is_full(error: &io::Error) -> bool {
 /// The flags that a file is open with, as `open` takes them.
 ///
 /// # Errors
-/// What `fcntl` says.
+/// An error of `fcntl`.
 pub fn flags(file: &File) -> io::Result<libc::c_int> {
     Ok(fcntl(file, FcntlArg::F_GETFL)?)
 }
@@ -74,7 +74,7 @@ pub fn flags(file: &File) -> io::Result<libc::c_int> {
 /// flags stay.
 ///
 /// # Errors
-/// What `fcntl` says.
+/// An error of `fcntl`.
 pub fn leave_direct(file: &File) -> io::Result<()> {
     let flags = OFlag::from_bits_retain(flags(file)?) - OFlag::O_DIRECT;
     fcntl(file, FcntlArg::F_SETFL(flags))?;
@@ -82,10 +82,10 @@ pub fn leave_direct(file: &File) -> io::Result<()> {
 }
 
 /// Makes the names in a directory durable. Some shared folders cannot (those of VirtualBox answer
-/// `EINVAL`): that is logged once, and the names are left to the folder.
+/// `EINVAL`): that is logged once, and otherwise ignored.
 ///
 /// # Errors
-/// What `open` and `fsync` say.
+/// An error of `open` and `fsync`.
 pub fn sync_dir(path: &Path) -> io::Result<()> {
     static LOGGED: Once = Once::new();
     match File::open(path)?.sync_all() {
@@ -107,7 +107,7 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
 /// nothing about durability: a hint, which some kernels and sandboxes do not take.
 ///
 /// # Errors
-/// What `sync_file_range` returns about the disk.
+/// A disk error from `sync_file_range`.
 pub fn start_writeback(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
     let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE;
     writeback(file, offset, bytes, flags)
@@ -117,7 +117,7 @@ pub fn start_writeback(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
 /// flushed.
 ///
 /// # Errors
-/// What `sync_file_range` returns about the disk.
+/// A disk error from `sync_file_range`.
 pub fn finish_writeback(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
     let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
         | libc::SYNC_FILE_RANGE_WRITE
@@ -145,12 +145,12 @@ pub fn drop_cache(file: &File, offset: u64, bytes: u64) {
     advise(file, offset, bytes, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
 }
 
-/// Says that the file will be read from front to end: a hint, so errors do not matter.
+/// Announces that the file will be read from front to end: a hint, so errors do not matter.
 pub fn will_read_on(file: &File) {
     advise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_SEQUENTIAL);
 }
 
-/// Says that a range will be read soon: a hint, so errors do not matter.
+/// Announces that a range will be read soon: a hint, so errors do not matter.
 pub fn will_read(file: &File, offset: u64, bytes: u64) {
     advise(file, offset, bytes, PosixFadviseAdvice::POSIX_FADV_WILLNEED);
 }
@@ -165,19 +165,19 @@ fn advise(file: &File, offset: u64, bytes: u64, advice: PosixFadviseAdvice) {
 /// Eight random bytes from the kernel.
 ///
 /// # Errors
-/// What `getrandom` says.
+/// An error of `getrandom`.
 pub fn random_u64() -> io::Result<u64> {
     let mut bytes = [0u8; 8];
     // SAFETY: the buffer is ours and has the length that is passed.
     let got = unsafe { libc::getrandom(bytes.as_mut_ptr().cast(), bytes.len(), 0) };
-    // Up to 256 bytes come in one piece once the kernel's pool is ready, says getrandom(2).
+    // getrandom(2) returns up to 256 bytes in one piece once the kernel's pool is ready.
     if got == 8 { Ok(u64::from_ne_bytes(bytes)) } else { Err(io::Error::last_os_error()) }
 }
 
 /// Random bytes from the kernel, as many as are asked for.
 ///
 /// # Errors
-/// What `getrandom` says.
+/// An error of `getrandom`.
 pub fn random_bytes<const COUNT: usize>() -> io::Result<[u8; COUNT]> {
     let mut bytes = [0; COUNT];
     for part in bytes.chunks_mut(size_of::<u64>()) {
@@ -186,7 +186,7 @@ pub fn random_bytes<const COUNT: usize>() -> io::Result<[u8; COUNT]> {
     Ok(bytes)
 }
 
-/// Lowers the priority of the calling thread by `nice` steps (0 to 19): a wish, so errors do not
+/// Lowers the priority of the calling thread by `nice` steps (0 to 19): a hint, so errors do not
 /// matter.
 pub fn lower_thread_priority(nice: i32) {
     // SAFETY: no memory is passed. On Linux "process 0" is the calling thread.

@@ -8,7 +8,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 /// Descriptors for which the kernel's table is made at the start, at 8 bytes each.
 const TABLE_MAX: u64 = 32_768;
 
-/// Raises the soft limit of open files to the hard one and returns what holds then.
+/// Raises the soft limit of open files to the hard one and returns the resulting limit.
 ///
 /// A server needs a descriptor for each client; the soft limit exists for programs that use
 /// `select`, which this one doesn't.
@@ -23,8 +23,8 @@ pub fn raise_open_files() -> u64 {
     }
 }
 
-/// Has the kernel grow its table of descriptors now, by a copy of `open` with a high number. In a process with threads
-/// each doubling of the table stops `accept`, and so all clients, for 10 to 20 ms. A failure costs only that.
+/// Grows the kernel's descriptor table now, by duplicating `open` to a high number. With threads, each
+/// later doubling would block `accept`, and so all clients, for 10 to 20 ms. A failure costs only that.
 pub fn grow_descriptor_table(open: impl AsFd) {
     let highest = open_files_max().min(TABLE_MAX).saturating_sub(1);
     if let Ok(copy) = fcntl(open, FcntlArg::F_DUPFD_CLOEXEC(highest as i32)) {
@@ -37,7 +37,7 @@ pub fn open_files_max() -> u64 {
     getrlimit(Resource::RLIMIT_NOFILE).map_or(1024, |(soft, _)| soft)
 }
 
-/// How many files are open now; 0 when `/proc` doesn't tell.
+/// How many files are open now; 0 when `/proc` is unreadable.
 pub fn open_files() -> u64 {
     std::fs::read_dir("/proc/self/fd").map_or(0, |entries| entries.count() as u64)
 }

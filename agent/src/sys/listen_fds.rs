@@ -18,7 +18,7 @@ pub fn take() -> io::Result<Vec<(String, OwnedFd)>> {
     }
     let passed = sd_notify::listen_fds_with_names()?;
     // SAFETY: `LISTEN_PID` says that these were opened for this process, the call above has found
-    // each of them open, and they are handed out once: the flag sees to it.
+    // each of them open, and they are handed out once, which `TAKEN` ensures.
     let own = passed.map(|(fd, name)| (name, unsafe { OwnedFd::from_raw_fd(fd) }));
     Ok(own.collect())
 }
@@ -29,7 +29,7 @@ mod tests {
 
     #[test]
     fn nothing_is_taken_twice() {
-        // Whoever runs the tests passes nothing to this very process.
+        // The test runner passes no descriptors to this process.
         assert!(take().unwrap().is_empty());
         assert!(take().unwrap().is_empty());
     }

@@ -1,4 +1,4 @@
-//! The operating system, as far as `std` does not reach: the only room of this crate with `unsafe`.
+//! System calls that `std` lacks: the only module of this crate with `unsafe`.
 //!
 //! Each file wraps one thing in functions that are safe to call; nothing in here knows what it is
 //! used for.

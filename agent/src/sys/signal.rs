@@ -1,4 +1,4 @@
-//! Signals as a descriptor that the loop polls: no handler ever runs.
+//! The operator's signals, as a descriptor that the loop polls: they have no handler.
 
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};
@@ -6,10 +6,10 @@ use std::os::fd::{AsRawFd, RawFd};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 
-/// What an operator can tell a running daemon.
+/// What a signal requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// SIGTERM or SIGINT: stop cleanly; told twice: stop at once.
+    /// SIGTERM or SIGINT: stop cleanly; the second time: stop at once.
     Stop,
     /// SIGHUP: read the settings again.
     Reload,
@@ -50,8 +50,8 @@ impl Signals {
         })
     }
 
-    /// Whether the last look at them failed. A signal may be waiting then, and the poll does not report it
-    /// a second time.
+    /// Whether the last read failed. A signal may be waiting then, which the poll does not report
+    /// again.
     pub fn failed(&self) -> bool {
         self.failed
     }

@@ -24,8 +24,8 @@ pub type Log = BTreeMap<i64, Vec<u8>>;
 pub struct Left {
     /// What of its log is there.
     pub log: Log,
-    /// The newest snapshot of ours that stands before all of the log, as when it has come from the
-    /// leader: the log goes on right behind it.
+    /// Our newest snapshot that precedes the whole log, such as one from the leader: the log
+    /// continues right after it.
     pub base: Option<i64>,
     /// Whether Apache's files are among it. That server keeps its log when it is sent the database
     /// instead: there may be holes, and a tail that was never committed.
@@ -53,7 +53,7 @@ impl Left {
         let mut log = Log::new();
         read_ours(&ours, &mut log).ok()?;
         let base = base(&ours, &log);
-        // What belongs to another life of the directory must not stand beside this one.
+        // Files of an earlier history of the directory must not be mixed with this one.
         let same = list_segments(&ours).ok()? == before && !ours.join("rewrite").exists();
         same.then_some(Left { base, log, apache: false })
     }
@@ -73,7 +73,7 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// The test knows that nothing of its epoch behind this txn was committed.
+    /// The test knows that nothing of its epoch after this txn was committed.
     pub fn set_end(&mut self, zxid: i64) {
         self.ends.insert(epoch(zxid), zxid);
     }
@@ -86,7 +86,7 @@ impl Witness {
         if !left.apache {
             let all = || left.base.iter().chain(left.log.keys());
             for (a, b) in all().zip(all().skip(1)) {
-                // The first of an epoch stands behind the last that was committed of the one before.
+                // The first txn of an epoch follows the last committed one of the previous epoch.
                 if epoch(*a) < epoch(*b) && *b as u32 == 1 {
                     let end = self.ends.entry(epoch(*a)).or_insert(*a);
                     *end = (*end).min(*a);
@@ -202,8 +202,8 @@ fn failure(bytes: &[u8]) -> Option<Code> {
     None
 }
 
-/// Whether two servers hold the same txn: the same bytes. But of a multi that failed, Apache's leader
-/// sends the parts as they were to who follows, and marked as errors to who catches up.
+/// Whether two servers hold the same txn: the same bytes. But of a multi that failed, Apache's leader sends
+/// the parts as they were to followers, and marked as errors to learners that catch up.
 fn same(a: &[u8], b: &[u8]) -> bool {
     let head = TxnHeader::BYTES;
     a == b || (a.len() == b.len() && a[..head] == b[..head] && failure(a).is_some())

@@ -67,8 +67,8 @@ pub fn log_scan(input: &[u8]) {
         Ok(())
     });
     match outcome {
-        // The last batch was never known to be durable; everything before it was. Who damages the
-        // witnesses too gets away with it.
+        // The last batch was never known to be durable; everything before it was. Damage that also
+        // hits the later records can go unnoticed.
         Ok(_) if input.len() < 6 => {
             assert!(seen >= TXNS - 4, "durable txns are gone without a word");
         }
@@ -114,8 +114,8 @@ pub fn snapshot_load(input: &[u8]) {
     assert_eq!(whole, !damaged, "damage is noticed, and nothing else");
 }
 
-/// A damaged log of Apache's: what is read is a prefix of what was written. The header's version and
-/// what stands behind the last record are not checked by that format.
+/// A damaged log of Apache's: what is read is a prefix of what was written. The header's version
+/// and the bytes after the last record are not checked by that format.
 pub fn apache_log(input: &[u8]) {
     let mut bytes = Vec::new();
     put_header(&mut bytes);

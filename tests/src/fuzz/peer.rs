@@ -153,7 +153,7 @@ impl Server {
         self.give(Event::Tick);
     }
 
-    /// A frame of a client, who connects when it isn't there.
+    /// A frame of a client, which connects first if it is not connected.
     fn client(&mut self, number: u32, frame: &[u8]) {
         let conn = ConnId(number);
         if self.clients.insert(number) {
@@ -167,8 +167,8 @@ impl Server {
     }
 }
 
-/// Whatever happens to a server, it goes on when everybody has left, and what it has on disk can be
-/// loaded.
+/// Whatever happens to a server, it continues after all connections have ended, and what it has on
+/// disk can be loaded.
 pub fn peer_stream(input: &[u8]) {
     let Some((me, rest)) = input.split_first() else { return };
     let mut server = Server::new(1 + usize::from(*me) % COUNT);
@@ -182,7 +182,7 @@ pub fn peer_stream(input: &[u8]) {
     server.disk.load(&server.config).expect("what was made durable can be loaded");
 }
 
-/// Gives a server what the input says has happened, as far as it can have. Who is still connected.
+/// Replays the input's events on a server, as far as they are possible. Returns the open connections.
 fn replay(server: &mut Server, mut rest: &[u8]) -> BTreeSet<PeerId> {
     let (mut open, mut used) = (BTreeSet::new(), BTreeSet::new());
     let mut dialed = Vec::new();
@@ -220,7 +220,7 @@ fn replay(server: &mut Server, mut rest: &[u8]) -> BTreeSet<PeerId> {
     open
 }
 
-/// What the server wants of the network. Whoever is sent something takes it at once.
+/// Handles the server's network effects. Every peer accepts its bytes at once.
 fn book(server: &mut Server, dialed: &mut Vec<PeerId>, open: &mut BTreeSet<PeerId>) {
     while !server.out.is_empty() {
         for out in std::mem::take(&mut server.out) {
@@ -376,7 +376,7 @@ fn frames() -> Vec<Vec<u8>> {
     frames
 }
 
-/// What happened to one server of an ensemble: an election, clients, an end of who leads, another
+/// What happened to one server of an ensemble: an election, clients, the leader's end, another
 /// election, and one that comes late.
 fn recorded(me: usize) -> Vec<u8> {
     let mut world = World {

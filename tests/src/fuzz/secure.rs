@@ -77,8 +77,8 @@ static ENDS: LazyLock<(tls::Server, tls::Client)> = LazyLock::new(|| {
     (tls::Server::new(&settings).expect("settings"), tls::Client::new(&settings).expect("settings"))
 });
 
-/// The first bytes of a connection, at a server and at a client: what comes of them does not depend on how they
-/// are cut, and nobody gets in who has not the keys.
+/// The first bytes of a connection, at a server and at a client: the result does not depend on how
+/// they are cut, and no handshake succeeds without the keys.
 pub fn tls_stream(bytes: &[u8]) {
     let outcome = |mut sealed: tls::Sealed, step: usize| {
         let result = sealed.shake_hands(&mut Wire { bytes, step });

@@ -30,7 +30,7 @@ fn items(bytes: &[u8], step: usize) -> Vec<Vec<u8>> {
         match item {
             Item::Frame(body) => out.push(body.to_vec()),
             Item::Oversized(head) => out.push(head[..8].to_vec()),
-            // How much of the stream stands behind the word depends on the cut.
+            // How much of the stream follows the word depends on the cut.
             Item::Word(word, _) => {
                 out.push(word.text().as_bytes().to_vec());
                 return out;

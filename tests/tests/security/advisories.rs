@@ -80,7 +80,8 @@ fn cve_2017_5637_costly_words_are_off_by_default() {
     assert_eq!(answered.collect::<Vec<_>>(), [&Word::Srvr]);
 }
 
-/// Goal: the name that a reverse look-up gives an address proves nothing: whoever has the address chooses it.
+/// Goal: the name that a reverse look-up gives an address proves nothing: the owner of the address
+/// chooses it.
 /// Method: every machine has `localhost` for 127.0.0.1. Certificates for that name make neither a member nor a
 /// server where the address is given.
 #[test]
@@ -173,7 +174,7 @@ fn ghsa_3wh4_j44w_pg92_revocation_counts_on_every_port() {
     }
 }
 
-/// ACLs that no znode has any more were kept for ever.
+/// ACLs that no znode has any more were kept forever.
 #[test]
 fn zookeeper_2141_acls_go_with_their_znodes() {
     let now = Now { mono_ms: 1000, wall_ms: 1_700_000_000_000 };
@@ -222,7 +223,7 @@ fn zookeeper_2186_noise_does_not_close_the_ports_between_servers() {
     assert_eq!(ensemble.mode(0).as_deref(), Some("leader"), "{}", ensemble.output());
 }
 
-/// A user whom nobody knows was taken for the one who had authenticated before.
+/// An unknown user was taken for the one that had authenticated before.
 #[test]
 fn zookeeper_4839_an_unknown_user_is_not_the_last_one() {
     let files = Files::new();

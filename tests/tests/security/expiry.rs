@@ -38,7 +38,7 @@ fn figure(text: &str, name: &str) -> i64 {
     value.parse().unwrap_or_else(|_| panic!("{name} is no number: {value}"))
 }
 
-/// Reads what the service manager is told until a line holds this text.
+/// Reads the notifications to the service manager until a line holds this text.
 fn wait_told(socket: &UnixDatagram, text: &str) -> String {
     socket.set_read_timeout(Some(LIMIT)).unwrap();
     let (begun, mut message) = (Instant::now(), [0; 4096]);

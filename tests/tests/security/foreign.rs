@@ -28,7 +28,7 @@ fn element(tag: u8, body: &[u8]) -> Vec<u8> {
     [&[tag, i8::try_from(body.len()).unwrap() as u8], body].concat()
 }
 
-/// One attribute of a name, with a keyword or without, whose value needs escapes or is no UTF-8.
+/// One attribute of a name, with a keyword or without, whose value needs escapes or is not UTF-8.
 fn attribute(rng: &mut Rng) -> Vec<u8> {
     const BYTES: &[u8] = b"ab  ,+<>#;\"\\=\r\n\0\xc3\xbc\xed\xa0\x80\xff";
     let value: Vec<u8> = (0..rng.below(8)).map(|_| *rng.pick(BYTES)).collect();

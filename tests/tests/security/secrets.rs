@@ -1,7 +1,7 @@
 //! Passwords appear nowhere but where the operator has put them.
 //!
-//! Goal: whoever reads a log, an answer to a four-letter word, a message about the settings or the list of
-//! processes learns no password.
+//! Goal: no password appears in a log, an answer to a four-letter word, a message about the
+//! settings or the list of processes.
 //! Method: a server with another password in each key that takes one, clients that use them, and a search for
 //! each in all that can be read.
 
@@ -119,7 +119,7 @@ fn assert_process_is_clean(pid: u32) {
     }
 }
 
-/// `zkctl` as a user with this password, which stands in a file.
+/// `zkctl` as a user with this password, which is stored in a file.
 fn whoami(server: &Server, files: &Files, user: &str, word: &str) -> Output {
     let file = files.write("word", word);
     let mut command = Command::new(built("zkctl").expect("zkctl is part of the workspace"));
@@ -181,8 +181,8 @@ fn a_member_of_an_ensemble_shows_no_password() {
     assert_process_is_clean(ensemble.servers[0].pid());
 }
 
-/// Goal: whoever mistypes a password, or puts one in the wrong place, finds the place named and the password
-/// not shown.
+/// Goal: the error about a mistyped or misplaced password names the place and does not show the
+/// password.
 #[test]
 fn mistakes_with_passwords_show_none() {
     let Some(stores) = Stores::new() else { return };

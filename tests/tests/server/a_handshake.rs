@@ -237,7 +237,7 @@ fn a_malformed_handshake_closes() {
     }
 }
 
-/// A1: what a server sends is framed too: nothing stands between the frames, nothing behind them.
+/// A1: what a server sends is framed too: there are no bytes between or after the frames.
 #[test]
 fn nothing_comes_unasked() {
     let server = server!();

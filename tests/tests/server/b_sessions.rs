@@ -9,7 +9,7 @@ use zk_wire::{Code, Op};
 
 use crate::server;
 
-/// Ticks of 200 ms, so that sessions end while somebody waits.
+/// Ticks of 200 ms, so that sessions end while the test waits.
 macro_rules! quick {
     () => {
         server!(|options| options.line("tickTime=200"))
@@ -38,8 +38,8 @@ fn whoever_speaks_stays() {
     assert_eq!(pings.children("/"), ["pings", "reads", "zookeeper"]);
 }
 
-/// B3, B4, B5: who falls silent is expired between the timeout and one tick later; the socket is
-/// closed without a word, and all ephemerals go under one zxid.
+/// B3, B4, B5: a silent client is expired between the timeout and one tick later; the socket is
+/// closed without a reply, and all ephemerals go under one zxid.
 #[test]
 fn whoever_falls_silent_is_expired() {
     let server = quick!();
@@ -139,7 +139,7 @@ fn a_listener_takes_so_many_connections() {
     assert!(Conn::with(server.address(), &new_session(30_000)).is_none());
 }
 
-/// B14: a socket that never says who it is gets closed.
+/// B14: a socket that never sends a handshake gets closed.
 #[test]
 fn a_socket_without_a_session_is_closed() {
     let server = server!(|options| {

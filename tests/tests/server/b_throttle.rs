@@ -68,7 +68,7 @@ fn what_waits_goes_with_its_connection() {
     assert!(stat.version < REQUESTS, "everything was carried out: {}", stat.version);
 }
 
-/// B18: who has waited for longer than the limit is refused, without a txn.
+/// B18: a request that has waited for longer than the limit is refused, without a txn.
 #[test]
 fn requests_that_waited_too_long_are_refused() {
     let server = server!(|options| {

@@ -116,7 +116,7 @@ fn undecodable_records_are_refused() {
     assert_eq!(conn.call(Op::PING, &[]).header.zxid.0, start + 1);
 }
 
-/// C8: a null path is no path.
+/// C8: a null path is invalid.
 #[test]
 fn null_paths_are_refused() {
     let server = server!();
@@ -129,7 +129,7 @@ fn null_paths_are_refused() {
     }
 }
 
-/// C9: bytes behind a record are ignored.
+/// C9: bytes after a record are ignored.
 #[test]
 fn trailing_bytes_are_ignored() {
     let server = server!();

@@ -72,7 +72,7 @@ fn other_flags_are_refused() {
     }
 }
 
-/// D4, D5, D6: the number behind a sequential name counts every create below the parent, whatever
+/// D4, D5, D6: the number after a sequential name counts every create below the parent, whatever
 /// was deleted since, and a name may be nothing but the number.
 #[test]
 fn sequential_names_count_creations() {

@@ -28,7 +28,7 @@ fn the_plain_reads() {
     assert_eq!(Stat::decode(&mut Reader::new(&body[body.len() - Stat::BYTES..])), Ok(stat));
     for op in [Op::EXISTS, Op::GET_DATA, Op::GET_CHILDREN, Op::GET_CHILDREN2] {
         assert_eq!(conn.code(op, &record::path_watch("/none", false)), Code::NO_NODE, "{op:?}");
-        // What is no path at all is not there either.
+        // An invalid path does not exist either.
         assert_eq!(conn.code(op, &record::path_watch("a//", false)), Code::NO_NODE, "{op:?}");
     }
     assert_eq!(conn.code(Op::GET_ACL, &record::path("/none")), Code::NO_NODE);
@@ -76,7 +76,7 @@ fn the_empty_path_is_the_root() {
     assert_eq!(conn.children(""), ["zookeeper"]);
 }
 
-/// G5, G6: getACL shows hashes to those who may change the ACL only.
+/// G5, G6: getACL shows hashes only to clients that may change the ACL.
 #[test]
 fn get_acl_hides_hashes() {
     let server = server!();
@@ -97,7 +97,7 @@ fn get_acl_hides_hashes() {
     assert_eq!(shown, expected);
 }
 
-/// G7: all descendants are counted, whoever may read them.
+/// G7: all descendants are counted, regardless of their ACLs.
 #[test]
 fn all_children_are_counted() {
     let server = server!();

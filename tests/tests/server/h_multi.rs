@@ -66,8 +66,8 @@ fn flags_decide_what_a_create_is() {
     assert_eq!(conn.children("/"), ["d", "zookeeper"]);
 }
 
-/// H3, H4, H5: a failure is told operation by operation under a header without error; nothing was
-/// done, and a zxid is gone.
+/// H3, H4, H5: a failure is reported operation by operation under a header without error; nothing
+/// was done, and a zxid is gone.
 #[test]
 fn all_or_nothing() {
     let server = server!();
@@ -168,8 +168,8 @@ fn malformed_multis_are_refused() {
     for subs in writes {
         assert_eq!(conn.code(Op::MULTI, &multi(subs)), Code::MARSHALLING_ERROR, "{subs:?}");
     }
-    // Writes only do decode, and the error comes when the first is looked at: behind it stand the
-    // results so far, which are none. A mix does not decode at all.
+    // A multi of only writes decodes, and fails at the first operation, followed by the empty list
+    // of results so far. A mix does not decode at all.
     let reply = conn.call(Op::MULTI_READ, &multi(std::slice::from_ref(&create)));
     assert_eq!(reply.header.code, Code::MARSHALLING_ERROR);
     assert_eq!(multi_results(&reply.record), []);
@@ -182,7 +182,7 @@ fn malformed_multis_are_refused() {
     assert_eq!(conn.children("/"), ["zookeeper"]);
 }
 
-/// H11: in a multiRead each read stands for itself.
+/// H11: in a multiRead each read is independent.
 #[test]
 fn reads_fail_one_by_one() {
     let server = server!();

@@ -1,4 +1,4 @@
-//! Group I: what a client that was away is told by setWatches.
+//! Group I: the events that setWatches delivers to a client that was away.
 
 use zk_tests::fixture::Conn;
 use zk_tests::record;
@@ -6,7 +6,7 @@ use zk_wire::{Code, Op, Writer};
 
 use crate::server;
 
-/// I15, I16: the matrix of the three lists, told before the answer and with zxid -1.
+/// I15, I16: the matrix of the three lists, sent before the answer and with zxid -1.
 #[test]
 fn what_was_missed_is_told() {
     let server = server!();
@@ -32,7 +32,7 @@ fn what_was_missed_is_told() {
     let told: Vec<_> = told.iter().map(|event| (event.kind, event.path.as_str())).collect();
     assert_eq!(told, [(3, "/set"), (2, "/gone"), (1, "/born"), (4, "/grown"), (2, "/gone")]);
 
-    // What was not told is watched, and nothing else is.
+    // The watches that did not fire are set, and no others.
     c.ok(Op::SET_DATA, &record::set_data("/set", Some(b"y"), -1));
     c.ok(Op::SET_DATA, &record::set_data("/same", Some(b"y"), -1));
     c.ok(Op::SET_DATA, &record::set_data("/grown", Some(b"y"), -1));
@@ -45,7 +45,7 @@ fn what_was_missed_is_told() {
     assert_eq!(w.happened(), expected);
 }
 
-/// I17: setWatches2 lays persistent watches again and tells nothing that they missed.
+/// I17: setWatches2 sets persistent watches again and sends no event that they missed.
 #[test]
 fn persistent_watches_are_laid_again() {
     let server = server!();

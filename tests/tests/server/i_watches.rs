@@ -196,7 +196,7 @@ fn the_event_comes_before_the_news() {
     }
 }
 
-/// I13, I14: who may not read is not told, and the watch is spent.
+/// I13, I14: a client without read permission gets no event, and the watch is spent.
 #[test]
 fn who_may_not_read_is_not_told() {
     let server = server!();

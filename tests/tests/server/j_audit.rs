@@ -12,7 +12,8 @@ use zk_wire::{Acl, Op};
 
 use crate::server;
 
-/// What genuine servers of 3.9 write. `S`: the session, `A`: the address, `U`: who runs the server.
+/// What genuine servers of 3.9 write. `S`: the session, `A`: the address, `U`: the user that runs
+/// the server.
 const LINES: &[&str] = &[
     "info user=U\top=serverStart\tresult=success",
     "info {A}create\tznode=/a\tznode_type=persistent\tresult=success",

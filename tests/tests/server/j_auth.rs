@@ -32,7 +32,7 @@ fn readable(conn: &mut Conn, path: &str) -> bool {
     }
 }
 
-/// J1: world:anyone is everybody.
+/// J1: world:anyone matches every client.
 #[test]
 fn world_is_everybody() {
     let server = server!();
@@ -88,7 +88,7 @@ fn the_super_user_passes() {
     assert_eq!(reader.count("list").unwrap(), Some(4), "ip, two digests and super");
 }
 
-/// J5: without the digest scheme nobody has such an identity.
+/// J5: without the digest scheme no client has such an identity.
 #[test]
 fn digest_can_be_switched_off() {
     let server = server!(|options| options.line("DigestAuthenticationProvider.enabled=false"));
@@ -113,7 +113,7 @@ fn identities_add_up() {
     assert!(readable(&mut conn, "/ann") && readable(&mut conn, "/bob"));
 }
 
-/// J7: a scheme that is none here ends the connection, after the answer.
+/// J7: an unknown scheme ends the connection, after the answer.
 #[test]
 fn unknown_schemes_end_the_connection() {
     let server = server!();
@@ -166,7 +166,7 @@ fn auth_stands_for_ones_identities() {
     assert_eq!(stored, expected);
 }
 
-/// J10: a list that is null, empty or malformed is no ACL.
+/// J10: a list that is null, empty or malformed is an invalid ACL.
 #[test]
 fn malformed_acls_are_refused() {
     let server = server!();

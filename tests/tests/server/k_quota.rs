@@ -52,7 +52,7 @@ fn usage_is_kept_in_silence() {
     assert_eq!(usage(&mut conn, "/a"), "count=2,bytes=5", "a neighbour is not below");
 }
 
-/// K3: the usage is counted anew when the server starts.
+/// K3: the usage is counted again when the server starts.
 #[test]
 fn usage_is_counted_at_the_start() {
     let mut server = server!();
@@ -118,7 +118,7 @@ fn the_deepest_quota_counts() {
     assert_eq!(usage(&mut conn, "/a/b"), "count=2,bytes=0");
 }
 
-/// K5: limits alone hold nothing: somebody must count.
+/// K5: limits alone enforce nothing: the usage must be counted too.
 #[test]
 fn limits_need_a_znode_that_counts() {
     let server = server!(|options| options.line("enforceQuota=true"));

@@ -98,7 +98,7 @@ fn srvr_has_these_lines() {
     assert_eq!(field(&text, "Connections"), Some("2"), "this one and the session's");
 }
 
-/// L5: stat is srvr with the clients behind the version.
+/// L5: stat is srvr with the clients after the version.
 #[test]
 fn stat_lists_the_clients() {
     let server = server!();
@@ -287,7 +287,7 @@ fn hash_lists_digests() {
     }
 }
 
-/// L14: what stands behind the word does no harm, nor does an end of the client's sending.
+/// L14: bytes after the word do no harm, nor does an end of the client's sending.
 #[test]
 fn a_word_may_come_with_a_line_end() {
     let server = server!();

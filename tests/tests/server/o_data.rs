@@ -30,14 +30,14 @@ fn snapshot(znodes: &[Crafted<'_>]) -> Vec<u8> {
 }
 
 fn with(options: Options, znodes: &[Crafted<'_>]) -> Options {
-    // Without a log beside it, a genuine server wants to be told that it may trust the snapshot.
+    // Without a log beside it, a genuine server needs a setting to trust the snapshot.
     options
         .file("version-2/snapshot.10", snapshot(znodes))
         .line("snapshot.trust.empty=true")
         .property("zookeeper.snapshot.trust.empty", "true")
 }
 
-/// D7: the number behind a name stops at the largest one; the next create collides.
+/// D7: the number after a name stops at the largest one; the next create collides.
 #[test]
 fn sequential_numbers_end() {
     let stat = StatPersisted { cversion: i32::MAX - 1, ..StatPersisted::default() };

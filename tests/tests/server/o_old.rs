@@ -1,5 +1,5 @@
-//! Group O: data directories that genuine servers from 3.4 to 3.7 wrote, which stand in
-//! `tests/fixtures` with what those servers said of them.
+//! Group O: data directories that genuine servers from 3.4 to 3.7 wrote, which are stored in
+//! `tests/fixtures` with what those servers reported of them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use zk_tests::tools;
 use zk_wire::connect::ConnectResponse;
 use zk_wire::{Acl, Code, Op, Reader, Stat};
 
-/// A znode as its server told it.
+/// A znode as its server returned it.
 #[derive(Debug, PartialEq, Eq)]
 struct Znode {
     data: Option<Vec<u8>>,
@@ -104,8 +104,8 @@ impl Old {
         Conn::reattach(server.address(), &old, 20_000).expect("an answer")
     }
 
-    /// What a new server tells of this directory: ours makes /zookeeper/config where there is none
-    /// yet. A genuine standalone server goes without.
+    /// What a new server reports of this directory: ours makes /zookeeper/config where there is
+    /// none yet. A genuine standalone server goes without.
     fn expected(mut self, kind: Kind) -> BTreeMap<String, Znode> {
         if !kind.is_apache() && !self.znodes.contains_key("/zookeeper/config") {
             let stat = Stat { aversion: -1, ..Stat::default() };
@@ -129,7 +129,7 @@ fn walk(conn: &mut Conn, path: &str, out: &mut BTreeMap<String, Znode>) {
     }
 }
 
-/// Quota usage is no znode's own data: it is counted anew at each start.
+/// Quota usage is no znode's own data: it is counted again at each start.
 fn without_usage(mut znodes: BTreeMap<String, Znode>) -> BTreeMap<String, Znode> {
     let usage = znodes.get_mut("/zookeeper/quota/q/zookeeper_stats").expect("a quota was set");
     let text = String::from_utf8(usage.data.take().expect("text")).expect("text");

@@ -39,7 +39,7 @@ impl Secured {
             .line("serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory")
             .line(&format!("ssl.keyStore.location={}", file("zk1.pem")))
             .line(&format!("ssl.trustStore.location={}", file("ca.pem")))
-            // Genuine servers take TLS 1.3 alone unless they are told otherwise.
+            // Genuine servers accept only TLS 1.3 by default.
             .line("ssl.enabledProtocols=TLSv1.2,TLSv1.3")
     }
 
@@ -116,7 +116,7 @@ fn a_session_over_tls_is_like_any_other() {
     }
 }
 
-/// P2: who is let in, for each kind of certificate and each value of `ssl.clientAuth`.
+/// P2: which clients are admitted, for each kind of certificate and each value of `ssl.clientAuth`.
 #[test]
 fn certificates_of_clients_are_asked_for_as_set() {
     let secured = Secured::new("tls-matrix");
@@ -147,7 +147,7 @@ fn certificates_of_clients_are_asked_for_as_set() {
     }
 }
 
-/// P3: the subject of a certificate is an identity, which stands in ACLs by its exact text.
+/// P3: the subject of a certificate is an identity, which appears in ACLs by its exact text.
 #[test]
 fn a_certificate_is_an_identity() {
     let secured = Secured::new("tls-x509");

@@ -1,7 +1,7 @@
-//! Takes the passwords of variables out of the list of processes.
+//! Removes variables with passwords from the process's environment.
 //!
-//! A process keeps the variables that it was started with, where its user can read them. Once the settings are
-//! made of them they have no further use, so that the same process begins anew without them.
+//! Its user can read the initial environment of a process. Once the settings are written, these
+//! variables are not needed, so the process executes itself again without them.
 
 use std::io::Error;
 use std::os::unix::process::CommandExt;
@@ -12,14 +12,14 @@ use zk_wire::properties::is_secret;
 
 use super::Variables;
 
-/// Starts this program anew with the settings of `config`, if a variable holds a password. Returns where none
-/// does, or with the reason why the program cannot be started anew.
+/// Executes this program again with `config` if a variable holds a password. Returns `None` if none
+/// does, or the error of `exec`.
 pub fn hide_passwords(variables: &Variables, config: &Path) -> Option<Error> {
     let names = secrets(variables);
     if names.is_empty() {
         return None;
     }
-    // By its own path: the system names a process after the last part of it.
+    // Use the real path: the kernel names a process after its last part.
     let program = match std::env::current_exe() {
         Ok(program) => program,
         Err(error) => return Some(error),

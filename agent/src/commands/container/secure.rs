@@ -1,8 +1,8 @@
-//! TLS and SASL for clients, and SASL between servers, by the variables of Bitnami's image: which settings they
-//! mean.
+//! Translates the variables of Bitnami's image into settings: TLS and SASL for clients, SASL
+//! between servers.
 //!
-//! No password stands in the settings. Each has a file beside them that only the server's user may read, or
-//! stays in the file that a variable names.
+//! No password is written into the settings. Each has a file beside them that only the server's
+//! user may read, or stays in the file that a variable names.
 
 use std::fs;
 use std::io::{ErrorKind, Write};
@@ -27,15 +27,15 @@ const OWN_PASSWORD: &str = "ZOO_QUORUM_LEARNER_PASSWORD";
 const QUORUM_USERS: &str = "ZOO_QUORUM_SERVER_USERS";
 const QUORUM_PASSWORDS: &str = "ZOO_QUORUM_SERVER_PASSWORDS";
 
-/// What only has a meaning where its switch is on.
+/// Each switch, with the variables that apply only when it is on.
 const DETAILS: [(&str, &[&str]); 3] = [
     (TLS, &[TLS_PORT, TLS_AUTH, KEY_STORE, KEY_PASSWORD, TRUST_STORE, TRUST_PASSWORD]),
     (SASL, &[USERS, PASSWORDS]),
     (QUORUM, &[OWN_USER, OWN_PASSWORD, QUORUM_USERS, QUORUM_PASSWORDS]),
 ];
 
-/// Variables that this server has no use for: it tells the type of a store by its content, and the user is
-/// that of the image's own client.
+/// Variables that are ignored: the type of a store is detected from its content, and the user
+/// belongs to the image's own client.
 const UNUSED: [&str; 4] = [
     "ZOO_TLS_CLIENT_KEYSTORE_TYPE",
     "ZOO_TLS_CLIENT_TRUSTSTORE_TYPE",
@@ -61,12 +61,12 @@ pub fn knows(name: &str) -> bool {
     is_one(name) || name.strip_suffix("_FILE").is_some_and(is_one)
 }
 
-/// What the variables mean.
+/// The settings that the variables give.
 #[derive(Default)]
 pub struct Secure {
     /// Key, value, and the variable that it comes from.
     pub settings: Vec<(&'static str, String, &'static str)>,
-    /// What the operator should know.
+    /// Warnings for the operator.
     pub remarks: Vec<String>,
     /// Files beside the settings, and what they hold.
     secrets: Vec<(&'static str, String)>,
@@ -137,13 +137,13 @@ impl Secure {
         let provider = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
         self.settings.push(("authProvider.1", provider.to_owned(), SASL));
         self.settings.push(("sasl.users", conf.join(USERS_SECRET).display().to_string(), USERS));
-        // The image closes the root to others by ACLs, once it has started a server. Without them every
-        // client could change everything, so that none is let in that does not authenticate.
+        // Bitnami's image protects the root with ACLs after the first start. Without those every
+        // client could change everything, so all clients must authenticate.
         self.settings.push(("sessionRequireClientSASLAuth", "true".to_owned(), SASL));
         Ok(())
     }
 
-    /// Each server authenticates, and has all others do so.
+    /// Each server authenticates, and requires that of all others.
     fn add_quorum(&mut self, variables: &Variables, conf: &Path) -> Result<(), String> {
         let own = |name, what: &str| {
             let remedy = format!("give {what} by which this server joins the others");
@@ -202,7 +202,7 @@ impl Secure {
 /// Removes the files with passwords.
 ///
 /// # Errors
-/// A line for the operator when one stays.
+/// A line for the operator when a file cannot be removed.
 pub fn forget(conf: &Path) -> Result<(), String> {
     for path in [KEY_SECRET, TRUST_SECRET, USERS_SECRET, QUORUM_SECRET].map(|name| conf.join(name))
     {
@@ -229,7 +229,8 @@ fn file_or_text<'a>(variables: &'a Variables, name: &str) -> Option<Given<'a>> {
     file.or_else(|| get(name).map(Given::Text))
 }
 
-/// Users with their passwords, from two lists between commas, semicolons or blanks. `who`: whose they are.
+/// Users with their passwords, from two lists between commas, semicolons or blanks. `who`: "client"
+/// or "server".
 fn users(
     variables: &Variables,
     [names, words]: [&str; 2],
@@ -258,7 +259,7 @@ fn users(
     Ok(users.into_iter().zip(passwords).collect())
 }
 
-/// A word as a JAAS file has it.
+/// Quotes a word for a JAAS file.
 fn quoted(word: &str) -> String {
     format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\""))
 }
@@ -276,7 +277,7 @@ fn value(variables: &Variables, name: &str) -> Result<Option<String>, String> {
     Ok(Some(text.trim().to_owned()).filter(|text| !text.is_empty()))
 }
 
-/// Whether a switch is on. A slip must not leave a server without protection.
+/// Whether a switch is on. A typo must not leave a server without protection.
 fn is_on(variables: &Variables, name: &str) -> Result<bool, String> {
     let text = value(variables, name)?.unwrap_or_default();
     match text.to_ascii_lowercase().as_str() {
@@ -352,7 +353,7 @@ mod tests {
         let given = [(SASL, "yes"), (USERS, "ann, bob"), ("ZOO_SERVER_PASSWORDS_FILE", &file)];
         let secure = from(&variables(&given), &conf).unwrap();
         let kept = conf.join(USERS_SECRET);
-        // What a former start has left may be open to others.
+        // A file of an earlier start may be readable by others.
         fs::write(&kept, "old").unwrap();
         secure.write(&conf).unwrap();
         assert_eq!(fs::read_to_string(&kept).unwrap(), "ann:one\nbob:two\n");

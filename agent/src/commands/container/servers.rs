@@ -7,13 +7,12 @@
 //! zk1 zk2                                                     the same, with the usual ports
 //! ```
 //!
-//! Entries stand between blanks, commas or semicolons. A list of servers means an ensemble of them:
-//! an entry that has none of these forms is refused.
+//! Blanks, commas or semicolons separate the entries. An entry in none of these forms is refused.
 
 use crate::settings::hosts::odd_character;
 use crate::settings::meant::names_a_server;
 
-/// The ports for servers that everybody uses.
+/// The usual quorum and election ports.
 const PORTS: &str = "2888:3888";
 
 /// One entry: the number that it names, if it does, and what follows `server.N=`.
@@ -22,7 +21,7 @@ type Entry = (Option<i64>, String);
 /// The lines `server.N=..` that a list means.
 ///
 /// # Errors
-/// The entry that means none, why, and the remedy.
+/// The invalid entry, the reason and the remedy.
 pub fn lines(list: &str) -> Result<Vec<String>, (String, &'static str, &'static str)> {
     const FORM: &str = "write each server as server.N=host:2888:3888;2181";
     let mut entries: Vec<Entry> = Vec::new();
@@ -43,7 +42,7 @@ pub fn lines(list: &str) -> Result<Vec<String>, (String, &'static str, &'static 
     Ok(lines.collect())
 }
 
-/// The entries of a list. A semicolon stands between them, or before the port for clients.
+/// Splits a list. A semicolon separates entries, or precedes a client port.
 fn split(list: &str) -> Vec<String> {
     let mut entries: Vec<String> = Vec::new();
     for word in list.split(|c: char| c.is_whitespace() || c == ',').filter(|word| !word.is_empty())
@@ -73,7 +72,7 @@ fn is_client_port(part: &str) -> bool {
 fn entry(text: &str) -> Option<Entry> {
     if let Some(rest) = text.strip_prefix("server.") {
         let (id, address) = rest.split_once('=')?;
-        // The settings check the address; a refusal of theirs names the variable too.
+        // The settings check the address, and their refusal names the variable too.
         return Some((Some(id.trim().parse().ok()?), address.to_owned()));
     }
     if let Some((address, id)) = text.rsplit_once("::")

@@ -1,7 +1,7 @@
-//! Variables of other images, and misspelt ones, that must not be passed over: they name this server, the
-//! other members, the place of the data, or the protection of the server.
+//! Variables of other images, and misspelt ones, that must not be ignored: they name this server,
+//! the other members, the data directory, or the server's protection.
 
-/// What decides about these things; a name that is nearly one of them is meant to be it.
+/// A name that is nearly one of these is taken for a typo.
 const DECISIVE: [&str; 5] =
     ["ZOO_MY_ID", "ZOO_SERVERS", "ZOO_DATA_DIR", "ZOO_DATA_LOG_DIR", "ZOO_CONF_DIR"];
 
@@ -9,11 +9,11 @@ const DECISIVE: [&str; 5] =
 const PROTECTION: [(&str, &str); 1] =
     [("ZOO_TLS_QUORUM_ENABLE", "TLS between servers is not set up by variables")];
 
-/// Why an unknown variable can't be passed over: its name, the reason and the remedy.
+/// Why an unknown variable stops the start, if it does: its name, the reason and the remedy.
 pub fn must_refuse<'a>(name: &'a str, value: &str) -> Option<(&'a str, String, &'static str)> {
     let switch = name.strip_suffix("_FILE").unwrap_or(name);
     if let Some((_, lacks)) = PROTECTION.iter().find(|(known, _)| *known == switch) {
-        // The file may hold either.
+        // A `_FILE` variable counts as on, because its file may hold yes.
         let on = switch != name
             || ["yes", "true", "1", "on"].iter().any(|yes| value.eq_ignore_ascii_case(yes));
         let remedy = "leave it out, and let only the servers themselves reach ports 2888 and 3888";
@@ -22,7 +22,7 @@ pub fn must_refuse<'a>(name: &'a str, value: &str) -> Option<(&'a str, String, &
     let letters = |name: &str| name.replace('_', "");
     let meant = DECISIVE.iter().find(|known| {
         let (name, known) = (letters(name), letters(known));
-        // A letter more or less at the end, or none but the dashes: a service link has whole words more.
+        // One letter more or less, or other underscores. A Kubernetes service link has whole words more.
         name == known || (name.len().abs_diff(known.len()) == 1 && is_one_off(&name, &known))
     })?;
     let reason = format!("there is no such variable; did you mean ${meant}?");

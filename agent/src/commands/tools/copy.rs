@@ -1,8 +1,8 @@
-//! A copy of the data of a server that may run, as a directory that a server starts from.
+//! Copies the data of a running or stopped server into a directory that a server can start from.
 //!
-//! Reads only, takes no lock, and stops at a zxid that is known to be committed. What is purged while it
-//! reads makes it begin anew. The copy is read back and compared before it gets its name; a directory
-//! with that name is whole, and nothing else looks like one.
+//! Only reads, takes no lock, and stops at a committed zxid. It starts again if files are purged
+//! meanwhile. The copy is read back and compared before it gets its final name, so that name means
+//! it is complete.
 
 use std::fs;
 use std::io;
@@ -25,7 +25,7 @@ use crate::sys::file::sync_dir;
 
 /// What a backup's name begins with.
 const PREFIX: &str = "zk-";
-/// What stands before a name while its directory is not whole, or about to go.
+/// The prefix of a directory that is incomplete, or about to be removed.
 const UNFINISHED: &str = ".unfinished-";
 /// Attempts to read files that a running server purges meanwhile.
 const ATTEMPTS: u32 = 5;
@@ -37,7 +37,7 @@ pub struct Wanted<'a> {
     pub data_dir: &'a Path,
     /// As in zoo.cfg.
     pub log_dir: &'a Path,
-    /// The newest txn that is known to be committed; `None` when nobody knows: everything there is.
+    /// The newest txn that is known to be committed; `None` copies the whole log.
     pub through: Option<Zxid>,
     /// Where backups are.
     pub to: &'a Path,
@@ -47,7 +47,7 @@ pub struct Wanted<'a> {
     pub now_ms: i64,
 }
 
-/// What was made.
+/// A finished backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
     /// The directory, for `dataDir`.
@@ -58,11 +58,11 @@ pub struct Backup {
     pub znodes: usize,
     /// Older backups that were removed.
     pub removed: Vec<PathBuf>,
-    /// Whose state it is, if it was a member of an ensemble.
+    /// The server id, if the server was a member of an ensemble.
     pub member: Option<i64>,
 }
 
-/// Makes a backup, and removes what is too many.
+/// Makes a backup, and removes the oldest ones beyond `keep`.
 ///
 /// # Errors
 /// When the files cannot be read or contradict themselves, or the copy cannot be written or read back;
@@ -90,7 +90,7 @@ pub fn backup(wanted: &Wanted<'_>, config: &Config) -> Result<Backup> {
     finished.context("write", &beside)?;
     let (digest, znodes) = (recovered.tree.digest(), recovered.tree.len());
     let sessions = recovered.sessions.len();
-    // Two trees at a time would be too many.
+    // Only one tree is in memory at a time.
     drop(recovered);
     let copy = load_snapshot(&beside.join("version-2"), config)?;
     if (copy.tree.digest(), copy.tree.len(), copy.sessions.len()) != (digest, znodes, sessions) {
@@ -117,7 +117,7 @@ struct State {
     txn: Option<Vec<u8>>,
 }
 
-/// Reads until it was not disturbed.
+/// Retries, because a running server may purge files meanwhile.
 fn read_retrying(wanted: &Wanted<'_>, identity: &Identity, config: &Config) -> Result<State> {
     let mut attempt = 1;
     loop {
@@ -140,11 +140,11 @@ fn read(wanted: &Wanted<'_>, identity: &Identity, config: &Config) -> Result<Sta
         ));
     }
     let base = snapshot.unwrap_or(Zxid::ZERO);
-    // A snapshot that was taken meanwhile holds only what is committed, too.
+    // A snapshot that was taken meanwhile also holds only committed txns.
     let through = wanted.through.map(|through| through.max(base));
     let mut files = Vec::new();
     for (serial, path) in list_segments(&wanted.log_dir.join("zk-agent"))? {
-        // One that is being made has none yet, and is the last; one that went has another.
+        // A segment that is being made has no header yet; a recycled one has another serial number.
         let belongs = |file: &SegmentFile| {
             file.header.serial == serial && file.header.cluster == identity.cluster
         };
@@ -219,13 +219,13 @@ fn prune(dir: &Path, keep: usize, made: &str) -> Result<Vec<PathBuf>> {
     Ok(removed)
 }
 
-/// What processes that are gone have left; another one may be at work.
+/// Removes unfinished directories of processes that have ended; another backup may be running.
 fn clear_unfinished(dir: &Path) {
     for name in names(dir).unwrap_or_default() {
         let pid = name.strip_prefix(UNFINISHED).and_then(|rest| rest.split('-').next());
         let Some(pid) = pid.and_then(|pid| pid.parse::<u32>().ok()) else { continue };
         if pid == std::process::id() || !Path::new(&format!("/proc/{pid}")).exists() {
-            // What cannot be removed costs space and nothing else.
+            // A failure only costs disk space.
             let _ = fs::remove_dir_all(dir.join(name));
         }
     }

@@ -1,4 +1,4 @@
-//! Gives up the end of a damaged log: the operator's decision, never made by itself.
+//! Discards the end of a damaged log. Only the operator does that, never the server.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -16,8 +16,8 @@ use crate::sys::file::{sync_dir, try_lock};
 /// Returns what was set aside. The txns from there on are lost unless a snapshot holds them.
 ///
 /// # Errors
-/// [`DiskError::Locked`] while a server runs; [`DiskError::History`] when the file is no segment of
-/// ours or the offset is none of a record.
+/// [`DiskError::Locked`] while a server runs; [`DiskError::History`] when the file is not one of
+/// our segments or no record can begin at the offset.
 pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
     let refuse = |detail: String| DiskError::History {
         detail,
@@ -44,7 +44,7 @@ pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
         aside = &segments[index + 1..];
     }
     let mut moved = Vec::new();
-    // The newest goes first: no hole may be left should this end half way.
+    // The newest is moved first, so that an interruption leaves no hole.
     for (_, segment) in aside.iter().rev() {
         let name = segment.file_name().expect("a listed file has a name").to_string_lossy();
         let target = dir.join(format!("cut-{name}"));

@@ -33,7 +33,7 @@ impl Default for DumpOptions {
     }
 }
 
-/// Where the work stands: bytes looked at, bytes in all.
+/// Receives progress: bytes done and bytes in all.
 pub type Progress<'p> = dyn FnMut(u64, u64) + 'p;
 
 /// Writes the txns of a log to `out`; returns how many.

@@ -19,13 +19,13 @@ impl Json {
         Json { out: "[".into() }
     }
 
-    /// Ends an object; the text of it.
+    /// Ends an object and returns its text.
     pub fn end_object(mut self) -> String {
         self.out.push('}');
         self.out
     }
 
-    /// Ends a list; the text of it.
+    /// Ends a list and returns its text.
     pub fn end_list(mut self) -> String {
         self.out.push(']');
         self.out
@@ -50,7 +50,7 @@ impl Json {
         self
     }
 
-    /// Adds what is JSON already: numbers, `true`, `null`, objects and lists.
+    /// Adds a value that is JSON already: a number, `true`, `null`, an object or a list.
     pub fn raw(&mut self, key: &str, value: impl std::fmt::Display) -> &mut Json {
         self.key(key);
         write!(self.out, "{value}").expect("a string takes everything");

@@ -1,8 +1,6 @@
-//! What an operator does with the files of a stopped server: look at txns, check everything, give
-//! up a damaged end.
+//! The offline tools: they print, verify, export, copy and cut the files of a data directory.
 //!
-//! Functions that write to what they are given; the command line is elsewhere. Nothing here changes
-//! a file but [`cut`].
+//! Only [`cut`] changes the directory, and `export`, which recovers it as a start does.
 
 pub mod json;
 pub mod describe;

@@ -1,4 +1,4 @@
-//! The tools as an operator calls them: arguments in, text out.
+//! Runs a tool with its parsed options and prints the result.
 
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use super::state::{Exported, Show, Source, Ttls, export, load_snapshot, show};
 use super::verify::{Verdict, verify};
 use crate::disk::error::DiskError;
 
-/// What each tool takes.
+/// What `--help` of a tool prints.
 pub const HELP: &str = "\
 usage: zk-agent log [--json] [--data] [--from ZXID] [--to ZXID] [PATH]
        zk-agent log --cut OFFSET FILE
@@ -29,17 +29,17 @@ the directories of --config FILE are used, or those that a server without --conf
 export refuses them, or warns when --data-dir names the files.
 ";
 
-/// Time without a line of progress.
+/// Time between two progress lines.
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
 /// Why a tool ended without success.
 #[derive(Debug)]
 pub enum Failure {
-    /// The arguments make no sense; a line that says why.
+    /// The arguments are invalid, for this reason.
     Usage(String),
-    /// The files.
+    /// The files cannot be used.
     Disk(DiskError),
-    /// Something was found that is not as it should be; it was told already.
+    /// `verify` found damage and has printed it.
     Found,
 }
 
@@ -104,8 +104,8 @@ pub struct Arguments {
 /// Runs one of `log`, `snapshot`, `verify` and `export`.
 ///
 /// - `default_dir`: the data directory when none is named.
-/// - `out`: gets what was asked for.
-/// - `say`: gets lines of progress and of what is wrong.
+/// - `out`: gets the result.
+/// - `say`: gets progress lines and warnings.
 ///
 /// # Errors
 /// See [`Failure`]; its line is for the operator.
@@ -164,8 +164,8 @@ fn run_export(
 ) -> Result<(), Failure> {
     let usage = |line: &str| Failure::Usage(line.to_owned());
     let target = given.path.ok_or_else(|| usage("export wants a directory to write to"))?;
-    // With the settings of a server it is that server's way back. Files that are named alone may be
-    // exported to be looked at.
+    // An export by a server's settings is a rollback, which must lose no znode. One by `--data-dir`
+    // may be for inspection only.
     let ttls = match (given.extended_types, &given.data_dir) {
         (true, _) => Ttls::Known,
         (false, Some(_)) => Ttls::Named,
@@ -185,7 +185,7 @@ fn run_export(
     put(out, &format!("exported zxid={zxid} znodes={znodes} sessions={sessions} to {target}\n"))
 }
 
-/// What is committed is known to the leader alone, and to nobody's disk.
+/// Only the leader knows which txns are committed; no disk records it.
 fn uncommitted(member: i64, zxid: Zxid) -> String {
     format!(
         "warning: server {member} was a member of an ensemble: its newest txns up to {zxid} may not \
@@ -217,7 +217,7 @@ fn run_verify(
     if good { Ok(()) } else { Err(Failure::Found) }
 }
 
-/// Says how far the work is, every few seconds.
+/// Reports progress every few seconds.
 fn progress<'s>(say: &'s mut dyn FnMut(&str)) -> impl FnMut(u64, u64) + 's {
     let mut last = Instant::now();
     move |done, total| {

@@ -1,4 +1,4 @@
-//! A whole state from files, without a server: to be printed, or exported for Apache's server.
+//! Loads a whole state from files, without a server, to print it or to export it for Apache's server.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Write};
@@ -102,7 +102,7 @@ pub enum Show {
 /// Writes a state to `out`, siblings by name.
 ///
 /// # Errors
-/// What writing says.
+/// An error while writing.
 pub fn show(state: &Recovered, what: Show, data: Data, out: &mut dyn Write) -> io::Result<()> {
     let tree = &state.tree;
     if what == Show::Summary {
@@ -184,16 +184,16 @@ pub struct Exported {
     pub znodes: usize,
     /// Sessions.
     pub sessions: usize,
-    /// Whose state it is, if it was a member of an ensemble: its newest txns may not be committed.
+    /// The server id, if it was a member of an ensemble: its newest txns may not be committed.
     pub member: Option<i64>,
-    /// What Apache's server would delete of it, as one line.
+    /// A warning that names the znodes which Apache's server would delete.
     pub ttls: Option<String>,
 }
 
 /// What an export does about znodes with a TTL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ttls {
-    /// The server that takes them knows them (`zookeeper.extendedTypesEnabled=true`).
+    /// The target server supports them (`zookeeper.extendedTypesEnabled=true`).
     Known,
     /// They are exported, and named in [`Exported::ttls`].
     Named,
@@ -218,8 +218,8 @@ pub struct Source<'a> {
 /// - `out`: gets a `version-2`, which must be empty.
 ///
 /// # Errors
-/// [`DiskError::Locked`] while a server runs; [`DiskError::History`] when Apache's server would delete
-/// some of it; else as a start, and what writing says.
+/// [`DiskError::Locked`] while a server runs; [`DiskError::History`] when Apache's server would
+/// delete some of it; else the errors of a start, or of writing.
 pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exported> {
     let Source { data_dir, log_dir, ttls } = source;
     let identity = data_dir.join("zk-agent/identity");
@@ -267,8 +267,8 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
     Ok(Exported { zxid, znodes, sessions, member: server_id, ttls: endangered })
 }
 
-/// The znodes with a TTL, if there are any, and what becomes of them: by default Apache's server takes
-/// the owner of such a znode for a session, finds none of that id, and deletes the znode.
+/// A line about the znodes with a TTL, if there are any. By default Apache's server takes the owner
+/// of such a znode for a session id, finds no such session, and deletes the znode.
 fn ttls_of(tree: &DataTree) -> Option<String> {
     let has_ttl = |number: &u32| matches!(tree.kind(*number), Kind::Ttl(_));
     let mut paths: Vec<String> = tree.reapable().filter(has_ttl).map(|n| tree.path(n)).collect();
@@ -304,7 +304,7 @@ fn find_txn(segments: &[SegmentInfo], zxid: Zxid) -> Result<Option<Vec<u8>>> {
 /// Writes a state as a snapshot of Apache's.
 ///
 /// # Errors
-/// What writing says.
+/// An error while writing.
 pub(super) fn write_state(state: &Recovered, zxid: Zxid, file: &File) -> io::Result<()> {
     // A null list would stop Apache's reader; an empty one means the same.
     const NULL: [u8; 4] = [0xff; 4];

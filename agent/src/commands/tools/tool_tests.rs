@@ -135,7 +135,7 @@ fn verify_finds_damage_in_every_kind_of_file() {
     assert!(!good && lines.iter().any(|line| line.contains("missing")), "{lines:?}");
 }
 
-/// Goal: a damaged file is bad only when a start needs it; else it is named and passed over.
+/// Goal: a damaged file is bad only when a start needs it; else it is named and skipped.
 /// Method: the same damage, to what is needed and to what other files hold too.
 #[test]
 fn verify_tells_what_is_needed_from_what_a_start_passes_over() {
@@ -183,7 +183,7 @@ fn a_cut_makes_a_damaged_log_start_again() {
     assert_eq!(recover_all(&test.0).unwrap().1.last, Zxid(10));
 }
 
-/// Runs a tool; what it wrote, or why not.
+/// Runs a tool; returns its output, or its exit code and error.
 fn run(tool: &str, line: &str) -> Result<String, String> {
     run_aloud(tool, line, None, &mut Vec::new())
 }
@@ -249,7 +249,7 @@ fn a_state_is_shown_and_exported_as_it_was_read() {
     assert_eq!(fs::read_to_string(test.0.join("out/myid")).unwrap(), "1\n");
 }
 
-/// Goal: nothing is exported that Apache's server would delete without a word.
+/// Goal: nothing is exported that Apache's server would delete silently.
 #[test]
 fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
     let test = TestDir::new("tool-ttl");
@@ -313,8 +313,8 @@ fn quotas_that_end_apaches_server_are_not_exported() {
     assert!(!test.0.join("out").exists(), "nothing is written");
 }
 
-/// Goal: who exports a member is told that its newest txns may not be committed, and what to do; who
-/// exports a server that was alone is told nothing.
+/// Goal: the export of a member warns that its newest txns may not be committed, with the remedy;
+/// the export of a standalone server does not.
 #[test]
 fn a_member_is_exported_with_a_warning() {
     for (server_id, lines) in [(0, 0), (3, 1)] {

@@ -1,4 +1,4 @@
-//! Looks at every byte of a data directory that has a checksum, and at what ties them together.
+//! Verifies every checksum in a data directory, and that the files form one history.
 
 use std::path::{Path, PathBuf};
 
@@ -19,18 +19,18 @@ use crate::disk::source::MappedFile;
 /// What a finding means for the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is as it should be.
+    /// The file is intact.
     Good,
-    /// It is damaged, and a start passes over it: other files hold the same data.
+    /// It is damaged, and a start skips it: other files hold the same data.
     PassedOver,
     /// It is damaged and needed.
     Bad,
 }
 
-/// One thing that was looked at.
+/// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What it means.
+    /// Its severity.
     pub verdict: Verdict,
     /// One line about it, with the file.
     pub line: String,
@@ -87,7 +87,7 @@ impl Check<'_> {
         (self.tell)(Finding { verdict, line });
     }
 
-    /// Damaged files, once it is known whether the history needs them.
+    /// Reports damaged files, once it is known whether the history needs them.
     fn say_damaged(&mut self, needed: bool, lines: Vec<String>) {
         for line in lines {
             if needed {
@@ -162,8 +162,7 @@ impl Check<'_> {
         Ok(pieces)
     }
 
-    /// The log by itself, and whether it begins where the newest good snapshot ends. Returns the first
-    /// txn.
+    /// Checks the log, and that it continues the newest good snapshot. Returns the first txn.
     fn segments(
         &mut self,
         listed: &[(u64, PathBuf)],
@@ -291,7 +290,7 @@ impl Check<'_> {
     }
 }
 
-/// Takes everything and keeps nothing.
+/// Decodes txns and keeps nothing.
 struct Discard;
 
 impl Replay for Discard {

@@ -1,4 +1,4 @@
-//! The way back: a directory from which an Apache server of 3.4 or later starts.
+//! Writes a directory from which an Apache server of 3.4 or later starts, for a rollback.
 //!
 //! ```text
 //! DIR/version-2/snapshot.<c>    the state at the last committed zxid c
@@ -37,7 +37,7 @@ impl<W: Write> ApacheSnapshotWriter<W> {
     /// ephemeral must be in it.
     ///
     /// # Errors
-    /// What writing says.
+    /// An error while writing.
     pub fn new(
         out: W,
         sessions: impl ExactSizeIterator<Item = (i64, i32)>,
@@ -60,7 +60,7 @@ impl<W: Write> ApacheSnapshotWriter<W> {
     /// `world:anyone` with all permissions has the id -1 and is not in it.
     ///
     /// # Errors
-    /// What writing says.
+    /// An error while writing.
     pub fn acls<'a>(
         &mut self,
         lists: impl ExactSizeIterator<Item = (i64, &'a [u8])>,
@@ -77,7 +77,7 @@ impl<W: Write> ApacheSnapshotWriter<W> {
     /// Writes a znode; parents come before their children, the root first, with the empty path.
     ///
     /// # Errors
-    /// What writing says.
+    /// An error while writing.
     pub fn znode(
         &mut self,
         path: &str,
@@ -95,11 +95,11 @@ impl<W: Write> ApacheSnapshotWriter<W> {
     /// Writes the end and the sections.
     ///
     /// - `zxid`: the newest txn in the state.
-    /// - `digest`: of the tree once txn `zxid` is applied; `None` leaves out both sections, for a
-    ///   server could not tell the second from the first.
+    /// - `digest`: of the tree once txn `zxid` is applied; `None` leaves out both sections, because
+    ///   a server could not distinguish the second from the first.
     ///
     /// # Errors
-    /// What writing says.
+    /// An error while writing.
     pub fn finish(mut self, zxid: Zxid, digest: Option<i64>) -> io::Result<W> {
         self.buffer.put_string("/");
         self.seal();
@@ -150,7 +150,7 @@ impl Export {
     /// Makes `DIR/version-2`, which must not hold anything yet.
     ///
     /// # Errors
-    /// What the operating system says; `AlreadyExists` when there are files.
+    /// An error of the operating system; `AlreadyExists` when there are files.
     pub fn create(dir: &Path, zxid: Zxid) -> io::Result<Export> {
         let dir = dir.join("version-2");
         fs::create_dir_all(&dir)?;
@@ -164,7 +164,7 @@ impl Export {
     /// The snapshot's file, for [`ApacheSnapshotWriter::new`].
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     pub fn snapshot_file(&self) -> io::Result<File> {
         // The name must not look like a snapshot before it is one.
         File::create(self.dir.join("tmp-snapshot"))
@@ -177,7 +177,7 @@ impl Export {
     /// - `server_id`: goes into `DIR/myid`; `None` for a standalone server.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An error of the operating system.
     pub fn finish(
         self,
         snapshot: &File,

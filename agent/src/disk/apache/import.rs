@@ -1,7 +1,7 @@
-//! The first start on a directory that Apache's server wrote: read in place, changed in nothing.
+//! The first start on a directory of Apache's server, which is read in place and never changed.
 //!
-//! The newest snapshot that loads, then the logs above it. What Apache's server would pass over
-//! in silence is refused when it loses txns, and said when it does not.
+//! Loads the newest usable snapshot, then the logs after it. A fault that Apache's server would
+//! ignore is refused if it loses txns, and logged otherwise.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -21,9 +21,9 @@ use super::snapshot::{looks_complete, read_snapshot};
 
 /// Snapshots that are tried, as in Apache's server.
 const CANDIDATES_MAX: usize = 100;
-/// Txns that are remembered, to know them again.
+/// Txns that are remembered, to recognise duplicates.
 const REMEMBERED: usize = 1 << 16;
-/// Header, type at 28.
+/// Size of a txn header; the type is at offset 28.
 const TXN_HEADER_BYTES: usize = 32;
 const ERROR_TYPE: i32 = -1;
 const CLOSE_SESSION_TYPE: i32 = -11;
@@ -34,13 +34,13 @@ const MULTI_TYPE: i32 = 14;
 pub struct Imported {
     /// The newest txn.
     pub last: Zxid,
-    /// The snapshot that was loaded; `None` when the log alone told everything.
+    /// The snapshot that was loaded; `None` when the log begins at the first txn.
     pub snapshot: Option<Zxid>,
     /// Txns replayed from the logs.
     pub txns: u64,
-    /// The epoch files, repaired where the order of writes proves the answer.
+    /// The epochs from the files, raised where the txns prove a higher one.
     pub epochs: Epochs,
-    /// What an operator should know.
+    /// Lines for the operator's log.
     pub notes: Vec<String>,
 }
 
@@ -82,7 +82,7 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
 /// The files of both directories.
 ///
 /// # Errors
-/// When they cannot be read, or stand where they do not belong.
+/// When they cannot be read, or are in the wrong directory.
 pub fn list(data: &Path, logs: &Path) -> Result<ApacheFiles> {
     let mut files = ApacheFiles::list(data).context("list", data)?;
     let same = match (data.canonicalize(), logs.canonicalize()) {
@@ -117,7 +117,7 @@ fn load_snapshot(
         let complete = looks_complete(path, *packing).context("read", path)?;
         let loaded = if complete {
             read_snapshot(path, *packing, replay).and_then(|summary| {
-                // A digest of before the snapshot's own zxid says nothing about its contents.
+                // A digest from before the snapshot's zxid does not describe its contents.
                 if let Some((at, _)) = summary.digest.filter(|(at, _)| at >= zxid)
                     && at > Zxid::ZERO
                 {
@@ -162,8 +162,8 @@ struct Logs<'r> {
     lethal: u64,
 }
 
-/// What two records of one txn have in common. Of a multi that failed Apache's leader sends the parts
-/// as they were or marked as errors, depending on when.
+/// A fingerprint of a txn. It ignores the body of a multi: Apache's leader sends the parts of a
+/// failed one either unchanged or marked as errors, depending on timing.
 fn mark(txn: &[u8], kind: i32) -> u32 {
     let length = txn.len() as u32;
     let bytes = if kind == MULTI_TYPE { &txn[..TXN_HEADER_BYTES] } else { txn };
@@ -204,7 +204,7 @@ impl Logs<'_> {
         }
     }
 
-    /// A bad record may only be the last thing that was written: then it was never acknowledged.
+    /// A bad record is accepted only at the very end of the log, where it was never acknowledged.
     fn on_bad(
         &mut self,
         path: &Path,
@@ -267,14 +267,14 @@ impl Logs<'_> {
         Ok(())
     }
 
-    /// A zxid that was there already, or that the snapshot covers.
+    /// Handles a zxid that was seen already, or that the snapshot covers.
     fn take_again(&mut self, path: &Path, record: &LogRecord<'_>, kind: i32) -> Result<()> {
         if self.txns == 0 {
             return Ok(());
         }
         let LogRecord { offset, zxid, txn } = *record;
-        // Followers up to 3.8.3 that begin to catch up anew log what they had logged before. Leaders
-        // from 3.9.0 on give the error txn of a malformed request the zxid before it.
+        // Followers up to 3.8.3 log txns twice when they restart a synchronisation. Leaders from
+        // 3.9.0 on give the error txn of a malformed request the previous zxid.
         let known = self.seen.binary_search_by_key(&zxid, |(zxid, _)| *zxid);
         let same = known.is_ok_and(|at| self.seen[at].1 == mark(txn, kind));
         let error_again = zxid == self.last && kind == ERROR_TYPE;
@@ -299,8 +299,8 @@ fn unwritten(file: &MappedFile, size: u64) -> io::Result<bool> {
     Ok(size < HEADER_BYTES || header == [0; HEADER_BYTES as usize])
 }
 
-/// Reads `acceptedEpoch` and `currentEpoch` by the rules of Apache's server, and goes on where it
-/// would refuse although the txns prove the answer.
+/// Reads `acceptedEpoch` and `currentEpoch` by Apache's rules. Where Apache's server would refuse
+/// them, the txns supply the epoch.
 fn import_epochs(data: &Path, last: Zxid, notes: &mut Vec<String>) -> Result<Epochs> {
     let proved = last.epoch();
     let accepted = read_epoch(&data.join("acceptedEpoch"))?;
@@ -327,7 +327,7 @@ fn read_epoch(path: &Path) -> Result<Option<i64>> {
         Err(error) => return Err(error).context("read", path),
     };
     let line = text.lines().next().unwrap_or_default().trim();
-    // A crash may leave it empty; the txns prove what matters.
+    // A crash may leave the file empty; the txns supply the epoch then.
     if line.is_empty() {
         return Ok(None);
     }

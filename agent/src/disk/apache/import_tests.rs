@@ -130,7 +130,7 @@ fn gaps_and_going_back_are_refused_and_harmless_repeats_are_said() {
     made.log(START + 1, &[txn(START + 1), txn(START + 1), typed(START + 1, -1, -5)]);
     let (imported, state) = made.import().unwrap();
     assert_eq!((zxids(&state), imported.notes.len()), (vec![1], 1));
-    // A follower 3.8.0 that began anew to catch up.
+    // A follower 3.8.0 that began again to catch up.
     let repeated = [1, 2, 3, 1, 2, 3, 4].map(|number| txn(START + number));
     made.log(START + 1, &repeated);
     let (imported, state) = made.import().unwrap();
@@ -152,7 +152,7 @@ fn a_torn_end_is_left_out_and_damage_before_it_is_refused() {
     made.log(START + 4, &[txn(START + 4)]);
     assert!(matches!(made.import(), Err(DiskError::Corrupt { .. })));
     fs::remove_file(made.dir.join(format!("log.{:x}", START + 4))).unwrap();
-    // And with a good record behind it.
+    // And with a good record after it.
     bytes[16 + record + 20] ^= 1;
     bytes[16 + 2 * record + 20] ^= 1;
     fs::write(&path, &bytes).unwrap();
@@ -202,7 +202,7 @@ fn files_in_the_wrong_directory_are_refused() {
 }
 
 /// Goal: before the first snapshot of our own, Apache's files are read again at each start; after
-/// it, never; and nobody's change to them in between goes unseen.
+/// it, never; and a change to them in between is noticed.
 #[test]
 fn a_first_start_reads_apaches_files_and_the_log_goes_on_from_there() {
     let made = Version2::with_snapshot("imp-start");

@@ -34,14 +34,14 @@ pub struct LogRecord<'a> {
     pub txn: &'a [u8],
 }
 
-/// What stands where a record would begin.
+/// The result of reading at a record boundary.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Next<'a> {
     /// A record.
     Record(LogRecord<'a>),
     /// The end of the file, or zeros.
     End,
-    /// Something else. What is wrong with it.
+    /// An invalid record, with the reason.
     Bad(&'static str),
 }
 
@@ -52,10 +52,10 @@ pub struct LogReader<'a> {
 }
 
 impl<'a> LogReader<'a> {
-    /// Checks the header; the inner error says what is wrong with it.
+    /// Checks the header; the inner error describes an invalid one.
     ///
     /// # Errors
-    /// What reading says.
+    /// An error while reading.
     pub fn new(source: &'a dyn Source) -> io::Result<Result<LogReader<'a>, &'static str>> {
         let mut window = Window::new(source)?;
         match window.view(0, HEADER_BYTES as usize)? {
@@ -73,10 +73,10 @@ impl<'a> LogReader<'a> {
         (self.at, self.window.size())
     }
 
-    /// The next record. After `End` or `Bad` the place does not move.
+    /// The next record. After `End` or `Bad` the position does not move.
     ///
     /// # Errors
-    /// What reading says.
+    /// An error while reading.
     pub fn next_record(&mut self) -> io::Result<Next<'_>> {
         let offset = self.at;
         let (sum, length) = match self.window.view(offset, RECORD_HEAD_BYTES)? {
@@ -103,10 +103,10 @@ impl<'a> LogReader<'a> {
         Ok(Next::Record(LogRecord { offset, zxid: zxid_of(txn), txn }))
     }
 
-    /// Looks for a good record behind a bad one; its offset and zxid. Reads the rest of the file.
+    /// Searches the rest of the file for a good record after a bad one; returns its offset and zxid.
     ///
     /// # Errors
-    /// What reading says.
+    /// An error while reading.
     pub fn find_later(&mut self) -> io::Result<Option<(u64, Zxid)>> {
         let start = self.at;
         let mut at = start + 1;
@@ -214,7 +214,7 @@ mod tests {
         for bit in 0..golden.len() * 8 {
             let mut bad = golden.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
-            // The version and dbid of the header are not looked at, as in Apache's reader.
+            // The version and dbid of the header are not checked, as in Apache's reader.
             let ignored = (4..16).contains(&(bit / 8));
             match records(&bad) {
                 Ok(found) if ignored => assert_eq!(found, all),

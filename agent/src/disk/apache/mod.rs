@@ -1,4 +1,4 @@
-//! Apache ZooKeeper's files: read at a first start, written for the way back.
+//! Apache ZooKeeper's files: read at a first start, written for a rollback.
 //!
 //! The formats are those of Apache ZooKeeper 3.4 to 3.9 (`FileTxnLog`, `FileSnap`, big-endian
 //! jute). Files that are read are never changed; what is written goes to another directory.

@@ -1,7 +1,7 @@
 //! Which files of a `version-2` directory are Apache's, by name.
 //!
-//! `log.<hex zxid>` and `snapshot.<hex zxid>[.gz|.snappy]`. Apache's server itself takes more for
-//! its own (it ignores what follows a second dot); such side files are reported, never read.
+//! `log.<hex zxid>` and `snapshot.<hex zxid>[.gz|.snappy]`. Apache's server itself accepts more
+//! names (it ignores what follows a second dot); such side files are reported, never read.
 
 use std::fs;
 use std::io;
@@ -31,7 +31,7 @@ pub struct ApacheFiles {
     pub strange: Vec<PathBuf>,
 }
 
-/// What a name says.
+/// The kind of file that a name means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Name {
     Log(Zxid),

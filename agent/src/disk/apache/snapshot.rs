@@ -65,11 +65,10 @@ pub fn looks_complete(path: &Path, packing: Packing) -> io::Result<bool> {
     Ok(last == LAST_BYTES)
 }
 
-/// Reads a snapshot file and hands all of it on. What was handed on is worth nothing after an
-/// error.
+/// Reads a snapshot file into `replay`, which must be reset after an error.
 ///
 /// # Errors
-/// One line with the place in the unpacked stream.
+/// One line with the offset in the unpacked stream.
 pub fn read_snapshot(
     path: &Path,
     packing: Packing,
@@ -82,7 +81,7 @@ pub fn read_snapshot(
 /// As [`read_snapshot`], from any stream.
 ///
 /// # Errors
-/// One line with the place in the stream.
+/// One line with the offset in the stream.
 pub fn read_stream(reader: impl Read, replay: &mut dyn Replay) -> Result<Summary, String> {
     let (stream, data) = (Stream::new(reader), Vec::new());
     let mut load = Load { stream, replay, data };
@@ -178,7 +177,7 @@ impl<R: Read> Load<'_, R> {
         Ok(())
     }
 
-    /// The sections have no tags: how much is left tells which they are.
+    /// The sections have no tags: the remaining length determines which are present.
     fn sections(&mut self, summary: &mut Summary) -> io::Result<()> {
         const DIGEST: usize = DIGEST_BYTES + SEAL_BYTES;
         const LAST: usize = LAST_ZXID_BYTES + SEAL_BYTES;

@@ -1,6 +1,6 @@
 //! A stream of jute with Apache's running Adler-32: unpacked while it is read.
 //!
-//! Nothing is reserved for a length that the stream only claims.
+//! No memory is reserved for a length that the stream only announces.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -20,7 +20,7 @@ const BLOCK_BYTES_MAX: usize = 64 << 20;
 const SNAPPY_MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
 const GZIP_MAGIC: &[u8; 2] = b"\x1f\x8b";
 
-/// Reads fields and sums up what was read.
+/// Reads fields and keeps their checksum.
 pub struct Stream<R> {
     inner: R,
     buffer: Vec<u8>,
@@ -64,7 +64,7 @@ impl<R: Read> Stream<R> {
         Ok(&self.buffer[self.at - bytes..self.at])
     }
 
-    /// Reads more behind what is held. Grows by what has come, never by what is claimed.
+    /// Reads more into the buffer, which grows with the bytes read, never with an announced length.
     fn fill(&mut self, wanted: usize) -> io::Result<usize> {
         if self.at == self.buffer.len() || self.buffer.len() >= CHUNK_BYTES {
             self.sum();
@@ -108,7 +108,7 @@ impl<R: Read> Stream<R> {
     /// Everything that is left, if it is no more than `max` bytes.
     ///
     /// # Errors
-    /// What reading says; `InvalidData` when more is left.
+    /// An error while reading; `InvalidData` when more is left.
     pub fn rest(&mut self, max: usize) -> io::Result<Vec<u8>> {
         while self.buffer.len() - self.at <= max {
             if self.fill(max)? == 0 {
@@ -128,7 +128,7 @@ pub fn invalid(detail: String) -> io::Error {
 /// Opens a file, unpacking it.
 ///
 /// # Errors
-/// What the operating system says; `InvalidData` when the packing is not what the name says.
+/// An error of the operating system; `InvalidData` when the packing does not match the name.
 pub fn open(path: &Path, packing: Packing) -> io::Result<Box<dyn Read>> {
     let file = File::open(path)?;
     crate::sys::file::will_read_on(&file);
@@ -230,7 +230,7 @@ pub(super) mod tests {
     fn a_snappy_block_that_claims_too_much_is_refused() {
         let mut bytes = SNAPPY_MAGIC.to_vec();
         bytes.extend_from_slice(&[0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 6]);
-        // 60 MiB, says the block of six bytes.
+        // The block of six bytes claims 60 MiB.
         bytes.extend_from_slice(&[0x80, 0x80, 0x80, 0x1e, 0x00, 0x61]);
         let error = io::copy(&mut SnappyBlocks::new(&bytes[..]).unwrap(), &mut io::sink());
         assert_eq!(error.unwrap_err().kind(), io::ErrorKind::InvalidData);

@@ -2,14 +2,14 @@
 
 use super::Clients;
 
-/// Reads of a closing connection, of 64 KiB each, for its last reply to arrive.
+/// Reads of 64 KiB that drain a closing connection, so that its last reply is not lost.
 const LAST_READS_MAX: usize = 16;
 /// Clients that have hung up and are closed in one turn. Thousands at once would keep the others waiting.
 const PARTING_PER_TURN: usize = 64;
 
 impl Clients {
-    /// Makes some of the clients ready that have hung up. One more for each that was `accepted` in this turn, so that
-    /// connections end as fast as they come.
+    /// Moves some of the clients that have hung up to `ready`: one more for each that was
+    /// `accepted` in this turn, so that connections end as fast as they arrive.
     pub fn ready_parting(&mut self, accepted: usize) {
         let count = self.parting.len().min(PARTING_PER_TURN + accepted);
         self.ready.extend(self.parting.drain(..count));
@@ -35,7 +35,7 @@ impl Clients {
         let Some(mut conn) = self.slots.get_mut(slot as usize).and_then(Option::take) else {
             return;
         };
-        // Unread input would turn the close into a reset, which takes our last reply with it.
+        // Unread input would turn the close into a reset, which discards our last reply.
         for _ in 0..LAST_READS_MAX {
             let Some(shared) = self.shared.last_mut().filter(|_| conn.closing && conn.io.readable)
             else {
@@ -63,7 +63,7 @@ impl Clients {
         self.gone.push(slot);
     }
 
-    /// A client that is gone and that the core hasn't heard of.
+    /// Takes a closed connection that has not been reported to the core.
     pub fn pop_gone(&mut self) -> Option<u32> {
         self.gone.pop()
     }

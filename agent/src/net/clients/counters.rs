@@ -1,4 +1,4 @@
-//! What has happened to clients, for operators.
+//! Counters about clients, for operators.
 
 /// Figures about clients since the start, or since they were reset.
 #[derive(Clone, Copy, Debug, Default)]
@@ -11,13 +11,13 @@ pub struct Counters {
     pub handshake_late: u64,
     /// Connections closed because of the limits of large requests or of unfinished input.
     pub large_rejected: u64,
-    /// Connections closed because they didn't read what they were owed.
+    /// Connections closed because they didn't read their output.
     pub output_overflows: u64,
     /// Frames and four-letter words received.
     pub packets_received: u64,
     /// Answers to four-letter words.
     pub words_answered: u64,
-    /// Connections refused because too many handshakes of TLS were under way.
+    /// Connections refused because too many TLS handshakes were under way.
     pub handshakes_exceeded: u64,
     /// Bytes received.
     pub bytes_received: u64,

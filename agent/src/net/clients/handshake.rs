@@ -1,7 +1,7 @@
-//! How clients come in by TLS. The core learns of them when their handshake is over.
+//! TLS handshakes of clients. The core learns of a client when its handshake is complete.
 //!
-//! The loop reads and writes; what costs time, the cryptography, is done by helper threads. A client that is
-//! refused is named in the log with the reason, each address once a minute.
+//! The loop reads and writes; helper threads do the cryptography. A refused client is logged with
+//! the reason, each address once a minute.
 //!
 //! When thousands connect at once, their first bytes stay in the kernel until a helper is free, and handshakes that
 //! have begun go first. So the loop does little for them in each turn.
@@ -28,30 +28,30 @@ const THREADS_MAX: usize = 4;
 /// Steps of handshakes that the helpers have at a time, and that the loop begins in a turn. Other clients wait.
 const STEPS_MAX: usize = 32;
 
-/// A client whose handshake is over.
+/// A client whose handshake is complete.
 #[derive(Debug)]
 pub struct Opened {
     /// Its slot.
     pub slot: u32,
-    /// Where it comes from.
+    /// Its address.
     pub peer: IpAddr,
-    /// Its id by the certificate that it has shown, if it has one.
+    /// Its x509 id, if it has presented a certificate that gives one.
     pub certificate: Option<String>,
 }
 
-/// What clients with TLS need.
+/// The state of TLS handshakes with clients.
 #[derive(Debug)]
 pub struct Entrance {
     tls: Server,
-    /// What of a certificate is the id of its client.
+    /// Which part of a certificate is the client's id.
     ids: ClientId,
     /// Handshakes at a time at most.
     handshakes_max: usize,
     /// Handshakes under way.
     shaking: usize,
-    /// Whether no handshake is begun while clients are not served.
+    /// Whether handshakes are refused while the server does not serve.
     drops_early: bool,
-    /// Whether that is so now.
+    /// Whether they are refused now.
     shut: bool,
     /// Slots of the clients whose handshake can go on.
     knocking: VecDeque<u32>,
@@ -81,7 +81,7 @@ impl Entrance {
         }
     }
 
-    /// Whether a client waits and a helper has room for it.
+    /// Whether a client is waiting and the helpers can take another step.
     fn has_work(&self) -> bool {
         !self.knocking.is_empty() && self.helpers.pending() < STEPS_MAX
     }
@@ -104,12 +104,12 @@ impl Entrance {
 }
 
 impl Clients {
-    /// Lets clients with TLS in.
+    /// Enables TLS for clients.
     pub fn open_entrance(&mut self, entrance: Entrance) {
         self.entrance = Some(Box::new(entrance));
     }
 
-    /// Shows new certificates, to clients that come from now on.
+    /// Uses new certificates for new connections.
     pub fn show_certificates(&mut self, new: &InUse) {
         if let Some(entrance) = &mut self.entrance {
             entrance.tls = new.server.clone();
@@ -117,7 +117,7 @@ impl Clients {
         }
     }
 
-    /// Clients are served from now on, or not.
+    /// Records whether the server serves clients.
     pub fn set_served(&mut self, served: bool) {
         if let Some(entrance) = &mut self.entrance {
             entrance.shut = entrance.drops_early && !served;
@@ -159,7 +159,7 @@ impl Clients {
         self.entrance.as_deref().is_some_and(Entrance::has_work)
     }
 
-    /// Goes on with the handshakes for which a helper is done, and with some whose clients have sent something.
+    /// Continues the handshakes whose helper is done, and some of those with new input.
     pub fn shake_hands(&mut self, now_ms: i64) {
         while let Some(shaken) = self.entrance.as_mut().and_then(|e| e.helpers.next_result()) {
             self.take_back(shaken, now_ms);
@@ -181,7 +181,7 @@ impl Clients {
         self.entrance.as_mut()?.opened.pop()
     }
 
-    /// A client that is at its handshake has sent something, or can take more.
+    /// The socket of a client in its handshake has become readable or writable.
     pub(super) fn knock(&mut self, slot: u32) {
         let Some(entrance) = &mut self.entrance else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
@@ -237,7 +237,7 @@ impl Clients {
         }
     }
 
-    /// A helper is done with a client's handshake for now.
+    /// Takes the result of a handshake step from a helper.
     fn take_back(&mut self, shaken: (u32, u32, Shaken), now_ms: i64) {
         let (slot, generation, (sealed, result)) = shaken;
         let Some(entrance) = &mut self.entrance else { return };
@@ -245,7 +245,7 @@ impl Clients {
         let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
         conn.stream.seal(sealed);
         conn.entry = Entry::Shaking;
-        // What the socket does not take now waits for its event.
+        // Bytes that the socket does not accept now wait for a writable event.
         conn.io.blocked = conn.stream.flush().is_err();
         let checked = match result {
             Ok(false) => return self.knock(slot),
@@ -258,7 +258,7 @@ impl Clients {
         }
     }
 
-    /// Lets a client in whose handshake is over, or refuses it.
+    /// Admits or refuses a client whose handshake is complete.
     fn decide(&mut self, Verdict { slot, generation, result }: Verdict, now_ms: i64) {
         let Some(entrance) = &mut self.entrance else { return };
         let conn = self.slots.get(slot as usize).and_then(Option::as_ref);
@@ -272,14 +272,14 @@ impl Clients {
         }
     }
 
-    /// The client is in.
+    /// Queues an admitted client for the core.
     fn open(&mut self, slot: u32, certificate: Option<String>) {
         let Some(entrance) = &mut self.entrance else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         entrance.shaking -= 1;
         entrance.opened.push(Opened { slot, peer: conn.peer.ip(), certificate });
         conn.entry = Entry::Done;
-        // What came together with the end of the handshake has no event of its own.
+        // Bytes that arrived with the end of the handshake cause no further event.
         conn.io.readable = true;
         self.make_ready(slot);
     }

@@ -13,10 +13,10 @@ use crate::settings::PeerSettings;
 /// Time between two attempts to bind a port, in ms.
 const PAUSE_MS: u64 = 1000;
 
-/// Binds this server's ports for its peers, trying again as the settings say.
+/// Binds this server's ports for its peers, with the configured number of attempts.
 ///
 /// # Errors
-/// What the last attempt said, with the address.
+/// The error of the last attempt, with the address.
 pub fn bind(
     settings: &PeerSettings,
     passed: &mut PassedSockets,
@@ -78,7 +78,7 @@ fn open(port: Port, address: SocketAddr, passed: &mut PassedSockets) -> io::Resu
     }
 }
 
-/// The address to bind. Waits for the system's resolver: at the start there is nobody else to wait.
+/// The address to bind. Blocks on the system's resolver, which is harmless at the start.
 fn address_of(name: &(String, u16), everywhere: bool) -> Option<SocketAddr> {
     match everywhere {
         true => Some(all_addresses(name.1)),

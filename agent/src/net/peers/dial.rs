@@ -1,7 +1,7 @@
-//! Dialing: all addresses of a server at once, and the first that answers is the connection.
+//! Dials all addresses of a server at once; the first to answer becomes the connection.
 //!
-//! A server may be reached over several networks, of which any may be down, and a name may take its
-//! time: nothing waits for anything else. Names are looked up anew for each dial.
+//! A server may be reached over several networks, of which any may be down, and a lookup may be
+//! slow, so no attempt waits for another. Names are looked up again for each dial.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -53,12 +53,12 @@ impl Peers {
         self.try_on(peer);
     }
 
-    /// Why the server at this place could not be reached when it was last tried, if so.
+    /// Why the last dial of this address failed, if it did.
     pub fn why_unreachable(&self, place: &(String, u16)) -> Option<&str> {
         self.unreachable.why(place)
     }
 
-    /// A dial leads nowhere.
+    /// Records and logs a failed dial.
     pub(super) fn note_unreachable(&mut self, peer: PeerId, why: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         let now_ms = clock::now().mono_ms;
@@ -86,7 +86,7 @@ impl Peers {
         self.try_on(peer);
     }
 
-    /// Begins as many attempts as may be; gives up when there is nothing to wait for.
+    /// Starts as many attempts as allowed; gives up when none is left.
     fn try_on(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let dialing = &mut link.dialing;
@@ -101,7 +101,7 @@ impl Peers {
                 }
             };
             let both = Interest::READABLE | Interest::WRITABLE;
-            // One token for all of them: whoever is told of one looks at each.
+            // All attempts share one token, so an event checks each of them.
             if self.registry.register(&mut socket, token_of(peer), both).is_ok() {
                 dialing.tries.push((address, socket));
             }
@@ -118,7 +118,7 @@ impl Peers {
         }
     }
 
-    /// One of the attempts has come to something.
+    /// Checks whether an attempt has succeeded or failed.
     pub(super) fn look_if_connected(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let dialing = &mut link.dialing;
@@ -133,7 +133,7 @@ impl Peers {
         let there = dialing.tries.iter().position(|(_, socket)| state_of(socket) == State::There);
         let Some(at) = there else { return self.try_on(peer) };
         let (address, socket) = dialing.tries.swap_remove(at);
-        // The others end here.
+        // This closes the other attempts.
         let dialed = std::mem::take(&mut link.dialing);
         link.stream = Some(Stream::new(socket, self.keepalive));
         link.awaits_writable = true;
@@ -163,7 +163,7 @@ enum State {
 fn state_of(socket: &TcpStream) -> State {
     match socket.take_error() {
         Ok(None) => match (socket.peer_addr(), socket.local_addr()) {
-            // A port without a listener can be met by the dial itself.
+            // Dialing a local port without a listener can connect the socket to itself.
             (Ok(there), Ok(here)) if there != here => State::There,
             (Err(e), _) if e.kind() == ErrorKind::NotConnected => State::UnderWay,
             _ => State::Failed(ErrorKind::ConnectionRefused),

@@ -4,8 +4,8 @@
 //! long magic   int status   buffer token        status: 0 goes on, 1 success, -1 refused
 //! ```
 //!
-//! The server that has dialled begins. On the port for votes it sends its initial message first, on the port for
-//! proposals nothing. Bytes in, bytes out: sockets and threads are `prove`'s.
+//! The dialing server begins; on the election port it sends its initial message first. This module
+//! only handles bytes; `prove` has the sockets and threads.
 
 use std::fmt;
 use std::io;
@@ -50,10 +50,10 @@ impl Packet {
         bytes
     }
 
-    /// Takes a packet from the front. `None` when more must come.
+    /// Takes a packet from the front. `None` when it is incomplete.
     ///
     /// # Errors
-    /// When it is none.
+    /// When the bytes are not a valid packet.
     pub fn take(input: &mut Vec<u8>) -> Result<Option<Packet>, String> {
         if !may_begin(input) {
             return Err("it sends something else than SASL".to_owned());
@@ -73,7 +73,7 @@ impl Packet {
     }
 }
 
-/// Whether what came may be the beginning of a packet.
+/// Whether the input may be the beginning of a packet.
 pub fn may_begin(input: &[u8]) -> bool {
     let seen = input.len().min(MAGIC.len());
     input[..seen] == MAGIC[..seen]
@@ -85,10 +85,10 @@ pub fn is_in(bytes: &[u8], port: Port) -> bool {
     after.is_some_and(|rest| rest.starts_with(&MAGIC))
 }
 
-/// The length of what comes before the packets. `None` when more must come.
+/// The length of the initial message before the packets. `None` when it is incomplete.
 ///
 /// # Errors
-/// When it is no initial message.
+/// When the initial message is invalid.
 pub fn opening_length(input: &[u8], port: Port) -> Result<Option<usize>, String> {
     if port == Port::Quorum {
         return Ok(Some(0));
@@ -126,14 +126,14 @@ impl fmt::Debug for Party {
 pub enum Action {
     /// It sends this and waits for the other side.
     Sends(Vec<u8>),
-    /// The other side has proved who it is, or takes this side for who it is. This is still sent.
+    /// The authentication has succeeded; these bytes are still sent.
     Agrees(Vec<u8>),
     /// It ends the connection, after it has sent this, for this reason.
     Refuses(Vec<u8>, String),
 }
 
 impl Party {
-    /// Judges a server that has connected.
+    /// The side that authenticates a connecting server.
     ///
     /// # Errors
     /// When there are no random numbers.
@@ -147,7 +147,7 @@ impl Party {
         Ok(Party { side, packets: 0 })
     }
 
-    /// Proves this server to the one on `host`.
+    /// The side that authenticates to the server on `host`.
     ///
     /// # Errors
     /// When there are no random numbers.

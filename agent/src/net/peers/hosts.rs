@@ -1,4 +1,4 @@
-//! Whose tickets of Kerberos make a member: the principal must name a host of the server list.
+//! Which Kerberos principals are members: those that name a host of the server list.
 //!
 //! A realm gives tickets to users and to other services as well, so that a ticket alone proves nothing here.
 //! Hosts are compared by their exact text, as in Apache's servers. A configuration that was proposed counts
@@ -21,12 +21,12 @@ impl Hosts {
         Hosts { in_force: named(in_force), proposed: proposed.map(named).unwrap_or_default() }
     }
 
-    /// The next configuration is on its way.
+    /// Adds the hosts of a proposed configuration.
     pub fn propose(&mut self, members: &Members) {
         self.proposed = named(members);
     }
 
-    /// This configuration is in force, and no other one is on its way.
+    /// Keeps only the hosts of this configuration, which is now in force.
     pub fn activate(&mut self, members: &Members) {
         *self = Hosts::new(members, None);
     }
@@ -36,7 +36,7 @@ impl Hosts {
     /// # Errors
     /// The reason and the remedy.
     pub fn check(&self, principal: &str) -> Result<(), String> {
-        // A separator within a part stands after a backslash, and no host has one.
+        // A backslash escapes a separator within a part, and no host name contains one.
         let parts: Vec<&str> = principal.split(['/', '@']).collect();
         let ([_, host, _], false) = (&parts[..], principal.contains('\\')) else {
             return Err(format!(

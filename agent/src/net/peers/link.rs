@@ -13,26 +13,26 @@ use crate::net::peers::exchange::Party;
 use crate::net::peers::output::Output;
 use crate::net::stream::{Readiness, Stream};
 
-/// How far a connection has come.
+/// The stage of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// Its addresses are looked up and tried.
     Dialing,
-    /// It came to us, and its first byte decides whether it has TLS. The core does not know it yet.
+    /// It was accepted, and its first byte decides whether it has TLS. The core does not know it yet.
     Undecided,
-    /// The handshake of TLS waits for the other side.
+    /// The TLS handshake waits for the other side.
     Shaking,
     /// A helper thread computes for the handshake.
     Computing,
-    /// Both sides prove who they are by SASL.
+    /// The two sides authenticate by SASL.
     Proving,
-    /// It is there.
+    /// It is established.
     Open,
-    /// The core wants it closed: what was sent before leaves, what comes is thrown away.
+    /// The core has closed it: pending output is still sent, and input is discarded.
     Closing,
 }
 
-/// What is tried for a connection.
+/// The attempts to establish a connection.
 #[derive(Debug, Default)]
 pub struct Dialing {
     /// Names that are being looked up.
@@ -40,14 +40,14 @@ pub struct Dialing {
     pub tries: Vec<(SocketAddr, TcpStream)>,
     pub rest: VecDeque<SocketAddr>,
     pub seen: Vec<SocketAddr>,
-    /// What is dialed. A connection with TLS keeps it until the other side has sent something: it may
-    /// refuse our certificate as late as then.
+    /// The dialed names. With TLS they are kept until the first bytes arrive, because the other
+    /// side may refuse our certificate until then.
     pub names: Vec<(String, u16)>,
     /// Why the last attempt failed, if one did.
     pub failed: Option<ErrorKind>,
 }
 
-/// What the other side of a connection has shown.
+/// The certificate that the other side has presented.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Shown {
     /// The subject of its certificate, and the address that it came from.
@@ -56,15 +56,15 @@ pub struct Shown {
     pub names: Vec<String>,
 }
 
-/// An exchange that is under way.
+/// A running SASL exchange.
 #[derive(Debug, Default)]
 pub(super) struct Proof {
     /// None before the other side has begun, and while a helper has it.
     pub party: Option<Party>,
     pub is_helped: bool,
-    /// The initial message: the other side's, or for a server that is dialled ours. None until it is there.
+    /// The initial message: the other side's, or ours on a dialed connection. `None` until it is complete.
     pub opening: Option<Vec<u8>>,
-    /// What came and is not taken yet.
+    /// Input that has not been parsed yet.
     pub input: Vec<u8>,
     /// A packet that waits for our initial message.
     pub packet: Vec<u8>,
@@ -85,32 +85,32 @@ pub struct Link {
     pub address: Option<SocketAddr>,
     /// To which port of a server it goes.
     pub port: Port,
-    /// It came to us.
+    /// It was accepted, not dialed.
     pub accepted: bool,
-    /// How far it has come.
+    /// Its stage.
     pub phase: Phase,
-    /// The exchange of SASL that is under way.
+    /// The SASL exchange that is under way.
     pub(super) proof: Option<Box<Proof>>,
     /// The core knows of it although it is not open yet.
     pub is_known: bool,
-    /// What came before it was open, for the core.
+    /// Input for the core that arrived before it was open.
     pub early: Vec<u8>,
     /// What is tried while it is dialed.
     pub dialing: Dialing,
-    /// What it is owed.
+    /// Bytes to be sent.
     pub output: Output,
-    /// When it has to have come further, `Now::mono_ms`.
+    /// The deadline of its current stage, `Now::mono_ms`.
     pub due_ms: i64,
     /// What the poll has reported.
     pub io: Readiness,
-    /// Writing has failed: what is still there is read, then it is gone.
+    /// A write has failed: the remaining input is read, then the connection ends.
     pub broken: bool,
-    /// Registered for both directions: the kernel was full. Otherwise whatever comes in would tell as
-    /// well that there is room, in a turn of its own.
+    /// Registered for writable events too. That is so only while the kernel's buffer is full,
+    /// because such events would otherwise cause extra turns.
     pub awaits_writable: bool,
-    /// Our half is ended.
+    /// Our half is shut down.
     pub shut: bool,
-    /// Something was sent since it was told to be drained.
+    /// Bytes were queued since it was last reported as drained.
     pub owes_drained: bool,
 }
 
@@ -137,7 +137,7 @@ impl Link {
         }
     }
 
-    /// A connection that came to us and has to say something in time.
+    /// An accepted connection, which must send its first bytes by `due_ms`.
     pub fn accepted(stream: Stream, from: SocketAddr, port: Port, due_ms: i64) -> Link {
         Link {
             stream: Some(stream),
@@ -169,8 +169,8 @@ impl Link {
         }
     }
 
-    /// Sends as much as the kernel takes, and has the poll tell of room when it is full. True when
-    /// everything is sent.
+    /// Sends as much as the kernel takes, and registers for a writable event if bytes remain. True
+    /// when everything is sent.
     ///
     /// # Errors
     /// When the connection is broken.
@@ -195,7 +195,7 @@ impl Link {
         self.output.len() + self.proof.as_ref().map_or(0, |proof| proof.held.len())
     }
 
-    /// Moves what came early into a buffer; `None` when there is nothing.
+    /// Moves early input into a buffer; `None` when there is none.
     pub fn take_early(&mut self, buffer: &mut [u8]) -> Option<usize> {
         let count = self.early.len().min(buffer.len());
         buffer[..count].copy_from_slice(&self.early[..count]);
@@ -213,7 +213,7 @@ impl Link {
         sealed.shake().err().map(|error| error.to_string())
     }
 
-    /// Ends our half.
+    /// Shuts down our half.
     pub fn end(&mut self) {
         if let Some(stream) = &mut self.stream {
             stream.end();
@@ -222,7 +222,7 @@ impl Link {
         }
     }
 
-    /// Whether it is not there yet: dialed, or at its handshake.
+    /// Whether it is still being dialed, or in its TLS handshake or SASL exchange.
     pub fn is_arriving(&self) -> bool {
         !matches!(self.phase, Phase::Open | Phase::Closing)
     }

@@ -1,7 +1,7 @@
 //! Ports of this server that move when the ensemble is reconfigured.
 //!
-//! Who is connected to the old port stays. A port that cannot be had is tried again every second, and
-//! its name is looked up anew then, on the resolver's threads: nobody waits for that.
+//! Connections to the old port stay open. A port that cannot be bound is tried again every second,
+//! with a new lookup of its name on the resolver's threads.
 
 use std::net::SocketAddr;
 
@@ -21,14 +21,14 @@ const PAUSE_MS: i64 = 1000;
 #[derive(Debug)]
 pub(super) struct Moves {
     everywhere: bool,
-    /// The places of the listeners, in their order.
+    /// The addresses of the listeners, in their order.
     places: Vec<HostPort>,
     wanted: Vec<(Port, HostPort)>,
-    /// Places whose names are being looked up.
+    /// Addresses whose names are being looked up.
     asked: Vec<(Port, HostPort)>,
-    /// When what is wanted is tried next; none while everything is there.
+    /// When to try again to bind the wanted addresses; `None` while all are bound.
     due_ms: Option<i64>,
-    /// Something was opened or closed.
+    /// A listener was opened or closed.
     moved: bool,
 }
 
@@ -48,7 +48,7 @@ impl Moves {
         }
     }
 
-    /// Whether something was opened or closed since it was asked the last time.
+    /// Whether a listener was opened or closed since the last call.
     pub fn take_moved(&mut self) -> bool {
         std::mem::take(&mut self.moved)
     }
@@ -59,7 +59,7 @@ impl Moves {
 }
 
 impl Peers {
-    /// Listens at these places and at no others, as soon as they are to be had.
+    /// Listens at exactly these addresses, as soon as they can be bound.
     pub fn listen_at(&mut self, election: &[HostPort], quorum: &[HostPort]) {
         let everywhere = self.moves.everywhere;
         let of = |port, names: &[HostPort]| -> Vec<(Port, HostPort)> {
@@ -71,7 +71,7 @@ impl Peers {
         self.wake_by(0);
     }
 
-    /// Closes what is not wanted any more, and binds what is wanted and not there.
+    /// Closes the listeners that are no longer wanted, and binds the missing ones.
     pub(super) fn bind_moved(&mut self, now_ms: i64) {
         if self.moves.due_ms.is_none_or(|due_ms| due_ms > now_ms) {
             return;
@@ -105,7 +105,7 @@ impl Peers {
         }
     }
 
-    /// The name of a place was looked up.
+    /// The name of an address to listen on was looked up.
     pub(super) fn on_place_found(
         &mut self,
         port: Port,
@@ -164,7 +164,7 @@ impl Peers {
         Ok(())
     }
 
-    /// When a place is tried again, if one is.
+    /// When to try again to bind a port.
     pub(super) fn moves_due_ms(&self) -> i64 {
         self.moves.due_ms.unwrap_or(i64::MAX)
     }

@@ -1,4 +1,4 @@
-//! What a peer is still owed: bytes in chunks, so that a long queue is never moved.
+//! The output queue of a peer: bytes in chunks, so that a long queue is never moved.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Write};

@@ -20,7 +20,7 @@ const MAGIC: &[u8] = b"\x5f\x24\x35\x01\x35\x01\xed\xcc";
 /// The machine may be busy.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A server that proves itself by this password, and knows that of all.
+/// A server that authenticates with this password, and accepts the password `secret`.
 fn side(dials: bool, insists: bool, password: &str) -> Side {
     let mut users = Users::default();
     users.add_lines("zk:secret").unwrap();

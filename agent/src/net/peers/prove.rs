@@ -1,9 +1,9 @@
-//! Has both sides of a connection prove who they are by SASL, before the core hears the other one.
+//! Authenticates a connection between servers by SASL, before the core receives its bytes.
 //!
-//! Where others need not do so, the first bytes decide: without a packet of SASL the connection goes on as it
-//! is. A server may have nothing to say after its initial message, so the core has that one at once and
-//! answers once the other side has begun or is quiet. The loop reads and writes and never waits; what reads
-//! files or asks a KDC is done by helper threads.
+//! Where SASL is optional, the first bytes decide: without a SASL packet the connection continues
+//! unauthenticated. A server may send nothing after its initial message, so the core gets that
+//! message at once, and its answer is held until the other side has begun SASL or has stayed quiet.
+//! The loop never blocks: helper threads read files and ask the KDC.
 
 use zk_core::{Members, PeerId, Port};
 
@@ -17,25 +17,25 @@ use crate::settings::quorum_sasl::Logins;
 use crate::sys::clock;
 use crate::worker::{Pool, Wake};
 
-/// How long a server may be silent that is dialled, in ms. One of Apache's may be busy with its start.
+/// How long a dialed server may be silent, in ms. An Apache server may be busy starting.
 const ANSWER_MS: i64 = 10_000;
-/// How long a server may be silent that has connected, in ms.
+/// How long a server that has connected may be silent, in ms.
 pub const SILENCE_MS: i64 = 5_000;
-/// The same after its initial message, where it need not prove anything, in ms.
+/// The same after its initial message, where SASL is optional, in ms.
 const QUIET_MS: i64 = 1_000;
-/// How long a helper may take for a step, in ms. A KDC may be away, and another one is asked then.
+/// How long a helper may take for a step, in ms. A KDC may be down, so that another one is asked.
 const HELP_MS: i64 = 30_000;
 /// Helper threads for Kerberos. An ensemble has few connections.
 const THREADS: usize = 2;
 
-/// Why a server is refused that does not begin an exchange.
+/// The reason for refusing a server that does not begin an exchange.
 const NO_SASL: &str = "it connects without SASL; set quorum.auth.enableSasl=true and \
                        quorum.auth.learnerRequireSasl=true there";
 
-/// What is needed for all connections.
+/// The SASL settings and helpers of all connections.
 #[derive(Debug)]
 pub(super) struct Proofs {
-    /// Whether this server proves who it is to those that it dials.
+    /// Whether this server authenticates to the servers that it dials.
     pub dials: bool,
     insists: bool,
     logins: Logins,
@@ -64,9 +64,9 @@ impl Proof {
     }
 }
 
-/// What the bytes that came are.
+/// The classification of the input.
 enum Seen {
-    /// Too few to tell.
+    /// Incomplete.
     Part,
     /// A packet.
     Packet(Packet),
@@ -75,7 +75,7 @@ enum Seen {
 }
 
 impl Peers {
-    /// The servers have been reconfigured, or will be.
+    /// Records the members of a configuration that is proposed or in force.
     pub fn know_members(&mut self, members: &Members, in_force: bool) {
         if let Some(proofs) = &mut self.proofs {
             match in_force {
@@ -103,7 +103,7 @@ impl Peers {
         self.proofs.as_ref().zip(link).is_some_and(|(proofs, link)| link.accepted || proofs.dials)
     }
 
-    /// A connection is there, and its TLS if it has any.
+    /// Starts SASL on a connection that is established, with its TLS if it has any.
     pub(super) fn begin_proof(&mut self, peer: PeerId, shown: Option<Shown>) {
         let (Some(proofs), Some(link)) = (&self.proofs, self.links.get_mut(&peer)) else { return };
         link.phase = Phase::Proving;
@@ -115,7 +115,7 @@ impl Peers {
         match link.port {
             Port::Quorum => proof.opening = Some(Vec::new()),
             Port::Election => {
-                // The initial message is the core's.
+                // The core sends the initial message.
                 link.is_known = true;
                 self.news.extend(proof.shown.take().map(|shown| News::Proven(peer, shown)));
                 self.news.push_back(News::Connected(peer));
@@ -136,7 +136,7 @@ impl Peers {
         }
     }
 
-    /// Has our side take a packet, or begin. A helper does it where it may take long.
+    /// Runs our side's first or next step; on a helper thread if it may be slow.
     fn step(&mut self, peer: PeerId, mut party: Party, packet: Option<Packet>) {
         let (Some(proofs), Some(link)) = (&mut self.proofs, self.links.get_mut(&peer)) else {
             return;
@@ -161,7 +161,7 @@ impl Peers {
         }
     }
 
-    /// Goes on where a helper is done.
+    /// Continues the exchanges whose helper is done.
     pub(super) fn take_proofs(&mut self) {
         while let Some(helped) = self.proofs.as_mut().and_then(|p| p.helpers.next_result()) {
             let (peer, party, turn) = helped;
@@ -170,7 +170,7 @@ impl Peers {
     }
 
     fn take_action(&mut self, peer: PeerId, party: Party, turn: Action) {
-        // It may have taken too long, or the core may not want it any more.
+        // The connection may have timed out, or the core may have closed it.
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(proof) = &mut link.proof else { return };
         proof.is_helped = false;
@@ -202,7 +202,7 @@ impl Peers {
         self.give_up(peer, why);
     }
 
-    /// Sends the packet that is due, once our initial message is there to go before it.
+    /// Sends the pending packet, once our initial message is available to precede it.
     fn send_packet(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(proof) = link.proof.as_mut().filter(|proof| !proof.packet.is_empty()) else {
@@ -236,7 +236,7 @@ impl Peers {
         self.send_packet(peer);
     }
 
-    /// The other side has sent something, or can take more.
+    /// The socket has become readable or writable during the exchange.
     pub(super) fn go_on_proving(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         // A failure shows when it is read.
@@ -273,7 +273,7 @@ impl Peers {
         }
     }
 
-    /// Looks at what came. An error has the last packet for the other side, and the reason.
+    /// Classifies the input. An error holds the last packet for the other side, and the reason.
     fn look(&mut self, peer: PeerId) -> Result<Seen, (Vec<u8>, String)> {
         let (Some(proofs), Some(link)) = (&self.proofs, self.links.get_mut(&peer)) else {
             return Ok(Seen::Part);
@@ -306,7 +306,8 @@ impl Peers {
         Ok(packet.map_err(last)?.map_or(Seen::Part, Seen::Packet))
     }
 
-    /// Gives the core the initial message of a server that need not prove anything, and may say nothing more.
+    /// Gives the core the initial message of a server that need not authenticate, and may send
+    /// nothing more.
     fn introduce(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(proof) = &mut link.proof else { return };
@@ -318,7 +319,8 @@ impl Peers {
         self.give_time(peer, QUIET_MS);
     }
 
-    /// The other side proves nothing and need not. The log names it, because it would be kept out otherwise.
+    /// The other side uses no SASL, which is optional. It is logged, because requiring SASL would
+    /// lock it out.
     fn go_on_plain(&mut self, peer: PeerId) {
         if let Some(address) = self.links.get(&peer).and_then(|link| link.address)
             && self.lines.is_due(address.ip(), "without_sasl", clock::now().mono_ms)
@@ -330,7 +332,7 @@ impl Peers {
         self.end_proof(peer);
     }
 
-    /// Both sides are satisfied, or there is nothing to prove: the core takes over.
+    /// The exchange has succeeded, or was not needed: the core takes over.
     fn end_proof(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(proof) = link.proof.take() else { return };
@@ -353,7 +355,7 @@ impl Peers {
         }
     }
 
-    /// The core wants the connection closed. False when nothing is on its way that the other side needs.
+    /// Defers a close until the exchange is over. False when the other side needs none of our output.
     pub(super) fn close_after_proof(&mut self, peer: PeerId) -> bool {
         let Some(link) = self.links.get_mut(&peer).filter(|link| link.is_known) else {
             return false;
@@ -395,7 +397,7 @@ impl Peers {
         proof.is_some_and(|proof| proof.is_undecided() && proof.input.is_empty())
     }
 
-    /// The other side has said nothing for too long.
+    /// The other side has been silent for too long.
     pub(super) fn on_silence(&mut self, peer: PeerId) {
         if self.is_plain_so_far(peer) {
             return self.go_on_plain(peer);

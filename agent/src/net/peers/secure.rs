@@ -1,9 +1,9 @@
-//! TLS between servers. The core learns of a connection when its handshake is over.
+//! TLS between servers. The core learns of a connection when its handshake is complete.
 //!
-//! The loop reads and writes; what costs time, the cryptography, is done by helper threads. The first byte
-//! of a connection that came to us shows whether it has TLS, and nothing waits for it. What the other side's
-//! certificate names goes to the core, which decides whether that makes a member. A server that cannot come in
-//! is named in the log with the reason, and not each time: it tries again several times a second.
+//! The loop reads and writes; helper threads do the cryptography. The first byte of an accepted
+//! connection shows whether it has TLS. The names in the other side's certificate go to the core,
+//! which decides whether they are those of a member. A refused server is logged with the reason,
+//! but not each time, because it retries several times a second.
 
 use std::io::{ErrorKind, Write};
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ use crate::worker::{Pool, Wake};
 /// Helper threads for handshakes. An ensemble has few connections.
 const THREADS: usize = 2;
 
-/// What connections with TLS need.
+/// The TLS settings and helpers of all connections.
 #[derive(Debug)]
 pub(super) struct Secure {
     /// Whether other servers are dialed by TLS.
@@ -47,14 +47,14 @@ impl Secure {
         }))
     }
 
-    /// When the files of the certificates are looked at next.
+    /// When the files of the certificates are checked next.
     pub fn deadline_ms(&self) -> i64 {
         self.certificates.deadline_ms()
     }
 }
 
-/// Why the first bytes of a connection are not for the core, if they are not: this server expects none of what
-/// they begin.
+/// The reason to refuse a connection whose first bytes begin TLS or SASL, which this server does
+/// not expect.
 pub(super) fn why_unexpected(link: &Link, first: &[u8]) -> Option<&'static str> {
     let sasl = || {
         exchange::is_in(first, link.port).then_some(
@@ -64,7 +64,7 @@ pub(super) fn why_unexpected(link: &Link, first: &[u8]) -> Option<&'static str> 
     why_no_tls(&link.stream, first).or_else(sasl)
 }
 
-/// Why the first bytes of a connection are refused that begin TLS on a plain one.
+/// The reason to refuse a plain connection whose first bytes begin TLS.
 pub(super) fn why_no_tls(stream: &Option<Stream>, first: &[u8]) -> Option<&'static str> {
     let is_plain = stream.as_ref().is_some_and(|stream| stream.sealed().is_none());
     (is_plain && first.first() == Some(&TLS_FIRST_BYTE)).then_some(
@@ -74,7 +74,7 @@ pub(super) fn why_no_tls(stream: &Option<Stream>, first: &[u8]) -> Option<&'stat
 }
 
 impl Peers {
-    /// Shows new certificates, on connections that begin from now on.
+    /// Uses new certificates for new connections.
     ///
     /// # Errors
     /// Why the old ones stay in use.
@@ -82,7 +82,7 @@ impl Peers {
         self.secure.as_mut().map_or(Ok(()), |secure| secure.certificates.replace(new))
     }
 
-    /// Goes on with the handshakes for which a helper is done, and looks for new certificates.
+    /// Continues the handshakes whose helper is done, and checks for new certificates.
     pub(super) fn shake_hands(&mut self, now_ms: i64) {
         if let Some(secure) = &mut self.secure {
             // New ones are in use at once: each connection asks for them.
@@ -93,7 +93,7 @@ impl Peers {
         }
     }
 
-    /// A dialed server is there, and is to be spoken to by TLS.
+    /// Starts TLS on a dialed connection.
     pub(super) fn begin_handshake(&mut self, peer: PeerId) {
         let (Some(secure), Some(link)) = (&self.secure, self.links.get_mut(&peer)) else { return };
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
@@ -108,7 +108,7 @@ impl Peers {
         self.go_on(peer);
     }
 
-    /// A connection that the core does not know yet has sent something, or can take more.
+    /// The socket of a connection in its handshake has become readable or writable.
     pub(super) fn go_on(&mut self, peer: PeerId) {
         let (Some(secure), Some(link)) = (&self.secure, self.links.get_mut(&peer)) else { return };
         let Some(stream) = &mut link.stream else { return };
@@ -162,9 +162,9 @@ impl Peers {
         }
     }
 
-    /// A helper is done with a handshake for now.
+    /// Takes the result of a handshake step from a helper.
     fn take_back(&mut self, (peer, (sealed, result)): (PeerId, Shaken)) {
-        // It may have taken too long, or the core may not want it any more.
+        // The connection may have timed out, or the core may have closed it.
         let Some(link) = self.links.get_mut(&peer) else { return };
         let (Some(stream), Some(secure)) = (&mut link.stream, &mut self.secure) else { return };
         stream.seal(sealed);
@@ -184,7 +184,7 @@ impl Peers {
         }
     }
 
-    /// A connection has come as far as TLS goes.
+    /// Continues after TLS, or without it: with SASL if that is needed.
     pub(super) fn let_in(&mut self, peer: PeerId, shown: Option<Shown>) {
         match self.needs_proof(peer) {
             true => self.begin_proof(peer, shown),
@@ -192,11 +192,11 @@ impl Peers {
         }
     }
 
-    /// Tells the core of a connection, unless it knows of it.
+    /// Opens a connection, and reports it to the core unless the core knows it already.
     pub(super) fn open(&mut self, peer: PeerId, shown: Option<Shown>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.phase = Phase::Open;
-        // What came together with the end of the handshake has no event of its own.
+        // Bytes that arrived with the end of the handshake cause no further event.
         link.io.readable = true;
         if !link.accepted {
             link.due_ms = i64::MAX;
@@ -212,7 +212,7 @@ impl Peers {
         self.make_dirty(peer);
     }
 
-    /// Ends a connection that does not come to be.
+    /// Ends a connection that could not be established.
     pub(super) fn give_up(&mut self, peer: PeerId, why: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         if !link.accepted {
@@ -227,7 +227,7 @@ impl Peers {
         }
     }
 
-    /// A connection has taken too long to be there.
+    /// A connection was not established in time.
     pub(super) fn give_up_late(&mut self, peer: PeerId) {
         let Some(link) = self.links.get(&peer) else { return };
         match link.phase {
@@ -239,7 +239,7 @@ impl Peers {
         }
     }
 
-    /// Names a host in the log whose connection was refused, unless it was named lately.
+    /// Logs a refused connection; at level DEBUG if the same was logged recently.
     pub(super) fn note_refused(&mut self, peer: PeerId, why: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         let Some(address) = link.address else { return };
@@ -263,8 +263,8 @@ impl Peers {
     }
 }
 
-/// What the certificate of the other side names. None without one, which the settings allow only where
-/// certificates do not decide about members.
+/// The names in the other side's certificate. `None` without one, which the settings allow only
+/// where certificates do not decide membership.
 fn shown(
     stream: &Stream,
     from: Option<SocketAddr>,

@@ -133,8 +133,8 @@ fn tokens_and_numbers_are_one_to_one() {
     }
 }
 
-/// Goal: bytes arrive whole and in order however slowly they are taken, and it is told once when
-/// the last of them has left.
+/// Goal: bytes arrive whole and in order however slowly they are taken, and the drained queue is
+/// reported once.
 #[test]
 fn many_bytes_leave_in_parts_and_are_drained_once() {
     let (mut here, mut there, peer, accepted) = pair();
@@ -199,7 +199,7 @@ fn the_next_address_is_tried_and_names_are_looked_up() {
     here.until("connecting", |side| side.saw(&Seen::Connected(peer)));
 }
 
-/// A place where nobody ever answers: its queue is full, so what comes is dropped.
+/// A port that never answers: its accept queue is full, so new connections are dropped.
 fn void() -> (Listener, Vec<Plain>) {
     let silent = Listener::bind("127.0.0.1:0".parse().unwrap(), Some(1)).unwrap();
     let mut filling = Vec::new();
@@ -211,8 +211,8 @@ fn void() -> (Listener, Vec<Plain>) {
     (silent, filling)
 }
 
-/// Goal: addresses that do not answer, and names that are not there, hold nobody up who can be
-/// reached over another one; whoever wins carries bytes both ways.
+/// Goal: silent addresses and unknown names do not delay a server that has a working address; that
+/// connection carries bytes both ways.
 #[test]
 fn the_first_address_that_answers_is_the_connection() {
     let (mut here, mut there) = (Side::new(20_000), Side::new(20_000));
@@ -236,7 +236,7 @@ fn the_first_address_that_answers_is_the_connection() {
     assert_eq!(here.peers.count(), 1, "the other attempts are over");
 }
 
-/// Goal: who never answers costs the time to connect and no more.
+/// Goal: a dial that gets no answer ends after the connect timeout.
 #[test]
 fn a_dial_into_the_void_ends_in_time() {
     let mut here = Side::new(300);
@@ -356,8 +356,8 @@ fn a_taken_port_is_told_with_what_to_do() {
     assert!(error.contains("after 1 attempts") && error.contains("in use"), "{error}");
 }
 
-/// Goal: a port that moves to a name is looked up on a thread, and is there once that is known; one
-/// whose name is nowhere is tried again and keeps nobody waiting, and a later wish takes its place.
+/// Goal: a port that moves to a name is bound after a lookup on a thread. An unknown name is
+/// retried without blocking the loop, and a later move replaces it.
 #[test]
 fn a_port_that_moves_waits_for_its_name_alone() {
     let mut here = Side::new(10_000);

@@ -1,19 +1,19 @@
-//! Places of other servers that could not be reached, and why. The operator reads it at growing
-//! intervals, because a server that is away is dialed several times a second.
+//! Addresses of other servers that could not be reached, and why. They are logged at growing
+//! intervals, because a server that is down is dialed several times a second.
 
 use std::collections::BTreeMap;
 
 use crate::net::resolver::HostPort;
 
-/// Places that are remembered: more than an ensemble has.
+/// Addresses that are remembered: more than an ensemble has.
 const PLACES_MAX: usize = 512;
-/// After a line about a place, the next one about the same reason comes no earlier, in ms; then after
-/// twice as long each further time.
+/// The first pause between two lines about the same address and reason, in ms; it doubles each
+/// time.
 const PAUSE_MS: i64 = 5_000;
 /// The longest of these pauses, in ms.
 const PAUSE_MS_MAX: i64 = 600_000;
 
-/// The places.
+/// The addresses whose last dial failed.
 #[derive(Debug, Default)]
 pub struct Unreachable {
     places: BTreeMap<HostPort, Failure>,
@@ -28,13 +28,13 @@ struct Failure {
 }
 
 impl Unreachable {
-    /// Why a place could not be reached when it was last tried, if so.
+    /// Why an address could not be reached when it was last tried, if so.
     pub fn why(&self, place: &HostPort) -> Option<&str> {
         self.places.get(place).map(|failure| failure.why.as_str())
     }
 
-    /// A place could not be reached. Returns for how long that has been so when it is time for a line,
-    /// in ms.
+    /// Records a failed dial. When a log line is due, returns for how long the address has been
+    /// unreachable, in ms.
     pub fn note(&mut self, place: &HostPort, why: &str, now_ms: i64) -> Option<i64> {
         if self.places.len() >= PLACES_MAX {
             self.places.clear();
@@ -57,7 +57,7 @@ impl Unreachable {
         Some(now_ms - failure.since_ms)
     }
 
-    /// A server was reached at one of its places.
+    /// A server was reached at one of its addresses.
     pub fn forget(&mut self, places: &[HostPort]) {
         self.places.retain(|place, _| !places.contains(place));
     }

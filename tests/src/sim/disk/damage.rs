@@ -27,7 +27,7 @@ pub enum Damage {
 }
 
 impl Disk {
-    /// The records from `from` on as they stand in a segment, and where each begins.
+    /// The records from `from` on as they are stored in a segment, and where each begins.
     fn image(&self, from: usize) -> (Vec<u8>, Vec<usize>) {
         let mut bytes = vec![0u8; RECORDS_START as usize];
         let mut starts = Vec::new();
@@ -48,7 +48,7 @@ impl Disk {
         let header = Header { serial: 1, salt: self.salt, size, cluster: 1 };
         let part = Part { path: Path::new("log"), header, source: &bytes };
         let mut count = 0;
-        // What stands before is known: the records below are the newest ones of a longer log.
+        // The preceding txn is known: the records below are the newest ones of a longer log.
         let base = from.checked_sub(1).map(|at| self.log[at].zxid);
         let outcome = scan_through(&[part], base, cut, &mut |_, _, zxid, txn| {
             let wanted = self.log.get(from + count);
@@ -148,7 +148,7 @@ impl Disk {
         let at = self.log.binary_search_by_key(&cut, |logged| logged.zxid).ok()?;
         let from = at.saturating_sub(BEFORE_CUT);
         let stays = at + 1 - from;
-        // A damaged txn is no lost end of the log when a later record names it as durable.
+        // A damaged txn is not a torn end of the log when a later record names it as durable.
         let known = self.log.last()?.watermark;
         let told = self.log[from..=at].iter().filter(|logged| logged.zxid <= known).count();
         let (mut bytes, starts) = self.image(from);
