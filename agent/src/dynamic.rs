@@ -59,7 +59,7 @@ impl DynamicFiles {
         match self.write_backup() {
             Err(error) if error.is_full() => {
                 log::warn!(
-                    "settings: not_backed_up error=\"{error}\" (it is done when there is room)"
+                    "settings: not_backed_up error=\"{error}\" (it is retried before the file is changed)"
                 );
                 self.backs_up = true;
                 Ok(())

@@ -4,7 +4,7 @@
 //! The order of the modules below is the floor plan: a module uses only those above it.
 #![deny(unsafe_code)]
 
-#[allow(unsafe_code, reason = "the one room for it")]
+#[allow(unsafe_code, reason = "the only module with system calls")]
 pub mod sys;
 pub mod worker;
 pub mod settings;

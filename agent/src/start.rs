@@ -265,7 +265,7 @@ fn membership(settings: &Settings, wake: &Wake) -> Result<Option<Membership>, Fa
     let mut files = None;
     if let Some(file) = settings.file.as_ref().filter(|_| settings.core.reconfig_enabled) {
         let what = format!(
-            "write configurations beside {}, as reconfigEnabled=true wants it; let this user write \
+            "write configurations beside {}, as reconfigEnabled=true requires; let this user write \
              there, or leave it out",
             file.display()
         );

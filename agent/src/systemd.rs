@@ -110,7 +110,7 @@ impl Systemd {
 
     /// The server stops: it hands over leadership and sends pending replies.
     pub fn stopping(&self) {
-        let line = NotifyState::Status("Stopping: handing over, and sending what is on its way");
+        let line = NotifyState::Status("Stopping: handing over, and sending pending replies");
         let extend = NotifyState::ExtendTimeoutUsec(EXTEND_US);
         self.notify(&[NotifyState::Stopping, line, extend]);
     }

@@ -41,7 +41,7 @@ pub fn run(
     if let (None, Some(member)) = (through, member) {
         say(&format!(
             "warning: server {member} does not serve: its newest txns up to {zxid} may not be \
-             committed, which no disk knows"
+             committed, and no disk records that"
         ));
     }
     let mut text = format!("backup={} zxid={zxid} znodes={znodes}\n", path.display());

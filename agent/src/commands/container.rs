@@ -472,7 +472,7 @@ mod tests {
         let told = volume.prepare(&login, "box").unwrap_err();
         assert!(told.starts_with("$ZOO_TLS_QUORUM_ENABLE: TLS between servers "), "{told}");
         let told = volume.prepare(&[("ZOO_SERVERS", "zk1:2181")], "box").unwrap_err();
-        assert!(told.starts_with("$ZOO_SERVERS: zk1:2181: it is no server; "), "{told}");
+        assert!(told.starts_with("$ZOO_SERVERS: zk1:2181: it is not a server address; "), "{told}");
         assert_eq!(volume.id(), None);
         volume.prepare(&login[..2], "box").unwrap();
         assert_eq!(volume.id().as_deref(), Some("3\n"));

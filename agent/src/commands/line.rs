@@ -26,16 +26,16 @@ Without --config it serves 127.0.0.1:2181 and keeps its data in $STATE_DIRECTORY
 $XDG_STATE_HOME/zk-agent or ~/.local/state/zk-agent.
 
   --config FILE    read settings from FILE, in the format of Apache's zoo.cfg
-  -Dname=value     set a value that FILE doesn't set; zookeeper.name is name
+  -Dname=value     set a value that FILE does not set; the prefix zookeeper. is optional
   --version        print the version
   --help           print this
 
 commands:
   container        serve with the settings of the variables ZOO_*, as in a container
-  check-config     print the settings that FILE gives, and what has no effect
+  check-config     print the settings of FILE, and the lines that have no effect
   reload           check FILE, and have the server PID read it again; waits until it has
-  backup           write and check a copy of the data of a server that may run
-  export           write an Apache snapshot into DIR, for the way back
+  backup           write and check a copy of the data of a running or stopped server
+  export           write an Apache snapshot into DIR, for a rollback
   log              print the transaction log
   snapshot         print a snapshot
   verify           check all files of the data directory

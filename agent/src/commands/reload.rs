@@ -20,7 +20,7 @@ pub fn ask(pid: i32) -> Result<String, String> {
     let before = read(pid).map_or(0, |stored| stored.count);
     kill(Pid::from_raw(pid), Signal::SIGHUP).map_err(|e| format!("cannot signal {pid}: {e}"))?;
     if file().is_none() {
-        return Ok("asked; without $RUNTIME_DIRECTORY nobody knows when it is done\n".to_owned());
+        return Ok("asked; without $RUNTIME_DIRECTORY the result is not known\n".to_owned());
     }
     let deadline = Instant::now() + PATIENCE;
     loop {

@@ -69,7 +69,7 @@ impl EpochWriter {
         if !std::mem::replace(&mut self.logged, true) {
             log::error!(
                 "disk: waits_for_room for=epochs accepted={} current={} error=\"{error}\" (this server \
-                 takes no part in the new epoch until they are written; free some room)",
+                 takes no part in the new epoch until they are written; free some space)",
                 epochs.accepted,
                 epochs.current
             );

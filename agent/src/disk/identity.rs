@@ -149,7 +149,7 @@ pub fn save_epochs(path: &Path, Epochs { accepted, current }: Epochs) -> Result<
 pub fn check_epoch(epoch: i64) -> std::result::Result<i64, String> {
     match epoch {
         0..=EPOCH_MAX => Ok(epoch),
-        _ => Err(format!("{epoch} is no epoch, which is from 0 to {EPOCH_MAX}")),
+        _ => Err(format!("{epoch} is not an epoch: the range is from 0 to {EPOCH_MAX}")),
     }
 }
 
@@ -170,7 +170,7 @@ impl<'a> Fields<'a> {
             .rsplit_once("crc=")
             .ok_or_else(|| format!("the file has no crc line; {remedy}"))?;
         if crc.trim_end() != format!("{:08x}", crc32c::crc32c(body.as_bytes())) {
-            return Err(format!("the crc does not fit the contents; {remedy}"));
+            return Err(format!("the crc does not match the contents; {remedy}"));
         }
         let mut lines = body.lines();
         if lines.next() != Some(title) {

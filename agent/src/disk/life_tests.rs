@@ -90,7 +90,7 @@ fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
     let (_dir, recovery, state) = recover_all(&test.0).unwrap();
     assert_eq!(state.pieces, [b"state at 700".to_vec()]);
     assert_txns(&state, 701..=801, 8000);
-    assert!(recovery.notes[0].contains("passed over"), "{:?}", recovery.notes);
+    assert!(recovery.notes[0].contains("is skipped"), "{:?}", recovery.notes);
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn closing_without_room_says_what_is_not_written() {
     log.writer.submit();
     log.wait(|report| *report == Report::Space(false));
     let error = log.writer.close().unwrap_err();
-    assert!(error.contains("no room"), "{error}");
+    assert!(error.contains("no free space"), "{error}");
     fs::rename(test.0.join("aside"), test.0.join("zk-agent")).unwrap();
     drop(dir);
     let (_dir, recovery, state) = recover_all(&test.0).unwrap();
@@ -282,7 +282,7 @@ fn a_write_without_room_waits_and_refuses_the_next_ones() {
     assert_eq!(log.wait(|_| true), Report::Space(false));
     assert!(!log.writer.has_space());
     let error = log.writer.close().unwrap_err();
-    assert!(error.contains("no room on the disk for the txns after 0x0"), "{error}");
+    assert!(error.contains("no free space on the disk for the txns after 0x0"), "{error}");
 }
 
 /// A log whose first segment is another file.

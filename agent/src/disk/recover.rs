@@ -80,7 +80,7 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
                     .into(),
             });
         }
-        notes.push(format!("the log is cut to {cut} at the leader's word, it ends at {last}"));
+        notes.push(format!("the log is cut to {cut} as the leader ordered, it ends at {last}"));
     }
     let log = settle(dir, segments, &outcome, base, cut, &mut notes)?;
     let epochs = recover_epochs(dir, last, epochs, &mut notes)?;
@@ -170,7 +170,7 @@ pub(crate) fn load_newest(
         match load_one(path, *zxid, cluster, replay) {
             Ok(()) => return Ok(Some(*zxid)),
             Err(detail) => {
-                notes.push(format!("snapshot {} is passed over: {detail}", path.display()));
+                notes.push(format!("snapshot {} is skipped: {detail}", path.display()));
                 if let SnapshotError::Io(error) = detail {
                     *unread = Some(DiskError::Io { what: "read", path: path.clone(), error });
                 }
@@ -251,7 +251,7 @@ fn first_base(
                         found.base
                     ),
                     remedy: format!(
-                        "restore version-2 as it was, or move {} away to read it anew and lose \
+                        "restore version-2 as it was, or move {} away to read it again and lose \
                          what was written since",
                         dir.data().display()
                     ),
@@ -344,7 +344,7 @@ fn settle(
         if index == end.index {
             if end.dirty {
                 let what = match cut {
-                    None => "an unfinished batch behind it, never acknowledged, was wiped",
+                    None => "an unfinished batch after it, never acknowledged, was wiped",
                     Some(_) => "what followed it was wiped",
                 };
                 notes.push(format!(

@@ -368,7 +368,7 @@ impl Disk {
                 if !again {
                     log::error!(
                         "disk: waits_for_room for={} error=\"{error}\" (it is tried again every second; \
-                         free some room)",
+                         free some space)",
                         task.name()
                     );
                 }

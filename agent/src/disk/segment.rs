@@ -83,7 +83,7 @@ impl Header {
             return Ok(Err("this is not a log segment: the first eight bytes are wrong".into()));
         }
         if u32_at(&bytes, 56) != crc32c::crc32c(&bytes[..56]) {
-            return Ok(Err("the crc of the header does not fit".into()));
+            return Ok(Err("the crc of the header does not match".into()));
         }
         let format = u32_at(&bytes, 8);
         if format != FORMAT {

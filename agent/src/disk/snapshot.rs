@@ -236,7 +236,7 @@ impl<'a> SnapshotReader<'a> {
             return Err(bad("this is not a snapshot: the first eight bytes are wrong"));
         }
         if u32_at(header, 48) != crc32c::crc32c(&header[..48]) {
-            return Err(bad("the crc of the header does not fit"));
+            return Err(bad("the crc of the header does not match"));
         }
         let (format, flags) = (u32_at(header, 8), u32_at(header, 12));
         if format != FORMAT || flags & !FLAG_SNAPPY != 0 {
@@ -295,7 +295,7 @@ impl<'a> SnapshotReader<'a> {
         let size = self.window.size();
         let body = self.window.view(body_at, bytes)?.ok_or_else(ends)?;
         if crc != crc_of(self.salt, self.pieces, &lengths, body) {
-            return Err(bad("the crc does not fit".to_owned()));
+            return Err(bad("the crc does not match".to_owned()));
         }
         self.at = body_at + bytes as u64;
         if last {
@@ -305,7 +305,7 @@ impl<'a> SnapshotReader<'a> {
                 && &body[24..] == END
                 && self.at == size;
             self.ended = true;
-            return if fits { Ok(None) } else { Err(bad("the trailer does not fit".to_owned())) };
+            return if fits { Ok(None) } else { Err(bad("the trailer does not match the file".to_owned())) };
         }
         self.pieces += 1;
         self.raw_bytes += u64::from(raw);

@@ -292,7 +292,7 @@ impl LogWriter {
         match self.shared.lock().error.take() {
             Some(error) => Err(error),
             None if durable < self.appended => {
-                Err(format!("no room on the disk for the txns after {durable}"))
+                Err(format!("no free space on the disk for the txns after {durable}"))
             }
             None => Ok(()),
         }

@@ -68,13 +68,13 @@ impl PassedSockets {
             }
             if ![CLIENT, SECURE, "quorum", "election"].contains(&base) {
                 return Err(format!(
-                    "the service manager passes a socket with the name {name:?}, which is for nothing \
+                    "the service manager passes a socket with the name {name:?}, which has no use \
                      here; set FileDescriptorName= in its unit to client, secure, quorum or election"
                 ));
             }
             if !listens(&fd) {
                 return Err(format!(
-                    "the socket {name:?} that the service manager passes is none that listens on a \
+                    "the socket {name:?} that the service manager passes does not listen on a \
                      TCP port; use ListenStream= with a port, and Accept=no"
                 ));
             }

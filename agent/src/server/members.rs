@@ -82,7 +82,7 @@ impl Membership {
                     log::error!(
                         "disk: waits_for_room for=proposed_configuration version={:x} \
                          error=\"{error}\" (this server acknowledges nothing until it is written; free \
-                         some room)",
+                         some space)",
                         members.version
                     );
                 }

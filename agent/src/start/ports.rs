@@ -47,8 +47,8 @@ pub(super) fn give_back(passed: &PassedSockets, systemd: &Systemd) {
     for (name, address) in passed.unused() {
         let address = address.map_or(String::new(), |address| address.to_string());
         log::warn!(
-            "sockets: unused name={name} address={address} (this server listens on no such port; who \
-             connects there waits for ever: stop that unit)"
+            "sockets: unused name={name} address={address} (this server listens on no such port; \
+             connections to it are never accepted: disable the socket unit)"
         );
     }
     for name in passed.kept() {

@@ -92,7 +92,7 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
         Err(error) if matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP)) => {
             LOGGED.call_once(|| {
                 log::warn!(
-                    "disk: directory_not_synced dir={} error=\"{error}\" (a power cut may take files \
+                    "disk: directory_not_synced dir={} error=\"{error}\" (a power cut may lose files \
                      from there that were just made; use a local disk for data that must last)",
                     path.display()
                 );

@@ -26,7 +26,7 @@ pub fn lines(list: &str) -> Result<Vec<String>, (String, &'static str, &'static 
     const FORM: &str = "write each server as server.N=host:2888:3888;2181";
     let mut entries: Vec<Entry> = Vec::new();
     for text in split(list) {
-        let entry = entry(&text).ok_or((text, "it is no server", FORM))?;
+        let entry = entry(&text).ok_or((text, "it is not a server address", FORM))?;
         entries.push(entry);
     }
     let numbered = entries.iter().filter(|(id, _)| id.is_some()).count();

@@ -96,7 +96,7 @@ pub fn backup(wanted: &Wanted<'_>, config: &Config) -> Result<Backup> {
     if (copy.tree.digest(), copy.tree.len(), copy.sessions.len()) != (digest, znodes, sessions) {
         return Err(refusal(
             format!("{} is not what was written", beside.display()),
-            "look at the disk it is on; older backups are as they were",
+            "check that disk; older backups are unchanged",
         ));
     }
     let path = wanted.to.join(&name);
@@ -160,14 +160,14 @@ fn read(wanted: &Wanted<'_>, identity: &Identity, config: &Config) -> Result<Sta
     if through.is_some_and(|through| zxid < through) {
         return Err(refusal(
             format!("the log ends at {zxid}, before what the server has committed"),
-            "try again; if it stays so, look at the data with zk-agent verify",
+            "try again; if it fails again, check the data with zk-agent verify",
         ));
     }
     let recovered = load.loader.finish();
     if let Some((first, count)) = recovered.mismatches {
         return Err(refusal(
             format!("from txn {first} on the digests of {count} txns are not those of the tree"),
-            "this is no good data to keep; take the backup on another server",
+            "this data is damaged; take the backup on another server",
         ));
     }
     let txn = newest.filter(|(at, _)| *at == zxid).map(|(_, bytes)| bytes);

@@ -24,7 +24,7 @@ pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
         remedy: "name the file and the offset that the error message gave".into(),
     };
     let path = path.canonicalize().context("find", path)?;
-    let dir = path.parent().ok_or_else(|| refuse(format!("{} is no file", path.display())))?;
+    let dir = path.parent().ok_or_else(|| refuse(format!("{} is not a file", path.display())))?;
     let segments = list_segments(dir)?;
     let Some(index) = segments.iter().position(|(_, listed)| *listed == path) else {
         return Err(refuse(format!("{} is not a log segment of zk-agent", path.display())));

@@ -59,7 +59,7 @@ impl std::fmt::Display for Failure {
         match self {
             Failure::Usage(line) => write!(f, "{line}; see --help"),
             Failure::Disk(error) => write!(f, "{error}"),
-            Failure::Found => write!(f, "not everything is good"),
+            Failure::Found => write!(f, "damage was found"),
         }
     }
 }
@@ -127,7 +127,7 @@ pub fn run(
     match tool {
         Tool::Log => match given.cut {
             Some(offset) => {
-                let file = given.path.ok_or_else(|| usage("--cut wants the file"))?;
+                let file = given.path.ok_or_else(|| usage("--cut needs the file"))?;
                 let aside = cut(&file, offset)?;
                 aside.iter().for_each(|path| say(&format!("set aside as {}", path.display())));
                 put(out, &format!("{} ends at offset {offset} now\n", file.display()))
@@ -163,7 +163,7 @@ fn run_export(
     say: &mut dyn FnMut(&str),
 ) -> Result<(), Failure> {
     let usage = |line: &str| Failure::Usage(line.to_owned());
-    let target = given.path.ok_or_else(|| usage("export wants a directory to write to"))?;
+    let target = given.path.ok_or_else(|| usage("export needs a directory to write to"))?;
     // An export by a server's settings is a rollback, which must lose no znode. One by `--data-dir`
     // may be for inspection only.
     let ttls = match (given.extended_types, &given.data_dir) {
@@ -189,7 +189,7 @@ fn run_export(
 fn uncommitted(member: i64, zxid: Zxid) -> String {
     format!(
         "warning: server {member} was a member of an ensemble: its newest txns up to {zxid} may not \
-         be committed, which no disk knows; start from this while the others serve, or, when all \
+         be committed, and no disk records that; start from this while the others serve, or, when all \
          are stopped, with the one of the newest zxid among the first"
     )
 }

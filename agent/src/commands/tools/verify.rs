@@ -93,7 +93,7 @@ impl Check<'_> {
             if needed {
                 self.say(false, line);
             } else {
-                let line = format!("{line}; not needed, a start passes over it");
+                let line = format!("{line}; not needed, a start skips it");
                 (self.tell)(Finding { verdict: Verdict::PassedOver, line });
             }
         }

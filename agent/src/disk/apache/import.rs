@@ -131,7 +131,7 @@ fn load_snapshot(
         match loaded {
             Ok(()) => return Ok(Some(*zxid)),
             Err(detail) => {
-                notes.push(format!("snapshot {} is passed over: {detail}", path.display()));
+                notes.push(format!("snapshot {} is skipped: {detail}", path.display()));
                 replay.reset();
             }
         }
@@ -222,7 +222,7 @@ impl Logs<'_> {
             return Ok(());
         }
         let behind = match later {
-            Some((at, zxid)) => format!("txn {zxid} stands behind it at offset {at}"),
+            Some((at, zxid)) => format!("txn {zxid} follows it at offset {at}"),
             None => "this is not the newest log".into(),
         };
         Err(DiskError::Corrupt {
@@ -283,7 +283,7 @@ impl Logs<'_> {
                 path: path.to_owned(),
                 offset,
                 last_good: self.last,
-                detail: format!("txn {zxid} stands behind {}", self.last),
+                detail: format!("txn {zxid} is out of order after {}", self.last),
             });
         }
         self.repeats += 1;
@@ -331,7 +331,7 @@ fn read_epoch(path: &Path) -> Result<Option<i64>> {
     if line.is_empty() {
         return Ok(None);
     }
-    let epoch = line.parse().map_err(|_| format!("{line:?} is no number")).and_then(check_epoch);
+    let epoch = line.parse().map_err(|_| format!("{line:?} is not a number")).and_then(check_epoch);
     epoch.map(Some).map_err(|detail| DiskError::Identity {
         path: path.to_owned(),
         detail: format!(

@@ -157,7 +157,7 @@ fn a_torn_end_is_left_out_and_damage_before_it_is_refused() {
     bytes[16 + 2 * record + 20] ^= 1;
     fs::write(&path, &bytes).unwrap();
     let error = made.import().unwrap_err().to_string();
-    assert!(error.contains("stands behind it"), "{error}");
+    assert!(error.contains("follows it"), "{error}");
 }
 
 #[test]

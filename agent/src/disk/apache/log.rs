@@ -87,7 +87,7 @@ impl<'a> LogReader<'a> {
             return Ok(Next::End);
         }
         let Some(bytes) = usize::try_from(length).ok().filter(|n| *n >= TXN_BYTES_MIN) else {
-            return Ok(Next::Bad("the length of the record makes no sense"));
+            return Ok(Next::Bad("the length of the record is invalid"));
         };
         let Some(record) = self.window.view(offset, RECORD_HEAD_BYTES + bytes + 1)? else {
             return Ok(Next::Bad("the file ends inside the record"));
@@ -97,7 +97,7 @@ impl<'a> LogReader<'a> {
             return Ok(Next::Bad("the record has no end mark"));
         }
         if sum != checksum(txn) {
-            return Ok(Next::Bad("the checksum of the record does not fit"));
+            return Ok(Next::Bad("the checksum of the record does not match"));
         }
         self.at = offset + record.len() as u64;
         Ok(Next::Record(LogRecord { offset, zxid: zxid_of(txn), txn }))

@@ -172,7 +172,7 @@ impl<R: Read> Load<'_, R> {
         let expected = self.stream.sum();
         let (found, mark) = (self.stream.long()?, self.stream.field()?);
         if found != expected || mark != Some(b"/") {
-            return Err(invalid(format!("the checksum {place} does not fit")));
+            return Err(invalid(format!("the checksum {place} does not match")));
         }
         Ok(())
     }
@@ -188,7 +188,7 @@ impl<R: Read> Load<'_, R> {
             LAST => (false, true),
             DIGEST => (true, false),
             BOTH => (true, true),
-            _ => return Err(invalid(format!("{left} bytes behind the znodes are no section"))),
+            _ => return Err(invalid(format!("{left} bytes after the znodes are not a known section"))),
         };
         if digest {
             let zxid = Zxid(self.stream.long()?);

@@ -116,7 +116,7 @@ impl<R: Read> Stream<R> {
                 return Ok(rest);
             }
         }
-        Err(invalid(format!("more than {max} bytes behind the end")))
+        Err(invalid(format!("more than {max} bytes after the end")))
     }
 }
 

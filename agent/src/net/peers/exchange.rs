@@ -175,7 +175,7 @@ impl Party {
     pub fn take(&mut self, packet: &Packet, hosts: &Hosts) -> Action {
         self.packets += 1;
         if self.packets > PACKETS_MAX {
-            return self.refuse(format!("it has sent more than {PACKETS_MAX} packets of SASL"));
+            return self.refuse(format!("it has sent more than {PACKETS_MAX} SASL packets"));
         }
         self.answer(packet, hosts)
     }
@@ -224,7 +224,7 @@ fn proved(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Action {
         }
         (ClientStep::Done, DONE) => Action::Agrees(Vec::new()),
         (ClientStep::Refused(why), _) => Action::Refuses(Vec::new(), why),
-        _ => refuses("it ends the exchange of SASL too early or too late"),
+        _ => refuses("it ends the SASL exchange too early or too late"),
     }
 }
 

@@ -405,7 +405,7 @@ impl Peers {
         let Some(link) = self.links.get(&peer) else { return };
         let proof = link.proof.as_ref().expect("it is under way");
         if !link.accepted || !proof.is_undecided() {
-            return self.give_up(peer, "the exchange of SASL took too long");
+            return self.give_up(peer, "the SASL exchange took too long");
         }
         let has_begun = proof.opening.as_ref().is_some_and(|opening| !opening.is_empty());
         match has_begun || !proof.input.is_empty() {

@@ -141,7 +141,7 @@ impl Peers {
             Err(e) if e.kind() == ErrorKind::WouldBlock => {}
             Ok(1..) => self.compute(peer),
             _ => {
-                let why = "the connection ended during the handshake of TLS; the other side's log may \
+                let why = "the connection ended during the TLS handshake; the other side's log may \
                            have the reason, or it takes no TLS yet: set portUnification=true there";
                 self.give_up(peer, why);
             }
@@ -235,7 +235,7 @@ impl Peers {
             Phase::Undecided => self.forget(peer),
             Phase::Dialing => self.give_up(peer, "timeout"),
             Phase::Proving => self.on_silence(peer),
-            _ => self.give_up(peer, "the handshake of TLS took too long"),
+            _ => self.give_up(peer, "the TLS handshake took too long"),
         }
     }
 
