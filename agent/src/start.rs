@@ -255,7 +255,7 @@ fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, bool, i64
         ensemble.fresh_cluster = fresh.cluster;
     }
     let epoch = epochs.current;
-    let disk = Disk::start(dir, position, settings, wake).map_err(data_failure)?;
+    let disk = Disk::start(dir, position, settings, config.clone(), wake).map_err(data_failure)?;
     Ok((Replica::new(config, recovered, clock::now()), disk, wants_snapshot, epoch))
 }
 

@@ -38,7 +38,8 @@ impl Systemd {
     }
 
     /// One that sends nothing.
-    pub fn absent() -> Systemd {
+    #[cfg(test)]
+    fn absent() -> Systemd {
         Systemd { listens: false, watchdog_ms: None, next_ms: 0, status_ms: 0, withheld: false }
     }
 

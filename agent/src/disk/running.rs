@@ -123,6 +123,7 @@ impl Disk {
         dir: DataDir,
         position: LogPosition,
         settings: &Settings,
+        config: Config,
         wake: &Wake,
     ) -> Result<Disk, DiskError> {
         let options = SnapshotOptions {
@@ -147,7 +148,7 @@ impl Disk {
             options,
             force_sync: settings.disk.sync,
             wake: Arc::clone(wake),
-            config: settings.core.clone(),
+            config,
         };
         disk.open_log(position)?;
         Ok(disk)

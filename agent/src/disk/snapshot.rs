@@ -305,7 +305,11 @@ impl<'a> SnapshotReader<'a> {
                 && &body[24..] == END
                 && self.at == size;
             self.ended = true;
-            return if fits { Ok(None) } else { Err(bad("the trailer does not match the file".to_owned())) };
+            return if fits {
+                Ok(None)
+            } else {
+                Err(bad("the trailer does not match the file".to_owned()))
+            };
         }
         self.pieces += 1;
         self.raw_bytes += u64::from(raw);

@@ -188,7 +188,11 @@ impl<R: Read> Load<'_, R> {
             LAST => (false, true),
             DIGEST => (true, false),
             BOTH => (true, true),
-            _ => return Err(invalid(format!("{left} bytes after the znodes are not a known section"))),
+            _ => {
+                return Err(invalid(format!(
+                    "{left} bytes after the znodes are not a known section"
+                )));
+            }
         };
         if digest {
             let zxid = Zxid(self.stream.long()?);
