@@ -62,9 +62,12 @@ impl Source for MappedFile {
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
-        if into.len() >= CHUNK_BYTES / 2 {
-            // Long reads are sequential: the disk can fetch the next bytes meanwhile.
-            will_read(&self.file, offset + into.len() as u64, AHEAD_BYTES);
+        // Long reads are sequential: the disk can fetch the next bytes meanwhile. The hint walks all
+        // cached pages of its range, so it is repeated only when half of that has been read.
+        let (end, half) = (offset + into.len() as u64, AHEAD_BYTES / 2);
+        let is_first = self.map.get().is_none();
+        if into.len() >= CHUNK_BYTES / 2 && (is_first || offset / half != end / half) {
+            will_read(&self.file, end, AHEAD_BYTES);
         }
         if into.len() > UNMAPPED_BYTES_MAX
             && let Some(map) = self.map.get_or_init(|| Map::new(&self.file, &self.path).ok())
