@@ -156,7 +156,7 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "clientPort=2181\nserver.1=a:1:2\nserver.2=b:1:2:observer",
-        "zoo.cfg:4: server.2=b:1:2:observer: one voter stands alone and has no observers; add \
+        "zoo.cfg:4: server.2=b:1:2:observer: a single voter is standalone and cannot have observers; add \
          voters, or standaloneEnabled=false",
     ),
     (
@@ -171,7 +171,7 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "clientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=a:2:3",
-        "zoo.cfg:6: server.2=a:2:3: a:2 is server 1's too; give each server ports of its own",
+        "zoo.cfg:6: server.2=a:2:3: a:2 is also used by server 1; give each server ports of its own",
     ),
     (
         "clientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:1\nserver.2=b:2:3",
@@ -261,7 +261,7 @@ fn without_myid_the_address_says_who_this_is() {
 
 #[test]
 fn myid_must_say_who_this_is() {
-    const REMEDY: &str = "write this server's number from the server list into it";
+    const REMEDY: &str = "write this server's number from the server list into this file";
     let lines = format!("{LIMITS}{THREE}");
     let missing = Place::new("missing", None).load(&lines).unwrap_err();
     assert_eq!(missing, format!("myid: myid: No such file or directory (os error 2); {REMEDY}"));
@@ -274,5 +274,5 @@ fn myid_must_say_who_this_is() {
     assert!(empty.starts_with("myid: myid=\"\": not a whole number"), "{empty}");
     let reserved = Place::new("reserved", Some("255"));
     let refusal = reserved.load(&format!("{lines}\nserver.255=z:1:2")).unwrap_err();
-    assert!(refusal.contains("would look like times to live"), "{refusal}");
+    assert!(refusal.contains("would be mistaken for TTL markers"), "{refusal}");
 }

@@ -90,7 +90,7 @@ fn servers_of_a_list_do_not_get_lost() {
         ("server.1=a:1:2,b:1:2", "zoo.cfg:5: server.1=a:1:2,b:1:2: "),
         (
             "server.1=${A}:1:2\nserver.2=b:1:2",
-            "\"${A}\" is no host's name: it holds '$'; write a name",
+            "\"${A}\" is not a host name: it contains '$'; write a name",
         ),
         (
             "server.2=a:1:2",
@@ -146,10 +146,10 @@ fn a_path_with_something_after_it_makes_no_directory() {
             "@/d   # on the fast disk",
             "d   # on the fast disk\": a comment can't follow a value; put",
         ),
-        ("\"@/d\"", "quotes belong to a value"),
-        ("@/d;", "the last character belongs to the value"),
-        ("@/d\u{a0}", "d\\u{a0}\": it holds a character that is not seen"),
-        ("~/d", "~ is a directory's name here"),
+        ("\"@/d\"", "quotes would be part of the path"),
+        ("@/d;", "the last character would be part of the path"),
+        ("@/d\u{a0}", "d\\u{a0}\": it contains an invisible character"),
+        ("~/d", "~ is not expanded here"),
         ("$HOME/d", "variables are not replaced"),
     ] {
         for key in ["dataDir", "dataLogDir"] {
@@ -180,7 +180,7 @@ fn a_path_in_utf8_is_found() {
     assert!(warnings(&settings).contains("as Java reads it: data is there"), "{settings:?}");
     fs::create_dir_all(utf8.join("version-2")).unwrap();
     let refusal = place.load(text).unwrap_err();
-    assert!(refusal.contains("hold data; move the one away"), "{refusal}");
+    assert!(refusal.contains("hold data; move away the one"), "{refusal}");
     fs::remove_dir_all(&java).unwrap();
     assert_eq!(place.load(text).unwrap().data_dir, utf8);
     let latin1 = place.file(b"dataDir=@/donn\xe9es\nclientPort=1\n");
@@ -304,8 +304,8 @@ fn a_file_is_checked_away_from_its_hosts() {
         "\n# not known here which server, of 4 voters and 0 observers\n",
         "\nserver.3=240.0.0.3:1:2:participant\n",
         "# warning: zoo.cfg:8: server.4: 4 voters survive no more failures than 3",
-        "# warning: myid: myid: there is none, and no server of the list has an address of this host",
-        "# warning: zoo.cfg:9: clientPortAddress: the name zk1.invalid has no answer",
+        "# warning: myid: myid: the file is missing, and no server of the list has an address",
+        "# warning: zoo.cfg:9: clientPortAddress: the name zk1.invalid does not resolve",
     ] {
         assert!(text.contains(wanted), "{wanted}: {text}");
     }

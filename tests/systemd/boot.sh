@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # boot.sh - the daemon and its units under a real systemd: three hosts with systemd as PID 1 in containers.
 # The binaries and the files of systemd/ are put in by hand; tests/packages does the same with packages.
-# Needs root. ZK_AGENT_BIN and ZKCTL_BIN (target/release); HOSTS_* as in hosts.sh; KEEP=1 leaves the hosts.
+# Needs root. ZK_AGENT_BIN and ZKCTL_BIN (target/dist); HOSTS_* as in hosts.sh; KEEP=1 leaves the hosts.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/hosts.sh"
 target=$(realpath -m "${CARGO_TARGET_DIR:-$hosts_top/target}")
-ZK_AGENT_BIN=${ZK_AGENT_BIN:-$target/release/zk-agent}
-ZKCTL_BIN=${ZKCTL_BIN:-$target/release/zkctl}
+ZK_AGENT_BIN=${ZK_AGENT_BIN:-$target/dist/zk-agent}
+ZKCTL_BIN=${ZKCTL_BIN:-$target/dist/zkctl}
 units=$hosts_top/systemd
 failures=0
 
