@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use zk_core::replica::Standing;
+use zk_core::replica::ServerRole;
 use zk_core::{Config, Members};
 
 use crate::net::resolver::HostPort;
@@ -127,25 +127,21 @@ impl EnsembleFacts {
 }
 
 /// The mode as `srvr` calls it.
-pub fn mode(standing: &Standing) -> &'static str {
-    match standing {
-        Standing::Alone => "standalone",
-        Standing::Apart => "looking",
-        Standing::ReadOnly => "read-only",
-        Standing::Leading(_) => "leader",
-        Standing::Following => "follower",
-        Standing::Observing => "observer",
+pub fn mode(role: &ServerRole) -> &'static str {
+    match role {
+        ServerRole::Standalone => "standalone",
+        ServerRole::Looking => "looking",
+        ServerRole::ReadOnly => "read-only",
+        ServerRole::Leading(_) => "leader",
+        ServerRole::Following => "follower",
+        ServerRole::Observing => "observer",
     }
 }
 
 /// The lines of `mntr` about the ensemble, as names and numbers.
-pub fn figures(
-    standing: &Standing,
-    facts: &EnsembleFacts,
-    now_ms: i64,
-) -> Vec<(&'static str, i64)> {
+pub fn figures(role: &ServerRole, facts: &EnsembleFacts, now_ms: i64) -> Vec<(&'static str, i64)> {
     let mut out = vec![("quorum_size", facts.voters as i64)];
-    if let Standing::Leading(leading) = standing {
+    if let ServerRole::Leading(leading) = role {
         out.extend([
             ("learners", leading.learners as i64),
             ("synced_followers", leading.synced_followers as i64),
@@ -162,31 +158,31 @@ pub fn figures(
 }
 
 /// `zk_peer_state` of `mntr`; `None` for a standalone or read-only server.
-pub fn peer_state(standing: &Standing) -> Option<&'static str> {
-    match standing {
-        Standing::Alone | Standing::ReadOnly => None,
-        Standing::Apart => Some("looking"),
-        Standing::Leading(_) => Some("leading - broadcast"),
-        Standing::Following => Some("following - broadcast"),
-        Standing::Observing => Some("observing - broadcast"),
+pub fn peer_state(role: &ServerRole) -> Option<&'static str> {
+    match role {
+        ServerRole::Standalone | ServerRole::ReadOnly => None,
+        ServerRole::Looking => Some("looking"),
+        ServerRole::Leading(_) => Some("leading - broadcast"),
+        ServerRole::Following => Some("following - broadcast"),
+        ServerRole::Observing => Some("observing - broadcast"),
     }
 }
 
 /// The role, for the status line of the service manager.
-pub fn role_line(standing: &Standing, facts: &EnsembleFacts, now_ms: i64) -> String {
+pub fn role_line(role: &ServerRole, facts: &EnsembleFacts, now_ms: i64) -> String {
     let (epoch, apart_s) = (facts.epoch, (now_ms - facts.since_ms) / 1000);
-    match standing {
-        Standing::Alone => "standalone".to_owned(),
-        Standing::Apart => format!("NO QUORUM for {apart_s} s"),
-        Standing::ReadOnly => format!("NO QUORUM for {apart_s} s, serving readers"),
-        Standing::Leading(leading) => format!(
+    match role {
+        ServerRole::Standalone => "standalone".to_owned(),
+        ServerRole::Looking => format!("NO QUORUM for {apart_s} s"),
+        ServerRole::ReadOnly => format!("NO QUORUM for {apart_s} s, serving readers"),
+        ServerRole::Leading(leading) => format!(
             "leading epoch {}, {}/{} followers synced",
             leading.epoch,
             leading.synced_followers,
             facts.voters.saturating_sub(1)
         ),
-        Standing::Following => format!("following, epoch {epoch}"),
-        Standing::Observing => format!("observing, epoch {epoch}"),
+        ServerRole::Following => format!("following, epoch {epoch}"),
+        ServerRole::Observing => format!("observing, epoch {epoch}"),
     }
 }
 
@@ -218,13 +214,13 @@ mod tests {
             since_ms: 1000,
         };
         let leading = LeadingStatus { epoch: 7, synced_followers: 2, ..LeadingStatus::default() };
-        let leading = Standing::Leading(leading);
-        assert_eq!(figures(&Standing::Following, &facts, 2000), [("quorum_size", 3)]);
+        let leading = ServerRole::Leading(leading);
+        assert_eq!(figures(&ServerRole::Following, &facts, 2000), [("quorum_size", 3)]);
         let all = figures(&leading, &facts, 2500);
         assert!(all.contains(&("synced_followers", 2)) && all.contains(&("leader_uptime", 1500)));
-        let line = |standing, now_ms| role_line(standing, &facts, now_ms);
+        let line = |role, now_ms| role_line(role, &facts, now_ms);
         assert_eq!(line(&leading, 0), "leading epoch 7, 2/2 followers synced");
-        assert_eq!(line(&Standing::Apart, 5200), "NO QUORUM for 4 s");
-        assert_eq!(line(&Standing::Following, 0), "following, epoch 7");
+        assert_eq!(line(&ServerRole::Looking, 5200), "NO QUORUM for 4 s");
+        assert_eq!(line(&ServerRole::Following, 0), "following, epoch 7");
     }
 }

@@ -12,7 +12,7 @@ use crate::admin::{ensemble, environment, metrics};
 use crate::net::Clients;
 use crate::settings::{Whitelist, Word};
 use crate::sys::date::Date;
-use zk_core::replica::Standing;
+use zk_core::replica::ServerRole;
 
 /// The version as clients and operators parse it.
 pub fn version() -> String {
@@ -52,9 +52,9 @@ pub fn answer(
     if !whitelist.allows(word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }
-    let standing = core.standing();
+    let role = core.role();
     let always = matches!(word, Word::Ruok | Word::Envi | Word::Gtmk | Word::Stmk | Word::Telnet);
-    if standing == Standing::Apart && !always {
+    if role == ServerRole::Looking && !always {
         return match word {
             Word::Isro => "null".to_owned(),
             Word::Hash => NOT_SERVING.trim_end().to_owned(),
@@ -63,9 +63,9 @@ pub fn answer(
     }
     match word {
         Word::Ruok => "imok".to_owned(),
-        Word::Isro if standing == Standing::ReadOnly => "ro".to_owned(),
+        Word::Isro if role == ServerRole::ReadOnly => "ro".to_owned(),
         Word::Isro => "rw".to_owned(),
-        Word::Conf => conf(facts, clients, standing, sizes()),
+        Word::Conf => conf(facts, clients, role, sizes()),
         Word::Cons => {
             let mut out = String::new();
             connections(&mut out, core, clients, true);
@@ -94,9 +94,9 @@ pub fn answer(
             clients.reset_counters();
             "Server stats reset.\n".to_owned()
         }
-        Word::Srvr => heading(standing) + &srvr(core, clients, facts, now),
+        Word::Srvr => heading(role) + &srvr(core, clients, facts, now),
         Word::Stat => {
-            let mut out = heading(standing) + "Clients:\n";
+            let mut out = heading(role) + "Clients:\n";
             connections(&mut out, core, clients, false);
             out + &srvr(core, clients, facts, now)
         }
@@ -112,9 +112,9 @@ pub fn answer(
 }
 
 /// The first lines of `srvr` and `stat`.
-fn heading(standing: Standing) -> String {
+fn heading(role: ServerRole) -> String {
     let mut out = format!("Zookeeper version: {}\n", version());
-    if standing == Standing::ReadOnly {
+    if role == ServerRole::ReadOnly {
         out.push_str("READ-ONLY mode; serving only read-only clients\n");
     }
     out
@@ -123,7 +123,7 @@ fn heading(standing: Standing) -> String {
 fn conf(
     facts: &Facts,
     clients: &Clients,
-    standing: Standing,
+    role: ServerRole,
     (data_bytes, log_bytes): (u64, u64),
 ) -> String {
     let (least, most) = facts.timeouts_ms;
@@ -146,8 +146,8 @@ fn conf(
     line("clientPortListenBacklog", &facts.backlog);
     line("serverId", &facts.ensemble.as_ref().map_or(0, |ensemble| ensemble.me));
     if let Some(ensemble) = &facts.ensemble {
-        out.push_str(match standing {
-            Standing::ReadOnly => ensemble.conf_read_only(),
+        out.push_str(match role {
+            ServerRole::ReadOnly => ensemble.conf_read_only(),
             _ => ensemble.conf(),
         });
     }
@@ -155,7 +155,7 @@ fn conf(
 }
 
 fn srvr(core: &Replica, clients: &Clients, facts: &Facts, now: Now) -> String {
-    let (status, standing) = (core.status(), core.standing());
+    let (status, role) = (core.status(), core.role());
     let stats = &status.stats;
     let (min, max) = (minimum(stats.min_latency_ms, stats.count), stats.max_latency_ms);
     let average = average(stats.total_latency_ms, stats.count);
@@ -165,9 +165,9 @@ fn srvr(core: &Replica, clients: &Clients, facts: &Facts, now: Now) -> String {
     let _ = writeln!(out, "Connections: {}", clients.count());
     let _ = writeln!(out, "Outstanding: {}", status.outstanding);
     let _ = writeln!(out, "Zxid: 0x{:x}", status.zxid.0);
-    let _ = writeln!(out, "Mode: {}", ensemble::mode(&standing));
+    let _ = writeln!(out, "Mode: {}", ensemble::mode(&role));
     let _ = writeln!(out, "Node count: {}", status.znodes);
-    if let (Standing::Leading(_), Some(facts)) = (standing, &facts.ensemble) {
+    if let (ServerRole::Leading(_), Some(facts)) = (role, &facts.ensemble) {
         let Proposals { last, min, max } = facts.proposals;
         let _ = writeln!(out, "Proposal sizes last/min/max: {last}/{min}/{max}");
     }
@@ -237,8 +237,8 @@ fn dump_sessions(out: &mut String, core: &Replica, now: Now, stepped_ms: i64) {
     if let Some(sets) = &locals {
         expiry_sets(out, "Local Session Sets", now, &named(sets.clone()));
     }
-    match core.standing() {
-        Standing::Following | Standing::Observing | Standing::ReadOnly => {
+    match core.role() {
+        ServerRole::Following | ServerRole::Observing | ServerRole::ReadOnly => {
             let sessions = core.sessions().collect::<Vec<_>>();
             let _ = writeln!(out, "Global Sessions({}):", sessions.len());
             for (id, timeout_ms) in sessions {

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write};
 
-use zk_core::replica::Standing;
+use zk_core::replica::ServerRole;
 use zk_core::{Now, Replica};
 
 use crate::admin::ensemble;
@@ -17,13 +17,13 @@ pub fn text(version: &str, core: &Replica, clients: &Clients, facts: &Facts, now
     let mut line = |key: &str, value: &dyn Display| {
         let _ = writeln!(out, "zk_{key}\t{value}");
     };
-    let (status, standing) = (core.status(), core.standing());
+    let (status, role) = (core.status(), core.role());
     let stats = &status.stats;
     let counters = &clients.counters;
     let (input_bytes, output_bytes) = clients.buffered_bytes();
     line("version", &version);
-    line("server_state", &ensemble::mode(&standing));
-    if let Some(state) = ensemble::peer_state(&standing) {
+    line("server_state", &ensemble::mode(&role));
+    if let Some(state) = ensemble::peer_state(&role) {
         line("peer_state", &state);
     }
     line("ephemerals_count", &status.ephemerals);
@@ -54,9 +54,9 @@ pub fn text(version: &str, core: &Replica, clients: &Clients, facts: &Facts, now
     line("agent_buffered_output_bytes", &output_bytes);
     // As in Apache's server, a read-only member reports no more than a standalone server.
     if let Some(facts) = &facts.ensemble
-        && standing != Standing::ReadOnly
+        && role != ServerRole::ReadOnly
     {
-        for (name, number) in ensemble::figures(&standing, facts, now.mono_ms) {
+        for (name, number) in ensemble::figures(&role, facts, now.mono_ms) {
             line(name, &number);
         }
     }

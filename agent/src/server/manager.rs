@@ -1,7 +1,7 @@
 //! The loop's side of the service manager and of signals: readiness, the line of `systemctl
 //! status`, the watchdog, reload and stop.
 
-use zk_core::replica::Standing;
+use zk_core::replica::ServerRole;
 use zk_core::{Event, Port};
 
 use crate::admin::ensemble::{EnsembleFacts, role_line};
@@ -68,12 +68,12 @@ impl Server {
         if self.stop_by_ms.is_some() || !systemd.wants_status(now_ms) {
             return;
         }
-        let (status, standing) = (core.status(), core.standing());
-        let apart = matches!(standing, Standing::Apart | Standing::ReadOnly);
+        let (status, role) = (core.status(), core.role());
+        let apart = matches!(role, ServerRole::Looking | ServerRole::ReadOnly);
         let role = match &facts.ensemble {
             None => "Standalone".to_owned(),
             Some(facts) => {
-                let role = role_line(&standing, facts, now_ms);
+                let role = role_line(&role, facts, now_ms);
                 format!("Server {} {role}", facts.me)
             }
         };

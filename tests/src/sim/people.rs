@@ -1,6 +1,6 @@
 //! Clients in the world: who is connected where, and what they do next.
 
-use zk_core::replica::Standing;
+use zk_core::replica::ServerRole;
 use zk_core::{ConnId, Event, PeerId, Replica};
 
 use super::World;
@@ -93,7 +93,7 @@ impl World {
         let apart = self.apart.contains(&(number, server));
         let state = &mut self.servers[server];
         let pauses = state.paused_until_ms > self.now_ms;
-        let reads = |replica: &Replica| replica.standing() == Standing::ReadOnly;
+        let reads = |replica: &Replica| replica.role() == ServerRole::ReadOnly;
         // Who wants to write is refused by a server that only reads.
         let serves = state.serving || state.replica.as_ref().is_some_and(reads);
         if apart || pauses || !serves {

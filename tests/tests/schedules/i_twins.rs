@@ -3,7 +3,7 @@
 
 use zk_core::Epochs;
 use zk_core::zab::election::{State, Vote};
-use zk_core::zab::kin;
+use zk_core::zab::extension;
 use zk_core::zab::packet::{PROTOCOL, kind};
 use zk_core::{Cluster, PeerId, Port};
 use zk_tests::sim::stage::{Said, Stage, learner_info};
@@ -13,7 +13,7 @@ const NEW: Epochs = Epochs { accepted: 0, current: 0 };
 
 fn info(sid: i64) -> Vec<u8> {
     let mut info = learner_info(sid, 20);
-    kin::put(Cluster::default(), &mut info);
+    extension::put(Cluster::default(), &mut info);
     info
 }
 
@@ -57,7 +57,7 @@ fn a_second_process_is_refused() {
         assert!(!stage.is_closed(first) && stage.serves);
         match &heard[..] {
             [(kind::LEADERINFO, Zxid::ZERO, Some(data))] if is_ours => {
-                assert_eq!(kin::promises(&data[4..]), kin::TWIN);
+                assert_eq!(extension::supported(&data[4..]), extension::DUPLICATE);
             }
             said => assert!(said.is_empty() && !is_ours, "{said:?}"),
         }
@@ -72,7 +72,10 @@ fn a_server_that_comes_back_is_taken() {
     stage.hang_up(first);
     let (second, heard) = comes(&mut stage, &info(1));
     assert_eq!(heard.first().map(|said| said.0), Some(kind::LEADERINFO), "{:?}", stage.lines);
-    assert_eq!(kin::promises(&heard[0].2.as_ref().expect("a mark")[4..]) & kin::TWIN, 0);
+    assert_eq!(
+        extension::supported(&heard[0].2.as_ref().expect("a mark")[4..]) & extension::DUPLICATE,
+        0
+    );
     stage.pass(1_000);
     let (third, heard) = comes(&mut stage, &info(1));
     assert_eq!(heard.first().map(|said| said.0), Some(kind::LEADERINFO), "{:?}", stage.lines);
@@ -93,7 +96,7 @@ fn who_is_refused_says_why_and_tries_again() {
     };
     let leader = said(&mut stage).expect("it follows");
     let mut refusal = PROTOCOL.to_be_bytes().to_vec();
-    kin::put_refusal(&mut refusal);
+    extension::put_refusal(&mut refusal);
     stage.say(leader, kind::LEADERINFO, Zxid::ZERO, Some(&refusal));
     assert!(stage.is_closed(leader) && is_told(&stage), "{:?}", stage.lines);
     assert_eq!(stage.disk.epochs(), NEW, "nothing is promised");

@@ -27,7 +27,7 @@ use clients::Clients;
 pub use clients::{ConnStatus, ServerStats};
 use cx::Cx;
 use ensemble::{Ensemble, Route};
-pub use ensemble::{LeadingStatus, Standing};
+pub use ensemble::{LeadingStatus, ServerRole};
 use pipeline::Pipeline;
 pub use status::Status;
 

@@ -6,7 +6,7 @@ use zk_wire::Zxid;
 
 use super::Replica;
 use super::clients::{ConnStatus, ServerStats};
-use super::ensemble::Standing;
+use super::ensemble::ServerRole;
 use crate::ids::ConnId;
 use crate::tree::DataTree;
 use crate::tree::watch_table::mark;
@@ -138,8 +138,10 @@ impl Replica {
     }
 
     /// This server's role.
-    pub fn standing(&self) -> Standing {
-        self.ensemble.as_ref().map_or(Standing::Alone, |ensemble| ensemble.standing(&self.clients))
+    pub fn role(&self) -> ServerRole {
+        self.ensemble
+            .as_ref()
+            .map_or(ServerRole::Standalone, |ensemble| ensemble.role(&self.clients))
     }
 
     /// The last applied txn. Unlike the tree's zxid it is not moved by the beginning of an epoch.

@@ -6,7 +6,7 @@
 pub mod election;
 pub mod packet;
 pub mod epoch;
-pub mod kin;
+pub mod extension;
 pub mod notification;
 pub mod links;
 pub mod stream;

@@ -1,6 +1,6 @@
 //! Which members run Apache's server. While one does, nothing is committed that it cannot take.
 //!
-//! Our servers recognise each other by the mark of `zab::kin`, which a leader and a learner exchange.
+//! Our servers recognise each other by the mark of `zab::extension`, which a leader and a learner exchange.
 //! Each server remembers the kind of the members that it has met since its start. A member that it has
 //! not met may be Apache's, unless the ensemble has an agreed id: only our voters agree on one.
 

@@ -31,12 +31,12 @@ pub use route::Route;
 
 /// A server's role, for operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Standing {
+pub enum ServerRole {
     /// It is not in an ensemble.
     #[default]
-    Alone,
+    Standalone,
     /// It serves no clients: it looks for a leader, or has not finished becoming a leader or a learner.
-    Apart,
+    Looking,
     /// It looks for a leader, and serves read-only clients meanwhile.
     ReadOnly,
     /// It leads and serves.
@@ -116,14 +116,14 @@ impl Ensemble {
         }
     }
 
-    pub fn standing(&self, clients: &Clients) -> Standing {
+    pub fn role(&self, clients: &Clients) -> ServerRole {
         match &self.role {
-            _ if clients.are_read_only() => Standing::ReadOnly,
-            _ if !clients.are_served() => Standing::Apart,
-            Role::Leading(leader) => Standing::Leading(leader.status(&self.peers)),
-            Role::Learning(learner) if learner.is_observer() => Standing::Observing,
-            Role::Learning(_) => Standing::Following,
-            Role::Flushing | Role::Looking => Standing::Apart,
+            _ if clients.are_read_only() => ServerRole::ReadOnly,
+            _ if !clients.are_served() => ServerRole::Looking,
+            Role::Leading(leader) => ServerRole::Leading(leader.status(&self.peers)),
+            Role::Learning(learner) if learner.is_observer() => ServerRole::Observing,
+            Role::Learning(_) => ServerRole::Following,
+            Role::Flushing | Role::Looking => ServerRole::Looking,
         }
     }
 

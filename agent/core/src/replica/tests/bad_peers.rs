@@ -194,9 +194,9 @@ fn a_write_that_an_apache_member_cannot_read_is_refused() {
         bed.answer(sid, xid)
     };
     assert_eq!(create(&mut bed, 2, "/ours", 3 << 20), Some(Code::OK));
-    let met = |bed: &mut Testbed, is_kin: bool| {
+    let met = |bed: &mut Testbed, is_ours: bool| {
         let leader = bed.replica(3);
-        leader.ensemble.as_mut().unwrap().peers_mut().kinds.meet(1, is_kin);
+        leader.ensemble.as_mut().unwrap().peers_mut().kinds.meet(1, is_ours);
     };
     met(&mut bed, false);
     for sid in 1..=3 {
@@ -228,10 +228,10 @@ fn a_quota_that_ends_an_apache_member_is_refused() {
         });
         bed.answer(sid, xid)
     };
-    let met = |bed: &mut Testbed, is_kin: bool| {
+    let met = |bed: &mut Testbed, is_ours: bool| {
         for (sid, other) in [(1, 3), (3, 1)] {
             let replica = bed.replica(sid);
-            replica.ensemble.as_mut().unwrap().peers_mut().kinds.meet(other, is_kin);
+            replica.ensemble.as_mut().unwrap().peers_mut().kinds.meet(other, is_ours);
         }
     };
     met(&mut bed, false);

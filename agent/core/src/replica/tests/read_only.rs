@@ -7,7 +7,7 @@ use super::testbed::Testbed;
 use crate::config::LocalSessions;
 use crate::event::Event;
 use crate::ids::ConnId;
-use crate::replica::Standing;
+use crate::replica::ServerRole;
 
 const ANN: ConnId = ConnId(1);
 const BEN: ConnId = ConnId(2);
@@ -27,8 +27,8 @@ fn alone(sessions: LocalSessions) -> Testbed {
     bed
 }
 
-fn standing(bed: &Testbed) -> Standing {
-    bed.nodes[&1].replica.as_ref().unwrap().standing()
+fn role(bed: &Testbed) -> ServerRole {
+    bed.nodes[&1].replica.as_ref().unwrap().role()
 }
 
 fn greet(bed: &mut Testbed, conn: ConnId, session: (i64, &[u8]), read_only: Option<bool>) {
@@ -56,13 +56,13 @@ fn closed(bed: &Testbed, conn: ConnId) -> bool {
 fn it_begins_after_a_while_and_ends_with_the_election() {
     for sessions in [LocalSessions::Off, LocalSessions::On] {
         let mut bed = alone(sessions);
-        assert_eq!(standing(&bed), Standing::Apart, "{}", bed.story());
+        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.story());
         bed.pass(1_900);
-        assert_eq!(standing(&bed), Standing::Apart, "{}", bed.story());
+        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.story());
         greet(&mut bed, ANN, (0, &[]), Some(true));
         assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none());
         bed.pass(200);
-        assert_eq!(standing(&bed), Standing::ReadOnly, "{}", bed.story());
+        assert_eq!(role(&bed), ServerRole::ReadOnly, "{}", bed.story());
         // Whoever would write finds no session here.
         for would_write in [Some(false), None] {
             greet(&mut bed, ANN, (0, &[]), would_write);
@@ -76,7 +76,7 @@ fn it_begins_after_a_while_and_ends_with_the_election() {
         bed.pass(3_000);
         assert!(bed.leader().is_some(), "{}", bed.story());
         assert!(closed(&bed, ANN), "{}", bed.story());
-        assert_ne!(standing(&bed), Standing::ReadOnly);
+        assert_ne!(role(&bed), ServerRole::ReadOnly);
         // The session was of that time.
         greet(&mut bed, BEN, (ann.session_id, &ann.password), Some(true));
         let refused = greeted(&bed, BEN).expect("an answer");
@@ -89,7 +89,7 @@ fn it_begins_after_a_while_and_ends_with_the_election() {
 fn it_neither_renews_nor_ends_a_session_of_the_ensemble() {
     let mut bed = alone(LocalSessions::On);
     bed.pass(2_100);
-    assert_eq!(standing(&bed), Standing::ReadOnly, "{}", bed.story());
+    assert_eq!(role(&bed), ServerRole::ReadOnly, "{}", bed.story());
     let id = 0x0200_0000_0000_0007;
     greet(&mut bed, ANN, (id, &session_password(id)), Some(true));
     assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "{}", bed.story());
@@ -100,13 +100,13 @@ fn a_database_that_came_in_part_is_shown_to_nobody() {
     let mut bed = alone(LocalSessions::On);
     bed.replica(1).pipeline.assume_fuzzy();
     bed.pass(5_000);
-    assert_eq!(standing(&bed), Standing::Apart, "{}", bed.story());
+    assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.story());
     bed.start(2);
     bed.pass(3_000);
     assert!(bed.leader().is_some(), "{}", bed.story());
     bed.crash(2);
     bed.pass(3_500);
-    assert_eq!(standing(&bed), Standing::ReadOnly, "it was whole in between: {}", bed.story());
+    assert_eq!(role(&bed), ServerRole::ReadOnly, "it was whole in between: {}", bed.story());
 }
 
 #[test]
@@ -116,9 +116,9 @@ fn a_server_that_stops_serves_nobody_read_only() {
         bed.pass(after_ms);
         bed.step(1, Event::Stopping);
         bed.step(1, Event::Stopped);
-        assert_eq!(standing(&bed), Standing::Apart, "{}", bed.story());
+        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.story());
         bed.pass(5_000);
-        assert_eq!(standing(&bed), Standing::Apart, "{}", bed.story());
+        assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.story());
     }
 }
 

@@ -6,7 +6,7 @@ use zk_wire::Code;
 use super::testbed::{Testbed, line, voters};
 use crate::hash::Rng;
 use crate::members::Sid;
-use crate::replica::Standing;
+use crate::replica::ServerRole;
 
 fn participant(sid: Sid) -> String {
     line(sid, "participant")
@@ -227,20 +227,20 @@ fn roles_change_without_a_restart() {
     assert_eq!(bed.answer(2, xid), Some(Code::OK));
     bed.pass(500);
     assert!(bed.nodes[&4].serves, "{}", bed.story());
-    assert_eq!(bed.nodes[&4].replica.as_ref().unwrap().standing(), Standing::Observing);
+    assert_eq!(bed.nodes[&4].replica.as_ref().unwrap().role(), ServerRole::Observing);
     // The observer and a voter change places; the new configuration has a quorum without it.
     let xid = bed.reconfigure(2, &[participant(4), line(1, "observer")], "");
     assert_eq!(bed.answer(2, xid), Some(Code::OK));
     bed.pass(500);
-    let standing = |sid: Sid| bed.nodes[&sid].replica.as_ref().unwrap().standing();
-    assert_eq!(standing(1), Standing::Observing);
-    assert_eq!(standing(4), Standing::Following);
+    let role = |sid: Sid| bed.nodes[&sid].replica.as_ref().unwrap().role();
+    assert_eq!(role(1), ServerRole::Observing);
+    assert_eq!(role(4), ServerRole::Following);
     // The leader becomes an observer of somebody else.
     let xid = bed.reconfigure(3, &[line(3, "observer")], "");
     assert_eq!(bed.answer(3, xid), Some(Code::OK));
     bed.pass(1_500);
-    let standing = |sid: Sid| bed.nodes[&sid].replica.as_ref().unwrap().standing();
-    assert_eq!(standing(3), Standing::Observing, "{}", bed.story());
+    let role = |sid: Sid| bed.nodes[&sid].replica.as_ref().unwrap().role();
+    assert_eq!(role(3), ServerRole::Observing, "{}", bed.story());
     let leader = bed.leader().unwrap();
     let xid = bed.create(leader, "/a");
     assert_eq!(bed.answer(leader, xid), Some(Code::OK));

@@ -19,10 +19,10 @@ use crate::ids::{Cluster, PeerId};
 use crate::members::Sid;
 use crate::replica::ensemble::host::{Host, PacketResult, duplicate_id, refuse};
 use crate::zab::epoch::first_zxid;
-use crate::zab::kin;
+use crate::zab::extension;
 use crate::zab::packet::{PROTOCOL, kind};
 
-/// A learner that has sent something this recently is active, in ms; see [`kin::PING_MS`].
+/// A learner that has sent something this recently is active, in ms; see [`extension::PING_MS`].
 const ACTIVE_MS: i64 = 1_000;
 
 impl Leader {
@@ -36,7 +36,7 @@ impl Leader {
     ) -> PacketResult {
         host.peers.check_id(host.cx.now, sid, theirs).or_else(|why| {
             let mut data = PROTOCOL.to_be_bytes().to_vec();
-            kin::put(host.peers.id, &mut data);
+            extension::put(host.peers.id, &mut data);
             host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
             refuse(why)
         })
@@ -54,12 +54,13 @@ impl Leader {
         // Apache's learners are pinged only every half tick.
         let apache_ms = ACTIVE_MS.max(host.peers.limits.tick_ms / 2 + ACTIVE_MS / 2);
         let is_active = |f: &Follower| {
-            host.now_ms() < f.heard_ms + if f.supports(kin::PINGS) { ACTIVE_MS } else { apache_ms }
+            host.now_ms()
+                < f.heard_ms + if f.supports(extension::PINGS) { ACTIVE_MS } else { apache_ms }
         };
         if sid == self.me || older.iter().any(|other| is_active(&self.learners[other])) {
-            if extensions & kin::TWINS != 0 {
+            if extensions & extension::DUPLICATES != 0 {
                 let mut data = PROTOCOL.to_be_bytes().to_vec();
-                kin::put_refusal(&mut data);
+                extension::put_refusal(&mut data);
                 host.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
             }
             let holder = if sid == self.me { "this server" } else { "a server that follows" };
@@ -82,7 +83,7 @@ impl Leader {
             let lacks = follower.id.is_some_and(|theirs| theirs != ours && !theirs.agreed);
             if lacks && follower.serves() && follower.id_sent.is_none() {
                 let mut data = Vec::new();
-                kin::put_cluster(ours, &mut data);
+                extension::put_cluster(ours, &mut data);
                 host.cx.send_packet(*peer, kind::PING, host.pipeline.logged(), Some(&data));
                 follower.pings.push_back(round);
                 follower.id_sent = Some((ours, follower.pings.len()));

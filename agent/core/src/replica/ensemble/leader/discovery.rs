@@ -14,7 +14,7 @@ use crate::ids::PeerId;
 use crate::members::{Electorate, Known, Sid};
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
 use crate::zab::epoch::first_zxid;
-use crate::zab::kin;
+use crate::zab::extension;
 use crate::zab::packet::{PROTOCOL, Packet, kind};
 
 /// How long a leader waits for its first learner, in ms: the others may have elected another server.
@@ -150,8 +150,8 @@ impl Leader {
         let mut data = PROTOCOL.to_be_bytes().to_vec();
         let follower = self.follower(peer);
         follower.stage = Stage::EpochSent;
-        if follower.supports(kin::PINGS) {
-            kin::put(host.peers.id, &mut data);
+        if follower.supports(extension::PINGS) {
+            extension::put(host.peers.id, &mut data);
         }
         host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
     }
@@ -180,11 +180,12 @@ impl Leader {
         if config > host.peers.known().newest().version {
             return refuse(format!("server {sid} has a newer configuration, {config:#x}"));
         }
-        let (extensions, id) = (kin::promises(reader.rest()), kin::cluster(reader.rest()));
+        let (extensions, id) =
+            (extension::supported(reader.rest()), extension::cluster(reader.rest()));
         host.peers.check_epoch(host.cx.now, sid, accepted)?;
         self.check_ensemble(host, peer, sid, id.unwrap_or_default())?;
         self.check_duplicate(host, peer, sid, extensions)?;
-        host.peers.kinds.meet(sid, extensions & kin::PINGS != 0);
+        host.peers.kinds.meet(sid, extensions & extension::PINGS != 0);
         let follower = self.follower(peer);
         (follower.sid, follower.extensions, follower.id) = (sid, extensions, id);
         (follower.observer, follower.stage) =

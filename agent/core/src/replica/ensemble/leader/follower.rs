@@ -38,7 +38,7 @@ pub struct Follower {
     pub sid: Sid,
     pub stage: Stage,
     pub observer: bool,
-    /// The bits of `zab::kin` that it supports; 0 for Apache's server.
+    /// The bits of `zab::extension` that it supports; 0 for Apache's server.
     pub extensions: u32,
     /// The id of its ensemble; `None` if its version has no such ids.
     pub id: Option<Cluster>,

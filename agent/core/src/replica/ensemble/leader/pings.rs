@@ -13,7 +13,7 @@ use crate::members::Sid;
 use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave};
 use crate::replica::pipeline::Pipeline;
-use crate::zab::kin;
+use crate::zab::extension;
 use crate::zab::packet::{self, Packet, kind};
 
 /// Times are on the monotonic clock.
@@ -92,10 +92,10 @@ impl Leader {
     pub(super) fn on_tick(&mut self, host: &mut Host<'_>) -> RoleResult {
         let now_ms = host.now_ms();
         if now_ms >= self.clock.next_check_ms {
-            self.clock.next_check_ms = now_ms + kin::PING_MS;
+            self.clock.next_check_ms = now_ms + extension::PING_MS;
             if self.serves() {
                 self.check_disk(host)?;
-                self.ping(&mut host.cx, host.pipeline, |f| f.supports(kin::PINGS));
+                self.ping(&mut host.cx, host.pipeline, |f| f.supports(extension::PINGS));
                 self.agree_on_id(host);
             }
             // A snapshot for the disk may have released the cursor.
@@ -138,7 +138,7 @@ impl Leader {
         let since =
             self.clock.lagging.filter(|(zxid, _)| *zxid == durable).unwrap_or((durable, now_ms));
         self.clock.lagging = (others > Some(durable)).then_some(since);
-        let limit_ms = host.peers.limits.sync_ms.min(kin::HUNG_MS);
+        let limit_ms = host.peers.limits.sync_ms.min(extension::HUNG_MS);
         match self.clock.lagging {
             Some((_, since_ms)) if now_ms - since_ms > limit_ms => {
                 leave("a quorum waits for the disk of this server")

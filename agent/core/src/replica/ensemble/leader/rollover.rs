@@ -21,7 +21,7 @@ use crate::members::Sid;
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
 use crate::replica::pipeline::Pipeline;
 use crate::zab::epoch::first_zxid;
-use crate::zab::kin;
+use crate::zab::extension;
 use crate::zab::packet::{PROTOCOL, Packet, kind};
 
 /// How long a follower may take to acknowledge the old epoch's txns, in ms.
@@ -83,7 +83,7 @@ impl Leader {
     /// Returns false if no rollover is possible now. The leader must serve, and have none running.
     pub(super) fn begin_rollover(&mut self, host: &mut Host<'_>, epoch: i64) -> bool {
         let is_ready = |f: &Follower| {
-            let can_follow = f.supports(kin::EPOCHS) && f.serves() && f.entered == self.epoch;
+            let can_follow = f.supports(extension::EPOCHS) && f.serves() && f.entered == self.epoch;
             can_follow || f.stage <= Stage::Introduced
         };
         let is_busy = host.peers.known().proposed.is_some() || host.peers.stopping;

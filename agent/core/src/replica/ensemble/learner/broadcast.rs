@@ -8,7 +8,7 @@ use crate::members::Sid;
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
 use crate::replica::ensemble::membership;
 use crate::txn::Body;
-use crate::zab::kin;
+use crate::zab::extension;
 use crate::zab::packet::{self, Packet, kind};
 
 impl Learner {
@@ -91,7 +91,7 @@ impl Learner {
 
     /// Replies with the sessions that were active. A leader of ours may send the ensemble's id.
     fn on_ping(&self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
-        if let Some(id) = packet.data.and_then(kin::read_cluster).filter(|it| it.id != 0) {
+        if let Some(id) = packet.data.and_then(extension::read_cluster).filter(|it| it.id != 0) {
             host.peers.check_id(host.cx.now, self.leader, id)?;
             if id != host.peers.id && !host.peers.id.agreed {
                 host.peers.save_id(&mut host.cx, id);

@@ -12,7 +12,7 @@ use crate::ids::Port;
 use crate::members::Sid;
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, duplicate_id, leave, refuse};
 use crate::zab::epoch::first_zxid;
-use crate::zab::kin;
+use crate::zab::extension;
 use crate::zab::packet::{PROTOCOL, Packet, kind};
 
 /// Connections to a leader that are tried before the next election.
@@ -95,7 +95,7 @@ impl Learner {
         info.put_long(host.peers.me);
         info.put_int(PROTOCOL);
         info.put_long(host.peers.known().committed.version);
-        kin::put(host.peers.id, &mut info);
+        extension::put(host.peers.id, &mut info);
         let kind = if self.observer { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
         host.cx.send_packet(
             self.peer,
@@ -126,7 +126,7 @@ impl Learner {
         let (peers, now, leader) = (&mut *host.peers, host.cx.now, self.leader);
         peers.attempts.hangups = 0;
         let mark = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
-        if kin::promises(mark) & kin::TWIN != 0 {
+        if extension::supported(mark) & extension::DUPLICATE != 0 {
             let pause_ms =
                 peers.back_off(now, leader, DUPLICATE_PAUSES_MS.0, DUPLICATE_PAUSES_MS.1);
             let why = format!("server {leader}, who leads, refuses this one");
@@ -135,13 +135,14 @@ impl Learner {
                 duplicate_id(peers.me)
             ));
         }
-        peers.check_id(now, leader, kin::cluster(mark).unwrap_or_default())?;
+        peers.check_id(now, leader, extension::cluster(mark).unwrap_or_default())?;
         let (epoch, have) = (packet.zxid.epoch(), peers.epochs.saved);
         if epoch < have.accepted {
             return refuse(format!("the leader's epoch {epoch} is below {}", have.accepted));
         }
         peers.check_epoch(now, leader, epoch)?;
-        (self.epoch, self.leader_pings) = (epoch, kin::promises(mark) & kin::PINGS != 0);
+        (self.epoch, self.leader_pings) =
+            (epoch, extension::supported(mark) & extension::PINGS != 0);
         peers.kinds.meet(leader, self.leader_pings);
         if epoch > have.accepted {
             self.phase = Phase::Promising;

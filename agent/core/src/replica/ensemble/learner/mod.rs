@@ -20,7 +20,7 @@ use super::route::Route;
 use crate::event::Event;
 use crate::ids::PeerId;
 use crate::members::Sid;
-use crate::zab::kin;
+use crate::zab::extension;
 use crate::zab::packet::{Packet, kind};
 use crate::zab::stream::Receiver;
 
@@ -125,7 +125,7 @@ impl Learner {
     /// Restarts the time for which the leader may be silent.
     fn restart_timeout(&mut self, host: &Host<'_>) {
         let Limits { init_ms, sync_ms, .. } = host.peers.limits;
-        let serving_ms = if self.leader_pings { sync_ms.min(kin::HUNG_MS) } else { sync_ms };
+        let serving_ms = if self.leader_pings { sync_ms.min(extension::HUNG_MS) } else { sync_ms };
         self.due_ms = host.now_ms() + if self.serves() { serving_ms } else { init_ms };
     }
 
@@ -152,9 +152,9 @@ impl Learner {
 
     fn on_tick(&mut self, host: &mut Host<'_>) -> RoleResult {
         let now_ms = host.now_ms();
-        if now_ms - self.due_ms > kin::LATE_MS && self.serves() && !self.extended {
+        if now_ms - self.due_ms > extension::LATE_MS && self.serves() && !self.extended {
             // This process was stalled, not the leader: its packets are read next.
-            (self.extended, self.due_ms) = (true, now_ms + kin::LATE_MS);
+            (self.extended, self.due_ms) = (true, now_ms + extension::LATE_MS);
         }
         if now_ms >= self.due_ms {
             return leave(format!("the leader is silent in {}", self.phase.name()));

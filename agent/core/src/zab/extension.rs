@@ -5,7 +5,7 @@
 //! the other keeps to what is promised among us; nobody else sees a difference.
 //!
 //! ```text
-//! mark = "zkag", promises u32 (bit 0: PINGS, 1: EPOCHS, 2: CLUSTER, 3: TWINS, 4: TWIN), with CLUSTER
+//! mark = "zkag", promises u32 (bit 0: PINGS, 1: EPOCHS, 2: CLUSTER, 3: DUPLICATES, 4: DUPLICATE), with CLUSTER
 //!        also u128 and u8: the id of the ensemble, or 0 while there is none, and whether it is agreed on
 //! ```
 
@@ -17,10 +17,10 @@ pub const PINGS: u32 = 1;
 pub const EPOCHS: u32 = 2;
 /// The id of the ensemble follows, and is told in pings.
 pub const CLUSTER: u32 = 4;
-/// The learner knows what [`TWIN`] says.
-pub const TWINS: u32 = 8;
+/// The learner knows what [`DUPLICATE`] says.
+pub const DUPLICATES: u32 = 8;
 /// The leader refuses: another server has the learner's id.
-pub const TWIN: u32 = 16;
+pub const DUPLICATE: u32 = 16;
 /// Pause between two pings of a leader to a learner of ours, in ms.
 pub const PING_MS: i64 = 200;
 /// A leader of ours that is silent for so long hangs, in ms.
@@ -30,19 +30,19 @@ pub const LATE_MS: i64 = 300;
 
 const MAGIC: &[u8; 4] = b"zkag";
 /// What this version promises.
-const PROMISES: u32 = PINGS | EPOCHS | CLUSTER | TWINS;
+const SUPPORTED: u32 = PINGS | EPOCHS | CLUSTER | DUPLICATES;
 
 /// Adds the mark of this version.
 pub fn put(cluster: Cluster, out: &mut Vec<u8>) {
     out.extend_from_slice(MAGIC);
-    out.extend_from_slice(&PROMISES.to_be_bytes());
+    out.extend_from_slice(&SUPPORTED.to_be_bytes());
     put_cluster(cluster, out);
 }
 
 /// Adds the mark of a leader that refuses a learner because another server has its id.
 pub fn put_refusal(out: &mut Vec<u8>) {
     out.extend_from_slice(MAGIC);
-    out.extend_from_slice(&TWIN.to_be_bytes());
+    out.extend_from_slice(&DUPLICATE.to_be_bytes());
 }
 
 /// Adds the id of an ensemble, as it stands in a mark and in a ping.
@@ -60,11 +60,11 @@ pub fn read_cluster(bytes: &[u8]) -> Option<Cluster> {
 
 /// The id of the other one's ensemble; `None` from who knows of no such id.
 pub fn cluster(rest: &[u8]) -> Option<Cluster> {
-    read_cluster(rest.get(8..)?).filter(|_| promises(rest) & CLUSTER != 0)
+    read_cluster(rest.get(8..)?).filter(|_| supported(rest) & CLUSTER != 0)
 }
 
 /// What the other one promises: none of Apache's servers anything.
-pub fn promises(rest: &[u8]) -> u32 {
+pub fn supported(rest: &[u8]) -> u32 {
     match rest.split_first_chunk::<4>() {
         Some((MAGIC, rest)) => rest.first_chunk().map_or(0, |bits| u32::from_be_bytes(*bits)),
         _ => 0,
@@ -80,15 +80,15 @@ mod tests {
         let mut mark = Vec::new();
         let seven = Cluster { id: 7, agreed: true };
         put(seven, &mut mark);
-        assert_eq!((promises(&mark), cluster(&mark)), (PROMISES, Some(seven)));
+        assert_eq!((supported(&mark), cluster(&mark)), (SUPPORTED, Some(seven)));
         mark.extend_from_slice(b"of a later version");
-        assert_eq!((promises(&mark), cluster(&mark)), (PROMISES, Some(seven)));
+        assert_eq!((supported(&mark), cluster(&mark)), (SUPPORTED, Some(seven)));
         for end in 0..8 {
-            assert_eq!((promises(&mark[..end]), cluster(&mark[..end])), (0, None));
+            assert_eq!((supported(&mark[..end]), cluster(&mark[..end])), (0, None));
         }
         // An earlier version has no id.
         assert_eq!(cluster(b"zkag\0\0\0\x01"), None);
         assert_eq!(cluster(&mark[..24]), None);
-        assert_eq!(promises(b"zkax\0\0\0\x01"), 0);
+        assert_eq!(supported(b"zkax\0\0\0\x01"), 0);
     }
 }
