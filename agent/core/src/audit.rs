@@ -1,7 +1,6 @@
-//! What the audit log says of a change: who asked for it, what it was, what became of it.
+//! The facts of the audit log: which client asked for which change, and with what result.
 //!
-//! Facts only; the shell writes the lines. Nothing here is made while the audit log is off. Texts
-//! that clients choose are cut, so that a line is bounded and never loses its end.
+//! The shell writes the lines. Texts of clients are shortened, so that a line never loses its end.
 
 use std::net::IpAddr;
 
@@ -18,7 +17,7 @@ pub const ACL_BYTES_MAX: usize = 1024;
 /// Bytes of the names of a client in a line, at most.
 pub const USERS_BYTES_MAX: usize = 512;
 
-/// Whoever made a change.
+/// The author of a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum By {
     /// A client: its names, joined by commas (empty when it has none), and its address.
@@ -32,21 +31,21 @@ pub enum By {
 pub struct Audit {
     /// The session that the change belongs to.
     pub session: i64,
-    /// Who made it.
+    /// Its author.
     pub by: By,
     /// The operation, in the words of Apache's server.
     pub operation: &'static str,
-    /// Where; the path that was asked for when it failed.
+    /// The znode; the requested path if the change failed.
     pub path: Option<String>,
     /// Kind of the znode that was created.
     pub kind: Option<&'static str>,
     /// The list that was set.
     pub acl: Option<String>,
-    /// Whether it was done.
+    /// Whether the change was made.
     pub success: bool,
 }
 
-/// What a client asked for, kept with its txn until the result is known.
+/// A client's request, kept with its txn until the result is known.
 #[derive(Clone, Debug)]
 pub struct Audited {
     users: String,
@@ -55,7 +54,7 @@ pub struct Audited {
     path: Option<String>,
     kind: Option<&'static str>,
     acl: Option<String>,
-    /// Kinds of what a multi creates, by the path that was asked for.
+    /// The kinds of the znodes that a multi creates, by requested path.
     kinds: Vec<(String, &'static str)>,
 }
 
@@ -68,7 +67,7 @@ impl Audited {
             address,
             op,
             path: None,
-            // What does not decode is shown with Apache's first value.
+            // Apache's server also logs this kind for a malformed request.
             kind: is_create(op).then_some("persistent"),
             acl: None,
             kinds: Vec::new(),
@@ -159,7 +158,7 @@ impl Audited {
 }
 
 impl Audit {
-    /// An ephemeral that goes with its session.
+    /// An ephemeral that is deleted with its session.
     pub fn ephemeral(session: i64, path: &str) -> Audit {
         Audit {
             session,
@@ -225,7 +224,7 @@ fn acl_text(list: &[u8]) -> Option<String> {
     let list = Acl::decode_list(&mut Reader::new(list)).ok()??;
     let mut text = String::new();
     for acl in list {
-        // Cut below; a list of a megabyte need not be written out for it.
+        // The text is shortened below, so a huge list need not be formatted.
         if text.len() > ACL_BYTES_MAX {
             break;
         }

@@ -1,12 +1,13 @@
-//! Known bugs of others, to be switched on one at a time by the simulator: a test of what finds bugs.
+//! Known bugs of other servers. The simulator switches on one at a time, to prove that it finds
+//! them.
 //!
-//! Without the feature `bugs` every switch is a constant `false` and nothing of them is compiled. The
-//! server refuses to be built with it. Numbers are those of ZOOKEEPER issues. A switch belongs to
-//! the thread, as a simulated ensemble does.
+//! Those that can be made from outside are in its `planted.rs`; each other one is inside one small
+//! function of the core. Without the feature `bugs` every switch is a constant `false`, and the
+//! server refuses to be built with it. Numbers are ZOOKEEPER issues. A switch belongs to a thread.
 
 /// A bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the table below says what each one does")]
+#[expect(missing_docs, reason = "the table below describes each one")]
 pub enum Bug {
     Zk3911,
     Zk4643,
@@ -83,19 +84,19 @@ pub const ALL: &[(Bug, &str, &str)] = &[
     (Bug::TailKept, "tail-kept", "a learner keeps what its leader does not have"),
     (Bug::SyncLocal, "sync-local", "a sync is answered by the server that was asked"),
     (Bug::SyncUnconfirmed, "sync-unconfirmed", "a leader answers syncs without asking a quorum"),
-    (Bug::CommitOutOfOrder, "commit-out-of-order", "commits are told newest first"),
+    (Bug::CommitOutOfOrder, "commit-out-of-order", "commits are sent in the wrong order"),
     (Bug::SessionReused, "session-reused", "session ids begin anew with each start"),
-    (Bug::WatchLost, "watch-lost", "a client that moves is not told what it missed"),
+    (Bug::WatchLost, "watch-lost", "a client that moves does not get the events that it missed"),
     (Bug::EventAfterReply, "event-behind-reply", "a reply overtakes the event of its change"),
-    (Bug::SeenIgnored, "seen-ignored", "a client is served by who knows less than it has seen"),
+    (Bug::SeenIgnored, "seen-ignored", "a server serves a client that has seen more than it has"),
     (Bug::MultiInPart, "multi-in-part", "a multi that fails is done up to where it fails"),
     (Bug::ReadOvertakes, "read-overtakes", "a read overtakes the writes of its session"),
     (Bug::RequestDropped, "request-dropped", "a write of a learner is dropped now and then"),
     (Bug::CommittedCutOff, "committed-cut-off", "a learner is cut to what its leader has applied"),
     (Bug::EphemeralsOfOthers, "ephemerals-of-others", "a session's end takes others' znodes"),
-    (Bug::EmptyDiskVotes, "empty-disk-votes", "who lost its disk votes at once"),
-    (Bug::TxnTwice, "txn-twice", "the last txn of a database is sent again behind it"),
-    (Bug::TtlIgnored, "ttl-ignored", "a znode with a TTL goes at the next look"),
+    (Bug::EmptyDiskVotes, "empty-disk-votes", "a server that lost its disk votes at once"),
+    (Bug::TxnTwice, "txn-twice", "the last txn of a database is sent again after it"),
+    (Bug::TtlIgnored, "ttl-ignored", "a znode with a TTL is deleted at the next scan"),
 ];
 
 /// The bug of that name.
@@ -103,7 +104,7 @@ pub fn named(name: &str) -> Option<Bug> {
     ALL.iter().find(|(_, known, _)| *known == name).map(|(bug, ..)| *bug)
 }
 
-/// Whether the switches are there.
+/// Whether the switches are compiled in.
 pub const COMPILED: bool = cfg!(feature = "bugs");
 
 #[cfg(feature = "bugs")]

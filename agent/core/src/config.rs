@@ -1,11 +1,10 @@
-//! What the core is told once: limits and switches, checked by `settings` in the shell.
+//! The core's limits and switches. The shell's `settings` has checked them.
 
 use crate::ids::Cluster;
 use crate::members::Members;
 
-/// Turns `user:password` bytes into the base64 text behind `user:` of a digest id.
-///
-/// A function and not a name, so that the core needs no hash of its own. It must be pure.
+/// Turns `user:password` into the base64 text after `user:` in a digest id. It must be pure. It is
+/// a function so that the core needs no hash library.
 pub type PasswordDigest = fn(&[u8]) -> String;
 
 /// Immutable settings of a replica.
@@ -13,8 +12,8 @@ pub type PasswordDigest = fn(&[u8]) -> String;
 pub struct Config {
     /// Bits 63..56 of the ids of new sessions. 1 for a standalone server, as Apache has it.
     pub session_tag: u8,
-    /// Seed of everything that must be spread but need not be secret from the operator: hash
-    /// tables, the snapshot trigger.
+    /// The seed of hash tables and of the snapshot trigger. It need not be secret from the
+    /// operator.
     pub seed: u64,
     /// Milliseconds of a tick: sessions expire in buckets of this width.
     pub tick_ms: i32,
@@ -24,10 +23,9 @@ pub struct Config {
     pub session_timeout_max_ms: i32,
     /// Largest request body in bytes (`jute.maxbuffer`).
     pub request_bytes_max: usize,
-    /// Requests in flight above which a connection with something outstanding is not read
-    /// (`globalOutstandingLimit`).
+    /// Above this many pending txns, busy connections are not read (`globalOutstandingLimit`).
     pub outstanding_max: usize,
-    /// Txns under way at which further requests wait (`request_throttle_max_requests`); 0: off.
+    /// Pending txns at which further requests wait (`request_throttle_max_requests`); 0: off.
     pub throttle_requests_max: usize,
     /// Ms of such a wait above which a request is refused (`throttled_op_wait_time`); 0 for never.
     pub throttled_op_wait_ms: i64,
@@ -38,9 +36,9 @@ pub struct Config {
     pub password_digest: Option<PasswordDigest>,
     /// `super:<base64>`: the identity that becomes super user.
     pub super_digest: Option<String>,
-    /// Whether ids of certificates stand in ACLs (the scheme `x509`).
+    /// Whether ACLs may use the scheme `x509`.
     pub x509: bool,
-    /// Whether these ids are any text: they are alternative names, not subjects.
+    /// Whether its ids may be any text, because they are alternative names and not subjects.
     pub x509_any: bool,
     /// The certificate that makes a super user (`X509AuthenticationProvider.superUser`).
     pub x509_super: Option<String>,
@@ -52,7 +50,7 @@ pub struct Config {
     pub enforce_quota: bool,
     /// Whether `reconfig` is allowed; a standalone server then answers UNIMPLEMENTED.
     pub reconfig_enabled: bool,
-    /// Whether one voter stands alone (`standaloneEnabled`); then a reconfig must leave two.
+    /// Whether a single voter is standalone (`standaloneEnabled`); then a reconfig must leave two.
     pub standalone_enabled: bool,
     /// Whether a reconfig may name several addresses of a server (`multiAddress.enabled`).
     pub several_addresses: bool,
@@ -64,44 +62,43 @@ pub struct Config {
     pub ensemble_names: Option<Vec<String>>,
     /// Schemes of which a connection must hold one identity (`enforce.auth.schemes`); empty: off.
     pub enforced_schemes: Vec<String>,
-    /// Time between two looks for containers and TTL znodes to delete, in ms.
+    /// Time between two scans for containers and TTL znodes to delete, in ms.
     pub container_check_ms: i64,
     /// Deletions of containers and TTL znodes per minute at most.
     pub container_per_minute_max: u32,
-    /// Age in ms at which a container that never had a child goes; 0 for never.
+    /// Age in ms at which a container that never had a child is deleted; 0 for never.
     pub container_never_used_ms: i64,
     /// Txns after which a snapshot is due, between half of this and all of it (`snapCount`).
     pub snapshot_txns: u32,
     /// Bytes of log after which a snapshot is due, between half and all of it; 0 for no limit.
     pub snapshot_log_bytes: u64,
-    /// Newest txns that are kept in memory for learners at least, however large they are.
+    /// The least number of recent txns that is kept in memory for learners.
     pub history_txns_min: usize,
-    /// Bytes of these above which older ones go.
+    /// Above this many bytes, older ones are dropped.
     pub history_bytes_max: usize,
-    /// Bytes that are kept at most while a learner that is being brought up waits for them. They are
-    /// sent at once, so that a connection has to have room for them.
+    /// The limit while a learner that is being brought up needs them. They are sent at once, so a
+    /// connection must be able to queue as much.
     pub history_pinned_bytes_max: usize,
     /// Bytes of log, in thousandths of the database, up to which a learner is brought up from the
     /// log on disk (`snapshotSizeFactor`); 0 for any number, `None` for never.
     pub log_sync_permille: Option<u32>,
     /// Txns of an epoch above which a leader begins the next one.
     pub epoch_txns_max: u32,
-    /// The ensemble; `None` for a server that is alone.
+    /// The ensemble; `None` for a standalone server.
     pub ensemble: Option<EnsembleConfig>,
-    /// What becomes of servers whose certificates do not name their hosts (`ssl.quorum.members`).
+    /// How servers are treated whose certificates do not name their hosts (`ssl.quorum.members`).
     pub peer_names: PeerNames,
-    /// What becomes of new sessions (`localSessionsEnabled`, `localSessionsUpgradingEnabled`).
+    /// The kind of new sessions (`localSessionsEnabled`, `localSessionsUpgradingEnabled`).
     pub local_sessions: LocalSessions,
-    /// Ms of looking for a leader after which who asks for it is served read-only
-    /// (`readonlymode.enabled`); `None` for never. Only in an ensemble.
+    /// Ms without a leader until read-only mode begins (`readonlymode.enabled`); `None` for never.
     pub read_only_after_ms: Option<i64>,
     /// Whether a leader of an ensemble takes clients (`leaderServes`).
     pub leader_serves: bool,
-    /// Whether changes are told for the audit log (`audit.enable`).
+    /// Whether the audit log is on (`audit.enable`).
     pub audit: bool,
-    /// Whether clients may create znodes with a TTL (`extendedTypesEnabled`). Those that exist keep
-    /// theirs either way. On here; the settings switch it off unless the operator asks for it, because
-    /// Apache's servers without the switch delete such znodes.
+    /// Whether clients may create znodes with a TTL (`extendedTypesEnabled`); existing ones keep
+    /// theirs. The settings default to off, because Apache's servers without the switch delete such
+    /// znodes.
     pub ttl_znodes: bool,
     /// Emulate the TTL encoding of 3.5.3 (`emulate353TTLNodes`).
     pub emulate_353_ttl: bool,
@@ -168,32 +165,31 @@ pub struct SaslConfig {
     pub anyone: Option<String>,
 }
 
-/// What becomes of a server that connects by TLS, or is dialled, and whose certificate does not name its
-/// host in the server list.
+/// How a peer is treated whose certificate does not name its host in the server list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerNames {
     /// Its connection is closed.
     #[default]
     Required,
-    /// It is taken, with a warning.
+    /// It is accepted, with a warning.
     Warned,
-    /// It is taken: any certificate of a trusted issuer makes a member.
+    /// It is accepted: any certificate of a trusted issuer makes a member.
     Ignored,
 }
 
-/// What becomes of new sessions in an ensemble. A server that is alone has none of its own kind.
+/// The kind of new sessions in an ensemble. A standalone server has no local sessions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LocalSessions {
-    /// They are the ensemble's.
+    /// They are global.
     #[default]
     Off,
-    /// They are known to their server alone, and cannot have ephemerals.
+    /// They are local, and cannot have ephemerals.
     On,
-    /// They are known to their server alone until they want an ephemeral.
+    /// They are local until they create an ephemeral.
     Upgraded,
 }
 
-/// What a server is told of its ensemble.
+/// The settings of a member.
 #[derive(Clone, Debug)]
 pub struct EnsembleConfig {
     /// This server's id.
@@ -210,20 +206,19 @@ pub struct EnsembleConfig {
     pub settle_ms: i64,
     /// The id of the ensemble whose data this server has.
     pub cluster: Cluster,
-    /// A new one, drawn by chance, should this server have to give one out; not 0.
+    /// A random id, in case this server must hand one out; not 0.
     pub fresh_cluster: u128,
     /// What this server does while its disk is empty.
     pub empty_disk: EmptyDisk,
 }
 
-/// What a server does whose disk knows of no epoch. It is new, or took the place of one on which
-/// something was promised to a leader; nobody can tell.
+/// What a server does whose disk has no epoch. It cannot know whether it is new, or whether it has
+/// lost a disk with promises on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EmptyDisk {
-    /// It votes like any other: the operator said that the ensemble is new (the file `initialize`).
+    /// It votes like any other: the operator has declared the ensemble new (the file `initialize`).
     Votes,
-    /// It votes when it has heard what every other voter has, and then for nobody who has less than
-    /// the best of them.
+    /// It waits for every other voter's vote, and then votes for no lesser history than the best.
     #[default]
     Asks,
     /// It does not vote before it has followed a leader (`db.autocreate=false`).

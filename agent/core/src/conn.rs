@@ -1,5 +1,4 @@
-//! A client's connection as the core sees it: identities, the queue that keeps answers in the order
-//! of requests, and the figures that `cons` shows.
+//! A client's connection in the core: identities, the order of replies, and the figures of `cons`.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -10,47 +9,47 @@ use zk_wire::{Code, Id, Op, Zxid};
 use crate::ids::Client;
 use crate::time::Now;
 
-/// Requests that wait behind a write, at most; then the connection is not read.
+/// Above this many waiting requests the connection is not read.
 pub const WAITING_MAX: usize = 4096;
-/// Bytes of requests that wait behind a write, at most.
+/// The same for their bytes.
 pub const WAITING_BYTES_MAX: usize = 1 << 20;
 
 /// How far a connection has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Nothing was said yet.
+    /// The client has sent nothing yet.
     Fresh,
     /// The session is being created.
     Opening,
     /// Requests are answered.
     Open,
-    /// What comes now is not looked at.
+    /// Further frames are ignored.
     Closing,
 }
 
-/// Who keeps the session of a connection.
+/// Which servers know a connection's session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionScope {
-    /// The ensemble, or the server that is alone.
+    /// All of them.
     Global,
     /// This server only.
     Local,
-    /// This server did, and has asked for it to become the ensemble's.
+    /// It was local, and its createSession is pending.
     Upgrading,
-    /// Nobody: it has ended, and its last answer waits for its turn.
+    /// None: it was local and has ended, and its last reply is waiting.
     Ended,
 }
 
-/// One place in the order of answers.
+/// A request that waits for its reply.
 #[derive(Debug)]
 pub enum Waiting {
-    /// A write under way; its answer comes when it is applied.
+    /// A write; it is answered when its txn is applied.
     Write,
     /// A sync that a leader has not confirmed, with its frame.
     Sync(Box<[u8]>),
-    /// A request that is answered when its turn has come.
+    /// A request that is answered after the earlier ones.
     Frame(Box<[u8]>),
-    /// An error that is known already but must not overtake.
+    /// The same, with an error that is already known.
     Refused(RequestHeader, Code),
 }
 
@@ -109,7 +108,7 @@ impl ConnStats {
         self.total_latency_ms += latency_ms;
     }
 
-    /// What `crst` does.
+    /// Resets the counters, for `crst`.
     pub fn reset(&mut self) {
         let established_ms = self.established_ms;
         *self = ConnStats {
@@ -128,25 +127,25 @@ impl ConnStats {
 pub struct Conn {
     /// Its number, and which use of that number it is.
     pub client: Client,
-    /// Where it comes from.
+    /// The client's address.
     pub peer: IpAddr,
-    /// Who it is; additive.
+    /// Its identities; they are only ever added.
     pub ids: Vec<Id>,
     /// How far it has come.
     pub phase: Phase,
     /// Its session, 0 before there is one.
     pub session: i64,
-    /// Who keeps the session.
+    /// Which servers know the session.
     pub scope: SessionScope,
-    /// Slot of the session in its keeper's table.
+    /// The session's slot in the global or the local table.
     pub slot: u32,
     /// Negotiated timeout in ms.
     pub timeout_ms: i32,
     /// Whether the client's handshake had the readOnly byte.
     pub says_read_only: bool,
-    /// The order of answers. Empty: the next request is answered at once.
+    /// The order of replies. While it is empty, a read is answered at once.
     pub waiting: VecDeque<Waiting>,
-    /// Syncs that were answered because of a write behind them, and will be confirmed all the same.
+    /// Syncs that a later write has confirmed, and whose own confirmation will still arrive.
     pub syncs_passed: u32,
     /// Bytes of the frames that wait, here or in the throttle.
     pub waiting_bytes: usize,
@@ -154,9 +153,9 @@ pub struct Conn {
     pub throttled: usize,
     /// Requests with an xid above 0 that are not answered.
     pub outstanding: u32,
-    /// The xid of the SASL token that the shell judges.
+    /// The xid of the SASL token that the shell is checking.
     pub proving: Option<i32>,
-    /// Whether the shell was told not to read.
+    /// Whether reading is paused.
     pub paused: bool,
     /// For `cons`.
     pub stats: ConnStats,
@@ -199,7 +198,7 @@ impl Conn {
         }
     }
 
-    /// Puts a frame behind what waits.
+    /// Queues a frame after the waiting requests.
     pub fn park(&mut self, frame: &[u8]) {
         self.waiting_bytes += frame.len();
         self.waiting.push_back(Waiting::Frame(frame.into()));

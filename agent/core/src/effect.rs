@@ -1,4 +1,4 @@
-//! What must follow from an event. Carried out in list order by the shell.
+//! The results of an event. The shell carries them out in list order.
 
 use std::ops::Range;
 
@@ -20,18 +20,18 @@ pub enum Effect {
     },
     /// Send these bytes, which are whole frames with their lengths, to a client.
     Send {
-        /// To whom.
+        /// The client.
         conn: ConnId,
         /// Replies and watch events, ready to be written. Several effects may share a range.
         frames: Range<usize>,
     },
     /// Close a connection after what was sent before has been flushed.
     Close {
-        /// Which one.
+        /// The connection.
         conn: ConnId,
     },
-    /// Judge a token of a client that authenticates by SASL; answered by `ClientAuthenticated`. Nothing
-    /// more is read from the client before that.
+    /// Check a client's SASL token; answered by `ClientAuthenticated`. Meanwhile the client is not
+    /// read.
     Authenticate {
         /// The client.
         conn: ConnId,
@@ -40,20 +40,20 @@ pub enum Effect {
     },
     /// Stop reading requests from a connection.
     Pause {
-        /// Which one.
+        /// The connection.
         conn: ConnId,
     },
     /// Read requests from it again.
     Resume {
-        /// Which one.
+        /// The connection.
         conn: ConnId,
     },
-    /// A snapshot has begun; ask for it by `Event::SnapshotSlice` until the last piece.
+    /// A snapshot has begun. The shell steps `Event::SnapshotSlice` until the last piece has come.
     SnapshotBegin {
-        /// The zxid it stands at: it holds every txn up to this one and none above.
+        /// It holds every txn through this zxid, and no later one.
         zxid: Zxid,
-        /// It stands for a history that is not the log's: once it is on disk, the log and all other
-        /// snapshots are void, atomically. Nothing is appended meanwhile.
+        /// It is a leader's database. Once it is on disk it replaces the log and all other
+        /// snapshots, atomically. Nothing is appended meanwhile.
         replaces: bool,
     },
     /// The running snapshot is given up.
@@ -65,7 +65,7 @@ pub enum Effect {
         /// True for the last one.
         last: bool,
     },
-    /// Connect to a peer; answered by `PeerConnected` or `PeerClosed`. Names are resolved anew.
+    /// Connect to a peer, resolving its names again; answered by `PeerConnected` or `PeerClosed`.
     Dial {
         /// The number of the connection.
         peer: PeerId,
@@ -74,51 +74,49 @@ pub enum Effect {
         /// Which port it is.
         port: Port,
     },
-    /// Send bytes to a peer, behind what was sent before.
+    /// Send bytes to a peer, in order.
     SendPeer {
-        /// To which connection.
+        /// The connection.
         peer: PeerId,
         /// What to send. Several effects may share a range.
         bytes: Range<usize>,
     },
     /// Close a connection to a peer after what was sent before has been flushed.
     ClosePeer {
-        /// Which connection.
+        /// The connection.
         peer: PeerId,
     },
-    /// Read txns of the log for a learner; answered by `LogRead`. Another one of the same learner is
-    /// asked for when that has come, and the network has taken what it brought.
+    /// Read txns of the log for a learner; answered by `LogRead`. Each learner has one read at a
+    /// time.
     ReadLog {
-        /// For whom.
+        /// The learner.
         peer: PeerId,
-        /// Behind which txn.
+        /// The piece begins after this txn.
         after: Zxid,
-        /// Up to which one: all up to there are durable.
+        /// It ends with this txn at the latest, which is durable.
         through: Zxid,
         /// Bytes of txns after which the piece ends; it has at least one txn if there is one.
         bytes_max: usize,
     },
-    /// Write the epochs down, durably and behind every append before; answered by `EpochsSaved`.
+    /// Store the epochs durably, AFTER every earlier append; answered by `EpochsSaved`.
     SaveEpochs {
         /// What to write.
         epochs: Epochs,
     },
-    /// Write the id of the ensemble down, durably before anything that is asked for behind this:
-    /// `EnsembleConfig::cluster` of the next start.
+    /// Store the ensemble's id durably, BEFORE any later effect. The next start reads it as
+    /// `EnsembleConfig::cluster`.
     SaveCluster {
         /// What to write, with an id.
         cluster: Cluster,
     },
-    /// Cut everything above a zxid out of the log, and snapshots above it, durably; then load the
-    /// state anew. Answered by `Reloaded`. Without a zxid nothing is cut, nor when there is no
-    /// older state from which that zxid can be reached.
+    /// Durably remove all txns and snapshots after a zxid, then load the state again; answered by
+    /// `Reloaded`. Nothing is removed without a zxid, or if no older state reaches that zxid.
     Reload {
         /// The newest txn that stays.
         cut: Option<Zxid>,
     },
-    /// Write a configuration down as the newest one that was proposed, durably before anything that
-    /// is asked for behind this: `EnsembleConfig::proposed` of the next start, unless it is the one
-    /// in force by then.
+    /// Store a proposed configuration durably, BEFORE any later effect. The next start reads it as
+    /// `EnsembleConfig::proposed`, unless it is in force by then.
     MembersProposed {
         /// What was proposed.
         members: Box<Members>,
@@ -127,8 +125,8 @@ pub enum Effect {
     MembersInForce {
         /// What is in force.
         members: Box<Members>,
-        /// It is written down: `EnsembleConfig::members` of the next start. Not so for a server that
-        /// has no place in it and never had one: it begins again with the list that it was given.
+        /// Store it, as `EnsembleConfig::members` of the next start. False if this server has never
+        /// been a member: it restarts with the list that it was given.
         kept: bool,
     },
     /// From now on clients are served, or not.
@@ -138,7 +136,7 @@ pub enum Effect {
     },
     /// Something an operator should read.
     Log {
-        /// How loud.
+        /// Its level.
         level: Level,
         /// One line, without client data.
         line: String,
@@ -147,21 +145,20 @@ pub enum Effect {
     Audit(Box<Audit>),
 }
 
-/// How loud a log line is.
+/// The level of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
     /// Something is wrong.
     Error,
     /// Something will be wrong.
     Warn,
-    /// Worth knowing at 3 a.m.
+    /// An operator should know it.
     Info,
-    /// For whoever looks for a fault.
+    /// It helps to find a fault.
     Debug,
 }
 
-/// The ordered list of effects and the bytes they point to. Kept and reused by the shell, so that a
-/// turn allocates nothing once it is warm.
+/// The effects in order, and their bytes. The shell reuses them, so that a turn allocates nothing.
 #[derive(Debug, Default)]
 pub struct Effects {
     /// What to do, in order.
@@ -182,8 +179,8 @@ impl Effects {
         self.bytes.clear();
     }
 
-    /// Adds frames for a connection that were written to `bytes` from `start` on. Joins them to the
-    /// effect before when that went to the same connection and ended where they begin.
+    /// Sends the frames in `bytes` from `start` on. Adjacent frames of one connection share an
+    /// effect.
     pub fn send(&mut self, conn: ConnId, start: usize) {
         let end = self.bytes.len();
         if let Some(Effect::Send { conn: to, frames }) = self.list.last_mut()
@@ -196,7 +193,7 @@ impl Effects {
         self.list.push(Effect::Send { conn, frames: start..end });
     }
 
-    /// Adds bytes for a peer that were written to `bytes` from `start` on.
+    /// The same for a peer.
     pub fn send_peer(&mut self, peer: PeerId, start: usize) {
         let end = self.bytes.len();
         if let Some(Effect::SendPeer { peer: to, bytes }) = self.list.last_mut()

@@ -22,7 +22,7 @@ pub enum Proof<'a> {
 /// Something that happened outside.
 #[derive(Debug)]
 pub enum Event<'a> {
-    /// Time has passed; `Now` says how much.
+    /// Time has passed.
     Tick,
     /// A client has connected.
     ClientOpened {
@@ -30,10 +30,10 @@ pub enum Event<'a> {
         conn: ConnId,
         /// The address it came from; it becomes the `ip` identity.
         peer: IpAddr,
-        /// The subject of the certificate that it has shown, if it has; it becomes the `x509` identity.
+        /// The subject of its certificate, which becomes the `x509` identity.
         certificate: Option<&'a str>,
     },
-    /// The shell has judged a token of SASL, as [`Effect::Authenticate`](crate::Effect::Authenticate) asked.
+    /// The shell has checked the token of [`Effect::Authenticate`](crate::Effect::Authenticate).
     ClientAuthenticated {
         /// The client.
         conn: ConnId,
@@ -42,21 +42,21 @@ pub enum Event<'a> {
     },
     /// A whole frame of a client, without its length. The first one is the ConnectRequest.
     ClientRequest {
-        /// Who sent it.
+        /// The client.
         conn: ConnId,
         /// The body of the frame.
         frame: &'a [u8],
     },
     /// A frame above `request_bytes_max` whose body the shell has skipped or will skip.
     ClientOversized {
-        /// Who sent it.
+        /// The client.
         conn: ConnId,
         /// The first bytes of the body, at least 8.
         head: &'a [u8],
     },
-    /// A connection is gone, whoever ended it.
+    /// A client's connection has ended, from either side.
     ClientClosed {
-        /// Which one.
+        /// The connection.
         conn: ConnId,
     },
     /// Every txn up to and including this zxid is on disk.
@@ -64,37 +64,36 @@ pub enum Event<'a> {
         /// The newest one on disk.
         zxid: Zxid,
     },
-    /// Whether the log has room for further txns. While it has not, writes are refused.
+    /// Whether the log's disk has free space. Without it writes are refused.
     DiskSpace {
         /// True: writes may go on.
         available: bool,
     },
-    /// The shell has room for more of the running snapshot.
+    /// The shell can take more of the running snapshot.
     SnapshotSlice {
         /// About how many bytes to give at most.
         bytes_max: usize,
     },
     /// The running snapshot is safely on disk.
     SnapshotTaken {
-        /// The zxid it stands at.
+        /// Its zxid.
         zxid: Zxid,
     },
     /// The running snapshot could not be written; it is given up and tried again later.
     SnapshotFailed,
     /// The operator or the shell asks for a snapshot now. Ignored while one runs.
     SnapshotWanted,
-    /// This server is about to stop: nothing new is begun. It should be stepped on until
+    /// This server is about to stop, and begins nothing new. The shell goes on stepping until
     /// [`Replica::is_idle`](crate::Replica::is_idle).
     Stopping,
-    /// It stops: whoever it leads is let go, so that they elect another at once. It speaks to nobody
-    /// any more.
+    /// It stops now. It disconnects its learners, so that they elect another leader at once.
     Stopped,
-    /// The other side of a connection by TLS has shown this certificate, which the shell has checked. It
-    /// comes before `PeerAccepted` or `PeerConnected` of the same connection.
+    /// The shell has verified a peer's certificate. This comes BEFORE `PeerAccepted` or
+    /// `PeerConnected`.
     PeerProven {
         /// The connection.
         peer: PeerId,
-        /// Whose certificate it is and where it came from, for the log.
+        /// Its subject and the peer's address, for the log.
         subject: &'a str,
         /// The hosts that it names: names, perhaps with `*` as their first label, and addresses as text.
         names: &'a [String],
@@ -106,45 +105,45 @@ pub enum Event<'a> {
         /// To which port.
         port: Port,
     },
-    /// A connection that [`Effect::Dial`](crate::Effect::Dial) asked for is there.
+    /// The connection of [`Effect::Dial`](crate::Effect::Dial) is established.
     PeerConnected {
         /// The connection.
         peer: PeerId,
     },
     /// Bytes of a peer, in order, cut anywhere.
     PeerBytes {
-        /// From which connection.
+        /// The connection.
         peer: PeerId,
-        /// What came.
+        /// The bytes.
         bytes: &'a [u8],
     },
     /// Everything that was sent to a peer has been handed to the network.
     PeerDrained {
-        /// Which connection.
+        /// The connection.
         peer: PeerId,
     },
-    /// A connection is gone, or could not be made; whoever ended it.
+    /// A peer's connection has ended, from either side, or could not be established.
     PeerClosed {
-        /// Which connection.
+        /// The connection.
         peer: PeerId,
     },
     /// Txns of the log, as [`Effect::ReadLog`](crate::Effect::ReadLog) asked for.
     LogRead {
-        /// For whom.
+        /// The learner.
         peer: PeerId,
-        /// Behind which txn.
+        /// The piece begins after this txn.
         after: Zxid,
-        /// What there is; `None` when it cannot be read, or is not there any more.
+        /// `None` if the log is unreadable or has been purged.
         piece: Option<&'a LogPiece>,
     },
     /// The epochs are on disk.
     EpochsSaved {
-        /// What is there now.
+        /// The stored epochs.
         epochs: Epochs,
     },
-    /// The log was cut, durably, and the state loaded from disk anew.
+    /// The log was truncated durably, and the state was loaded again.
     Reloaded {
-        /// What was found; taken by the core.
+        /// The state; the core takes it.
         recovered: &'a mut Option<Box<Recovered>>,
     },
 }

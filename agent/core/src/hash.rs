@@ -1,7 +1,7 @@
 //! A seeded hash of paths for the tables of this crate.
 //!
-//! Folded multiplication over eight bytes at a time. Not a cryptographic hash: the seed comes from
-//! `Config` and is not told to clients, so that collisions cannot be prepared from outside.
+//! Folded multiplication over eight bytes at a time. It is not cryptographic, but clients do not
+//! know its seed and so cannot prepare collisions.
 
 const K0: u64 = 0x9e37_79b9_7f4a_7c15;
 const K1: u64 = 0xd6e8_feb8_6659_fd93;
@@ -26,8 +26,8 @@ pub fn hash(seed: u64, bytes: &[u8]) -> u64 {
     fold(state ^ K1, K0 ^ seed)
 }
 
-/// A small deterministic generator (xorshift) for what must be spread, such as the point at which a
-/// snapshot is due.
+/// A small deterministic generator (xorshift), for example for the point at which a snapshot is
+/// due.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
 

@@ -1,5 +1,4 @@
-//! The newest txns that were applied, for learners that lack only these, and pieces of the log for
-//! those that lack more.
+//! Txns for learners: the newest applied ones in memory, and pieces of the log on disk.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -8,8 +7,7 @@ use zk_wire::Zxid;
 
 use crate::config::Config;
 
-/// Bytes above which large txns go although they are few: 500 of a megabyte are not worth the memory.
-/// Who lacks them is sent the log on disk.
+/// The limit in bytes also for a few large txns. A learner that lacks them is sent the log on disk.
 const FEW_BYTES_MAX: usize = 64 << 20;
 
 /// A window over the newest applied txns, without gaps inside an epoch.
@@ -17,9 +15,9 @@ const FEW_BYTES_MAX: usize = 64 << 20;
 pub struct History {
     /// Txns that are kept at least, as far as [`FEW_BYTES_MAX`] allows.
     txns_min: usize,
-    /// Bytes above which older ones go.
+    /// Above this many bytes, older txns are dropped.
     bytes_max: usize,
-    /// Bytes above which they go although somebody waits for what stands above a pin.
+    /// The limit while a learner needs the oldest txn.
     pinned_bytes_max: usize,
     entries: VecDeque<(Zxid, Range<usize>)>,
     bytes: Vec<u8>,
@@ -31,7 +29,7 @@ pub struct History {
 }
 
 impl History {
-    /// A window that begins behind this txn.
+    /// A window that begins after this txn.
     pub fn new(config: &Config, before: Zxid) -> History {
         History {
             txns_min: config.history_txns_min,
@@ -45,13 +43,13 @@ impl History {
         }
     }
 
-    /// One of the same size that begins behind this txn.
+    /// An empty window with the same limits, which begins after this txn.
     pub fn emptied(&self, before: Zxid) -> History {
         let (entries, bytes) = (VecDeque::new(), Vec::new());
         History { entries, bytes, head: 0, before, pinned: None, ..*self }
     }
 
-    /// Keeps what stands above this txn for a learner, within a bound; `None` for nobody.
+    /// Keeps the txns after this one for a learner, within a limit.
     pub fn pin(&mut self, zxid: Option<Zxid>) {
         self.pinned = zxid;
     }
@@ -69,7 +67,7 @@ impl History {
             }
     }
 
-    /// Forgets everything; the window begins behind this txn.
+    /// Empties the window, which then begins after this txn.
     pub fn reset(&mut self, before: Zxid) {
         *self = self.emptied(before);
     }
@@ -92,7 +90,7 @@ impl History {
     /// Adds a txn that was applied.
     pub fn push(&mut self, zxid: Zxid, txn: &[u8]) {
         let last = self.last();
-        assert!(zxid > last, "txn {zxid} is applied behind {last}");
+        assert!(zxid > last, "txn {zxid} is applied after {last}");
         let next = zxid.epoch() > last.epoch() || zxid.0 == last.0 + 1;
         assert!(next || self.entries.is_empty(), "no txn between {last} and {zxid} was applied");
         let start = self.bytes.len();
@@ -113,8 +111,7 @@ impl History {
         }
     }
 
-    /// Adds a txn of a log that is read back. One that does not follow the one before begins the
-    /// window anew.
+    /// Adds a replayed txn. After a gap the window begins again.
     pub fn push_replayed(&mut self, zxid: Zxid, txn: &[u8]) {
         let last = self.last();
         if zxid <= last || (zxid.epoch() == last.epoch() && zxid.0 != last.0 + 1) {
@@ -146,22 +143,19 @@ impl History {
     }
 }
 
-/// Txns of the log on disk, oldest first and without gaps, for learners that lack more than the
-/// window.
+/// Txns of the log on disk, oldest first and without gaps.
 #[derive(Debug)]
 pub struct LogPiece {
-    /// The newest txn of the log that is not above where the piece begins; `None` when the log
-    /// begins later.
+    /// The log's last txn before the piece; `None` if the log begins later.
     pub before: Option<Zxid>,
-    /// Bytes of the log above that place, this piece included, or a little more. Of a first piece
-    /// only.
+    /// In a first piece: the bytes of the log from here to its end, or a little more.
     pub bytes_above: u64,
     entries: Vec<(Zxid, Range<usize>)>,
     bytes: Vec<u8>,
 }
 
 impl LogPiece {
-    /// An empty one, behind this txn.
+    /// An empty piece after this txn.
     pub fn new(before: Option<Zxid>, bytes_above: u64) -> LogPiece {
         LogPiece { before, bytes_above, entries: Vec::new(), bytes: Vec::new() }
     }
@@ -211,7 +205,7 @@ mod tests {
         assert_eq!(history.after(Zxid::new(1, 2998)).count(), 1);
     }
 
-    /// Goal: what a learner still has to hear stays while it is brought up, within a bound.
+    /// Goal: the txns that a learner needs stay while it is brought up, within a limit.
     #[test]
     fn what_stands_above_a_pin_stays() {
         let mut history = behind(Zxid::new(1, 4));
@@ -231,7 +225,7 @@ mod tests {
         assert_eq!(history.entries.len(), FEW_BYTES_MAX / 400_000);
     }
 
-    /// Goal: large txns do not stay because they are few, nor the memory that they took.
+    /// Goal: a few large txns are limited too, and their memory is freed.
     #[test]
     fn few_large_txns_are_bounded_in_bytes() {
         let mut history = behind(Zxid::new(1, 0));

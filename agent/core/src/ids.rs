@@ -1,4 +1,4 @@
-//! Names for what the shell holds: connections of clients and peers; and the epochs on disk.
+//! Ids of connections and of the ensemble, and the stored epochs.
 
 /// A client's connection, by the number of its place in the shell's table. A number is used again
 /// only after [`Event::ClientClosed`](crate::Event::ClientClosed) was stepped for it.
@@ -14,9 +14,8 @@ pub struct Client {
     pub serial: u64,
 }
 
-/// A connection to another server of the ensemble, never used for a second one. Those that the core
-/// dials have numbers of its choice, below [`PeerId::ACCEPTED`]; those that the shell accepts have
-/// numbers from there on.
+/// A connection to another server; a number is never reused. The core chooses those of dialed
+/// connections, below [`PeerId::ACCEPTED`], and the shell those of accepted ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId(pub u64);
 
@@ -44,7 +43,7 @@ pub enum Port {
     Quorum,
 }
 
-/// The two promises about epochs that a server keeps on disk.
+/// The two epochs that a server stores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Epochs {
     /// The newest epoch that it promised to follow.
@@ -58,7 +57,7 @@ pub struct Epochs {
 pub struct Cluster {
     /// The id; 0 while there is none.
     pub id: u128,
-    /// Every voter has it on disk: no other one can come to be.
+    /// Every voter has stored it, so no other id can be handed out.
     pub agreed: bool,
 }
 

@@ -1,10 +1,9 @@
 //! The decisions of zk-agent. Events go in, effects come out, in order.
 //!
-//! This crate knows no clock, thread, file, socket, environment or chance: all of it arrives in
-//! [`Config`], [`Now`] and [`Event`]. Same state and same event give the same effects. The only
-//! door is [`Replica::step`](replica::Replica::step).
+//! This crate uses no clock, thread, file, socket, environment or randomness: all of it arrives in
+//! [`Config`], [`Now`] and [`Event`]. The only entry is [`Replica::step`](replica::Replica::step).
 //!
-//! The order of the modules below is the floor plan: a module uses only those above it.
+//! A module uses only the modules that are declared above it.
 #![forbid(unsafe_code)]
 
 pub mod time;

@@ -1,4 +1,4 @@
-//! From what was found on disk to a replica: a snapshot, then the txns above it.
+//! Builds a replica's state from the disk: a snapshot, then the txns after it.
 //!
 //! Txns are applied by the rules of replay, because a snapshot that an Apache server wrote may hold
 //! the effects of txns that follow in its log.
@@ -16,7 +16,7 @@ use crate::tree::snapshot::Assembly;
 use crate::tree::{DataTree, acl_table};
 use crate::txn::{Body, Txn, TxnHeader};
 
-/// Applies a txn by the rules of replay: what is missing or there already is no error.
+/// Replays a txn: a znode that is missing, or already exists, is no error.
 pub(crate) fn replay(tree: &mut DataTree, header: &TxnHeader, body: &Body<'_>) {
     let zxid = header.zxid;
     match body {
@@ -63,11 +63,11 @@ pub struct Recovered {
     pub tree: DataTree,
     /// Sessions and their timeouts in ms.
     pub sessions: BTreeMap<i64, i32>,
-    /// The epochs that were promised; an ensemble's.
+    /// The stored epochs, in an ensemble.
     pub epochs: Epochs,
-    /// The newest of the txns that stood above the snapshot, for learners; in an ensemble.
+    /// The newest txns after the snapshot, for learners; only in an ensemble.
     pub history: History,
-    /// Txns that stood above the snapshot.
+    /// The number of txns after the snapshot.
     pub txns_replayed: u64,
     /// Txns whose digest was not the tree's: the first, and how many.
     pub mismatches: Option<(Zxid, u64)>,
@@ -150,8 +150,9 @@ impl Loader {
 
     /// A znode of an Apache snapshot. Parents come first; -1 is the open ACL.
     ///
-    /// Apache's server writes the table of ACLs before the znodes and goes on meanwhile: the list of
-    /// a later create or setACL is missing, and the log brings it. Until then the znode is closed.
+    /// Apache's server writes its ACL table before the znodes, while writes go on. The ACL of a
+    /// later create or setACL is missing there and comes with the log; until then the znode permits
+    /// nothing.
     pub fn znode(
         &mut self,
         path: &str,
@@ -174,15 +175,15 @@ impl Loader {
         loaded.map(|_| ()).map_err(|code| format!("znode {path:?}: {code}"))
     }
 
-    /// The snapshot is complete; it stands at this zxid.
+    /// The snapshot is complete, and holds the state at this zxid.
     pub fn snapshot_end(&mut self, zxid: Zxid) -> Loaded<()> {
         if let Some(assembly) = self.assembly.take() {
             if !assembly.is_complete() {
                 return Err("the snapshot has no end".to_owned());
             }
-            let stands = assembly.head().map(|head| head.zxid);
-            if stands != Some(zxid) {
-                return Err(format!("the snapshot stands at {stands:?}, its name says {zxid}"));
+            let held = assembly.head().map(|head| head.zxid);
+            if held != Some(zxid) {
+                return Err(format!("the snapshot holds zxid {held:?}, but is named {zxid}"));
             }
             self.sessions.extend(assembly.sessions);
         }
@@ -209,7 +210,7 @@ impl Loader {
         self.without_acl.iter().map(String::as_str).filter(is_closed).collect()
     }
 
-    /// What was built so far, for those who look at every step.
+    /// The tree so far.
     pub fn tree(&self) -> &DataTree {
         &self.tree
     }
@@ -223,7 +224,7 @@ impl Loader {
     pub fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Loaded<()> {
         let txn = Txn::decode(bytes).map_err(|error| format!("txn {zxid}: {error}"))?;
         if txn.header.zxid != zxid {
-            return Err(format!("txn {zxid} says that it is {}", txn.header.zxid));
+            return Err(format!("the record of {zxid} holds txn {}", txn.header.zxid));
         }
         self.begin();
         self.tree.replaying = true;
@@ -274,7 +275,7 @@ impl Loader {
             }
         }
         self.tree.restore_quotas();
-        // A database that came by itself stands where its bringer says.
+        // For a received database the caller sets the zxid.
         let last = self.tree.last_zxid();
         let fits = self.in_ensemble && self.recent.last() == last;
         Recovered {

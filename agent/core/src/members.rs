@@ -1,4 +1,4 @@
-//! Who belongs to the ensemble, and which sets of servers are a quorum.
+//! The members of the ensemble, and which sets of them are a quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,14 +16,14 @@ pub struct Member {
     pub quorum: Vec<(String, u16)>,
     /// Hosts and ports for votes.
     pub election: Vec<(String, u16)>,
-    /// It observes: it hears what is committed and has no vote.
+    /// It is an observer: it gets committed txns and has no vote.
     pub observer: bool,
 }
 
 /// A configuration of the ensemble.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
-    /// Zxid of the txn that made it; 0 for what stands in the configuration file.
+    /// The zxid of its txn; 0 for the list of a configuration file.
     pub version: i64,
     /// All servers.
     pub servers: BTreeMap<Sid, Member>,
@@ -31,13 +31,13 @@ pub struct Members {
     pub groups: BTreeMap<Sid, i64>,
     /// Weights of voters that do not weigh 1.
     pub weights: BTreeMap<Sid, i64>,
-    /// Where the clients of a server connect, as far as its line says so.
+    /// The client addresses of the servers whose lines have one.
     pub clients: BTreeMap<Sid, HostPort>,
     /// The text that other servers are shown, as Apache's servers write it.
     pub text: String,
 }
 
-/// What is read from other servers, whose settings may allow more than ours.
+/// The rules for configurations of other servers, whose settings may allow more than ours.
 pub const LENIENT: Rules =
     Rules { standalone: false, several_addresses: true, secure_clients: true };
 
@@ -64,7 +64,7 @@ impl Members {
     /// Reads the text of another server.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// If the text is not a configuration.
     pub fn parse(text: &str) -> Result<Members, ConfigError> {
         Ensemble::parse(text, &LENIENT).map(|list| Members::of(&list))
     }
@@ -76,7 +76,7 @@ impl Members {
         Members { version, text, ..self.clone() }
     }
 
-    /// Whether the servers, their places, roles and weights are the same, whatever the version.
+    /// Whether servers, addresses, roles and weights are the same, whatever the version.
     pub fn same_servers(&self, other: &Members) -> bool {
         self.servers == other.servers
             && self.clients == other.clients
@@ -84,7 +84,7 @@ impl Members {
             && self.weights == other.weights
     }
 
-    /// Where proposals of a server come from, if it has a vote.
+    /// A voter's quorum addresses.
     pub fn voter_place(&self, sid: Sid) -> Option<&[(String, u16)]> {
         self.servers.get(&sid).filter(|member| !member.observer).map(|member| &member.quorum[..])
     }
@@ -99,7 +99,7 @@ impl Members {
         self.servers.iter().filter(|(_, member)| !member.observer).map(|(sid, _)| *sid)
     }
 
-    /// Who decides while no other configuration is on its way.
+    /// The voters while no other configuration is proposed.
     pub fn electorate(&self) -> Electorate<'_> {
         Electorate { committed: self, proposed: None }
     }
@@ -144,7 +144,7 @@ pub struct Known {
 }
 
 impl Known {
-    /// Who decides.
+    /// The voters of both configurations.
     pub fn electorate(&self) -> Electorate<'_> {
         Electorate { committed: &self.committed, proposed: self.proposed.as_ref() }
     }
@@ -172,7 +172,7 @@ impl Known {
         places.map(|(host, _)| host.as_str()).collect()
     }
 
-    /// Where a server takes votes: the place in the one, then in the other when that differs.
+    /// A server's election addresses in both configurations, without duplicates.
     pub fn election_places(&self, sid: Sid) -> Vec<(String, u16)> {
         let mut places = Vec::new();
         for members in self.both() {
@@ -186,7 +186,7 @@ impl Known {
     }
 }
 
-/// Who decides: the configuration in force, and the next one while it is on its way.
+/// The configurations whose quorums count: the one in force, and a proposed one.
 #[derive(Clone, Copy, Debug)]
 pub struct Electorate<'a> {
     /// The committed configuration.
@@ -213,7 +213,7 @@ impl Electorate<'_> {
         self.committed.voters().chain(fresh)
     }
 
-    /// The weight of a server's candidacy: who weighs nothing cannot lead.
+    /// A server with weight 0 cannot lead.
     pub fn weight(&self, sid: Sid) -> i64 {
         self.committed.weight(sid)
     }

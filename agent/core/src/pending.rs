@@ -58,7 +58,7 @@ pub struct PendingQueue {
 }
 
 impl PendingQueue {
-    /// Txns under way.
+    /// The number of txns.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
@@ -93,12 +93,12 @@ impl PendingQueue {
         self.entries.iter().map(|entry| (entry.zxid, &self.bytes[entry.bytes.clone()]))
     }
 
-    /// Whether a session is about to be there: a txn that opens it waits, and none that closes it.
+    /// Whether a pending txn creates the session, and no later one closes it.
     pub fn opens_session(&self, session: i64) -> bool {
         self.ends_of(session).next() == Some(Op::CREATE_SESSION)
     }
 
-    /// Whether a session that is about to be there is about to be gone again.
+    /// Whether pending txns create the session and then close it.
     pub fn opens_and_closes_session(&self, session: i64) -> bool {
         let mut ends = self.ends_of(session);
         ends.next() == Some(Op::CLOSE_SESSION) && ends.any(|op| op == Op::CREATE_SESSION)
@@ -113,7 +113,7 @@ impl PendingQueue {
         self.entries.iter().rev().filter(of).map(|entry| entry.request.op)
     }
 
-    /// Nobody waits for them any more.
+    /// No client waits for these txns any more.
     pub fn forget_clients(&mut self) {
         for entry in &mut self.entries {
             entry.request.client = None;
@@ -138,7 +138,7 @@ impl PendingQueue {
         Some(entry)
     }
 
-    /// Names the znodes that txns up to this zxid change and that are there.
+    /// Prefetches the existing znodes that the txns through this zxid change.
     pub fn warm(&self, zxid: Zxid, warmer: &mut Warmer<'_>) {
         for entry in self.entries.iter().take_while(|entry| entry.zxid <= zxid) {
             let Some(body) = self.bytes[entry.bytes.clone()].get(TxnHeader::BYTES..) else {
@@ -152,7 +152,7 @@ impl PendingQueue {
         }
     }
 
-    /// Gives the bytes away while entries are applied; to be given back by `put_bytes`.
+    /// Lends the bytes out while entries are applied; `put_bytes` returns them.
     pub fn take_bytes(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.bytes)
     }
@@ -170,7 +170,7 @@ impl PendingQueue {
     }
 }
 
-/// An error txn has no path; whatever is read instead is looked up in vain.
+/// An error txn has no path; looking up what is read instead does no harm.
 fn warm_path(body: &[u8], warmer: &mut Warmer<'_>) {
     if let Ok(Some(path)) = Reader::new(body).buffer("path") {
         warmer.add(path);

@@ -1,7 +1,7 @@
-//! Transactions as bytes: TxnHeader, record, and the digest of the tree behind it.
+//! Transactions as bytes: a header, a body, and the digest of the tree after the txn.
 //!
-//! The bytes are Apache's: the same string is a record of the log, of a proposal and of a file that
-//! an Apache server reads. Nothing is re-encoded on the way; who applies a txn decodes it.
+//! The bytes are Apache's. They are the same in the log, in a proposal and in an exported file, and
+//! are never encoded again.
 //!
 //! ```text
 //! header: clientId i64, cxid i32, zxid i64, time i64, type i32     32 bytes
@@ -18,7 +18,7 @@ use zk_wire::{Code, Op, Writer, Zxid};
 /// Version of the digest that we write and compare.
 pub const DIGEST_VERSION: i32 = 2;
 
-/// What stands before each body.
+/// The header of a txn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TxnHeader {
     /// The session; 0 for what the server does by itself.
@@ -46,7 +46,7 @@ impl TxnHeader {
         out.put_int(self.op.0);
     }
 
-    /// The type of a txn by its bytes; `None` when these are no header.
+    /// The type of an encoded txn; `None` if it is shorter than a header.
     pub fn op_of(txn: &[u8]) -> Option<Op> {
         let bytes = txn.get(TxnHeader::BYTES - 4..)?.first_chunk()?;
         Some(Op(i32::from_be_bytes(*bytes)))
@@ -92,9 +92,9 @@ pub enum Body<'a> {
     CloseSession(Option<Vec<Cow<'a, str>>>),
     /// A request failed; only the zxid advances.
     Error(Code),
-    /// A znode appears.
+    /// A znode is created.
     Create(CreateTxn<'a>),
-    /// A znode goes; delete and deleteContainer.
+    /// A znode is deleted; delete and deleteContainer.
     Delete(Cow<'a, str>),
     /// Data changes; setData and reconfig.
     SetData(Cow<'a, str>, Option<&'a [u8]>, i32),
@@ -109,7 +109,7 @@ pub enum Body<'a> {
 /// A decoded txn.
 #[derive(Clone, Debug)]
 pub struct Txn<'a> {
-    /// Who, when, what.
+    /// Its header.
     pub header: TxnHeader,
     /// What it does.
     pub body: Body<'a>,
@@ -118,7 +118,7 @@ pub struct Txn<'a> {
 }
 
 impl<'a> Txn<'a> {
-    /// Reads a txn. Bytes behind the body that are no digest are ignored, as Apache does.
+    /// Reads a txn. Other bytes than a digest after the body are ignored, as by Apache's server.
     pub fn decode(bytes: &'a [u8]) -> Result<Txn<'a>> {
         let mut reader = Reader::new(bytes);
         let header = TxnHeader::decode(&mut reader)?;
@@ -170,8 +170,8 @@ fn decode_body<'a>(op: Op, reader: &mut Reader<'a>, top: bool) -> Result<Body<'a
     })
 }
 
-/// The list may be missing (before 3.6), and a writer with `closeSessionTxn.enabled=false` puts the
-/// digest where the list would be: what does not read as a list is none.
+/// The list may be missing (before 3.6). With `closeSessionTxn.enabled=false` the digest is in its
+/// place, so bytes that do not decode as a list mean that there is no list.
 fn decode_close<'a>(reader: &mut Reader<'a>) -> Option<Vec<Cow<'a, str>>> {
     let mut attempt = reader.clone();
     let paths = attempt.strings("CloseSessionTxn.paths2Delete").ok().flatten()?;
@@ -226,7 +226,7 @@ pub fn encode_create(
     }
 }
 
-/// Writes the digest behind a body.
+/// Writes the digest after a body.
 pub fn encode_digest(out: &mut Vec<u8>, tree_digest: u64) {
     out.put_int(DIGEST_VERSION);
     out.put_long(tree_digest as i64);

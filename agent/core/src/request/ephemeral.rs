@@ -1,13 +1,11 @@
-//! Whether a request is for an ephemeral: a session that only its own server knows has to become one
-//! of the ensemble's first.
+//! Whether a request creates an ephemeral, for which a local session must be upgraded first.
 
 use zk_wire::Op;
 use zk_wire::jute::Reader;
 use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, flags};
 
-/// Whether create or create2, by itself or in a multi, makes an ephemeral. What does not decode does
-/// not: it is judged elsewhere.
+/// Looks at create and create2, also in a multi. False for a malformed request.
 pub fn creates_ephemeral(op: Op, mut reader: Reader<'_>) -> bool {
     match op {
         Op::CREATE | Op::CREATE2 => {

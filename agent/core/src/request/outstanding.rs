@@ -1,8 +1,7 @@
-//! What the tree will look like once the txns that are under way are applied.
+//! What the tree will look like once the pending txns are applied.
 //!
-//! A request is judged against the tree plus these changes, so that pipelined writes see each other.
-//! Entries go when the txn that made them is applied. A failed multi takes back what its first
-//! operations entered.
+//! A write is checked against the tree plus these changes, so that pipelined writes see each other.
+//! A change is dropped when its txn is applied, or when its multi fails.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
@@ -14,7 +13,7 @@ use crate::tree::DataTree;
 /// A znode as it will be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct View {
-    /// False when a delete is under way.
+    /// False if a delete is pending.
     pub exists: bool,
     /// Its stat.
     pub stat: StatPersisted,
@@ -56,7 +55,7 @@ impl Hasher for Ready {
     }
 }
 
-/// The changes under way.
+/// The pending changes.
 #[derive(Debug, Default)]
 pub struct Outstanding {
     records: Vec<Record>,
@@ -72,12 +71,12 @@ pub struct Outstanding {
 }
 
 impl Outstanding {
-    /// Changes under way.
+    /// The number of changes.
     pub fn len(&self) -> usize {
         self.queue.len()
     }
 
-    /// True when the tree is all there is.
+    /// True when no change is pending.
     pub fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
@@ -115,7 +114,7 @@ impl Outstanding {
         })
     }
 
-    /// Enters what a txn will make of a znode.
+    /// Records the state that a txn will give a znode.
     pub fn put(&mut self, tree: &DataTree, path: &str, zxid: Zxid, view: View) {
         let path = if path == "/" { "" } else { path };
         let hash = tree.hash(path);
@@ -159,7 +158,7 @@ impl Outstanding {
             let record = &self.records[number as usize];
             (record.hash, record.next)
         };
-        let head = self.heads.get_mut(&hash).expect("a record stands under its hash");
+        let head = self.heads.get_mut(&hash).expect("every record is listed under its hash");
         if *head == number + 1 {
             *head = next;
             if next == 0 {
@@ -176,7 +175,7 @@ impl Outstanding {
         self.free.push(number);
     }
 
-    /// A txn was applied: what it entered is in the tree now.
+    /// A txn was applied: its changes are in the tree now.
     pub fn settle(&mut self, zxid: Zxid) {
         while let Some((at, number)) = self.queue.front().copied() {
             if at > zxid {
@@ -196,31 +195,31 @@ impl Outstanding {
         }
     }
 
-    /// The digest of the tree once everything under way is applied.
+    /// The tree's digest once all pending txns are applied.
     pub fn digest(&self, tree: &DataTree) -> u64 {
         self.digest.unwrap_or_else(|| tree.digest())
     }
 
-    /// Sets that digest. Forgotten when nothing is under way any more.
+    /// Sets that digest. It is forgotten when no change is pending.
     pub fn set_digest(&mut self, digest: u64) {
         if !self.queue.is_empty() {
             self.digest = Some(digest);
         }
     }
 
-    /// From here `rollback` can take back.
+    /// Sets the point to which `rollback` returns.
     pub fn record(&mut self) {
         self.undo.clear();
         self.recording = true;
     }
 
-    /// Keeps what was entered since `record`.
+    /// Keeps the changes since `record`.
     pub fn commit(&mut self) {
         self.undo.clear();
         self.recording = false;
     }
 
-    /// Takes back what was entered since `record`.
+    /// Undoes the changes since `record`.
     pub fn rollback(&mut self) {
         self.recording = false;
         while let Some((number, before)) = self.undo.pop() {
@@ -238,7 +237,7 @@ impl Outstanding {
         }
     }
 
-    /// The ephemerals of a session as they will be: paths that appear or go while under way.
+    /// The session's ephemerals that pending txns create (true) or delete (false).
     pub fn ephemerals(&self, session: i64) -> impl Iterator<Item = (&str, bool)> + '_ {
         let mut seen: Vec<u32> = self.queue.iter().map(|(_, number)| *number).collect();
         seen.sort_unstable();

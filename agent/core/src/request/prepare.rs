@@ -1,7 +1,7 @@
-//! Judges writes: from a request to the body of a txn, or to the error that answers it.
+//! Checks a write, and turns it into the body of a txn or into an error.
 //!
-//! The order of the checks is the protocol: the first that fails decides the error (Apache's
-//! PrepRequestProcessor). What passes enters its changes in [`Outstanding`] and cannot fail later.
+//! The order of the checks is that of Apache's PrepRequestProcessor: the first that fails decides
+//! the error. A write that passes records its changes in [`Outstanding`], and cannot fail later.
 
 use std::collections::BTreeSet;
 
@@ -22,19 +22,19 @@ use crate::tree::znode::{CONTAINER_OWNER, TTL_MAX_MS};
 use crate::tree::{DataTree, Kind};
 use crate::txn;
 
-/// Where the configuration of the ensemble stands.
+/// The znode that holds the ensemble's configuration.
 pub const CONFIG_PATH: &str = "/zookeeper/config";
 /// Paths that cannot be deleted.
 const RESERVED: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", CONFIG_PATH];
 
-/// Everything a write is judged against, and the digest that it leads to.
+/// Everything that a write is checked against, and the resulting digest.
 #[derive(Debug)]
 pub struct Preparer<'a> {
     /// Switches.
     pub config: &'a Config,
     /// The state; only its table of ACL lists is added to.
     pub tree: &'a mut DataTree,
-    /// What is under way.
+    /// The pending changes.
     pub outstanding: &'a mut Outstanding,
     /// Identities of the caller.
     pub ids: &'a [Id],
@@ -46,9 +46,9 @@ pub struct Preparer<'a> {
     pub time_ms: i64,
     /// Digest of the tree after everything prepared so far.
     pub digest: u64,
-    /// Soft limits that were exceeded.
+    /// Whether a soft limit was exceeded.
     pub soft_quota: bool,
-    /// Why the caller may have no ephemerals, if so.
+    /// The error for creating an ephemeral, if the caller may not have any.
     pub no_ephemerals: Option<Code>,
     /// A member of the ensemble may be Apache's.
     pub apache: bool,
@@ -68,8 +68,8 @@ fn check_version(current: i32, expected: i32) -> Prepared {
     if expected != -1 && expected != current { Err(Code::BAD_VERSION) } else { Ok(()) }
 }
 
-/// Whether a znode without children goes by itself: a container that had some, or that was never used
-/// for as long as the setting says, and one with a TTL that was left alone for longer than that.
+/// Whether a znode without children is to be deleted: a container that had children or was unused
+/// for the configured time, or a TTL znode that was not changed for its TTL.
 pub fn is_due(kind: Kind, cversion: i32, age_ms: i64, config: &Config) -> bool {
     let never_used_ms = config.container_never_used_ms;
     match kind {
@@ -92,7 +92,7 @@ impl Preparer<'_> {
         }
     }
 
-    /// Enters a change and moves the digest along.
+    /// Records a change and updates the digest.
     fn put(&mut self, path: &str, before: Option<&View>, after: View) {
         if self.config.digest_enabled && digested(path) {
             if let Some(before) = before {
@@ -105,7 +105,7 @@ impl Preparer<'_> {
         self.outstanding.put(self.tree, path, self.zxid, after);
     }
 
-    /// The number and the bytes of the list that is stored for the list that is asked for.
+    /// The number and the bytes of the ACL that is stored for a requested one.
     fn acl(&mut self, asked: &zk_wire::request::AclList<'_>) -> Result<u32, Code> {
         if asked.bytes() == self.tree.acls.bytes(OPEN) {
             return Ok(OPEN);
@@ -123,7 +123,7 @@ impl Preparer<'_> {
         if let Some(code) = self.no_ephemerals.filter(|_| ephemeral) {
             return Err(code);
         }
-        // Apache's server trips over a null path here, and the request counts as undecodable.
+        // Apache's server fails at a null path here, and the request counts as malformed.
         let asked = request.path.as_deref().ok_or(Code::MARSHALLING_ERROR)?;
         if !asked.contains('/') || asked.contains('\0') {
             return Err(Code::BAD_ARGUMENTS);
@@ -205,7 +205,7 @@ impl Preparer<'_> {
         }
     }
 
-    /// What would end a member of Apache's is not written while there may be one.
+    /// Refuses a quota that would make an Apache member exit, while there may be such a member.
     fn check_quota_text(&self, path: &str, data: Option<&[u8]>) -> Prepared {
         match self.apache && breaks_apache(path, data) {
             true => Err(Code::BAD_ARGUMENTS),
@@ -232,10 +232,10 @@ impl Preparer<'_> {
         Ok(())
     }
 
-    /// Enters a delete, here and at the parent.
+    /// Records a delete, and the change of the parent.
     fn put_delete(&mut self, path: &str, view: &View) {
         self.put(path, Some(view), View { exists: false, ..*view });
-        let parent_path = path::parent(path).expect("only the root has none");
+        let parent_path = path::parent(path).expect("only the root has no parent");
         let parent = self.view(parent_path).expect("a znode has a parent");
         let mut after = parent;
         after.children -= 1;
@@ -250,7 +250,7 @@ impl Preparer<'_> {
         if view.children > 0 {
             return Err(Code::NOT_EMPTY);
         }
-        // What is under way may have touched it since it was found.
+        // A pending txn may have changed it since it was found.
         let (stat, age_ms) = (&view.stat, self.time_ms - view.stat.mtime_ms);
         if !is_due(self.kind(&view), stat.cversion, age_ms, self.config) {
             return Err(Code::BAD_VERSION);
@@ -283,8 +283,7 @@ impl Preparer<'_> {
         Ok(())
     }
 
-    /// reconfig, when everything about the list is judged. It gets its version here; what is
-    /// returned is in the body.
+    /// reconfig, after the list was checked. Returns the configuration, with its version.
     pub fn reconfig(&mut self, mut next: Ensemble, out: &mut Vec<u8>) -> Result<Members, Code> {
         let view = self.view(CONFIG_PATH).ok_or(Code::NO_NODE)?;
         self.permit(&view, perms::WRITE)?;
@@ -334,8 +333,8 @@ impl Preparer<'_> {
         Ok(())
     }
 
-    /// multi: all of it or nothing. Writes the body in either case; an inner error is one that
-    /// Apache's server cannot pin to an operation, and nothing was done.
+    /// multi: all of it or nothing. Writes the body in either case. An inner error is one that
+    /// Apache's server attributes to no operation; then nothing was changed.
     pub fn multi(
         &mut self,
         mut subs: SubRequests<'_>,
@@ -363,7 +362,7 @@ impl Preparer<'_> {
                 continue;
             }
             let at = out.len();
-            // Type and length are known once the body is there.
+            // Type and length are filled in after the body.
             out.extend_from_slice(&[0; 8]);
             match self.sub(sub, out) {
                 Ok(op) => {
@@ -405,8 +404,9 @@ impl Preparer<'_> {
         }
     }
 
-    /// closeSession: every ephemeral of the session goes under one zxid. True when the paths are
-    /// listed; without the list no digest may follow, because a reader would take it for one.
+    /// closeSession: all ephemerals of the session are deleted under one zxid. Returns whether
+    /// their paths are listed. Without the list no digest may follow, because a reader would take
+    /// it for the list.
     pub fn close_session(&mut self, out: &mut Vec<u8>) -> bool {
         let mut paths: BTreeSet<String> =
             self.tree.ephemerals_of(self.session).into_iter().collect();
@@ -416,7 +416,7 @@ impl Preparer<'_> {
                 false => paths.remove(path),
             };
         }
-        // What was its ephemeral may be another znode by the time this is applied.
+        // A pending txn may have replaced one of its ephemerals with another session's znode.
         paths.retain(|path| self.view(path).is_some_and(|view| is_owned(&view, self.session)));
         for path in &paths {
             let view = self.view(path).expect("an ephemeral under way or there exists");
@@ -447,7 +447,7 @@ fn encode_sub_error(code: Code, out: &mut Vec<u8>) {
     out.put_int(code.0);
 }
 
-/// Flags and TTL, before anything is looked at.
+/// Checks flags and TTL, which comes before all other checks.
 fn check_flags(config: &Config, op: Op, request: &CreateRequest<'_>) -> Prepared {
     let ttl = match request.flags {
         flags::PERSISTENT..=flags::CONTAINER => false,

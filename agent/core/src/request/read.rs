@@ -1,6 +1,6 @@
 //! Answers reads from the tree, and sets watches.
 //!
-//! A read writes its record straight behind the reply header. It changes nothing but watches.
+//! A read writes its record directly after the reply header. It changes nothing but watches.
 
 use std::borrow::Cow;
 
@@ -21,7 +21,7 @@ use crate::tree::{DataTree, WatchTable};
 pub struct Refused {
     /// The error of the reply.
     pub code: Code,
-    /// Whether what was written so far follows the header all the same.
+    /// Whether the body that was written so far is sent with the error.
     pub keep_body: bool,
 }
 
@@ -46,14 +46,14 @@ impl From<Code> for Refused {
 
 type Answer = Result<(), Refused>;
 
-/// What a read looks at.
+/// What a read needs.
 #[derive(Debug)]
 pub struct Read<'a> {
     /// Switches.
     pub config: &'a Config,
     /// The tree.
     pub tree: &'a DataTree,
-    /// Where watches are left.
+    /// The table for the watches that it sets.
     pub watches: &'a mut WatchTable,
     /// Lists of children that were encoded before.
     pub cache: &'a mut ChildrenCache,
@@ -61,7 +61,7 @@ pub struct Read<'a> {
     pub ids: &'a [Id],
     /// The caller.
     pub conn: ConnId,
-    /// His session.
+    /// The caller's session.
     pub session: i64,
 }
 
@@ -70,7 +70,7 @@ fn some_path(path: Option<Cow<'_, str>>) -> Result<Cow<'_, str>, Refused> {
 }
 
 impl Read<'_> {
-    /// Answers one of the reads. `Err` leaves `out` in any state behind its old length.
+    /// Answers a read. After an `Err`, the bytes that were added to `out` may be incomplete.
     #[inline]
     pub fn answer(&mut self, op: Op, reader: &mut Reader<'_>, out: &mut Vec<u8>) -> Answer {
         match op {
@@ -102,7 +102,7 @@ impl Read<'_> {
                 Ok(())
             }
             Op::WHO_AM_I => {
-                // Apache's order is that of a hash; sorted, a digest stands before the address as there.
+                // Apache's order is that of a hash. Sorting also puts a digest before the address.
                 let mut shown: Vec<_> =
                     self.ids.iter().map(|id| (id.scheme(), user_of(id))).collect();
                 shown.sort_unstable();
@@ -139,7 +139,7 @@ impl Read<'_> {
         }
     }
 
-    /// A znode that is there and may be read.
+    /// A znode that exists and that the caller may read.
     #[inline]
     fn readable(&self, path: &str) -> Result<u32, Refused> {
         let number = self.tree.find(path).ok_or(Refused::with(Code::NO_NODE))?;
@@ -205,7 +205,7 @@ impl Read<'_> {
             for entry in list {
                 out.put_int(entry.perms);
                 out.put_ustring(entry.id.scheme.as_deref());
-                // What stands behind the name is as good as a password for whoever can guess.
+                // The hash after the name would let the caller guess the password.
                 match (entry.id.scheme(), entry.id.id().split_once(':')) {
                     ("digest", Some((user, _))) => out.put_string(&format!("{user}:x")),
                     _ => out.put_ustring(entry.id.id.as_deref()),
@@ -248,7 +248,7 @@ impl Read<'_> {
         }
         for sub in requests {
             if sub.path().is_none() {
-                // Apache's server trips over it and sends the results so far.
+                // Apache's server fails here, and sends the results so far.
                 encode_end(out);
                 return Err(Refused { code: Code::MARSHALLING_ERROR, keep_body: true });
             }
@@ -273,8 +273,8 @@ impl Read<'_> {
         Ok(())
     }
 
-    /// setWatches and setWatches2: registers what is still as the client knows it, and writes an
-    /// event frame for what is not. Gives the number of events, and the error of a null list.
+    /// setWatches and setWatches2: sets the watches whose znodes have not changed, and writes an
+    /// event for each other one. Returns the number of events, and the error of a null list.
     pub fn set_watches(
         &mut self,
         request: &SetWatchesRequest<'_>,
@@ -307,7 +307,7 @@ impl Read<'_> {
         (events, Ok(()))
     }
 
-    /// Whether a watch of list `number` would have fired since: the event, or the marks to set.
+    /// Returns the marks to set for a watch of list `number`, or the event that it has missed.
     fn missed(&self, number: usize, path: &str, since: i64) -> Result<u32, i32> {
         let found = self.tree.find(path).map(|found| self.tree.node(found));
         match (number, found) {
@@ -332,7 +332,7 @@ pub fn put_event(out: &mut Vec<u8>, zxid: Zxid, kind: i32, path: &str) {
     frame::end(out, at);
 }
 
-/// Children lists from so many names on are kept encoded.
+/// Lists of at least this many children are kept encoded.
 const CACHED_FROM: u32 = 64;
 /// Lists kept at most.
 const CACHED_MAX: usize = 16;
@@ -342,13 +342,13 @@ const CACHED_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug)]
 struct Cached {
     number: u32,
-    /// czxid, cversion, pzxid, children: no change of the children leaves all of them alone.
+    /// czxid, cversion, pzxid and the count: every change of the children changes one of them.
     state: (i64, i32, i64, u32),
     bytes: Vec<u8>,
 }
 
-/// The encoded names of the children of busy parents. An entry is known to be stale by itself, so
-/// that writes need not look here.
+/// The encoded children of large parents. A read detects a stale entry, so writes need not look
+/// here.
 #[derive(Debug, Default)]
 pub struct ChildrenCache {
     entries: Vec<Cached>,

@@ -1,7 +1,7 @@
 //! From a reconfig to the configuration that it asks for.
 //!
-//! The order of the checks and what each is answered with are those of Apache's
-//! PrepRequestProcessor. Pure: what others have to be asked for is looked at elsewhere.
+//! The order of the checks and their errors are those of Apache's PrepRequestProcessor. The leader
+//! checks the quorum.
 
 use std::net::IpAddr;
 
@@ -14,8 +14,7 @@ use crate::members::LENIENT;
 /// The configuration that is asked for, without a version. `last`: the text of the newest one.
 ///
 /// # Errors
-/// BADARGUMENTS; MARSHALLINGERROR where Apache's server trips over an exception that it does not
-/// expect.
+/// BADARGUMENTS; MARSHALLINGERROR where Apache's server has an unexpected exception.
 pub fn next(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Result<Ensemble, Code> {
     let next = match &request.members {
         Some(text) => {
@@ -29,7 +28,7 @@ pub fn next(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Result<
     if next.voters().count() < least || !fits { Err(Code::BAD_ARGUMENTS) } else { Ok(next) }
 }
 
-/// What is an unexpected exception there is one in the notifications' thread too.
+/// Such a text would also cause an exception in the thread that reads Apache's notifications.
 fn answer(fault: Fault) -> Code {
     if fault.stops_elections() { Code::MARSHALLING_ERROR } else { Code::BAD_ARGUMENTS }
 }
@@ -61,13 +60,13 @@ fn incremental(last: &str, request: &ReconfigRequest<'_>, rules: &Rules) -> Resu
     Ok(next)
 }
 
-/// What stands between separators, without blanks around it and without what is empty.
+/// The trimmed, non-empty parts between separators.
 fn items(text: Option<&str>, separator: char) -> Vec<&str> {
     let items = text.unwrap_or("").split(separator).map(str::trim);
     items.filter(|item| !item.is_empty()).collect()
 }
 
-/// Everywhere that a server listens.
+/// All addresses at which a server listens.
 fn places(server: &Server) -> Vec<(&str, u16)> {
     let peers = server.addresses.iter().flat_map(|address| {
         let host = address.host.as_str();
@@ -77,7 +76,7 @@ fn places(server: &Server) -> Vec<(&str, u16)> {
     peers.chain(clients.map(|client| (client.host.as_str(), client.port))).collect()
 }
 
-/// Whether a host is another one for each server that says it.
+/// Whether a host means a different machine for each server.
 fn is_special(host: &str) -> bool {
     let special = |ip: IpAddr| ip.is_unspecified() || ip.is_loopback();
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(special)
@@ -114,7 +113,7 @@ mod tests {
                 server.4=d:1:2:participant;0.0.0.0:3"
                 .to_owned())
         );
-        // Who leaves and joins at once has moved.
+        // A server that both leaves and joins has moved.
         assert!(asked("server.3=e:1:2;3", "3", None).unwrap().contains("server.3=e:1:2"));
         assert!(asked("server.4=127.0.0.1:1:2;3,server.5=localhost:1:2;3", "", None).is_ok());
     }

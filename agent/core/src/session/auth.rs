@@ -1,4 +1,4 @@
-//! Identities and permissions: the schemes, the check, and what becomes of a list that is set.
+//! Identities and permissions: the schemes, the permission check, and the expansion of an ACL.
 
 use zk_wire::{Acl, Code, Id, jute, perms};
 
@@ -6,7 +6,7 @@ use super::{ip, x500};
 use crate::config::Config;
 use crate::tree::acl_table::{AclTable, OPEN};
 
-/// What came of an auth packet.
+/// The result of an auth packet.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// These identities are added.
@@ -39,7 +39,7 @@ pub fn of_user(config: &Config, user: &str) -> Vec<Id> {
     ids
 }
 
-/// Judges an auth packet. `ids`: the identities that the connection has.
+/// Checks an auth packet. `ids`: the connection's identities.
 pub fn authenticate(config: &Config, scheme: &str, auth: Option<&[u8]>, ids: &[Id]) -> Verdict {
     match (scheme, auth) {
         // The address was added when the connection was made.
@@ -75,7 +75,7 @@ fn digest_id(config: &Config, bytes: &[u8]) -> Option<Vec<Id>> {
     Some(ids)
 }
 
-/// Compares without telling by its duration where the difference is.
+/// Compares in constant time.
 pub fn same(a: &[u8], b: &[u8]) -> bool {
     let pairs = a.iter().zip(b);
     a.len() == b.len() && pairs.fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
@@ -111,8 +111,8 @@ fn permitted_by(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) -> bool 
     })
 }
 
-/// Whether an equal entry stands in the list. Apache's comparison trips over a null scheme or id,
-/// once it comes that far, and the request counts as undecodable.
+/// Whether the list has an equal entry. Apache's comparison fails when it reaches a null scheme or
+/// id, and the request counts as malformed.
 fn is_known(list: &[&Acl], acl: &Acl) -> Result<bool, Code> {
     for known in list.iter().filter(|known| known.perms == acl.perms) {
         if acl.id.scheme.is_none() {
@@ -130,7 +130,7 @@ fn is_known(list: &[&Acl], acl: &Acl) -> Result<bool, Code> {
     Ok(false)
 }
 
-/// Whether ids of the scheme are looked at.
+/// Whether the scheme is enabled.
 fn is_provided(config: &Config, scheme: &str) -> bool {
     match scheme {
         "ip" | "world" => true,
@@ -167,8 +167,8 @@ fn is_principal(id: &str) -> bool {
     }
 }
 
-/// Makes the list that is stored of the list that was asked for: duplicates go, `auth` becomes the
-/// caller's identities, and what no scheme accepts is refused.
+/// Turns a requested ACL into the stored one: drops duplicates, replaces `auth` with the caller's
+/// identities, and refuses entries that no scheme accepts.
 pub fn fix_up(config: &Config, asked: &[Acl], ids: &[Id]) -> Result<Vec<Acl>, Code> {
     let mut unique: Vec<&Acl> = Vec::with_capacity(asked.len());
     for acl in asked {
@@ -192,7 +192,7 @@ pub fn fix_up(config: &Config, asked: &[Acl], ids: &[Id]) -> Result<Vec<Acl>, Co
             continue;
         }
         if acl.id.id.is_none() && is_provided(config, acl.id.scheme()) {
-            // Apache's server trips over a null id, and the request counts as undecodable.
+            // Apache's server fails at a null id, and the request counts as malformed.
             return Err(Code::MARSHALLING_ERROR);
         }
         let anyone = acl.id.scheme() == "world" && acl.id.id() == "anyone";
@@ -204,7 +204,7 @@ pub fn fix_up(config: &Config, asked: &[Acl], ids: &[Id]) -> Result<Vec<Acl>, Co
     Ok(list)
 }
 
-/// The part of an identity that names somebody, as whoAmI shows it.
+/// The user's name in an identity, as whoAmI shows it.
 pub fn user_of(id: &Id) -> &str {
     match id.scheme() {
         "digest" => id.id().split(':').next().unwrap_or(""),

@@ -1,8 +1,6 @@
-//! Sessions that only this server knows: it alone keeps them, they are in no txn and no snapshot,
-//! and they end with the role in which it serves.
+//! Local sessions. They are in no txn and no snapshot, and end when their server stops serving.
 //!
-//! A local session that wants an ephemeral becomes one of the ensemble's. From the request for that
-//! until its createSession is applied it is in neither table, and its connection stands here.
+//! While a local session is upgraded to a global one it is in neither table, only in `upgrading`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,7 +8,7 @@ use crate::ids::{Client, ConnId};
 use crate::session::SessionTable;
 use crate::time::Now;
 
-/// Ended sessions that are kept in mind; what they ask for can come late only while the leader stays.
+/// Ended sessions that are remembered. Their requests can arrive late only under the same leader.
 const ENDED_MAX: usize = 4096;
 
 /// The local sessions of a server.
@@ -18,20 +16,20 @@ const ENDED_MAX: usize = 4096;
 pub struct LocalSessions {
     /// Those that are local.
     pub table: SessionTable,
-    /// Those whose createSession is under way, with the connection and its serial.
+    /// Those whose createSession is pending, with their clients.
     upgrading: BTreeMap<i64, Client>,
-    /// Sessions of the ensemble that ended lately, and the same, oldest first.
+    /// Global sessions that have ended recently, as a set and oldest first.
     ended: (BTreeSet<i64>, VecDeque<i64>),
 }
 
 impl LocalSessions {
-    /// None. `tick_ms`: the width of a bucket in which they expire.
+    /// `tick_ms`: the width of an expiry bucket.
     pub fn new(tick_ms: i32, now: Now) -> LocalSessions {
         let table = SessionTable::new(tick_ms, 0, now);
         LocalSessions { table, upgrading: BTreeMap::new(), ended: Default::default() }
     }
 
-    /// Whether a session is local, or is about to stop being that.
+    /// Whether a session is local or being upgraded.
     pub fn has(&self, session: i64) -> bool {
         self.table.find(session).is_some() || self.upgrading.contains_key(&session)
     }
@@ -49,19 +47,19 @@ impl LocalSessions {
         }
     }
 
-    /// The createSession of a session is asked for.
+    /// The createSession of a local session was requested.
     pub fn begin_upgrade(&mut self, session: i64, client: Client) {
         let local = self.table.remove(session);
         assert!(local.is_some(), "session {session:#x} is upgraded and was not local");
         self.upgrading.insert(session, client);
     }
 
-    /// The createSession of a session is applied: its connection, if it had begun here.
+    /// A createSession was applied. Returns the client if the session was local here.
     pub fn end_upgrade(&mut self, session: i64) -> Option<Client> {
         self.upgrading.remove(&session)
     }
 
-    /// A session of the ensemble has ended. A write of its that comes late is none of a local session.
+    /// A global session has ended. Its late writes must not pass as those of a local session.
     pub fn note_end(&mut self, session: i64) {
         let (set, order) = &mut self.ended;
         if set.insert(session) {
@@ -73,7 +71,7 @@ impl LocalSessions {
         }
     }
 
-    /// Whether a session of the ensemble of that id has ended lately.
+    /// Whether this global session has ended recently.
     pub fn has_ended(&self, session: i64) -> bool {
         self.ended.0.contains(&session)
     }

@@ -1,4 +1,4 @@
-//! Sessions and identities: who is there, until when, and what he may do.
+//! Sessions, their timeouts, and the identities and permissions of clients.
 
 pub mod table;
 pub mod local;

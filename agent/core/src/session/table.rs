@@ -1,12 +1,11 @@
 //! The sessions and when they expire.
 //!
-//! Expiry goes in buckets of a tick, as in Apache's server: a session ends between its timeout and
-//! one tick more after it was last heard of. A touch only writes the new deadline; the bucket it
-//! stands in is looked at when it falls due and the session moved on if it has lived meanwhile.
+//! As in Apache's server, sessions expire in buckets of a tick: between their timeout and one tick
+//! later. A touch only writes the new deadline; the session moves when its old bucket is due.
 //!
-//! The clock here is not the host's: a gap between two readings counts for less than a tick and at most
-//! `STALL_MAX_MS`, so that a stop of our own process expires nobody. So it must be read more often than
-//! that while there are sessions ([`SessionTable::reading_due_ms`]).
+//! The table has its own clock. A gap between two readings counts as less than a tick and at most
+//! `STALL_MAX_MS`, so that a stall of this process expires no session. The clock must therefore be
+//! read more often than that ([`SessionTable::reading_due_ms`]).
 
 use std::collections::BTreeMap;
 
@@ -29,12 +28,12 @@ pub struct Session {
     pub owner: Option<ConnId>,
     /// The learner that has its connection.
     pub learner: Option<PeerId>,
-    /// A closeSession is under way.
+    /// Its closeSession is pending.
     pub closing: bool,
     /// Learners whose REVALIDATE came while the session was closing. They are answered when the
     /// close commits, which a deposed leader cannot achieve.
     pub asked: Vec<PeerId>,
-    /// Its createSession is under way and not applied here: it may come to nothing.
+    /// Its createSession is not applied here yet, and may never be.
     early: bool,
     queued_ms: i64,
     touched: bool,
@@ -53,13 +52,12 @@ pub struct SessionTable {
     clock_ms: i64,
     last_mono_ms: Option<i64>,
     next_id: i64,
-    /// Slots touched since the leader was told; `None` unless somebody wants to know.
+    /// On a learner: the slots touched since the last report to the leader.
     touches: Option<Vec<u32>>,
 }
 
 impl SessionTable {
-    /// An empty table. Ids start from the tag and the wall clock; they are never used twice while a
-    /// session of that id lives.
+    /// An empty table. Ids start from the tag and the wall clock, and skip those of live sessions.
     pub fn new(tick_ms: i32, tag: u8, now: Now) -> SessionTable {
         let stamp = ((now.wall_ms as u64) << 24) >> 8;
         let next_id = (stamp | (u64::from(tag) << 56)) as i64;
@@ -77,7 +75,7 @@ impl SessionTable {
         }
     }
 
-    /// Sessions there are.
+    /// The number of sessions.
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
@@ -87,7 +85,7 @@ impl SessionTable {
         self.by_id.is_empty()
     }
 
-    /// Ids and timeouts in ms, ascending, of those that stand in txns that are applied.
+    /// Ids and timeouts in ms of the sessions whose createSession is applied, ascending.
     pub fn iter(&self) -> impl Iterator<Item = (i64, i32)> + '_ {
         let all = self.by_id.iter().map(|(id, slot)| (*id, &self.slots[*slot as usize]));
         all.filter(|(_, session)| !session.early).map(|(id, session)| (id, session.timeout_ms))
@@ -99,7 +97,7 @@ impl SessionTable {
         self.clock_ms += (now.mono_ms - last).clamp(0, self.stall_max_ms);
     }
 
-    /// When the clock must be read again, `Now::mono_ms`; `None` when nobody waits for it.
+    /// When the clock must be read again, as `Now::mono_ms`; `None` without sessions.
     pub fn reading_due_ms(&self) -> Option<i64> {
         let last = self.last_mono_ms.filter(|_| !self.is_empty())?;
         Some(last + self.stall_max_ms * 2 / 3)
@@ -121,7 +119,7 @@ impl SessionTable {
         (at.div_euclid(self.tick_ms) + 1) * self.tick_ms
     }
 
-    /// Enters a session, or gives one that is there another timeout. Its full time begins now.
+    /// Adds a session, or changes its timeout. The full timeout begins now.
     pub fn add(&mut self, id: i64, timeout_ms: i32) -> u32 {
         let deadline_ms = self.due(timeout_ms);
         if let Some(slot) = self.by_id.get(&id).copied() {
@@ -158,8 +156,8 @@ impl SessionTable {
         slot
     }
 
-    /// A client comes back to a session. Its createSession may be under way still: until that is
-    /// applied the session is in no snapshot, and it goes with the role in which this was heard.
+    /// A client returns to a session. Until its createSession is applied the session is in no
+    /// snapshot, and is forgotten when the server's role ends.
     pub fn renew(&mut self, id: i64, timeout_ms: i32) -> u32 {
         let early = self.find(id).is_none_or(|session| session.early);
         let slot = self.add(id, timeout_ms);
@@ -191,8 +189,8 @@ impl SessionTable {
         self.by_id.get(&id).copied()
     }
 
-    /// Says that a session is alive. False when it is not known any more, or its end is on its way:
-    /// who is answered counts on the session for its timeout from then on.
+    /// Restarts a session's timeout. Returns false if it is unknown or closing, because a client
+    /// that gets a reply relies on its session for a whole timeout.
     #[inline]
     pub fn touch(&mut self, slot: u32, id: i64, timeout_ms: i32) -> bool {
         let deadline_ms = self.due(timeout_ms);
@@ -241,7 +239,7 @@ impl SessionTable {
         touched
     }
 
-    /// Nobody's connection is here, nor any leader.
+    /// The server's role has ended: no session has a connection or a learner, and none is closing.
     pub fn disown(&mut self) {
         self.touches = None;
         let slots = self.slots.iter().filter(|session| session.live && session.early);
@@ -264,7 +262,7 @@ impl SessionTable {
         }
     }
 
-    /// Puts other sessions in the place of these.
+    /// Replaces all sessions.
     pub fn replace(&mut self, sessions: BTreeMap<i64, i32>) {
         let gone: Vec<i64> = self.by_id.keys().copied().collect();
         for id in gone.into_iter().filter(|id| !sessions.contains_key(id)) {

@@ -1,7 +1,7 @@
 //! Whether a text is the name of a certificate's owner, such as `CN=alice,O=Example`.
 //!
-//! An ACL of the scheme `x509` stores the text as it was given, and the text matches by equality alone. What is
-//! no name could never match, so it is refused, by the rules of Java's `X500Principal`.
+//! An `x509` ACL matches by equality of text. A text that is not a name by the rules of Java's
+//! `X500Principal` could never match, so it is refused.
 
 /// The attributes that may be named; all others are given by their number, as in `1.2.3=x`.
 const KEYWORDS: [&str; 21] = [
@@ -27,7 +27,7 @@ const KEYWORDS: [&str; 21] = [
     "UID",
     "SERIALNUMBER",
 ];
-/// Characters that may stand after a backslash, besides two hexadecimal digits.
+/// Characters that may follow a backslash, besides two hexadecimal digits.
 const ESCAPED: &str = ",=\n+<>#;\\\" ";
 
 /// Whether the text is a name. The empty text is the name without attributes.

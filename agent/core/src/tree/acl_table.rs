@@ -1,7 +1,7 @@
 //! Access control lists, each kept once and named by a number.
 //!
-//! A list is found by its jute bytes, so that a create with a known list takes nothing apart. The
-//! open list (world:anyone, all permissions) is number 0 and always there.
+//! A list is found by its jute bytes, so a create with a known list decodes nothing. The open list
+//! (world:anyone, all permissions) is number 0, and always exists.
 
 use std::collections::BTreeMap;
 
@@ -87,13 +87,12 @@ impl AclTable {
         &self.entry(number).bytes
     }
 
-    /// One znode more has this list.
+    /// Counts one more znode with this list.
     pub fn hold(&mut self, number: u32) {
         self.entries[number as usize].as_mut().expect("a list in use").uses += 1;
     }
 
-    /// One znode less has this list. Lists that nobody has are dropped by `sweep`, not here: a
-    /// request under way may know the number.
+    /// Counts one less. Only `sweep` drops unused lists, because a pending txn may hold the number.
     pub fn release(&mut self, number: u32) {
         let entry = self.entries[number as usize].as_mut().expect("a list in use");
         assert!(entry.uses > 0, "ACL list {number} is released more often than held");
@@ -110,7 +109,7 @@ impl AclTable {
         false
     }
 
-    /// Drops the lists that no znode has. To be called when no request is under way.
+    /// Drops the lists that no znode has. No txn may be pending.
     pub fn sweep(&mut self) {
         for number in 1..self.entries.len() {
             if self.entries[number].as_ref().is_some_and(|entry| entry.uses == 0) {

@@ -1,16 +1,15 @@
-//! Where names and data of znodes live: blocks of fixed sizes, packed without headers.
+//! Stores the names and data of znodes in blocks of fixed sizes, without an allocator's headers.
 //!
-//! A million small values cost a million headers and roundings in a general allocator. Here a chunk
-//! of 64 KiB holds blocks of one size class (steps of 8 bytes, later of an eighth), and a block is
-//! named by a 32-bit number. Blocks above 16 KiB stand alone. A chunk whose last block is freed goes
-//! back to the pool and may serve another class, so that a change of sizes costs nothing for long.
+//! A chunk of 64 KiB holds blocks of one size class (steps of 8 bytes, later of an eighth), and a
+//! block is named by a 32-bit number. A block above 16 KiB has its own allocation. A chunk whose
+//! last block is freed returns to the pool, and may serve another class.
 
 const CHUNK_BYTES: usize = 64 << 10;
 const UNIT: usize = 8;
 const CHUNK_UNITS: u32 = (CHUNK_BYTES / UNIT) as u32;
 const SMALL_MAX: usize = 16 << 10;
 const LARGE_BIT: u32 = 1 << 31;
-/// Empty chunks kept for the next need; more are given back.
+/// Empty chunks that are kept; further ones are freed.
 const SPARE_CHUNKS_MAX: usize = 16;
 const NO_BLOCK: u32 = u32::MAX;
 
@@ -33,7 +32,7 @@ struct Chunk {
     free: u32,
     /// Blocks below this number have been handed out at least once.
     fresh: u32,
-    /// Whether the chunk stands in its class's list of chunks with room.
+    /// Whether the chunk is in its class's list of chunks with free blocks.
     listed: bool,
 }
 
@@ -41,7 +40,7 @@ struct Chunk {
 #[derive(Debug, Default)]
 pub struct Arena {
     chunks: Vec<Chunk>,
-    /// Per class: chunks that may have room.
+    /// Per class: chunks that may have free blocks.
     room: Vec<Vec<u32>>,
     /// Numbers of chunks that hold nothing.
     spare: Vec<u32>,
@@ -139,7 +138,7 @@ impl Arena {
         Block(number | LARGE_BIT)
     }
 
-    /// Gives a block back. `length` is what it was taken with.
+    /// Frees a block. `length` is the one that it was allocated with.
     pub fn free(&mut self, block: Block, length: usize) {
         if block == Block::NONE {
             return;
@@ -167,13 +166,13 @@ impl Arena {
         }
     }
 
-    /// An empty chunk leaves its class, unless it is the only one there with room.
+    /// An empty chunk leaves its class, unless it is the only one there with free blocks.
     fn retire(&mut self, number: u32, class: usize) {
         let list = &mut self.room[class];
         if list.len() == 1 {
             return;
         }
-        // Recently used chunks stand at the end, so the search from there is short as a rule.
+        // Recently used chunks are at the end, so the search from there is usually short.
         let Some(at) = list.iter().rposition(|n| *n == number) else { return };
         list.swap_remove(at);
         let chunk = &mut self.chunks[number as usize];

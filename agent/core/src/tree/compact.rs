@@ -3,7 +3,7 @@
 //! A value is a key in the upper bits and marks in the lower ones. One value costs no allocation;
 //! a large set costs 4 to 7 bytes for each value (open addressing, growth by half at seven eighths).
 
-/// Marks in the lower bits of a value; the key is what stands above them.
+/// Bits of a value that hold marks; the bits above them are the key.
 pub const MARK_BITS: u32 = 4;
 const MARK_MASK: u32 = (1 << MARK_BITS) - 1;
 /// A key may not need more bits than this.
@@ -13,8 +13,7 @@ const SLOTS_MIN: usize = 4;
 /// A map from keys up to `KEY_MAX` to marks of `MARK_BITS` bits that are not all 0.
 #[derive(Debug, Default)]
 pub struct CompactSet {
-    /// Values plus `1 << MARK_BITS`, so that 0 is an empty slot. One slot is kept for a single
-    /// value, none for none.
+    /// Values plus `1 << MARK_BITS`, so that 0 is an empty slot. An empty set has no slots.
     slots: Box<[u32]>,
     used: u32,
 }

@@ -1,8 +1,8 @@
 //! The tree of znodes: finding, reading, and the changes that a txn makes.
 //!
-//! It decides nothing about requests: permissions, versions and quotas were judged when the txn was
-//! made. Changes follow Apache's rules for replay, so that a txn that is already in a snapshot may
-//! be applied again. Every change keeps the digest of the tree.
+//! Permissions, versions and quotas were checked when the txn was made. Changes follow Apache's
+//! rules for replay, so a txn that a snapshot already holds may be applied again. Every change
+//! updates the digest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ pub struct DataTree {
     pub(super) ephemeral_count: usize,
     /// Containers and TTL znodes.
     pub(super) reapable: BTreeSet<u32>,
-    /// Limits and the places of their statistics.
+    /// The quotas.
     pub quotas: Quotas,
     pub(super) digest: u64,
     pub(super) content_bytes: u64,
@@ -44,7 +44,7 @@ pub struct DataTree {
 }
 
 impl DataTree {
-    /// A tree of nothing at all, not even a root: for a loader.
+    /// An empty tree without a root, for a loader.
     pub fn bare(seed: u64, emulate_353: bool) -> DataTree {
         DataTree {
             seed,
@@ -90,7 +90,7 @@ impl DataTree {
         self.last_zxid
     }
 
-    /// Says that a txn has been applied as a whole.
+    /// Records that a txn was applied completely.
     pub fn applied(&mut self, zxid: Zxid) {
         self.last_zxid = self.last_zxid.max(zxid);
     }
@@ -170,7 +170,7 @@ impl DataTree {
         Some(&self.arena.get(node.block, node.block_bytes())[node.name_length as usize..])
     }
 
-    /// Name and data as they lie in memory, one behind the other.
+    /// Name and data, which are adjacent in memory.
     pub(super) fn content(&self, number: u32) -> &[u8] {
         let node = self.nodes.get(number);
         self.arena.get(node.block, node.block_bytes())
@@ -202,7 +202,7 @@ impl DataTree {
         path
     }
 
-    /// The hash under which a path stands in the tables of this crate.
+    /// A path's hash in the tables of this crate.
     #[inline]
     pub fn hash(&self, path: &str) -> u64 {
         hash(self.seed, path.as_bytes())
@@ -238,7 +238,7 @@ impl DataTree {
         rest.is_empty()
     }
 
-    /// Puts a znode of an Apache snapshot into its place. Parents come first.
+    /// Inserts a znode of an Apache snapshot. Parents come first.
     pub fn load(
         &mut self,
         path: &str,
@@ -293,7 +293,7 @@ impl DataTree {
         number
     }
 
-    /// Enters a znode into the tables that are kept beside the tree.
+    /// Adds a znode to the tables beside the tree.
     pub(super) fn enroll(&mut self, number: u32, path_bytes: usize) {
         let node = self.nodes.get(number);
         let (owner, acl, data_bytes) = (node.owner, node.acl, node.data_bytes());
@@ -355,8 +355,8 @@ impl DataTree {
         }
     }
 
-    /// Applies a create. On replay the znode may be there already: then only what the parent would
-    /// have learned is mended, and the ACL.
+    /// Applies a create. If on replay the znode exists, only its parent's stat and its ACL are
+    /// corrected.
     pub fn create(
         &mut self,
         txn: &CreateTxn<'_>,
@@ -407,8 +407,8 @@ impl DataTree {
         Ok(number)
     }
 
-    /// Applies a delete; gives the number of the ACL that the znode had. The parent learns of it
-    /// even when the znode is gone already.
+    /// Applies a delete, and returns the znode's ACL number. The parent changes also if the znode
+    /// is missing.
     pub fn delete(&mut self, path: &str, zxid: Zxid) -> Result<u32, Code> {
         let parent_path = path::parent(path).ok_or(Code::NO_NODE)?;
         let parent = self.find(parent_path).ok_or(Code::NO_NODE)?;
@@ -417,7 +417,7 @@ impl DataTree {
         }
         let number = self.find(path).ok_or(Code::NO_NODE)?;
         if number == ROOT {
-            // No server makes such a txn; a log that somebody else wrote may hold anything.
+            // No server makes such a txn, but a log file may hold anything.
             return Err(Code::BAD_ARGUMENTS);
         }
         let children = self.nodes.get(number).children;

@@ -1,8 +1,8 @@
 //! Finds a number by the hash of a path: open addressing in shards that grow one at a time.
 //!
-//! A slot is 8 bytes: 32 bits of the hash and the number. The path itself is not kept; who asks
-//! brings a comparison. Shards grow by half at seven eighths, so that a slot costs 8 to 14 bytes and
-//! no single insertion moves more than one 256th of the table.
+//! A slot is 8 bytes: 32 bits of the hash, and the number. The caller compares the paths. Shards
+//! grow by half at seven eighths, so a slot costs 8 to 14 bytes and no insertion moves more than a
+//! 256th of the table.
 
 const SHARD_BITS: u32 = 8;
 const SLOTS_MIN: usize = 8;
@@ -49,7 +49,7 @@ impl Shard {
         }
     }
 
-    /// Empties a slot and moves those behind it up, so that no search ends too early.
+    /// Empties a slot and moves the following ones up, so that no search ends too early.
     fn remove_at(&mut self, mut hole: usize) {
         let count = self.slots.len();
         let mut at = hole;
@@ -84,7 +84,7 @@ impl PathIndex {
         (hash >> (64 - SHARD_BITS)) as usize
     }
 
-    /// Makes room for so many entries in all, spread evenly.
+    /// Reserves slots for this many entries, spread evenly.
     pub fn reserve(&mut self, entries: usize) {
         // A little above the mean, for the spread of the hash.
         let mean = entries >> SHARD_BITS;
@@ -102,7 +102,7 @@ impl PathIndex {
         self.shards[PathIndex::shard(hash)].insert(slot);
     }
 
-    /// The number under this hash for which `same` says yes.
+    /// The number under this hash for which `same` returns true.
     #[inline]
     pub fn find(&self, hash: u64, mut same: impl FnMut(u32) -> bool) -> Option<u32> {
         let shard = &self.shards[PathIndex::shard(hash)];

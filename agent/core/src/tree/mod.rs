@@ -1,5 +1,4 @@
-//! The tree of znodes and what hangs on it. Knows txns; knows no request, session or connection
-//! beyond the number of one.
+//! The tree of znodes, with its snapshots, quotas and watches. It knows txns, but no requests.
 
 pub mod arena;
 pub mod index;

@@ -1,9 +1,8 @@
 //! Quotas: limits and usage of subtrees, kept as text in znodes below `/zookeeper/quota`.
 //!
-//! A quota on `/a` is `/zookeeper/quota/a/zookeeper_limits`; its usage stands in
-//! `/zookeeper/quota/a/zookeeper_stats` and is written here without a trace in any stat, because
-//! each server counts for itself. Text that does not parse reads as "not set" (Apache's server
-//! fails on it).
+//! A quota on `/a` is `/zookeeper/quota/a/zookeeper_limits`, and its usage is `zookeeper_stats`
+//! beside that. Writing the usage changes no stat, because each server counts for itself. Malformed
+//! text means "not set"; Apache's server fails on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -90,8 +89,8 @@ impl Track {
     }
 }
 
-/// Whether Apache's servers end with such a znode: at once and at each start with limits that belong to
-/// no subtree, and at the next write below the quota with text that they cannot read.
+/// Whether such a znode makes Apache's servers exit: limits outside any subtree do so at once and
+/// at each start, and malformed text at the next write below the quota.
 pub fn breaks_apache(path: &str, data: Option<&[u8]>) -> bool {
     let Some(rest) = path.strip_prefix(QUOTA_ROOT) else { return false };
     match quota_node(path) {
@@ -110,7 +109,7 @@ fn is_read_by_apache(text: &[u8]) -> bool {
     text.is_empty() || text.split([',', ';']).all(|part| is_pair(part).is_some())
 }
 
-/// What a quota says about a change.
+/// The result of a quota check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Go on.
@@ -128,7 +127,7 @@ impl DataTree {
         Some((path, number))
     }
 
-    /// Books a change of znodes and bytes with the quota that governs the path.
+    /// Adds a change of znodes and bytes to the usage of the path's quota.
     pub(super) fn account(&mut self, path: &str, count: i64, bytes: i64) {
         let Some(prefix) = self.quotas.prefix(path) else { return };
         let Some((stats, number)) = self.stats_of(prefix, STATS) else { return };
@@ -172,7 +171,7 @@ impl DataTree {
         self.replace_data(at, &stats, Some(text.as_bytes()), |_| {});
     }
 
-    /// After a load: switches every quota on and counts anew.
+    /// After a load: enables every quota and counts its usage again.
     pub fn restore_quotas(&mut self) {
         let Some(root) = self.find(QUOTA_ROOT) else { return };
         let (mut stack, mut limits) = (vec![root], Vec::new());
@@ -189,7 +188,7 @@ impl DataTree {
         }
     }
 
-    /// The limits with which Apache's servers end, at their start or at the next write below.
+    /// The limits that make Apache's servers exit.
     pub fn limits_that_break_apache(&self) -> Vec<String> {
         let prefixes = std::iter::once("").chain(self.quotas.prefixes());
         let paths = prefixes.map(|prefix| format!("{QUOTA_ROOT}{prefix}/{LIMITS}"));
@@ -204,7 +203,7 @@ impl DataTree {
         let Some(prefix) = self.quotas.prefix(path) else { return Verdict::Within };
         let Some((_, limits)) = self.stats_of(prefix, LIMITS) else { return Verdict::Within };
         let limits = Track::parse(self.data(limits).unwrap_or(&[]));
-        // Without a znode that counts, nothing is held against the limits.
+        // Without a stats znode the limits are not enforced.
         let Some((_, stats)) = self.stats_of(prefix, STATS) else { return Verdict::Within };
         let usage = Track::parse(self.data(stats).unwrap_or(&[]));
         let mut verdict = Verdict::Within;

@@ -1,7 +1,7 @@
 //! The database for a learner, in Apache's form, by the same cursor that writes snapshots.
 //!
-//! There parents must come before their children. So a znode takes with it those above it that are
-//! not sent yet; they are still as they were when the cursor began, or they would have been sent.
+//! In that form parents come before their children, so a znode's unsent ancestors are sent first.
+//! They have not changed since the cursor began, or they would have been sent.
 
 use zk_wire::Writer;
 
@@ -9,13 +9,13 @@ use super::acl_table::OPEN;
 use super::data_tree::DataTree;
 use super::znode::ROOT;
 
-/// What stands behind the last znode.
+/// The mark after the last znode.
 pub const SIGNATURE: &[u8] = b"BenWasHere";
 /// Number of the open ACL in Apache's form.
 const OPEN_ACL: i64 = -1;
 
 impl DataTree {
-    /// Begins to send the state of this moment: writes what stands before the znodes.
+    /// Begins to send the current state: writes sessions and ACLs.
     pub fn wire_begin(&mut self, sessions: &[(i64, i32)], out: &mut Vec<u8>) {
         self.cursor.begin(self.nodes.slots(), true);
         out.put_int(sessions.len() as i32);
@@ -31,8 +31,8 @@ impl DataTree {
         }
     }
 
-    /// Writes about `bytes_max` more bytes, with at least one znode while there is one, and the end
-    /// behind the last; true then.
+    /// Writes about `bytes_max` more bytes, with at least one znode. Returns true after the end
+    /// mark.
     pub fn wire_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
         assert!(self.cursor.active && self.cursor.wire, "nothing is being sent");
         let start = out.len();
@@ -53,7 +53,7 @@ impl DataTree {
         true
     }
 
-    /// Writes a znode unless it is sent, and before it those above it.
+    /// Writes a znode and its ancestors, as far as they were not sent.
     pub(super) fn put_with_parents(&mut self, number: u32, out: &mut Vec<u8>) {
         let generation = self.cursor.generation();
         let (mut chain, mut at) = (Vec::new(), number);

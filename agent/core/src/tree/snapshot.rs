@@ -1,9 +1,9 @@
-//! A snapshot that stands at one zxid, taken while the tree goes on changing.
+//! A consistent snapshot at one zxid, taken while the tree goes on changing.
 //!
-//! A cursor walks over the slots of the tree a slice at a time. A znode that is about to change or
-//! go before the cursor came by is written out first, as it was; one that is created meanwhile is
-//! passed over. So every znode is written exactly once, in the state of the beginning, whatever the
-//! traffic. The cost is one byte in each znode: the generation of the snapshot that has it.
+//! A cursor walks over the tree's slots, a slice at a time. A znode that is about to change before
+//! the cursor has reached it is written first, and a new one is skipped. So every znode is written
+//! once, in its state at the beginning. That costs one byte in each znode: the generation of its
+//! last snapshot.
 //!
 //! ```text
 //! piece  = tag u8, records to the end of the piece
@@ -39,7 +39,7 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// The mark of znodes that the running snapshot has or need not have.
+    /// The mark of znodes that the running snapshot has written, or need not write.
     pub fn generation(&self) -> u8 {
         self.generation
     }
@@ -56,8 +56,7 @@ impl Cursor {
 }
 
 impl DataTree {
-    /// Begins a snapshot at the state of this moment and writes the pieces that stand before the
-    /// znodes: `emit` gets each.
+    /// Begins a snapshot of the current state. `emit` gets each piece that comes before the znodes.
     pub fn snapshot_begin(
         &mut self,
         sessions: impl Iterator<Item = (i64, i32)>,
@@ -97,7 +96,8 @@ impl DataTree {
     pub fn snapshot_abort(&mut self) {
         self.cursor.active = false;
         self.cursor.images = Vec::new();
-        // Znodes beyond the cursor keep older marks; all equal again, no mark can come round.
+        // Znodes beyond the cursor have older marks. All are made equal, so that none can wrap
+        // around.
         for number in 0..self.nodes.slots() {
             self.nodes.get_mut(number).generation = self.cursor.generation;
         }
@@ -123,7 +123,7 @@ impl DataTree {
         self.cursor.at == self.cursor.end
     }
 
-    /// The last piece, after the slice that said that it is the end.
+    /// Writes the last piece, after the last slice.
     pub fn snapshot_end(&mut self, out: &mut Vec<u8>) {
         assert!(
             self.cursor.active && self.cursor.images.is_empty(),
@@ -135,7 +135,7 @@ impl DataTree {
         out.put_int(self.cursor.taken as i32);
     }
 
-    /// To be called before a znode changes: a snapshot that has not come by takes it as it is.
+    /// Must be called before a znode changes: a running snapshot writes its old state.
     #[inline]
     pub(super) fn take_image(&mut self, number: u32) {
         if self.cursor.active && self.nodes.get(number).generation != self.cursor.generation {
@@ -162,10 +162,10 @@ fn encode(number: u32, node: &Znode, content: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(content);
 }
 
-/// What a snapshot says about itself.
+/// The head of a snapshot.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Head {
-    /// The zxid it stands at.
+    /// Its zxid.
     pub zxid: Zxid,
     digest: u64,
     slots: u32,
@@ -180,20 +180,20 @@ pub struct Assembly {
     pub sessions: Vec<(i64, i32)>,
     acls: std::collections::BTreeMap<u32, u32>,
     ended: bool,
-    /// A bit for each znode that hangs on the root.
+    /// A bit for each znode that is connected to the root.
     attached: Vec<u64>,
     attached_count: u32,
     digest: u64,
     /// Paths of parents, by the lower bits of their numbers.
     paths: Vec<(u32, String)>,
     path: String,
-    /// Entries on their way to the index.
+    /// Entries that are not in the index yet.
     entries: Vec<(u64, u32)>,
 }
 
 /// Parents whose paths are kept while a snapshot is read.
 const PATHS: usize = 4096;
-/// Entries whose places in the index are fetched side by side.
+/// Entries whose index slots are prefetched together.
 const ENTRIES: usize = 64;
 
 type Loaded<T> = Result<T, String>;
@@ -203,13 +203,12 @@ fn field<T>(read: zk_wire::jute::Result<T>) -> Loaded<T> {
 }
 
 impl Assembly {
-    /// What the snapshot said about itself, once the first piece is there.
+    /// The head, after the first piece.
     pub fn head(&self) -> Option<Head> {
         self.head
     }
 
-    /// Takes the next piece into a bare tree. The error names what is wrong; the tree is then of no
-    /// use.
+    /// Adds the next piece to a bare tree. After an error the tree is unusable.
     pub fn piece(&mut self, tree: &mut DataTree, bytes: &[u8]) -> Loaded<()> {
         let (tag, rest) = bytes.split_first().ok_or("an empty snapshot piece")?;
         let mut reader = Reader::new(rest);
@@ -245,7 +244,7 @@ impl Assembly {
         }
     }
 
-    /// Whether the last piece was there and everything fitted.
+    /// Whether the last piece has arrived, and the snapshot is consistent.
     pub fn is_complete(&self) -> bool {
         self.ended
     }
@@ -311,7 +310,7 @@ impl Assembly {
         word >> (number % 64) & 1 != 0
     }
 
-    /// Hangs a znode below its parent, which hangs on the root already, and enters it everywhere.
+    /// Links a znode to its parent, which is connected to the root, and adds it to all tables.
     fn attach(&mut self, tree: &mut DataTree, number: u32) {
         let word = number as usize / 64;
         if self.attached.len() <= word {
@@ -355,7 +354,10 @@ impl Assembly {
         let head = self.head.expect("checked before");
         if count != head.znodes || tree.nodes.len() != head.znodes as usize {
             let have = tree.nodes.len();
-            return Err(format!("{have} znodes where the snapshot says {}", head.znodes));
+            return Err(format!(
+                "{have} znodes where the head of the snapshot has {}",
+                head.znodes
+            ));
         }
         if tree.nodes.slots() == 0 || !tree.nodes.get(ROOT).live {
             return Err("the snapshot has no root".to_owned());
@@ -374,7 +376,7 @@ impl Assembly {
         Ok(())
     }
 
-    /// Znodes that stood before their parents: walks up from each to one that hangs on the root.
+    /// Links the znodes that came before their parents, from the first ancestor that is connected.
     fn attach_rest(&mut self, tree: &mut DataTree) -> Loaded<()> {
         let mut above = Vec::new();
         for start in 0..tree.nodes.slots() {

@@ -37,8 +37,8 @@ impl DataTree {
     }
 }
 
-/// Brings the znodes of some paths into the cache. A look-up waits for memory three times, each
-/// time for an address that the one before gave; side by side the waits of many overlap.
+/// Prefetches the znodes of some paths. A look-up has three dependent cache misses; those of
+/// several look-ups overlap.
 pub struct Warmer<'t> {
     tree: &'t DataTree,
     hashes: [u64; SIDE_BY_SIDE],
@@ -46,7 +46,7 @@ pub struct Warmer<'t> {
     sum: u64,
 }
 
-/// Look-ups under way at once: more than a core has loads in flight gain nothing.
+/// Look-ups at once; a processor has no more loads in flight.
 const SIDE_BY_SIDE: usize = 32;
 
 impl<'t> Warmer<'t> {

@@ -1,10 +1,10 @@
-//! Who watches what.
+//! The watches of all connections.
 //!
 //! One entry for each watched path, with the watching connections and the kinds of their watches as
 //! marks; and for each connection the numbers of its paths. A further watcher of a path costs one
 //! value in either set: 8 to 16 bytes in all.
 //!
-//! Watches live on a connection and go with it. Nothing here is durable or replicated.
+//! Watches end with their connection. They are neither stored nor replicated.
 
 use zk_wire::path;
 
@@ -77,7 +77,7 @@ impl WatchTable {
         self.counts == Counts::default()
     }
 
-    /// Watches in each registry; a persistent one stands in both.
+    /// Watches on data and on children; a persistent one counts for both.
     pub fn counts(&self) -> Counts {
         self.counts
     }
@@ -219,7 +219,7 @@ impl WatchTable {
     fn consume(&mut self, number: u32, one_shot: u32) {
         let watchers = self.entries[number as usize].watchers.iter();
         let hit: Vec<u32> = watchers.filter(|(_, m)| m & one_shot != 0).map(|(c, _)| c).collect();
-        // The entry closes with its last watcher, which can only be the last one hit.
+        // The entry is removed with its last watcher, which can only be the last one in this list.
         for conn in hit {
             self.take(number, ConnId(conn), one_shot);
         }
@@ -230,16 +230,6 @@ impl WatchTable {
         self.entries.iter().filter(|entry| !entry.watchers.is_empty()).map(|entry| {
             (&*entry.path, entry.watchers.iter().map(|(conn, marks)| (ConnId(conn), marks)))
         })
-    }
-
-    /// The paths of one connection with its marks.
-    pub fn of_conn(&self, conn: ConnId) -> impl Iterator<Item = (&str, u32)> + '_ {
-        self.by_conn.get(conn.0 as usize).into_iter().flat_map(CompactSet::iter).map(
-            move |(number, _)| {
-                let entry = &self.entries[number as usize];
-                (&*entry.path, entry.watchers.get(conn.0))
-            },
-        )
     }
 }
 

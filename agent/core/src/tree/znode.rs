@@ -1,4 +1,4 @@
-//! A znode as it lies in memory, and the slab that holds them.
+//! A znode in memory, and the slab that holds all of them.
 //!
 //! 104 bytes and one block of the arena for name and data. Siblings are chained, so that a child
 //! costs its parent nothing, and a znode without children nothing either.
@@ -21,16 +21,16 @@ const TTL_MARK: u64 = 0xff << 56;
 /// Largest TTL in ms.
 pub const TTL_MAX_MS: i64 = (1 << 40) - 1;
 
-/// What the owner of a znode says about its kind.
+/// A znode's kind, which is encoded in its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Stays.
+    /// It stays until a client deletes it.
     Persistent,
     /// Belongs to this session.
     Ephemeral(i64),
-    /// Goes with its last child.
+    /// It is deleted after its last child.
     Container,
-    /// Goes when unchanged for so many ms and childless.
+    /// It is deleted when it has no children and was not changed for this many ms.
     Ttl(i64),
 }
 
@@ -81,7 +81,7 @@ pub struct Znode {
     pub name_length: u32,
     /// `NULL_DATA` for null.
     pub data_length: u32,
-    /// CRC-32 of path and data: where the digest goes on with the stat.
+    /// CRC-32 of path and data, from which the digest continues with the stat.
     pub crc: u32,
     /// Snapshot that has taken or need not take this znode.
     pub generation: u8,
@@ -247,8 +247,8 @@ impl Slab {
         (((chunks - 1) << CHUNK_BITS) + last.len() - 1) as u32
     }
 
-    /// Puts a znode into the slot of this number; those below it that were never used become free
-    /// ones at [`Slab::link_free`]. False when the slot is taken.
+    /// Puts a znode into this slot; false if that is in use. [`Slab::link_free`] frees the skipped
+    /// slots.
     pub fn insert_at(&mut self, number: u32, znode: Znode) -> bool {
         while self.slots() <= number {
             let mut hole = znode.clone();

@@ -1,7 +1,6 @@
-//! Fast leader election, as Apache's servers hold it: who is to lead is agreed by notifications.
+//! Apache's fast leader election. Notifications and time come in; messages and a decision go out.
 //!
-//! Pure: notifications and time come in, messages and a decision go out. Safety does not hang on it;
-//! discovery and synchronisation have the last word (`docs/ZAB.md`).
+//! Safety does not depend on it, but on discovery and synchronisation (`docs/ZAB.md`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,16 +9,16 @@ use zk_wire::Zxid;
 use super::{Electorate, Sid};
 use crate::config::EmptyDisk;
 
-/// The id that stands for "nobody" in the vote of who cannot lead.
+/// The candidate in the vote of a server that cannot lead.
 pub const NOBODY: Sid = i64::MIN;
 /// First wait for notifications before the own vote is sent again, in ms.
 const RESEND_MS_MIN: i64 = 200;
-/// Strangers whose words are remembered.
+/// Non-voters whose last notification is remembered.
 const STRANGERS_MAX: usize = 64;
 /// The wait doubles up to this, in ms. Apache's servers go up to a minute.
 const RESEND_MS_MAX: i64 = 2_000;
 
-/// What a server says of itself.
+/// The state that a server reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     /// It looks for a leader.
@@ -51,7 +50,7 @@ impl State {
     }
 }
 
-/// For whom a server votes.
+/// A server's vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vote {
     /// The candidate, or the leader.
@@ -65,6 +64,8 @@ pub struct Vote {
 }
 
 impl Vote {
+    const NONE: Vote = Vote { leader: NOBODY, zxid: Zxid(i64::MIN), round: 0, epoch: i64::MIN };
+
     fn rank(&self) -> (i64, i64, Sid) {
         (self.epoch, self.zxid.0, self.leader)
     }
@@ -73,17 +74,17 @@ impl Vote {
 /// A notification of another server, or of this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heard {
-    /// Who sent it.
+    /// The sender.
     pub from: Sid,
-    /// What it is.
+    /// The sender's state.
     pub state: State,
-    /// Whom it votes for or settled on.
+    /// Its vote, or the leader that it has settled on.
     pub vote: Vote,
     /// Version of the notification's format.
     pub version: i32,
 }
 
-/// With what a voter stands for election.
+/// What a voter claims for itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
     /// The newest zxid in its log.
@@ -94,7 +95,7 @@ pub struct Candidate {
     pub disk: EmptyDisk,
 }
 
-/// What must be done.
+/// What the election asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionAction {
     /// Send this to one server.
@@ -103,16 +104,17 @@ pub enum ElectionAction {
     All(Vote),
     /// Dial every voter again: nothing has been heard.
     Redial,
-    /// It does not vote yet: its disk is empty, and [`Election::unheard`] voters are missing.
+    /// This server does not vote yet: its disk is empty, and [`Election::unheard`] voters are
+    /// missing.
     Waits,
     /// The election is over: this server has to lead, or to follow the leader.
     Settled(Sid),
 }
 
-/// What a server says.
+/// The content of a notification.
 type Word = (State, Vote);
 
-/// How two settled votes are compared: by leader alone when only one names its format.
+/// A received vote. Two settled ones are compared by leader alone if only one has a format version.
 #[derive(Clone, Copy, Debug)]
 struct Cast {
     state: State,
@@ -142,16 +144,16 @@ pub struct Election {
     current: Vote,
     own: Vote,
     candidate: Option<Candidate>,
-    /// The best that each voter stood for since this process began.
+    /// Each voter's best vote since this process began.
     stood: BTreeMap<Sid, Vote>,
     proposal: Vote,
     received: BTreeMap<Sid, Cast>,
     outside: BTreeMap<Sid, Cast>,
-    /// What strangers said that were answered, and with what.
+    /// The last notification of each non-voter, and this server's answer.
     answered: BTreeMap<Sid, (Word, Word)>,
     resend_ms: i64,
     resend_at_ms: i64,
-    /// A quorum agrees; when nothing better is heard until then, it is over.
+    /// A quorum agrees. The election ends at this time unless a better vote arrives.
     settle_at_ms: Option<i64>,
     settle_ms: i64,
     heard_since: bool,
@@ -160,18 +162,17 @@ pub struct Election {
 }
 
 impl Election {
-    /// Nothing was held yet. `settle_ms`: how long a better vote is waited for once a quorum agrees.
+    /// `settle_ms`: how long to wait for a better vote once a quorum agrees.
     pub fn new(me: Sid, settle_ms: i64) -> Election {
-        let none = Vote { leader: NOBODY, zxid: Zxid(i64::MIN), round: 0, epoch: i64::MIN };
         Election {
             me,
             round: 0,
             state: State::Looking,
-            current: none,
-            own: none,
+            current: Vote::NONE,
+            own: Vote::NONE,
             candidate: None,
             stood: BTreeMap::new(),
-            proposal: none,
+            proposal: Vote::NONE,
             received: BTreeMap::new(),
             outside: BTreeMap::new(),
             answered: BTreeMap::new(),
@@ -184,7 +185,7 @@ impl Election {
         }
     }
 
-    /// What this server is.
+    /// This server's state.
     pub fn state(&self) -> State {
         self.state
     }
@@ -194,7 +195,7 @@ impl Election {
         if self.state == State::Looking { self.proposal } else { self.current }
     }
 
-    /// Begins an election. Who cannot lead votes for nobody.
+    /// Begins an election. Without `candidate` this server votes for nobody.
     pub fn start(
         &mut self,
         now_ms: i64,
@@ -216,7 +217,7 @@ impl Election {
         self.resend_at_ms = now_ms + self.resend_ms;
         self.heard_since = true;
         self.propose(self.proposal, out);
-        // Who is alone need not wait for others.
+        // A single voter need not wait.
         let mine = Cast { state: State::Looking, vote: self.proposal, version: 0 };
         if candidate.is_some() && Election::agreed(&self.received, &mine, electorate) {
             self.settle_at_ms = Some(now_ms);
@@ -225,8 +226,7 @@ impl Election {
 
     /// The vote to begin with.
     fn own_vote(&self, electorate: &Electorate<'_>) -> Vote {
-        let none = Vote { leader: NOBODY, zxid: Zxid(i64::MIN), round: 0, epoch: i64::MIN };
-        let Some(Candidate { zxid, epoch, disk }) = self.candidate else { return none };
+        let Some(Candidate { zxid, epoch, disk }) = self.candidate else { return Vote::NONE };
         let own = Vote { leader: self.me, zxid, round: 0, epoch };
         if disk == EmptyDisk::Votes {
             return own;
@@ -234,13 +234,13 @@ impl Election {
         if disk == EmptyDisk::Abstains || self.unheard(electorate).next().is_some() {
             return Vote { zxid: Zxid::NONE, ..own };
         }
-        // What this server stood for before it lost its disk says nothing any more.
+        // Votes for this server are from before it lost its disk, and are void.
         let others = self.stood.values().copied();
         let others = others.filter(|vote| vote.zxid != Zxid::NONE && vote.leader != self.me);
         others.chain([own]).max_by_key(Vote::rank).expect("there is its own")
     }
 
-    /// Voters of whom nothing was heard since this process began.
+    /// The voters that have sent no vote since this process began.
     pub fn unheard(&self, electorate: &Electorate<'_>) -> impl Iterator<Item = Sid> {
         let voters: Vec<Sid> = electorate.voters().collect();
         voters.into_iter().filter(|sid| *sid != self.me && !self.stood.contains_key(sid))
@@ -251,12 +251,14 @@ impl Election {
         self.own.zxid == Zxid::NONE
     }
 
-    /// Whether its promise may count: its disk was not empty, or it voted with all that it heard.
+    /// Whether its promise may count: its disk was not empty, or it voted after hearing every
+    /// voter.
     pub fn is_trusted(&self) -> bool {
         self.trusted || self.candidate.is_none_or(|candidate| candidate.disk == EmptyDisk::Votes)
     }
 
-    /// Takes note of what a voter stands for. Who waited for that votes now.
+    /// Notes a voter's vote. If that was the last missing one, a server with an empty disk votes
+    /// now.
     fn note(&mut self, heard: &Heard, electorate: &Electorate<'_>, out: &mut Vec<ElectionAction>) {
         let known = self.stood.entry(heard.from).or_insert(heard.vote);
         if heard.vote.rank() > known.rank() {
@@ -273,7 +275,7 @@ impl Election {
         }
     }
 
-    /// The leader has established itself with this epoch: from now on it stands in the vote.
+    /// The leader is established with this epoch, which the vote shows from now on.
     pub fn established(&mut self, epoch: i64) {
         self.current.epoch = epoch;
     }
@@ -312,7 +314,7 @@ impl Election {
         self.current = Vote { round: self.round, ..vote };
         self.settle_at_ms = None;
         self.resend_at_ms = i64::MAX;
-        // Which of the two a server that does not lead becomes is its role's matter.
+        // An observer corrects this by `observe`.
         let leads = vote.leader == self.me;
         self.state = if leads { State::Leading } else { State::Following };
         self.received.clear();
@@ -320,16 +322,16 @@ impl Election {
         out.push(ElectionAction::Settled(vote.leader));
     }
 
-    /// The last leader says who is the next one: no election is held. As in Apache's servers the
-    /// epoch of the vote is -1 until that leader has established itself.
+    /// A reconfig has named the next leader, so no election is held. As in Apache's servers, the
+    /// vote's epoch is -1 until that leader is established.
     pub fn designate(&mut self, leader: Sid, zxid: Zxid) {
         let mut decided = Vec::new();
         self.settle(Vote { leader, zxid, round: self.round, epoch: -1 }, &mut decided);
     }
 
-    /// The role of who does not lead.
+    /// This server observes instead of following.
     pub fn observe(&mut self) {
-        assert_eq!(self.state, State::Following, "only who does not lead can observe");
+        assert_eq!(self.state, State::Following, "a leader cannot observe");
         self.state = State::Observing;
     }
 
@@ -342,7 +344,7 @@ impl Election {
         out: &mut Vec<ElectionAction>,
     ) {
         if !electorate.is_voter(heard.from) {
-            // Observers and joiners learn from this who leads.
+            // From this answer observers and joining servers learn the leader.
             let vote = Vote { round: self.round, ..self.current() };
             if heard.from != self.me && self.is_due(&heard, vote) {
                 out.push(ElectionAction::To(heard.from, self.state, vote));
@@ -365,8 +367,8 @@ impl Election {
             }
             return;
         }
-        // A server that has not heard that it has a vote names nobody. It is ahead of us, and counts
-        // no vote of this round.
+        // A server that does not know yet that it is a voter votes for nobody. Its round is ahead
+        // of ours, and it counts no vote of our round.
         let ahead = heard.state == State::Looking && heard.vote.round > self.round;
         let unaware = ahead && heard.vote.leader == NOBODY;
         if !electorate.is_voter(heard.vote.leader) && !unaware {
@@ -375,14 +377,14 @@ impl Election {
         let (vote, is_outdated) = self.corrected(heard.vote);
         match heard.state {
             State::Looking => self.on_looking(now_ms, Heard { vote, ..heard }, electorate, out),
-            // They will find nobody who leads, and look again.
+            // These servers will find no leader, and vote again.
             State::Following | State::Leading if is_outdated => {}
             State::Following | State::Leading => self.on_settled(heard, electorate, out),
             State::Observing => {}
         }
     }
 
-    /// A vote for this server with what it has. Others may remember more, from before its log was cut.
+    /// Corrects a vote for this server: others may remember its zxid from before a truncation.
     fn corrected(&self, vote: Vote) -> (Vote, bool) {
         match self.candidate {
             Some(Candidate { zxid, epoch, disk: EmptyDisk::Votes })
@@ -394,8 +396,8 @@ impl Election {
         }
     }
 
-    /// Whether a stranger is to be answered. Two of which only one knows the other, or neither, would
-    /// answer each other without an end: the same is said once, unless somebody asks who leads.
+    /// Whether to answer a non-voter. Two servers that do not both count each other as voters would
+    /// answer forever, so an answer is not repeated, unless the sender is looking for the leader.
     fn is_due(&mut self, heard: &Heard, answer: Vote) -> bool {
         if self.state != State::Looking && heard.state == State::Looking {
             return true;
@@ -418,7 +420,7 @@ impl Election {
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
-        // Who abstains neither votes nor is voted for.
+        // A server that abstains neither votes nor is voted for.
         if self.abstains() || heard.vote.zxid == Zxid::NONE {
             return;
         }
@@ -433,11 +435,11 @@ impl Election {
             self.settle_at_ms = None;
             self.propose(heard.vote, out);
         } else if self.settle_at_ms.is_some() && heard.from != self.me {
-            // While a better vote is waited for, others do not matter.
+            // Each further vote restarts the wait for a better one.
             self.settle_at_ms = Some(now_ms + self.settle_ms);
         }
         if Election::beats(electorate, &self.proposal, &heard.vote) && heard.from != self.me {
-            // Our vote may have come while the other one was not looking yet, which forgot it.
+            // The sender may have ignored our vote, because it was not looking yet.
             out.push(ElectionAction::To(heard.from, State::Looking, self.proposal));
         }
         let cast = Cast { state: State::Looking, vote: heard.vote, version: 0 };
@@ -461,9 +463,8 @@ impl Election {
         electorate.is_quorum(&sids)
     }
 
-    /// Whether there is a leader to follow. A quorum of either configuration is enough for that: one
-    /// that was proposed to us may have come to nothing where they are, and discovery has the last
-    /// word.
+    /// Whether a quorum follows a leader. Either configuration is enough: the proposed one may have
+    /// failed without this server's knowledge, and discovery checks again.
     fn follows(votes: &BTreeMap<Sid, Cast>, wanted: &Cast, electorate: &Electorate<'_>) -> bool {
         let known = [Some(electorate.committed), electorate.proposed];
         let mut each = known.into_iter().flatten().map(|members| members.electorate());

@@ -1,14 +1,14 @@
 //! Which epochs elections can have reached.
 //!
-//! Each election takes the epoch after the largest one that anybody has accepted. One server with a
-//! damaged file, or a stranger at the quorum port, that names a huge epoch would use up all that are
-//! left, and nobody could ever lead again. So an epoch that is far above the known ones is refused.
+//! Each election takes the epoch after the largest accepted one. A damaged file or a hostile peer
+//! with a huge epoch would use up all that are left, so an epoch far above the known ones is
+//! refused.
 
 use zk_wire::Zxid;
 
 /// Elections that others may have held while a server was away: one a second for half a year.
 const AHEAD_MAX: i64 = 1 << 24;
-/// The largest epoch that a server without an epoch of its own believes: it leaves the other half.
+/// The largest epoch that a server without an epoch accepts; half of all epochs remain.
 const FIRST_MAX: i64 = 1 << 30;
 
 /// The zxid at which an epoch begins. No txn has it.
@@ -22,7 +22,7 @@ pub fn is_credible(known: i64, named: i64) -> bool {
     named <= if known > 0 { known + AHEAD_MAX } else { FIRST_MAX }
 }
 
-/// Why a server with such an epoch is refused, and what helps.
+/// The reason for refusing a server with such an epoch, and the remedy.
 pub fn refusal(sid: i64, named: i64, known: i64) -> String {
     format!(
         "server {sid} names epoch {named}, which no elections have reached: {known} is known here; its \

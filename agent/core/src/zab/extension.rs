@@ -1,12 +1,11 @@
-//! How our servers know each other, behind the bytes that Apache's read.
+//! Our extensions of the quorum protocol, and how our servers recognise each other.
 //!
-//! Apache's servers read of LearnerInfo and of LEADERINFO what they know and leave the rest. A learner
-//! of ours adds a mark to the first; a leader of ours answers it in the second. Both then know that
-//! the other keeps to what is promised among us; nobody else sees a difference.
+//! Apache's servers ignore extra bytes at the end of LearnerInfo and LEADERINFO. Our learner adds a
+//! mark to the first, and our leader answers it in the second.
 //!
 //! ```text
-//! mark = "zkag", promises u32 (bit 0: PINGS, 1: EPOCHS, 2: CLUSTER, 3: DUPLICATES, 4: DUPLICATE), with CLUSTER
-//!        also u128 and u8: the id of the ensemble, or 0 while there is none, and whether it is agreed on
+//! mark = "zkag", u32 with the bits below; with CLUSTER also the ensemble's id as u128 (0 for none)
+//! and a u8 that is 1 if the id is agreed
 //! ```
 
 use crate::ids::Cluster;
@@ -15,21 +14,21 @@ use crate::ids::Cluster;
 pub const PINGS: u32 = 1;
 /// The leader may begin another epoch while the learner serves.
 pub const EPOCHS: u32 = 2;
-/// The id of the ensemble follows, and is told in pings.
+/// The ensemble's id follows, and is also sent in pings.
 pub const CLUSTER: u32 = 4;
-/// The learner knows what [`DUPLICATE`] says.
+/// The learner understands [`DUPLICATE`].
 pub const DUPLICATES: u32 = 8;
 /// The leader refuses: another server has the learner's id.
 pub const DUPLICATE: u32 = 16;
 /// Pause between two pings of a leader to a learner of ours, in ms.
 pub const PING_MS: i64 = 200;
-/// A leader of ours that is silent for so long hangs, in ms.
+/// A leader of ours that is silent this long is considered hung, in ms.
 pub const HUNG_MS: i64 = 1_500;
 /// A learner whose check for silence runs this late was stalled itself, and waits once more, in ms.
 pub const LATE_MS: i64 = 300;
 
 const MAGIC: &[u8; 4] = b"zkag";
-/// What this version promises.
+/// The extensions of this version.
 const SUPPORTED: u32 = PINGS | EPOCHS | CLUSTER | DUPLICATES;
 
 /// Adds the mark of this version.
@@ -45,25 +44,25 @@ pub fn put_refusal(out: &mut Vec<u8>) {
     out.extend_from_slice(&DUPLICATE.to_be_bytes());
 }
 
-/// Adds the id of an ensemble, as it stands in a mark and in a ping.
+/// Adds an ensemble's id, for a mark or a ping.
 pub fn put_cluster(cluster: Cluster, out: &mut Vec<u8>) {
     out.extend_from_slice(&cluster.id.to_be_bytes());
     out.push(u8::from(cluster.agreed));
 }
 
-/// Reads one; `None` when there is none.
+/// Reads an ensemble's id.
 pub fn read_cluster(bytes: &[u8]) -> Option<Cluster> {
     let (id, rest) = bytes.split_first_chunk()?;
     let id = u128::from_be_bytes(*id);
     Some(Cluster { id, agreed: *rest.first()? != 0 && id != 0 })
 }
 
-/// The id of the other one's ensemble; `None` from who knows of no such id.
+/// The ensemble's id in a mark; `None` if the sender's version has no such ids.
 pub fn cluster(rest: &[u8]) -> Option<Cluster> {
     read_cluster(rest.get(8..)?).filter(|_| supported(rest) & CLUSTER != 0)
 }
 
-/// What the other one promises: none of Apache's servers anything.
+/// The extensions in a mark; 0 for Apache's servers, which send none.
 pub fn supported(rest: &[u8]) -> u32 {
     match rest.split_first_chunk::<4>() {
         Some((MAGIC, rest)) => rest.first_chunk().map_or(0, |bits| u32::from_be_bytes(*bits)),

@@ -1,7 +1,6 @@
-//! The connections of the election port: who dials, which of two is kept, what is sent when it is up.
+//! The connections of the election port, without I/O: bytes come in, and actions go out.
 //!
-//! Pure: bytes and connections come in, bytes and wishes go out. Of two servers the one with the
-//! larger id dials. The other one connects only to announce itself, and is then dialed back.
+//! Of two servers the one with the larger id dials. The other one connects only to announce itself.
 
 use std::collections::BTreeMap;
 
@@ -19,10 +18,10 @@ const VERSION_SEVERAL: i64 = -65535;
 const ADDRESS_BYTES_MAX: i32 = 2048;
 /// Longest notification, in bytes.
 const FRAME_BYTES_MAX: i32 = 512 << 10;
-/// What an observer without an id calls itself.
+/// The id that an observer without an id sends.
 const ANONYMOUS: Sid = i64::MAX;
 
-/// What must be done.
+/// What the election port asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LinkAction {
     /// Dial a server; at the addresses that it named, when it named some.
@@ -31,17 +30,17 @@ pub enum LinkAction {
     Send(PeerId, Vec<u8>),
     /// Close a connection once everything is sent.
     Close(PeerId),
-    /// A server said this.
+    /// A server has sent this notification.
     Heard(Sid, Vec<u8>),
-    /// A connection is closed because of what came over it.
+    /// A connection is closed because of its bytes.
     Fault(PeerId, String),
 }
 
 #[derive(Debug, Default)]
 struct Link {
-    /// Whom we dial.
+    /// The server that is being dialed.
     dialed: Option<Sid>,
-    /// Who is there, once that is known.
+    /// The server at the other end, once it is known.
     sid: Option<Sid>,
     bytes: Vec<u8>,
 }
@@ -65,17 +64,17 @@ impl Links {
         Links { me, address, links, active, last, next: 0, anonymous: 0 }
     }
 
-    /// This server takes votes elsewhere from now on.
+    /// Changes this server's election address.
     pub fn set_address(&mut self, address: String) {
         self.address = address;
     }
 
-    /// Everyone who is connected, or was told something.
+    /// The servers that are connected, or were sent a notification.
     pub fn known(&self) -> std::collections::BTreeSet<Sid> {
         self.active.keys().chain(self.last.keys()).copied().collect()
     }
 
-    /// A server is no member any more, or is somewhere else: its connection goes.
+    /// Closes the connections of a server that was removed or has moved.
     pub fn forget(&mut self, sid: Sid, out: &mut Vec<LinkAction>) {
         self.last.remove(&sid);
         self.active.remove(&sid);
@@ -88,17 +87,17 @@ impl Links {
         }
     }
 
-    /// Whether this connection is one of these.
+    /// Whether this is a connection of the election port.
     pub fn has(&self, peer: PeerId) -> bool {
         self.links.contains_key(&peer)
     }
 
-    /// Which server a connection was dialed for, until it is there.
+    /// The server that a connection is being dialed for.
     pub fn dialed(&self, peer: PeerId) -> Option<Sid> {
         self.links.get(&peer)?.dialed
     }
 
-    /// Whether a server can be spoken to.
+    /// Whether a server is connected.
     pub fn is_up(&self, sid: Sid) -> bool {
         self.active.contains_key(&sid)
     }
@@ -114,13 +113,13 @@ impl Links {
         self.last.insert(sid, frame);
     }
 
-    /// What was said last is not said again on new connections: it was a vote, and this server votes
-    /// no more. Who lost its disk must not take it for one of now.
+    /// Stops repeating the last vote on new connections, because the election has ended. A server
+    /// that has lost its disk must not take it for a current vote.
     pub fn forget_votes(&mut self) {
         self.last.clear();
     }
 
-    /// Dials a server unless it is there, or dialed already.
+    /// Dials a server unless it is connected or being dialed.
     pub fn dial(&mut self, sid: Sid, addresses: Vec<(String, u16)>, out: &mut Vec<LinkAction>) {
         let dialing = self.links.values().any(|link| link.dialed == Some(sid));
         if sid < 0 || sid == self.me || self.active.contains_key(&sid) || dialing {
@@ -133,7 +132,7 @@ impl Links {
         out.push(LinkAction::Dial(peer, sid, addresses));
     }
 
-    /// A connection that was dialed is there.
+    /// A dialed connection is established.
     pub fn on_connected(&mut self, peer: PeerId, out: &mut Vec<LinkAction>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(sid) = link.dialed.take() else { return };
@@ -151,7 +150,7 @@ impl Links {
         }
     }
 
-    /// Somebody has connected.
+    /// A peer has connected.
     pub fn on_accepted(&mut self, peer: PeerId) {
         self.links.insert(peer, Link::default());
     }
@@ -249,13 +248,13 @@ impl Links {
     }
 }
 
-/// Who is there, and where it can be dialed. `None` when more must come.
+/// The sender's id and addresses; `None` while the message is incomplete.
 pub type Hello = Result<Option<(Sid, Vec<(String, u16)>)>, String>;
 
 /// Reads an initial message.
 ///
 /// # Errors
-/// When it is none.
+/// If the message is malformed.
 pub fn hello(reader: &mut Reader<'_>) -> Hello {
     let Ok(first) = reader.long("version") else { return Ok(None) };
     if first >= 0 {
@@ -276,7 +275,7 @@ pub fn hello(reader: &mut Reader<'_>) -> Hello {
     Ok(Some((sid, usable.collect())))
 }
 
-/// Whether a host stands for every address: there is nobody to be dialed. Java writes it in full.
+/// Whether a host is the wildcard address, which cannot be dialed. Java writes it in full.
 fn is_wildcard(host: &str) -> bool {
     host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
@@ -322,7 +321,7 @@ mod tests {
             assert_eq!(out, []);
             links.on_bytes(accepted(1), &golden[cut..], &mut out);
             let named = vec![("zk1".to_owned(), 3888)];
-            // The smaller id knocked: it is dialed where it said.
+            // The smaller id has announced itself, and is dialed at the address that it sent.
             assert_eq!(
                 out,
                 [LinkAction::Close(accepted(1)), LinkAction::Dial(PeerId(2), 1, named)]

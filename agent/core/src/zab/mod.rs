@@ -1,7 +1,6 @@
-//! How servers agree: election, discovery, synchronisation and broadcast of Apache's quorum protocol.
+//! Apache's quorum protocol: its packets, its election, and our extensions.
 //!
-//! The rules only, each for itself and without effects; what carries them out is in `replica`. Which
-//! packet means what to whom, and where we differ from Apache's servers, stands in `docs/ZAB.md`.
+//! The leader and the learner are in `replica/ensemble`. `docs/ZAB.md` describes the protocol.
 
 pub mod election;
 pub mod packet;

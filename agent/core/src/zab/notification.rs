@@ -1,4 +1,4 @@
-//! What servers tell each other in an election, as bytes.
+//! The notifications of an election, as bytes.
 
 use zk_wire::jute::Reader;
 use zk_wire::{Writer, Zxid};
@@ -21,7 +21,7 @@ pub fn put(state: State, vote: Vote, config: &str, out: &mut Vec<u8>) {
     out.put_buffer(Some(config.as_bytes()));
 }
 
-/// Reads a notification of any version since 3.4; `None` when it is none.
+/// Reads a notification of any version since 3.4; `None` if it is malformed.
 pub fn decode(from: Sid, payload: &[u8]) -> Option<Heard> {
     let mut reader = Reader::new(payload);
     let state = State::from_number(reader.int("state").ok()?)?;

@@ -17,9 +17,9 @@ pub mod kind {
     pub const ACK: i32 = 3;
     /// A txn is committed.
     pub const COMMIT: i32 = 4;
-    /// Is anyone there.
+    /// A sign of life; the reply lists active sessions.
     pub const PING: i32 = 5;
-    /// Is a session alive.
+    /// The question whether a session is alive, and its answer.
     pub const REVALIDATE: i32 = 6;
     /// A sync is done.
     pub const SYNC: i32 = 7;
@@ -31,11 +31,11 @@ pub mod kind {
     pub const NEWLEADER: i32 = 10;
     /// A follower introduces itself.
     pub const FOLLOWERINFO: i32 = 11;
-    /// Serve.
+    /// The learner may serve clients.
     pub const UPTODATE: i32 = 12;
     /// The history follows.
     pub const DIFF: i32 = 13;
-    /// Cut the log.
+    /// The learner truncates its log.
     pub const TRUNC: i32 = 14;
     /// The database follows.
     pub const SNAP: i32 = 15;
@@ -51,7 +51,7 @@ pub mod kind {
 
 /// Version of the protocol that every server since 3.4 names.
 pub const PROTOCOL: i32 = 0x1_0000;
-/// Longest packet that is taken, in bytes: `jute.maxbuffer` may be raised on the other side.
+/// The longest packet that is accepted, in bytes: the sender may have a raised `jute.maxbuffer`.
 pub const BYTES_MAX: usize = 64 << 20;
 
 /// Identities of a request, at most.
@@ -66,12 +66,12 @@ pub struct Packet<'a> {
     pub zxid: Zxid,
     /// What it carries.
     pub data: Option<&'a [u8]>,
-    /// On whose behalf.
+    /// The identities of the client.
     pub auth: Vec<Id>,
 }
 
 impl<'a> Packet<'a> {
-    /// Cuts a packet from the front of what came; `None` when it is not all there.
+    /// Reads the packet at the front of `bytes`, with its length; `None` if it is incomplete.
     ///
     /// # Errors
     /// When no packet can begin like this.
@@ -87,7 +87,7 @@ impl<'a> Packet<'a> {
     fn decode(reader: &mut Reader<'a>) -> Result<Packet<'a>> {
         let kind = reader.int("QuorumPacket.type")?;
         let zxid = Zxid(reader.long("QuorumPacket.zxid")?);
-        // Told before any of it is waited for.
+        // An impossible length is refused before its bytes arrive.
         if let Some(head) = reader.rest().first_chunk::<4>() {
             let length = i32::from_be_bytes(*head);
             if length > BYTES_MAX as i32 {
@@ -118,7 +118,7 @@ pub fn put(kind: i32, zxid: Zxid, data: Option<&[u8]>, out: &mut Vec<u8>) {
     out.put_int(-1);
 }
 
-/// Writes a packet whose data stands in the same buffer already.
+/// Writes a packet whose data is already in the same buffer.
 pub fn put_within(kind: i32, zxid: Zxid, data: Range<usize>, out: &mut Vec<u8>) {
     out.put_int(kind);
     out.put_long(zxid.0);
@@ -127,13 +127,13 @@ pub fn put_within(kind: i32, zxid: Zxid, data: Range<usize>, out: &mut Vec<u8>) 
     out.put_int(-1);
 }
 
-/// Writes a txn of the history. A configuration among them comes into force by NEWLEADER's.
+/// Writes a txn of the history. A reconfig among them takes effect through NEWLEADER.
 pub fn put_committed(zxid: Zxid, txn: &[u8], out: &mut Vec<u8>) {
     put(kind::PROPOSAL, zxid, Some(txn), out);
     put(kind::COMMIT, zxid, None, out);
 }
 
-/// Whether a txn is a reconfig: then its commit says who leads from then on.
+/// The commit of a reconfig names the next leader.
 fn is_reconfig(txn: &[u8]) -> bool {
     TxnHeader::op_of(txn) == Some(Op::RECONFIG)
 }
@@ -157,13 +157,13 @@ pub fn put_inform(zxid: Zxid, txn: &[u8], leader: i64, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes a txn for a follower that has not heard of it, though it is committed.
+/// Writes proposal and commit of a txn that a follower has not been sent.
 pub fn put_both(zxid: Zxid, txn: &[u8], leader: i64, out: &mut Vec<u8>) {
     put(kind::PROPOSAL, zxid, Some(txn), out);
     put_commit(zxid, txn, leader, out);
 }
 
-/// Writes a packet on behalf of somebody.
+/// Writes a packet with a client's identities.
 pub fn put_for(kind: i32, zxid: Zxid, data: &[u8], auth: &[Id], out: &mut Vec<u8>) {
     out.put_int(kind);
     out.put_long(zxid.0);

@@ -32,12 +32,12 @@ pub struct Receiver {
     rest: Vec<u8>,
 }
 
-/// What became of some bytes.
+/// The result of taking bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// All of them belong to it, and more must come.
     More,
-    /// It is complete; so many of them belong to it.
+    /// It is complete, and this many of them belong to it.
     Complete(usize),
 }
 
@@ -47,10 +47,10 @@ impl Receiver {
         Receiver { part: Part::SessionCount, loader, rest: Vec::new() }
     }
 
-    /// Takes what came.
+    /// Takes the next bytes.
     ///
     /// # Errors
-    /// When it is no database; one line saying where.
+    /// If the database is malformed; one line that names the place.
     pub fn take(&mut self, bytes: &[u8]) -> Result<Progress, String> {
         let held = self.rest.len();
         let mut joined = std::mem::take(&mut self.rest);
@@ -83,7 +83,7 @@ impl Receiver {
         self.loader.finish()
     }
 
-    /// Takes one record; says how long it was, or `None` when it is not all there.
+    /// Takes one record and returns its length; `None` if it is incomplete.
     fn record(&mut self, bytes: &[u8]) -> Result<Option<usize>, String> {
         let mut reader = Reader::new(bytes);
         match self.read(&mut reader) {
@@ -115,11 +115,13 @@ impl Receiver {
             Part::Znodes => self.znode(reader)?,
             Part::Signature => {
                 if reader.buffer("snapshot.signature")? != Some(SIGNATURE) {
-                    return Err(Failure::Load("the signature behind it is wrong".to_owned()));
+                    return Err(Failure::Load(
+                        "the signature at the database's end is wrong".to_owned(),
+                    ));
                 }
                 Part::Done
             }
-            Part::Done => unreachable!("nothing is read behind the end"),
+            Part::Done => unreachable!("nothing is read after the end"),
         };
         Ok(())
     }

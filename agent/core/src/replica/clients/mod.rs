@@ -133,7 +133,7 @@ impl Clients {
     /// Ends read-only mode, or stops its timer.
     pub fn on_election_ended(&mut self, cx: &mut Cx<'_>, pipeline: &mut Pipeline) {
         if self.are_read_only() {
-            cx.log(Level::Info, "ensemble: read-only no more");
+            cx.log(Level::Info, "ensemble: read-only mode has ended");
             self.stop_serving(cx, pipeline);
         }
         self.service = OFF;

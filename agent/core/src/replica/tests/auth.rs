@@ -1,4 +1,4 @@
-//! Clients that authenticate by SASL, with a shell that judges their tokens as the test wants.
+//! Clients that authenticate by SASL; the test plays the shell that checks their tokens.
 
 use zk_wire::{Code, Op};
 

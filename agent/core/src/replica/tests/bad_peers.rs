@@ -129,8 +129,8 @@ fn a_session_may_end_before_its_connection_is_open() {
     assert!(bed.nodes[&1].serves, "{}", bed.story());
 }
 
-/// Goal: a learner without room for the database asks for it at growing intervals, and follows when
-/// there is bed.
+/// Goal: a learner with a full disk asks for the database at growing intervals, and follows when it
+/// has space.
 #[test]
 fn a_database_without_room_is_asked_for_at_growing_intervals() {
     let mut bed = without_room();
@@ -145,7 +145,7 @@ fn a_database_without_room_is_asked_for_at_growing_intervals() {
     assert!(bed.nodes[&1].serves && bed.has(1, "/a"), "{}", bed.story());
 }
 
-/// Goal: that pause holds though the others elect the same leader anew meanwhile.
+/// Goal: that pause holds although the others elect the same leader again meanwhile.
 #[test]
 fn who_has_no_room_elects_nobody_who_sends_it_a_database() {
     let mut bed = without_room();
@@ -209,8 +209,8 @@ fn a_write_that_an_apache_member_cannot_read_is_refused() {
     assert_eq!(create(&mut bed, 1, "/again", 3 << 20), Some(Code::OK));
 }
 
-/// Goal: no quota is committed at which a member of Apache's would end, through whichever server and in
-/// a multi too; without such a member nobody minds.
+/// Goal: no quota is committed that would make an Apache member exit, through any server and also
+/// in a multi. Without such a member it is accepted.
 #[test]
 fn a_quota_that_ends_an_apache_member_is_refused() {
     let mut bed = Testbed::of(&[1, 2, 3]);

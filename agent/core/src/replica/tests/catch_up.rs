@@ -1,4 +1,4 @@
-//! Bringing learners up in an ensemble in one place: what they have promised stays theirs.
+//! Bringing learners up: no txn that they have acknowledged is lost.
 
 use zk_wire::{Code, Zxid};
 
@@ -56,7 +56,7 @@ fn a_database_of_a_new_leader_holds_its_whole_log() {
     bed.lose_held();
     wants_database(&mut bed, 1);
     for sid in 1..=3 {
-        // They miss that the leader is gone, and hear it by its silence.
+        // They notice only by a timeout that the leader is gone.
         bed.release(sid);
     }
     bed.pass(10_000);
@@ -107,8 +107,7 @@ fn is_whole(bed: &mut Testbed) {
     assert_eq!(bed.answer(1, xid), Some(Code::OK));
 }
 
-/// Goal: who lacks more than the leader has in memory is sent that from the log on disk, and not the
-/// database, while writes go on.
+/// Goal: a learner that lacks more than memory holds is sent the log on disk, while writes go on.
 #[test]
 fn the_log_on_disk_brings_a_learner_up() {
     let mut bed = one_is_away(Some(0));
@@ -137,13 +136,13 @@ fn a_long_log_gives_way_to_the_database() {
     }
 }
 
-/// Goal: a log that cannot be read, at once or half way through, leaves the database.
+/// Goal: if the log is unreadable, at once or half way, the database is sent.
 #[test]
 fn a_log_that_cannot_be_read_gives_way_to_the_database() {
     for damaged_at in [0, 9] {
         let mut bed = one_is_away(Some(0));
         let node = bed.nodes.get_mut(&3).unwrap();
-        node.log_damaged_behind = match damaged_at {
+        node.log_damaged_after = match damaged_at {
             0 => Zxid::ZERO,
             txns => node.log[node.log.len() - 40 + txns].0,
         };
@@ -156,8 +155,8 @@ fn a_log_that_cannot_be_read_gives_way_to_the_database() {
     }
 }
 
-/// Goal: who is sent the database lacks nothing of what is written meanwhile, though that is more than
-/// the leader keeps in memory: the rest comes from the log, and where there is none it begins anew.
+/// Goal: a learner that is sent the database also gets the writes meanwhile, though memory cannot
+/// hold them: from the log, or without a log by another database.
 #[test]
 fn much_is_written_while_the_database_is_sent() {
     for damaged in [false, true] {
@@ -171,7 +170,7 @@ fn much_is_written_while_the_database_is_sent() {
             assert_eq!(bed.answer(2, xid), Some(Code::OK));
         }
         if damaged {
-            bed.nodes.get_mut(&3).unwrap().log_damaged_behind = Zxid::ZERO;
+            bed.nodes.get_mut(&3).unwrap().log_damaged_after = Zxid::ZERO;
         }
         bed.release(3);
         bed.pass(5_000);

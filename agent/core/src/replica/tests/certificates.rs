@@ -60,8 +60,8 @@ fn proven(names: PeerNames) -> Testbed {
     bed
 }
 
-/// Goal: a server with the certificate of another member is no member, whoever dials, and comes back
-/// with its own. The others go on, and log it a few times.
+/// Goal: a server with another member's certificate is refused, whichever side dials, and is
+/// accepted with its own. The others go on, and log it a few times.
 #[test]
 fn the_certificate_of_another_member_is_refused() {
     for sid in [1, 3] {
@@ -79,7 +79,7 @@ fn the_certificate_of_another_member_is_refused() {
     }
 }
 
-/// Goal: with a warning alone, or without the rule, the same server is taken.
+/// Goal: with a warning only, or without the rule, the same server is accepted.
 #[test]
 fn the_rule_can_be_a_warning_or_off() {
     for (names, warns) in [(PeerNames::Warned, true), (PeerNames::Ignored, false)] {
@@ -105,8 +105,8 @@ fn the_certificate_of_a_client_is_refused_at_once() {
     assert_eq!(bed.lines_with(3, text), 1, "{}", bed.story());
 }
 
-/// Goal: who claims the id of another member at the election port does not take the place of its
-/// connection, however the message is cut.
+/// Goal: a peer that claims another member's id at the election port does not replace that member's
+/// connection, however its message is split.
 #[test]
 fn a_claimed_id_has_to_fit_the_certificate() {
     let mut bed = proven(PeerNames::Required);

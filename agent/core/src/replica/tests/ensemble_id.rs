@@ -1,4 +1,4 @@
-//! The id of an ensemble, in one place: who gets it, and who is refused.
+//! The ensemble's id: which servers get it, and which are refused.
 
 use zk_wire::{Code, Writer, Zxid};
 
@@ -27,8 +27,8 @@ fn said(bed: &Testbed, sid: Sid, text: &str) -> bool {
     bed.nodes[&sid].lines.iter().any(|line| line.contains(text))
 }
 
-/// Goal: an id is given out once every voter is there, and not before; whoever comes later without
-/// one takes it over, and a new leader does not draw another.
+/// Goal: an id is handed out only when every voter is connected. A later server adopts it, and a
+/// new leader keeps it.
 #[test]
 fn an_id_is_given_out_when_everybody_is_there() {
     let mut bed = Testbed::of(&[1, 2, 3]);
@@ -51,7 +51,7 @@ fn an_id_is_given_out_when_everybody_is_there() {
     assert_eq!([1, 2, 3].map(|sid| id(&bed, sid)), [103; 3]);
 }
 
-/// Goal: an id that any of them has is everybody's.
+/// Goal: an id that one server has becomes that of all.
 #[test]
 fn an_id_that_is_there_is_taken() {
     let mut bed = Testbed::of(&[1, 2, 3]);
@@ -63,8 +63,8 @@ fn an_id_that_is_there_is_taken() {
     assert_eq!([1, 2, 3].map(|sid| id(&bed, sid)), [7; 3]);
 }
 
-/// Goal: a server with the data of another ensemble follows nobody, both sides say why, its newer
-/// data wins no election, and the others go on. With an empty directory it is taken.
+/// Goal: a server with another ensemble's data follows no leader and wins no election, and both
+/// sides log why. With an empty directory it is accepted.
 #[test]
 fn data_of_another_ensemble_is_refused() {
     for stranger in [1, 3] {
@@ -96,7 +96,7 @@ fn data_of_another_ensemble_is_refused() {
     }
 }
 
-/// Goal: an id that was given out and not agreed on refuses nobody: the others may have another.
+/// Goal: an id that is not agreed yet refuses no server: the others may have another.
 #[test]
 fn an_id_that_was_not_agreed_on_gives_way() {
     let mut bed = Testbed::of(&[1, 2, 3]);
@@ -108,7 +108,7 @@ fn an_id_that_was_not_agreed_on_gives_way() {
     assert!(bed.nodes[&1].serves && id(&bed, 1) == 103, "{}", bed.story());
 }
 
-/// Goal: who comes with the leader's own id is sent away, with the reason.
+/// Goal: a learner with the leader's own id is refused, with the reason.
 #[test]
 fn two_servers_with_one_id_are_told() {
     let mut bed = Testbed::of(&[1, 2, 3]);

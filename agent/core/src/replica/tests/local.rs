@@ -1,5 +1,4 @@
-//! Local sessions in an ensemble in one place: what they may, what becomes of them, and what is left
-//! of an upgrade when the leader goes in the middle of it.
+//! Local sessions: what they may do, how they end, and an upgrade whose leader fails.
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::header::ReplyHeader;
@@ -81,7 +80,7 @@ fn locals(bed: &Testbed, sid: Sid) -> usize {
     bed.nodes[&sid].replica.as_ref().unwrap().status().local_sessions
 }
 
-/// Every ephemeral belongs to a session that there is.
+/// Every ephemeral belongs to an existing session.
 fn assert_owned(bed: &Testbed) {
     for node in bed.nodes.values() {
         let Some(replica) = &node.replica else { continue };
@@ -103,7 +102,7 @@ fn a_local_session_is_in_no_txn_and_writes_all_the_same() {
         assert!(!knows(&bed, sid, &ann));
         bed.send(sid, ANN, 1, Op::CREATE, &create("/a", 0));
         bed.send(sid, ANN, 2, Op::CREATE, &create("/a/b", 2));
-        // It ends at once, and is answered in its turn; what comes behind it is not looked at.
+        // It ends at once and is answered in order; later requests are ignored.
         bed.send(sid, ANN, 3, Op::CLOSE_SESSION, &[]);
         assert_eq!(locals(&bed, sid), 0);
         bed.send(sid, ANN, 4, Op::CREATE, &create("/late", 1));
@@ -111,7 +110,7 @@ fn a_local_session_is_in_no_txn_and_writes_all_the_same() {
         let expected = [1, 2, 3].map(|xid| (xid, Code::OK));
         assert_eq!(codes(&bed, sid, ANN), expected, "{}", bed.story());
         assert!(bed.nodes[&sid].guests[&ANN].closed);
-        // Two txns are all there was.
+        // There were only two txns.
         assert_eq!(replies(&bed, sid, ANN)[2].zxid, Zxid(before.0 + 2));
         for sid in 1..=3 {
             assert!(bed.has(sid, "/a/b0000000000") && !bed.has(sid, "/late"));
@@ -150,7 +149,7 @@ fn a_local_session_lives_and_ends_with_its_server() {
     assert!(!reattach(&mut bed, 1, ConnId(6), &ann));
 }
 
-/// Goal: who may not upgrade is refused in Apache's words, with a zxid as in any failed write.
+/// Goal: without upgrades an ephemeral gets Apache's error, with a zxid like any failed write.
 #[test]
 fn an_ephemeral_is_refused_without_upgrading() {
     for sid in [1, 3] {
@@ -206,8 +205,7 @@ fn an_ephemeral_makes_a_session_the_ensembles() {
     }
 }
 
-/// Goal: everything that a client pipelines behind the first ephemeral belongs to one session, its
-/// end included; nothing comes behind the end.
+/// Goal: all requests after a client's first ephemeral belong to one session, up to its close.
 #[test]
 fn a_session_that_is_upgraded_and_closed_at_once_leaves_nothing() {
     for sid in [1, 3] {
@@ -258,10 +256,10 @@ fn a_client_that_comes_back_while_it_is_upgraded_keeps_its_session() {
     }
 }
 
-/// Goal: when the leader goes while a session is upgraded, either all of it has happened or nothing:
-/// there is no ephemeral without its session, and who was not upgraded is told that it has expired.
-/// Method: the leader goes before it has heard of it, when it has it and nobody else, and when a
-/// follower has it, too; from a client of a follower and of the leader.
+/// Goal: if the leader fails during an upgrade, the upgrade happens completely or not at all: no
+/// ephemeral is without its session, and a session that was not upgraded has expired.
+/// Method: the leader fails before the request arrives, when only it has the txn, and when a
+/// follower has it too; with a client of a follower and of the leader.
 #[test]
 fn a_leader_that_goes_in_the_middle_of_an_upgrade_leaves_all_or_nothing() {
     for (at, held) in [(1, &[3][..]), (1, &[1, 2]), (1, &[1]), (3, &[1, 2]), (3, &[1])] {
@@ -284,15 +282,15 @@ fn a_leader_that_goes_in_the_middle_of_an_upgrade_leaves_all_or_nothing() {
         bed.pass(3_000);
         assert_owned(&bed);
         assert_eq!(bed.has(3, "/e"), happened, "{held:?} {}", bed.story());
-        // Who does not come back expires like anybody.
+        // A session whose client does not return expires.
         bed.step(1, Event::ClientClosed { conn: BEN });
         bed.pass(i64::from(TIMEOUT_MS) + 3_000);
         assert!((1..=3).all(|sid| !bed.has(sid, "/e") && !knows(&bed, sid, &ann)));
     }
 }
 
-/// Goal: who goes while its closeSession waits in the throttle is heard all the same, whoever keeps its
-/// session, and by the leader alone.
+/// Goal: a closeSession in the throttle takes effect although its client is gone, for local and
+/// global sessions, and only the leader makes its txn.
 #[test]
 fn an_end_that_waits_in_the_throttle_is_carried_out() {
     for sessions in [LocalSessions::Off, LocalSessions::On] {
@@ -309,7 +307,7 @@ fn an_end_that_waits_in_the_throttle_is_carried_out() {
             bed.deliver();
         }
         let ann = session_of(&bed, 1, ANN);
-        // Server 1 has a txn that is not committed before the leader hears of anybody.
+        // Server 1 has an uncommitted txn while the leader receives nothing.
         bed.send(3, BEN, 1, Op::CREATE, &create("/b", 0));
         bed.held.insert(3);
         bed.deliver();
@@ -342,7 +340,7 @@ fn a_leader_knows_its_own() {
     assert!(!accepts(LocalSessions::Off, 1 << 56));
 }
 
-/// What clients do by chance, and what they must find.
+/// Random actions of clients, and what the clients must find.
 struct Crowd {
     bed: Testbed,
     rng: Rng,
@@ -372,7 +370,7 @@ impl Crowd {
         }
     }
 
-    /// Some requests in one go, perhaps with an end behind them.
+    /// Some pipelined requests, perhaps followed by a close.
     fn ask(&mut self, number: i32) {
         let Some((sid, conn)) = self.one(|crowd| &crowd.conns) else { return };
         for xid in 1..=1 + self.rng.below(3) as i32 {
@@ -416,7 +414,7 @@ impl Crowd {
         }
     }
 
-    /// Who was told that he has an ephemeral has one, where he was told, unless his session ended.
+    /// An acknowledged ephemeral exists at the client's server, unless its session has ended.
     fn look(&mut self) {
         assert_owned(&self.bed);
         for (sid, conn, xid, path) in std::mem::take(&mut self.asked) {
@@ -452,7 +450,7 @@ fn upgrades_by_chance_leave_no_ephemeral_without_a_session() {
             sessions: Vec::new(),
             conns: Vec::new(),
         };
-        // Told by any failure.
+        // Printed when the test fails.
         crowd.bed.nodes.get_mut(&1).unwrap().lines.push(format!("seed {seed}"));
         for number in 1..=120 {
             crowd.step(number);
@@ -467,7 +465,7 @@ fn upgrades_by_chance_leave_no_ephemeral_without_a_session() {
             let count = |line: &&String| line.contains("session: upgrading");
             upgraded += bed.nodes[&sid].lines.iter().filter(count).count();
         }
-        // Everybody goes: nothing is left of them but what stays.
+        // All clients leave; only persistent znodes remain.
         bed.pass(20_000);
         for (sid, conn) in conns {
             bed.step(sid, Event::ClientClosed { conn });

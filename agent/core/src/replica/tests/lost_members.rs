@@ -9,8 +9,8 @@ fn serve(bed: &Testbed, sids: &[Sid]) -> bool {
     sids.iter().all(|sid| bed.nodes[sid].serves)
 }
 
-/// Goal: the only voter proposes a second one and loses that txn with its power; the new one has it. The
-/// first leads all the same: without it nothing was acknowledged.
+/// Goal: the only voter proposes a second one, and loses that txn in a power cut. It still leads,
+/// because nothing was acknowledged without it.
 #[test]
 fn a_proposed_configuration_goes_with_its_txn() {
     let mut bed = Testbed::of(&[1]);
@@ -71,7 +71,7 @@ fn a_log_is_cut_to_where_an_epoch_begins() {
     let follower = 3 - leader;
     bed.start(3);
     bed.pass(3_000);
-    // The first txn of the epoch is in one other log, and nobody knows it.
+    // Only one other server has the epoch's first txn.
     bed.held.extend([follower, 3]);
     bed.create(leader, "/b");
     bed.held.insert(leader);

@@ -1,4 +1,4 @@
-//! Quotas in an ensemble in one place: what a leader knows when it judges.
+//! Quotas in an ensemble: what a leader knows when it checks one.
 
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op};
@@ -36,7 +36,7 @@ fn create(bed: &mut Testbed, sid: Sid, path: &str) -> Option<Code> {
     bed.answer(sid, xid)
 }
 
-/// Goal: whoever asks, a wall holds.
+/// Goal: a hard limit holds for the clients of every server.
 #[test]
 fn a_hard_limit_holds_through_a_follower() {
     let mut bed = walled();

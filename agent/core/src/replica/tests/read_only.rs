@@ -1,4 +1,4 @@
-//! Read-only mode in an ensemble in one place: when it begins, whom it serves, and when it ends.
+//! Read-only mode: when it begins, which clients it serves, and when it ends.
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::{Code, Op};
@@ -63,7 +63,7 @@ fn it_begins_after_a_while_and_ends_with_the_election() {
         assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none());
         bed.pass(200);
         assert_eq!(role(&bed), ServerRole::ReadOnly, "{}", bed.story());
-        // Whoever would write finds no session here.
+        // A client that does not accept read-only mode gets no session.
         for would_write in [Some(false), None] {
             greet(&mut bed, ANN, (0, &[]), would_write);
             assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none());
@@ -77,14 +77,14 @@ fn it_begins_after_a_while_and_ends_with_the_election() {
         assert!(bed.leader().is_some(), "{}", bed.story());
         assert!(closed(&bed, ANN), "{}", bed.story());
         assert_ne!(role(&bed), ServerRole::ReadOnly);
-        // The session was of that time.
+        // The session has ended with read-only mode.
         greet(&mut bed, BEN, (ann.session_id, &ann.password), Some(true));
         let refused = greeted(&bed, BEN).expect("an answer");
         assert_eq!((refused.session_id, refused.read_only), (0, Some(false)));
     }
 }
 
-/// What this server does not know may have been opened since, or ended in its log alone.
+/// Without a leader this server cannot know whether a global session is alive.
 #[test]
 fn it_neither_renews_nor_ends_a_session_of_the_ensemble() {
     let mut bed = alone(LocalSessions::On);
@@ -165,7 +165,7 @@ fn sessions_here_are_its_own_and_those_of_the_ensemble_are_not_touched() {
     let password = zk_wire::connect::session_password(session);
     greet(&mut bed, ANN, (session, &password), Some(true));
     assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "no answer is no refusal");
-    // Its own: they go on, and they expire.
+    // Local sessions can be resumed, and they expire.
     greet(&mut bed, ANN, (0, &[]), Some(true));
     let ann = greeted(&bed, ANN).expect("an answer");
     bed.pass(4_000);
@@ -175,8 +175,8 @@ fn sessions_here_are_its_own_and_those_of_the_ensemble_are_not_touched() {
     bed.pass(8_000);
     assert!(closed(&bed, BEN), "{}", bed.story());
     greet(&mut bed, ANN, (ann.session_id, &ann.password), Some(true));
-    // That it is gone is told by who takes writes.
+    // Only a server with a leader reports that it has expired.
     assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "{}", bed.story());
-    // Without a leader nobody of the ensemble's expires.
+    // Without a leader no global session expires.
     assert!(bed.nodes[&1].replica.as_ref().unwrap().knows_session(session));
 }

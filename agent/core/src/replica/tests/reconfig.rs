@@ -1,5 +1,5 @@
-//! Reconfiguration in an ensemble in one place: what decides, and what is left when somebody goes at
-//! the wrong moment (schedule 28 of the protocol's hard cases).
+//! Reconfiguration: which quorums decide, and what remains when a server fails at the worst moment
+//! (schedule 28 of the protocol's hard cases).
 
 use zk_wire::Code;
 
@@ -63,8 +63,8 @@ fn followers_without_a_vote_join_and_count_from_then_on() {
     assert_eq!(bed.answer(3, xid), None, "two of five are none");
 }
 
-/// Goal: what is proposed behind a reconfig needs a quorum of both configurations, what is
-/// proposed before it only one of the old.
+/// Goal: a proposal after a reconfig needs a quorum of both configurations, an earlier one only of
+/// the old.
 #[test]
 fn both_configurations_decide_while_one_is_on_its_way() {
     let mut bed = three_and_two();
@@ -81,7 +81,7 @@ fn both_configurations_decide_while_one_is_on_its_way() {
     assert_eq!(bed.answer(3, xid), Some(Code::OK), "3 and 4 of 3, 4, 5; 1, 2, 3 of 1, 2, 3");
     assert_eq!(bed.answer(3, behind), Some(Code::OK));
     assert_eq!(bed.answer(3, second), Some(Code::RECONFIG_IN_PROGRESS));
-    // Who has no vote any more follows all the same.
+    // A server that has lost its vote still follows.
     assert!(bed.nodes[&1].serves && bed.has(1, "/behind"));
     for sid in [1, 2] {
         bed.held.insert(sid);
@@ -97,7 +97,7 @@ fn a_leader_that_leaves_names_the_next_one() {
     bed.held.insert(1);
     let first = bed.create(3, "/first");
     let xid = bed.reconfigure(3, &[], "3");
-    // Server 1 has acknowledged nothing: it is not the one.
+    // Server 1 has acknowledged nothing, so it is not the next leader.
     assert_eq!((bed.answer(3, first), bed.answer(3, xid)), (Some(Code::OK), None));
     bed.release(1);
     bed.pass(600);
@@ -119,7 +119,7 @@ fn the_named_leader_is_dead_and_another_is_elected() {
         bed.held.insert(sid);
     }
     bed.reconfigure(3, &[], "3");
-    // The proposal arrives and is acknowledged; then whoever is named dies.
+    // The proposal is acknowledged; then the designated leader fails.
     for sid in [1, 2, 4, 5] {
         bed.release(sid);
         bed.held.insert(sid);
@@ -147,7 +147,7 @@ fn a_reconfig_of_a_dead_leader_is_completed_or_forgotten() {
         }
         bed.reconfigure(3, &[participant(4), participant(5)], "");
         if heard {
-            // It writes and acknowledges; nobody hears of it.
+            // It logs and acknowledges, and the acknowledgement is lost.
             bed.held.insert(3);
             bed.release(2);
         }
@@ -198,7 +198,7 @@ fn a_leader_dies_between_two_commits() {
     }
 }
 
-/// Goal: the next leader completes a reconfig that has no place for it, and then goes.
+/// Goal: the next leader completes a reconfig that removes it, and then steps down.
 #[test]
 fn a_leader_completes_a_configuration_without_itself() {
     let mut bed = three_and_two();
@@ -235,7 +235,7 @@ fn roles_change_without_a_restart() {
     let role = |sid: Sid| bed.nodes[&sid].replica.as_ref().unwrap().role();
     assert_eq!(role(1), ServerRole::Observing);
     assert_eq!(role(4), ServerRole::Following);
-    // The leader becomes an observer of somebody else.
+    // The leader becomes an observer.
     let xid = bed.reconfigure(3, &[line(3, "observer")], "");
     assert_eq!(bed.answer(3, xid), Some(Code::OK));
     bed.pass(1_500);
@@ -264,8 +264,8 @@ fn a_leader_that_moves_does_not_lead_on() {
     assert_eq!(bed.answer(others[0], xid), Some(Code::OK), "{}", bed.story());
 }
 
-/// Goal: a server that was away while the ensemble moved on comes back by what others tell it, and
-/// one that never was a member waits for its place.
+/// Goal: a server that missed reconfigs learns them from the others, and a new server waits until
+/// it is added.
 #[test]
 fn who_was_away_hears_of_the_new_configuration() {
     let mut bed = three_and_two();
@@ -284,7 +284,7 @@ fn who_was_away_hears_of_the_new_configuration() {
     assert_eq!(bed.members(5), [1, 2, 4, 5]);
 }
 
-/// Goal: everybody starts again from what was written down last, whatever that is.
+/// Goal: all servers restart from whatever they stored last.
 #[test]
 fn all_start_again_in_the_middle_of_a_reconfig() {
     let mut bed = three_and_two();
@@ -309,9 +309,8 @@ fn all_start_again_in_the_middle_of_a_reconfig() {
     }
 }
 
-/// Goal: whatever is asked for, and whoever goes or hears late meanwhile, nothing that was
-/// acknowledged is lost, and when all are back they agree about who belongs to the ensemble.
-/// Method: changes and faults by chance, 100 lives.
+/// Goal: with any reconfigs, crashes and delays no acknowledged write is lost, and in the end all
+/// agree on the members. Method: 100 runs with random changes and faults.
 #[test]
 fn changes_by_chance_lose_nothing() {
     for seed in 1..=100 {

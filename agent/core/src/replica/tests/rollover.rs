@@ -1,4 +1,4 @@
-//! From one epoch to the next without an election, in an ensemble in one place.
+//! From one epoch to the next without an election.
 
 use zk_wire::{Code, Zxid};
 
@@ -31,8 +31,8 @@ fn lines(bed: &Testbed, text: &str) -> usize {
     all.filter(|line| line.contains(text)).count()
 }
 
-/// Goal: epochs change while clients write and read, nobody looks for a leader, and no client of any
-/// server is let go.
+/// Goal: epochs change while clients write and read, without an election and without a closed
+/// connection.
 #[test]
 fn epochs_change_while_everybody_is_served() {
     let mut bed = short_epochs();
@@ -79,8 +79,8 @@ fn writes_wait_for_the_next_epoch() {
     assert_eq!(lines(&bed, "looking for a leader"), 0);
 }
 
-/// Goal: a leader that goes at any moment of the change leaves an ensemble that goes on, without
-/// what was not answered or with it, and with all that was.
+/// Goal: whenever the leader fails during the change, the ensemble goes on with every acknowledged
+/// write.
 #[test]
 fn a_leader_may_go_at_any_moment_of_it() {
     for held in [&[][..], &[1], &[2], &[1, 2]] {
@@ -112,8 +112,8 @@ fn a_leader_may_go_at_any_moment_of_it() {
     }
 }
 
-/// Goal: who holds the change up is let go; without a quorum the leader steps down, and what waited
-/// is not in its log.
+/// Goal: a follower that delays the change is dropped. Without a quorum the leader steps down, and
+/// the waiting writes are not in its log.
 #[test]
 fn nobody_holds_it_up_for_long() {
     let mut bed = short_epochs();
@@ -151,8 +151,7 @@ fn nobody_holds_it_up_for_long() {
     assert!((1..=3).all(|sid| bed.nodes[&sid].serves && !bed.has(sid, "/b")));
 }
 
-/// Goal: who comes back with the promise of a newer epoch, to a leader that nobody knows of any more,
-/// is taken in by an epoch above that, and disturbs nobody.
+/// Goal: a server that has promised a newer epoch to a forgotten leader is admitted by a rollover.
 #[test]
 fn a_voter_that_has_promised_more_disturbs_nobody() {
     let mut bed = Testbed::of(&[1, 2, 3]);

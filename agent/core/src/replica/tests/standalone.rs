@@ -199,8 +199,8 @@ fn a_silent_session_expires_on_an_idle_server() {
     assert!((10_000..=10_000 + tick_ms).contains(&took_ms), "{took_ms} ms");
 }
 
-/// Goal: who was answered may count on its session for its timeout from then on. Method: a session
-/// expires, and asks again before its end is on disk.
+/// Goal: a client that gets a reply may rely on its session for a whole timeout. Method: a session
+/// expires, and sends a request before its end is on disk.
 #[test]
 fn a_session_that_expires_is_not_answered_any_more() {
     let mut driver = Driver::new(Config::default());
@@ -221,7 +221,7 @@ fn a_session_that_expires_is_not_answered_any_more() {
     assert_eq!(driver.closed, [ConnId(1)]);
 }
 
-/// Goal: a session takes with it what is its own when it ends, and nothing that took its place.
+/// Goal: a closing session deletes its ephemerals, and no znode that has replaced one.
 #[test]
 fn a_session_takes_nothing_with_it_that_is_not_its_own() {
     let mut driver = Driver::new(Config::default());

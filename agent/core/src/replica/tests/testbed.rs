@@ -1,5 +1,4 @@
-//! An ensemble in one place, driven by hand: messages arrive at once and in order unless they are
-//! held, disks are quick, and time passes when the test says so.
+//! An ensemble driven by hand: messages arrive at once and in order, and the test moves the time.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
@@ -39,11 +38,11 @@ pub(super) struct Node {
     pub config: Config,
     pub epochs: Epochs,
     pub log: Vec<(Zxid, Vec<u8>)>,
-    /// A database that was received, and the zxid it stands at.
+    /// A database that was received, and its zxid.
     pub base: Option<(Zxid, Vec<Vec<u8>>)>,
     writing: Option<(Zxid, bool, Vec<Vec<u8>>)>,
-    /// Behind this txn the log cannot be read.
-    pub log_damaged_behind: Zxid,
+    /// After this txn the log cannot be read.
+    pub log_damaged_after: Zxid,
     pub serves: bool,
     opened: bool,
     /// The handshake was answered.
@@ -82,7 +81,7 @@ impl Node {
         for (zxid, txn) in above.take(3) {
             piece.push(*zxid, txn);
         }
-        (after < self.log_damaged_behind).then_some(piece)
+        (after < self.log_damaged_after).then_some(piece)
     }
 
     fn hear(&mut self, conn: ConnId, mut frames: &[u8]) {
@@ -136,7 +135,7 @@ impl Guest {
     }
 }
 
-/// What a server's own disk and clients have to say.
+/// A report of a server's disk or clients.
 enum Done {
     Epochs(Epochs),
     Slice,
@@ -147,7 +146,7 @@ enum Done {
     Reloaded,
 }
 
-/// Everyone.
+/// All servers, and the network between them.
 pub(super) struct Testbed {
     pub nodes: BTreeMap<Sid, Node>,
     now: Now,
@@ -156,16 +155,16 @@ pub(super) struct Testbed {
     /// What the certificates of servers name; those without one have no TLS.
     pub certificates: BTreeMap<Sid, Vec<String>>,
     next_accepted: u64,
-    /// Whose disks have nothing durable for now.
+    /// Servers whose disks report nothing as durable for now.
     pub slow: BTreeSet<Sid>,
-    /// Whose disks have no room for a database.
+    /// Servers whose disks have no space for a database.
     pub full: BTreeSet<Sid>,
-    /// Who gets no mail for now, and what waits for them.
+    /// Servers whose mail is held back.
     pub held: BTreeSet<Sid>,
-    /// Whose network takes nothing: it hears of none that it has taken what was sent.
+    /// Servers that get no `PeerDrained`.
     pub stuck: BTreeSet<Sid>,
     waiting: Vec<(Sid, Mail)>,
-    /// What is particular to the settings of its servers.
+    /// Changes the settings of each server.
     change: Box<dyn Fn(&mut Config)>,
 }
 
@@ -239,7 +238,7 @@ impl Testbed {
             log: Vec::new(),
             base: None,
             writing: None,
-            log_damaged_behind: Zxid(i64::MAX),
+            log_damaged_after: Zxid(i64::MAX),
             serves: false,
             opened: false,
             connected: false,
@@ -263,8 +262,7 @@ impl Testbed {
         self.step(sid, Event::Tick);
     }
 
-    /// A server starts whose list has no place for it, with one that an operator gives it: the newest
-    /// that there is, and itself.
+    /// Starts a removed server with the newest list plus its own line, as an operator would.
     pub fn start_with_a_list(&mut self, sid: Sid) {
         let lists = self.nodes.values().filter(|node| node.replica.is_some());
         let lists = lists.map(|node| &node.config.ensemble.as_ref().unwrap().members);
@@ -276,7 +274,7 @@ impl Testbed {
         self.start(sid);
     }
 
-    /// A server ends without a word; its disk keeps what it has.
+    /// Kills a server; its disk keeps what it has.
     pub fn crash(&mut self, sid: Sid) {
         let node = self.nodes.get_mut(&sid).unwrap();
         node.replica = None;
@@ -402,13 +400,13 @@ impl Testbed {
         }
     }
 
-    /// A place is named `h` and the server's id, and perhaps a letter behind it.
+    /// A host is named `h`, the server's id, and perhaps a letter.
     fn dial(&mut self, from: (Sid, PeerId), addresses: &[(String, u16)], port: Port) {
         let place = |(host, _): &(String, u16)| {
             let sid = host.trim_matches(|c: char| c.is_alphabetic()).parse::<Sid>().ok()?;
             let node = self.nodes.get(&sid).filter(|node| node.replica.is_some())?;
             let own = &node.config.ensemble.as_ref().unwrap().members.servers;
-            // Who is in no list stays where it was.
+            // A server that is in no list keeps its address.
             let own = own.get(&sid).is_none_or(|own| own.quorum[0].0 == *host);
             own.then_some(sid)
         };
@@ -504,7 +502,7 @@ impl Testbed {
         node.replica.as_ref().is_some_and(|r| wakes || r.deadline(self.now) <= self.now.mono_ms)
     }
 
-    /// Who leads and serves, in the newest epoch.
+    /// The established leader of the newest epoch.
     pub fn leader(&self) -> Option<Sid> {
         let leads = |(sid, node): (&Sid, &Node)| Some((node.replica.as_ref()?.leads()?, *sid));
         self.nodes.iter().filter_map(leads).max().map(|(_, sid)| sid)
@@ -539,7 +537,7 @@ impl Testbed {
         xid
     }
 
-    /// A further client of a server says hello.
+    /// Connects a further client.
     pub fn greet(&mut self, sid: Sid, conn: ConnId, request: &ConnectRequest<'_>) {
         self.nodes.get_mut(&sid).unwrap().guests.insert(conn, Guest::default());
         let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -595,7 +593,7 @@ impl Testbed {
         replica.is_some_and(|replica| replica.tree().find(path).is_some())
     }
 
-    /// What servers said, for a failed test.
+    /// The servers' logs, for a failed test.
     pub fn story(&self) -> String {
         let of = |(sid, node): (&Sid, &Node)| format!("{sid}:\n  {}", node.lines.join("\n  "));
         self.nodes.iter().map(of).collect::<Vec<_>>().join("\n")

@@ -83,7 +83,7 @@ fn what_a_closed_connection_left_waiting_is_dropped() {
     sync(&mut driver);
     assert_eq!(driver.headers(), [(0, 1, 3, Code::OK), (0, 2, 4, Code::OK)]);
     assert!(driver.replica.tree().find("/dropped").is_none());
-    // But for the end of its session, which would otherwise live on for nothing.
+    // Only closeSession takes effect, or the session would live on until its timeout.
     driver.create(0, 3, "/c", 0);
     driver.request(0, 4, Op::CLOSE_SESSION, |_| {});
     driver.step(Event::ClientClosed { conn: ConnId(0) });

@@ -92,7 +92,7 @@ fn the_longest_history_leads_and_the_largest_id_among_equals() {
     room.join(0, 2, own(2, 9));
     room.join(0, 3, own(1, 99));
     room.pass(SETTLE_MS);
-    // What the others said before it came is lost: they answer when it asks again.
+    // The others' earlier notifications are lost; they answer when it sends its own.
     room.pass(RESEND_MS_MIN);
     assert_eq!(room.settled, BTreeMap::from([(1, 2), (2, 2), (3, 2)]));
     let leader = &room.all[&2];
@@ -132,8 +132,8 @@ fn who_comes_late_joins_the_leader_that_there_is() {
     assert_eq!(room.all[&3].current().epoch, 2);
 }
 
-/// Goal: what two wrote is not lost when the disk of one of them is replaced and the other is
-/// away: the replaced one does not make the third one leader.
+/// Goal: a txn of two servers survives when one gets a new disk and the other is down: the server
+/// with the new disk does not elect the third one.
 #[test]
 fn who_lost_its_disk_elects_nobody_who_may_have_less() {
     let mut room = Room::new(members(3, 0));

@@ -68,7 +68,7 @@ impl Leader {
         }
         // What the server acknowledged on an older connection may be truncated on this one.
         for other in older {
-            self.drop_learner(host, other, "the server has connected anew");
+            self.drop_learner(host, other, "the server has connected again");
         }
         Ok(())
     }

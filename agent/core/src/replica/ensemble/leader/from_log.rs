@@ -45,7 +45,7 @@ impl Leader {
             }
             (Stage::ReadingNext, _) => {
                 self.unreadable = self.unreadable.max(after);
-                self.drop_learner(host, peer, "the log cannot be read on");
+                self.drop_learner(host, peer, "the rest of the log cannot be read");
             }
             _ => {}
         }

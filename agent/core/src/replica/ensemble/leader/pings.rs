@@ -104,7 +104,7 @@ impl Leader {
         }
         self.on_rollover_tick(host)?;
         if now_ms >= self.phase_due_ms {
-            return leave(format!("no quorum came in {:?}", self.phase));
+            return leave(format!("no quorum within initLimit, in phase {:?}", self.phase));
         }
         if now_ms < self.clock.next_half_tick_ms {
             return Ok(());
@@ -120,7 +120,7 @@ impl Leader {
         if self.clock.half_ticks % 2 == 0
             && !host.peers.electorate().is_quorum(&self.with_leader(is_heard))
         {
-            return leave("no quorum was heard of");
+            return leave("no quorum has answered within syncLimit");
         }
         let lags = |f: &Follower| f.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
         for peer in self.peers_where(|f| f.tick_due < tick || lags(f)) {

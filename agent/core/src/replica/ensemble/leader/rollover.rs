@@ -205,7 +205,7 @@ impl Leader {
         // New learners wait for the next epoch, so they cannot restore a lost quorum.
         let has_quorum = host.peers.electorate().is_quorum(&self.up_to_date());
         if !has_quorum || now_ms - begun_ms > host.peers.limits.sync_ms {
-            return leave("the old epoch does not come to its end");
+            return leave("the old epoch's last txns are not committed in time");
         }
         self.continue_rollover(host);
         Ok(())

@@ -138,9 +138,7 @@ impl Learner {
         state.held_bytes += proposal.bytes.len();
         if state.held_bytes > HELD_BYTES_MAX {
             // The next connection continues from the database, once that is on disk.
-            return refuse(
-                "the disk takes the database more slowly than the leader sends what came since",
-            );
+            return refuse("too many proposals have arrived while the database is written");
         }
         Learner::note_reconfig(host, &proposal)?;
         if packet.kind != kind::PROPOSAL {

@@ -73,7 +73,7 @@ impl Learner {
     fn dial(&self, host: &mut Host<'_>) -> RoleResult {
         let member =
             host.peers.known().both().find_map(|members| members.servers.get(&self.leader));
-        let Some(member) = member else { return leave("the leader is no member") };
+        let Some(member) = member else { return leave("the leader is not in the server list") };
         host.cx.push(Effect::Dial {
             peer: self.peer,
             addresses: member.quorum.clone(),
@@ -129,7 +129,7 @@ impl Learner {
         if extension::supported(mark) & extension::DUPLICATE != 0 {
             let pause_ms =
                 peers.back_off(now, leader, DUPLICATE_PAUSES_MS.0, DUPLICATE_PAUSES_MS.1);
-            let why = format!("server {leader}, who leads, refuses this one");
+            let why = format!("the leader, server {leader}, refuses this server");
             return refuse(format!(
                 "{why}: {}; tried again in {pause_ms} ms",
                 duplicate_id(peers.me)
