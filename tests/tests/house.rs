@@ -133,18 +133,12 @@ fn modules_use_only_what_is_declared_above_them() {
     for (folder, ..) in CRATES {
         let lib = root().join(folder).join("src/lib.rs");
         let Ok(text) = std::fs::read_to_string(&lib) else { continue };
-        let floors: Vec<&str> = text
-            .lines()
-            .filter_map(|line| {
-                let line = line.strip_prefix("pub ").unwrap_or(line);
-                line.strip_prefix("mod ")?.strip_suffix(';')
-            })
-            .collect();
+        let floors = declared_modules(&text);
         for (path, text) in sources(&format!("{folder}/src")) {
             let inner = path.strip_prefix(&format!("{folder}/src/")).expect("below src");
             let module = inner.split('/').next().unwrap_or("").trim_end_matches(".rs");
             let Some(floor) = floors.iter().position(|name| *name == module) else { continue };
-            for used in crate_paths(&text) {
+            for used in paths_after("crate::", &text) {
                 let above = floors.iter().position(|name| *name == used);
                 if above.is_some_and(|above| above > floor) {
                     faults.push(format!("{path} uses crate::{used}, which is declared below it"));
@@ -159,19 +153,50 @@ fn modules_use_only_what_is_declared_above_them() {
     );
 }
 
-/// The first segments behind `crate::`, braces included.
-fn crate_paths(text: &str) -> BTreeSet<String> {
+/// Goal: the same rule for the folders inside the core.
+#[test]
+fn modules_inside_the_core_use_only_what_is_declared_above_them() {
+    // `DataTree` holds the state that these files work on, and they add its methods.
+    const ONE_TYPE: &str = "agent/core/src/tree/data_tree.rs";
+    let (files, mut faults) = (sources("agent/core/src"), Vec::new());
+    for (list_path, list) in files.iter().filter(|(path, _)| path.ends_with("/mod.rs")) {
+        let (folder, floors) = (list_path.trim_end_matches("mod.rs"), declared_modules(list));
+        let absolute = folder.replace("agent/core/src", "crate").replace('/', "::");
+        for (path, text) in files.iter().filter(|(path, _)| path != ONE_TYPE) {
+            let Some(inner) = path.strip_prefix(folder) else { continue };
+            let module = inner.split('/').next().unwrap_or("").trim_end_matches(".rs");
+            let Some(floor) = floors.iter().position(|name| *name == module) else { continue };
+            let mut used = paths_after(&absolute, text);
+            if !inner.trim_end_matches("/mod.rs").contains('/') {
+                used.extend(paths_after("super::", text));
+            }
+            let later = floors[floor + 1..].iter().filter(|name| used.contains(**name));
+            faults.extend(
+                later.map(|name| format!("{path} uses {name}, which is declared below it")),
+            );
+        }
+    }
+    report("a module can be understood without those that are declared after it", &faults);
+}
+
+fn declared_modules(text: &str) -> Vec<&str> {
+    let lines = text.lines().map(|line| line.strip_prefix("pub ").unwrap_or(line));
+    lines.filter_map(|line| line.strip_prefix("mod ")?.strip_suffix(';')).collect()
+}
+
+/// The first segments after a prefix such as `crate::`, also inside braces.
+fn paths_after(prefix: &str, text: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let code: Vec<String> = text.lines().map(code_of).collect();
     let code = code.join("\n");
     let word = |text: &str| -> String {
         text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
     };
-    for (at, _) in code.match_indices("crate::") {
+    for (at, _) in code.match_indices(prefix) {
         if code[..at].ends_with('$') {
             continue;
         }
-        let rest = &code[at + "crate::".len()..];
+        let rest = &code[at + prefix.len()..];
         match rest.strip_prefix('{') {
             None => drop(found.insert(word(rest))),
             Some(group) => {

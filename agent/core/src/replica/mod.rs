@@ -23,12 +23,12 @@ use crate::event::Event;
 use crate::load::Recovered;
 use crate::time::Now;
 
-use clients::Clients;
+use clients::{Clients, Upstream};
 pub use clients::{ConnStatus, ServerStats};
 use cx::Cx;
-use ensemble::{Ensemble, Route};
+use ensemble::Ensemble;
 pub use ensemble::{LeadingStatus, ServerRole};
-use pipeline::Pipeline;
+use pipeline::{Duty, Pipeline};
 pub use status::Status;
 
 /// All state of a server, without clock, disk or network.
@@ -63,7 +63,7 @@ impl Replica {
         clients.advance(now);
         match event {
             Event::ClientRequest { conn, frame } => {
-                clients.on_frame(cx, pipeline, &mut route(ensemble), conn, frame);
+                with_role(ensemble, |up| clients.on_frame(cx, pipeline, up, conn, frame));
             }
             Event::ClientOpened { conn, peer, certificate } => {
                 clients.on_opened(cx, conn, peer, certificate);
@@ -73,7 +73,7 @@ impl Replica {
             }
             Event::ClientOversized { conn, head } => clients.on_oversized(cx, pipeline, conn, head),
             Event::ClientClosed { conn } => {
-                clients.on_closed(cx, pipeline, &mut route(ensemble), conn);
+                with_role(ensemble, |up| clients.on_closed(cx, pipeline, up, conn));
             }
             Event::DiskSpace { available } => pipeline.on_disk_space(cx, available),
             Event::SnapshotSlice { bytes_max } => pipeline.on_snapshot_slice(cx, bytes_max),
@@ -97,7 +97,7 @@ impl Replica {
             other => {
                 let Some(ensemble) = ensemble else { panic!("a standalone server got {other:?}") };
                 ensemble.step(cx, pipeline, clients, other);
-                clients.release_throttled(cx, pipeline, &mut ensemble.route());
+                ensemble.with_role(|up| clients.release_throttled(cx, pipeline, up));
             }
         }
         self.pipeline.check();
@@ -113,9 +113,9 @@ impl Replica {
         } else {
             // A standalone server is its own quorum.
             pipeline.commit(zxid);
-            clients.apply_committed(cx, pipeline, &mut Route::Standalone);
+            clients.apply_committed(cx, pipeline, &mut Duty::Standalone);
         }
-        clients.release_throttled(cx, pipeline, &mut route(ensemble));
+        with_role(ensemble, |up| clients.release_throttled(cx, pipeline, up));
         if pipeline.is_snapshot_due() && clients.are_served() {
             pipeline.begin_snapshot_if_idle(cx);
         }
@@ -129,8 +129,8 @@ impl Replica {
         }
         clients.on_tick(cx, pipeline);
         if pipeline.disk_has_room() && ensemble.as_ref().is_none_or(|it| it.leads().is_some()) {
-            clients.count_expired(pipeline.expire_sessions(cx, &mut route(ensemble)));
-            pipeline.reap(cx, &mut route(ensemble));
+            clients.count_expired(with_role(ensemble, |up| pipeline.expire_sessions(cx, up)));
+            with_role(ensemble, |up| pipeline.reap(cx, up));
         }
         pipeline.end_snapshot_pause(now);
         if pipeline.is_snapshot_due() && clients.are_served() {
@@ -156,6 +156,9 @@ impl Replica {
     }
 }
 
-fn route(ensemble: &mut Option<Box<Ensemble>>) -> Route<'_> {
-    ensemble.as_deref_mut().map_or(Route::Standalone, Ensemble::route)
+fn with_role<T>(of: &mut Option<Box<Ensemble>>, act: impl FnOnce(&mut dyn Upstream) -> T) -> T {
+    match of {
+        Some(ensemble) => ensemble.with_role(act),
+        None => act(&mut Duty::Standalone),
+    }
 }

@@ -3,8 +3,8 @@
 pub mod table;
 pub mod local;
 pub mod x500;
-pub mod auth;
 pub mod ip;
+pub mod auth;
 
 pub use local::LocalSessions;
 pub use table::SessionTable;

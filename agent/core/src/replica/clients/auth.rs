@@ -20,7 +20,7 @@ use crate::session::auth::{Verdict, authenticate, of_user};
 impl Clients {
     pub(super) fn on_auth(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         id: ConnId,
         header: RequestHeader,
         mut body: Reader<'_>,
@@ -47,7 +47,7 @@ impl Clients {
     }
 
     /// Without SASL settings each token is answered by a null token, and the client gets no identity.
-    pub(super) fn on_sasl(&mut self, cx: &mut Cx<'_>, id: ConnId, xid: i32, mut body: Reader<'_>) {
+    pub(super) fn on_sasl(&mut self, cx: &mut Cx, id: ConnId, xid: i32, mut body: Reader<'_>) {
         let Ok(token) = body.buffer("GetSASLRequest.token") else { return self.close(cx, id) };
         if cx.config.sasl.is_none() {
             // Apache's server closes the connection for a null token.
@@ -68,7 +68,7 @@ impl Clients {
     /// The shell has checked a token.
     pub fn on_authenticated(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &Pipeline,
         id: ConnId,
         proof: Proof<'_>,
@@ -103,7 +103,7 @@ impl Clients {
 
     fn answer_token(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         id: ConnId,
         xid: i32,
         code: Code,

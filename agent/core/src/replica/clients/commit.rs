@@ -16,7 +16,7 @@ impl Clients {
     /// Applies every txn that is committed and durable. Returns false if no txn was pending.
     pub fn apply_committed(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
     ) -> bool {
@@ -73,7 +73,7 @@ impl Clients {
     /// Answers a write, and then the reads that waited for it.
     fn reply(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &Pipeline,
         request: &Request,
         zxid: Zxid,
@@ -98,7 +98,7 @@ impl Clients {
 
     fn on_session_ended(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         session: i64,
@@ -114,7 +114,7 @@ impl Clients {
     }
 
     /// Answers the writes that an Apache leader has refused without a txn of their own.
-    pub fn answer_refused(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, up: &mut dyn Upstream) {
+    pub fn answer_refused(&mut self, cx: &mut Cx, pipeline: &Pipeline, up: &mut dyn Upstream) {
         while let Some((request, zxid, code)) = up.next_refused(pipeline.applied()) {
             self.pass_syncs(cx, pipeline, request.client);
             self.reply(cx, pipeline, &request, zxid, code, &[]);
@@ -122,7 +122,7 @@ impl Clients {
     }
 
     /// On a leader: answers the syncs that a quorum has confirmed.
-    pub fn answer_synced(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, up: &mut dyn Upstream) {
+    pub fn answer_synced(&mut self, cx: &mut Cx, pipeline: &Pipeline, up: &mut dyn Upstream) {
         while let Some(client) = up.next_synced(cx, pipeline) {
             self.finish_sync(cx, pipeline, client);
         }
@@ -130,12 +130,12 @@ impl Clients {
 
     /// On a learner: the leader has confirmed a sync. It is answered when everything is applied that is
     /// committed now.
-    pub fn on_sync_confirmed(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, client: Client) {
+    pub fn on_sync_confirmed(&mut self, cx: &mut Cx, pipeline: &Pipeline, client: Client) {
         self.confirmed_syncs.push_back((pipeline.committed(), client));
         self.release_syncs(cx, pipeline);
     }
 
-    fn release_syncs(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline) {
+    fn release_syncs(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
         while let Some(&(zxid, client)) = self.confirmed_syncs.front()
             && zxid <= pipeline.applied()
         {
@@ -144,7 +144,7 @@ impl Clients {
         }
     }
 
-    fn finish_sync(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, client: Client) {
+    fn finish_sync(&mut self, cx: &mut Cx, pipeline: &Pipeline, client: Client) {
         let Some(conn) = self.conns.of(client) else { return };
         if conn.syncs_passed > 0 {
             conn.syncs_passed -= 1;
@@ -157,7 +157,7 @@ impl Clients {
     /// A client's write is about to be applied, perhaps before its earlier syncs are confirmed. A quorum
     /// has acknowledged the write after they arrived, and that confirms them too. They and the reads
     /// between them are answered now, while the write is not visible yet.
-    fn pass_syncs(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, client: Option<Client>) {
+    fn pass_syncs(&mut self, cx: &mut Cx, pipeline: &Pipeline, client: Option<Client>) {
         let Some(conn) = client.and_then(|client| self.conns.of(client)) else { return };
         let earlier = conn.waiting.iter_mut().take_while(|it| !matches!(it, Waiting::Write));
         let passed: u32 = earlier.map(|waiting| u32::from(waiting.confirm())).sum();

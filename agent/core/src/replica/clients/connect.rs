@@ -16,7 +16,7 @@ use crate::session::auth::same;
 impl Clients {
     pub(super) fn on_connect(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,
@@ -61,7 +61,7 @@ impl Clients {
     }
 
     /// Closes a connection, with the reason in the debug log.
-    pub(super) fn reject(&mut self, cx: &mut Cx<'_>, id: ConnId, why: &str) {
+    pub(super) fn reject(&mut self, cx: &mut Cx, id: ConnId, why: &str) {
         cx.log(Level::Debug, format!("client: {id:?} closed, {why}"));
         self.close(cx, id);
     }
@@ -69,7 +69,7 @@ impl Clients {
     /// A client returns to its session.
     fn resume(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,
@@ -121,7 +121,7 @@ impl Clients {
     /// The leader has answered whether the session of a returning client is alive.
     pub fn on_revalidated(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         client: Client,
@@ -142,7 +142,7 @@ impl Clients {
     /// Completes the handshake, and handles the requests that have arrived meanwhile.
     pub(super) fn on_session_ready(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,
@@ -168,14 +168,14 @@ impl Clients {
         self.resume_if_possible(cx, pipeline, id);
     }
 
-    fn answer_expired(&mut self, cx: &mut Cx<'_>, id: ConnId) {
+    fn answer_expired(&mut self, cx: &mut Cx, id: ConnId) {
         self.stats.sent += 1;
         self.answer_connect(cx, id, false);
         self.close(cx, id);
     }
 
     /// Sends the ConnectResponse. For a session that is not alive it holds zeros.
-    pub(super) fn answer_connect(&mut self, cx: &mut Cx<'_>, id: ConnId, alive: bool) {
+    pub(super) fn answer_connect(&mut self, cx: &mut Cx, id: ConnId, alive: bool) {
         let read_only = self.are_read_only();
         let conn = &mut self.conns[id];
         let (session_id, timeout_ms, password) = match alive {

@@ -25,7 +25,7 @@ impl Clients {
         &self.locals.table
     }
 
-    pub(super) fn open_local(&mut self, cx: &mut Cx<'_>, pipeline: &mut Pipeline, id: ConnId) {
+    pub(super) fn open_local(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, id: ConnId) {
         let mut session = pipeline.sessions_mut().fresh_id();
         while self.locals.has(session) {
             session = pipeline.sessions_mut().fresh_id();
@@ -36,7 +36,7 @@ impl Clients {
     }
 
     /// Completes the handshake with a new or an existing local session.
-    pub(super) fn attach_local(&mut self, cx: &mut Cx<'_>, id: ConnId, session: i64) {
+    pub(super) fn attach_local(&mut self, cx: &mut Cx, id: ConnId, session: i64) {
         let (conn, table) = (&mut self.conns[id], &mut self.locals.table);
         (conn.session, conn.slot) = (session, table.add(session, conn.timeout_ms));
         (conn.scope, conn.phase) = (SessionScope::Local, Phase::Open);
@@ -60,7 +60,7 @@ impl Clients {
     /// closeSession ends a local session at once. Its reply follows those of earlier requests.
     pub(super) fn close_local(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &Pipeline,
         id: ConnId,
         frame: &Frame<'_>,
@@ -77,7 +77,7 @@ impl Clients {
 
     pub(super) fn answer_close(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &Pipeline,
         id: ConnId,
         header: RequestHeader,
@@ -86,7 +86,7 @@ impl Clients {
         self.close(cx, id);
     }
 
-    pub(super) fn expire_locals(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn expire_locals(&mut self, cx: &mut Cx) {
         for session in self.locals.table.expired() {
             self.stats.sessions_expired += 1;
             cx.log(Level::Info, format!("session: expired session={session:#x} local=true"));
@@ -100,7 +100,7 @@ impl Clients {
     /// where the settings allow that. Otherwise returns the error for such a create.
     pub(super) fn check_ephemerals(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,
@@ -127,7 +127,7 @@ impl Clients {
     /// A createSession was applied. Returns whether it upgraded a local session of this server.
     pub(super) fn end_upgrade(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         session: i64,
     ) -> bool {

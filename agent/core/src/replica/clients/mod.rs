@@ -107,14 +107,14 @@ impl Clients {
         self.service == Service::ReadOnly
     }
 
-    pub fn begin_serving(&mut self, cx: &mut Cx<'_>) {
+    pub fn begin_serving(&mut self, cx: &mut Cx) {
         assert!(self.is_off(), "clients are served already");
         self.service = Service::Full;
         cx.push(Effect::Serve { on: true });
     }
 
     /// Closes all connections. Pending writes may still be committed, but get no reply.
-    pub fn stop_serving(&mut self, cx: &mut Cx<'_>, pipeline: &mut Pipeline) {
+    pub fn stop_serving(&mut self, cx: &mut Cx, pipeline: &mut Pipeline) {
         if std::mem::replace(&mut self.service, OFF) == Service::Full {
             cx.push(Effect::Serve { on: false });
         }
@@ -124,14 +124,14 @@ impl Clients {
     }
 
     /// Starts the timer of read-only mode.
-    pub fn on_election_begun(&mut self, cx: &Cx<'_>) {
+    pub fn on_election_begun(&mut self, cx: &Cx) {
         if let Service::Off { read_only_at_ms } = &mut self.service {
             *read_only_at_ms = cx.config.read_only_after_ms.map(|ms| cx.now.mono_ms + ms);
         }
     }
 
     /// Ends read-only mode, or stops its timer.
-    pub fn on_election_ended(&mut self, cx: &mut Cx<'_>, pipeline: &mut Pipeline) {
+    pub fn on_election_ended(&mut self, cx: &mut Cx, pipeline: &mut Pipeline) {
         if self.are_read_only() {
             cx.log(Level::Info, "ensemble: read-only mode has ended");
             self.stop_serving(cx, pipeline);
@@ -160,7 +160,7 @@ impl Clients {
         self.read_only_at_ms().min(expiry_ms).min(locals.reading_due_ms().unwrap_or(i64::MAX))
     }
 
-    pub fn on_tick(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline) {
+    pub fn on_tick(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
         if cx.now.mono_ms >= self.read_only_at_ms() {
             if pipeline.is_consistent() {
                 self.service = Service::ReadOnly;
@@ -174,7 +174,7 @@ impl Clients {
         self.expire_locals(cx);
     }
 
-    pub fn on_opened(&mut self, cx: &Cx<'_>, id: ConnId, peer: IpAddr, certificate: Option<&str>) {
+    pub fn on_opened(&mut self, cx: &Cx, id: ConnId, peer: IpAddr, certificate: Option<&str>) {
         let conn = self.conns.open(id, |client| Conn::new(client, peer, cx.now.wall_ms));
         if let Some(subject) = certificate {
             conn.ids.splice(..0, of_certificate(cx.config, subject));
@@ -183,7 +183,7 @@ impl Clients {
 
     pub fn on_closed(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,
@@ -201,7 +201,7 @@ impl Clients {
     }
 
     /// Closes a connection after the replies that were sent, and drops its waiting requests.
-    pub fn close(&mut self, cx: &mut Cx<'_>, id: ConnId) {
+    pub fn close(&mut self, cx: &mut Cx, id: ConnId) {
         let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
             return;
         };

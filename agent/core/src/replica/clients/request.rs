@@ -82,7 +82,7 @@ impl Frame<'_> {
 impl Clients {
     pub fn on_frame(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,
@@ -108,7 +108,7 @@ impl Clients {
 
     pub(super) fn on_request(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,
@@ -142,7 +142,7 @@ impl Clients {
     #[inline]
     pub(super) fn execute(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,
@@ -177,7 +177,7 @@ impl Clients {
 
     /// Answers a read, straight into the bytes of the effects.
     #[inline]
-    fn read(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, id: ConnId, frame: Frame<'_>) {
+    fn read(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId, frame: Frame<'_>) {
         let Frame { header: RequestHeader { xid, op }, mut body, .. } = frame;
         let (conn, zxid) = (&mut self.conns[id], pipeline.applied());
         let mut read = Read {
@@ -219,7 +219,7 @@ impl Clients {
     /// Sends a reply at once.
     pub(super) fn answer(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         id: ConnId,
         to: RequestHeader,
         zxid: Zxid,
@@ -233,7 +233,7 @@ impl Clients {
     /// The last argument is for the statistics: the operation's letters, and when the request arrived.
     pub(super) fn send_reply(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         id: ConnId,
         header: ReplyHeader,
         body: &[u8],
@@ -252,7 +252,7 @@ impl Clients {
     /// Answers with an error after the connection's earlier requests, without a txn.
     pub(super) fn refuse(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &Pipeline,
         id: ConnId,
         header: RequestHeader,
@@ -263,7 +263,7 @@ impl Clients {
     }
 
     /// Answers a connection's waiting requests, up to its next write or unconfirmed sync.
-    pub(super) fn drain(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, id: ConnId) {
+    pub(super) fn drain(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
         while let conn = &mut self.conns[id]
             && conn.phase == Phase::Open
             && !matches!(conn.waiting.front(), Some(Waiting::Write | Waiting::Sync(_)))
@@ -290,13 +290,7 @@ impl Clients {
 
     /// A frame above the limit, whose body the shell skips. Apache's server closes the connection. Here
     /// the client's caller sees the same error, and the connection stays.
-    pub fn on_oversized(
-        &mut self,
-        cx: &mut Cx<'_>,
-        pipeline: &mut Pipeline,
-        id: ConnId,
-        head: &[u8],
-    ) {
+    pub fn on_oversized(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, id: ConnId, head: &[u8]) {
         let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
             return;
         };
@@ -316,20 +310,20 @@ impl Clients {
     }
 
     /// Whether a connection's requests must not be read, because of its own queue or the server's.
-    fn is_overloaded(&self, cx: &Cx<'_>, pipeline: &Pipeline, id: ConnId) -> bool {
+    fn is_overloaded(&self, cx: &Cx, pipeline: &Pipeline, id: ConnId) -> bool {
         let crowded =
             pipeline.pending().len().max(self.throttled.len()) > cx.config.outstanding_max;
         self.conns[id].is_full() || (crowded && self.conns[id].outstanding > 0)
     }
 
-    pub(super) fn pause_if_needed(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, id: ConnId) {
+    pub(super) fn pause_if_needed(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
         if !self.conns[id].paused && self.is_overloaded(cx, pipeline, id) {
             self.conns[id].paused = true;
             cx.push(Effect::Pause { conn: id });
         }
     }
 
-    pub(super) fn resume_if_possible(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, id: ConnId) {
+    pub(super) fn resume_if_possible(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
         let conn = &self.conns[id];
         if conn.paused && conn.proving.is_none() && !self.is_overloaded(cx, pipeline, id) {
             self.conns[id].paused = false;

@@ -26,7 +26,7 @@ pub(super) struct Throttled {
 
 impl Clients {
     #[inline]
-    pub(super) fn must_throttle(&self, cx: &Cx<'_>, pipeline: &Pipeline) -> bool {
+    pub(super) fn must_throttle(&self, cx: &Cx, pipeline: &Pipeline) -> bool {
         let max = cx.config.throttle_requests_max;
         max != 0
             && !self.are_read_only()
@@ -35,7 +35,7 @@ impl Clients {
 
     pub(super) fn throttle(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &Pipeline,
         id: ConnId,
         frame: &Frame<'_>,
@@ -53,7 +53,7 @@ impl Clients {
     /// Executes waiting requests until the limit is reached again.
     pub fn release_throttled(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
     ) {

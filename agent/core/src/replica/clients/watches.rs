@@ -31,7 +31,7 @@ struct Notification<'a> {
 impl Watchers for Clients {
     fn fire(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         tree: &DataTree,
         zxid: Zxid,
         what: Change,
@@ -65,7 +65,7 @@ impl Watchers for Clients {
 
 impl Clients {
     /// Fires the watches with these marks. All receivers share one encoding of the event.
-    fn notify(&mut self, cx: &mut Cx<'_>, tree: &DataTree, what: Notification<'_>, marks: u32) {
+    fn notify(&mut self, cx: &mut Cx, tree: &DataTree, what: Notification<'_>, marks: u32) {
         let watchers = self.watches.fire(what.path, marks, marks & mark::RECURSIVE != 0);
         if watchers.is_empty() {
             return;

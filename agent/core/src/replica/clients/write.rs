@@ -21,7 +21,7 @@ impl Clients {
     /// A write is prepared at once, whatever waits before it, and is answered in order.
     pub(super) fn write(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,
@@ -67,7 +67,7 @@ impl Clients {
     /// Asks for the connection's session to be created in the whole ensemble.
     pub(super) fn create_session(
         &self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,
@@ -85,7 +85,7 @@ impl Clients {
     /// Closes the session of a connection that is gone.
     pub(super) fn close_session_of(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         conn: &Conn,
@@ -106,7 +106,7 @@ impl Clients {
     /// A sync in an ensemble waits until a quorum has confirmed the leader.
     pub(super) fn sync(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,

@@ -55,7 +55,7 @@ impl Kinds {
 
     /// Refuses a write that is too large for Apache's servers, with the error that their clients see. A
     /// member that cannot read a txn leaves the ensemble and cannot return.
-    pub fn refuse(&mut self, cx: &mut Cx<'_>, (sid, what): Suspect, body_bytes: usize) -> Code {
+    pub fn refuse(&mut self, cx: &mut Cx, (sid, what): Suspect, body_bytes: usize) -> Code {
         if cx.now.mono_ms >= self.next_warning_ms {
             self.next_warning_ms = cx.now.mono_ms + WARNING_PAUSE_MS;
             let line = format!(

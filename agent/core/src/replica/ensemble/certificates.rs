@@ -42,7 +42,7 @@ pub struct Certificates {
 }
 
 impl Certificates {
-    pub fn add(&mut self, cx: &Cx<'_>, peer: PeerId, subject: &str, names: &[String]) {
+    pub fn add(&mut self, cx: &Cx, peer: PeerId, subject: &str, names: &[String]) {
         if cx.config.peer_names != PeerNames::Ignored {
             let (subject, names) = (subject.to_owned(), names.to_vec());
             self.unchecked.insert(peer, Certificate { subject, names, head: Vec::new() });
@@ -70,13 +70,7 @@ impl Certificates {
 
     /// Whether a connection must be closed because its certificate does not name server `sid`; without
     /// `sid`, because it names no member. Logs the reason.
-    pub fn rejects(
-        &mut self,
-        cx: &mut Cx<'_>,
-        known: &Known,
-        peer: PeerId,
-        sid: Option<Sid>,
-    ) -> bool {
+    pub fn rejects(&mut self, cx: &mut Cx, known: &Known, peer: PeerId, sid: Option<Sid>) -> bool {
         let Some(fault) = self.unchecked.get(&peer).and_then(|it| it.fault(sid, known)) else {
             return false;
         };

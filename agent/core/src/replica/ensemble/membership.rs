@@ -59,14 +59,14 @@ impl Membership {
     }
 
     /// A configuration was proposed. It is stored before all later effects.
-    pub fn propose(&mut self, cx: &mut Cx<'_>, voting: &mut Voting, members: Members) {
+    pub fn propose(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) {
         self.propose_before(cx, voting, members, cx.effects.list.len());
     }
 
     /// The same, but it is stored before effect number `at`.
     pub fn propose_before(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         voting: &mut Voting,
         members: Members,
         at: usize,
@@ -88,7 +88,7 @@ impl Membership {
     }
 
     /// A configuration from a file has version 0. The first leader proposes it with a version.
-    pub fn give_version(&mut self, cx: &mut Cx<'_>, voting: &mut Voting, version: Zxid) {
+    pub fn give_version(&mut self, cx: &mut Cx, voting: &mut Voting, version: Zxid) {
         let Known { committed, proposed } = &self.known;
         if cx.config.reconfig_enabled && committed.version == 0 && proposed.is_none() {
             self.propose(cx, voting, committed.with_version(version.0));
@@ -99,7 +99,7 @@ impl Membership {
     /// Returns whether this server's role or its leader changes.
     pub fn activate(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         voting: &mut Voting,
         members: Members,
         leader: Option<Sid>,
@@ -144,7 +144,7 @@ impl Membership {
     /// from the known ones.
     pub fn adopt(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         voting: &mut Voting,
         pipeline: &mut Pipeline,
         payload: &[u8],
@@ -170,7 +170,7 @@ impl Membership {
     /// Forgets a proposed configuration whose txn was lost in a power cut. This server has not
     /// acknowledged that txn. If it kept the configuration, it might be the only possible leader and yet
     /// find no quorum: it would need a new voter that has the txn, and so more than its leader.
-    pub fn forget_lost_proposal(&mut self, cx: &mut Cx<'_>, logged: Zxid) {
+    pub fn forget_lost_proposal(&mut self, cx: &mut Cx, logged: Zxid) {
         // A configuration from a file gets an epoch's first zxid as its version, and has no txn.
         let is_lost = |version: Zxid| version.counter() != 0 && logged < version;
         let Some(lost) = self.known.proposed.take_if(|next| is_lost(Zxid(next.version))) else {

@@ -12,22 +12,22 @@ mod host;
 mod leader;
 mod learner;
 mod role;
-mod route;
 
 use crate::config::EnsembleConfig;
 use crate::event::Event;
 use crate::history::History;
 use crate::ids::Epochs;
-use crate::replica::clients::Clients;
+use crate::replica::clients::{Clients, Upstream};
 use crate::replica::cx::Cx;
-use crate::replica::pipeline::Pipeline;
+use crate::replica::pipeline::{Duty, Pipeline};
 use crate::time::Now;
 
 use host::Host;
+use leader::Leading;
 pub use leader::LeadingStatus;
+use learner::Following;
 use peers::Peers;
 use role::Role;
-pub use route::Route;
 
 /// A server's role, for operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -71,7 +71,7 @@ impl Ensemble {
     /// snapshot was a received database.
     pub fn step(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &mut Pipeline,
         clients: &mut Clients,
         event: Event<'_>,
@@ -81,11 +81,13 @@ impl Ensemble {
         self.role.leave_if_asked(host, result);
     }
 
-    pub fn route(&mut self) -> Route<'_> {
+    /// Lends the role to the clients or the pipeline.
+    pub fn with_role<T>(&mut self, act: impl FnOnce(&mut dyn Upstream) -> T) -> T {
+        let peers = &mut self.peers;
         match &mut self.role {
-            Role::Leading(leader) => Route::Leader(leader, &mut self.peers),
-            Role::Learning(learner) => Route::Learner(learner, &mut self.peers),
-            Role::Flushing | Role::Looking => Route::Looking,
+            Role::Leading(leader) => act(&mut Leading { leader, peers }),
+            Role::Learning(learner) => act(&mut Following { learner, peers }),
+            Role::Flushing | Role::Looking => act(&mut Duty::Looks),
         }
     }
 

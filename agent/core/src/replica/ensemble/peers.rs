@@ -38,7 +38,7 @@ pub struct EpochFile {
 }
 
 impl EpochFile {
-    pub fn save(&mut self, cx: &mut Cx<'_>, accepted: i64, current: i64) {
+    pub fn save(&mut self, cx: &mut Cx, accepted: i64, current: i64) {
         assert!(accepted >= self.saved.accepted && current >= self.saved.current);
         assert!(current <= accepted, "an epoch is entered that was not accepted");
         self.saving = true;
@@ -125,12 +125,12 @@ impl Peers {
     }
 
     /// Whether a connection's certificate forbids it to be server `sid`; without `sid`, any member.
-    pub fn is_impostor(&mut self, cx: &mut Cx<'_>, peer: PeerId, sid: Option<Sid>) -> bool {
+    pub fn is_impostor(&mut self, cx: &mut Cx, peer: PeerId, sid: Option<Sid>) -> bool {
         self.certificates.rejects(cx, self.members.known(), peer, sid)
     }
 
     /// Closes a connection of either port, and logs the reason if there is one.
-    pub fn close(&mut self, cx: &mut Cx<'_>, peer: PeerId, why: Option<&str>) {
+    pub fn close(&mut self, cx: &mut Cx, peer: PeerId, why: Option<&str>) {
         if let Some(why) = why {
             cx.log(Level::Warn, format!("ensemble: closed peer={peer} reason={why:?}"));
         }
@@ -144,7 +144,7 @@ impl Peers {
         self.inbox.remove(&peer);
     }
 
-    pub fn close_quorum_port(&mut self, cx: &mut Cx<'_>) {
+    pub fn close_quorum_port(&mut self, cx: &mut Cx) {
         for peer in std::mem::take(&mut self.inbox).into_keys() {
             cx.push(Effect::ClosePeer { peer });
         }
@@ -188,7 +188,7 @@ impl Peers {
         ))
     }
 
-    pub fn save_id(&mut self, cx: &mut Cx<'_>, cluster: Cluster) {
+    pub fn save_id(&mut self, cx: &mut Cx, cluster: Cluster) {
         assert!(cluster.id != 0, "0 means that there is no id");
         self.id = cluster;
         if cluster.agreed {

@@ -43,7 +43,7 @@ pub fn is_flushed(peers: &Peers, pipeline: &Pipeline) -> bool {
 }
 
 impl Role {
-    pub fn on_event(&mut self, host: &mut Host<'_>, event: Event<'_>) -> RoleResult {
+    pub fn on_event(&mut self, host: &mut Host, event: Event<'_>) -> RoleResult {
         match event {
             Event::PeerBytes { peer, bytes } => self.on_bytes(host, peer, bytes),
             Event::PeerAccepted { peer, port } => {
@@ -70,7 +70,7 @@ impl Role {
     }
 
     /// Time has passed, or the disk or the network has finished something.
-    fn on_progress(&mut self, host: &mut Host<'_>, mut event: Event<'_>) -> RoleResult {
+    fn on_progress(&mut self, host: &mut Host, mut event: Event<'_>) -> RoleResult {
         match &mut event {
             Event::EpochsSaved { epochs } => {
                 (host.peers.epochs.saved, host.peers.epochs.saving) = (*epochs, false);
@@ -100,7 +100,7 @@ impl Role {
     }
 
     /// A received database could not be written. The state on disk is valid, and is loaded again.
-    fn on_database_refused(host: &mut Host<'_>) -> RoleResult {
+    fn on_database_refused(host: &mut Host) -> RoleResult {
         // Each attempt costs the leader the whole database. A slow disk may refuse it after the
         // connection has ended, so the sender is remembered outside the role.
         if let Some(leader) = host.peers.attempts.sender.take() {
@@ -112,7 +112,7 @@ impl Role {
     }
 
     /// Leaves the role if `result` asks for it, and looks for a leader as soon as all is on disk.
-    pub fn leave_if_asked(&mut self, host: &mut Host<'_>, mut result: RoleResult) {
+    pub fn leave_if_asked(&mut self, host: &mut Host, mut result: RoleResult) {
         while let Err(Leave(why)) = result {
             host.cx.log(Level::Warn, format!("ensemble: looking for a leader reason={why:?}"));
             if let Role::Leading(leader) = std::mem::replace(self, Role::Flushing) {
@@ -126,7 +126,7 @@ impl Role {
         }
     }
 
-    fn elect_if_flushed(&mut self, host: &mut Host<'_>) -> RoleResult {
+    fn elect_if_flushed(&mut self, host: &mut Host) -> RoleResult {
         if host.peers.stopping || !is_flushed(host.peers, host.pipeline) {
             return Ok(());
         }
@@ -148,7 +148,7 @@ impl Role {
     }
 
     /// Begins to lead or to follow. `designated`: a reconfig has named the leader, without an election.
-    fn enter(&mut self, host: &mut Host<'_>, leader: Sid, designated: bool) -> RoleResult {
+    fn enter(&mut self, host: &mut Host, leader: Sid, designated: bool) -> RoleResult {
         host.cx.log(Level::Info, format!("ensemble: elected leader={leader}"));
         host.clients.on_election_ended(&mut host.cx, host.pipeline);
         host.peers.voting.links.forget_votes();
@@ -165,7 +165,7 @@ impl Role {
         result
     }
 
-    fn on_notification(&mut self, host: &mut Host<'_>, from: Sid, payload: &[u8]) -> RoleResult {
+    fn on_notification(&mut self, host: &mut Host, from: Sid, payload: &[u8]) -> RoleResult {
         let (now, cx, peers) = (host.cx.now, &mut host.cx, &mut *host.peers);
         if peers.voting.ignores(now, from) {
             return Ok(());
@@ -203,7 +203,7 @@ impl Role {
     }
 
     /// A connection that this server has dialed is established.
-    fn on_connected(&mut self, host: &mut Host<'_>, peer: PeerId) -> RoleResult {
+    fn on_connected(&mut self, host: &mut Host, peer: PeerId) -> RoleResult {
         if let Role::Learning(learner) = self
             && learner.peer() == peer
         {
@@ -222,7 +222,7 @@ impl Role {
         Ok(())
     }
 
-    fn on_accepted(&mut self, host: &mut Host<'_>, peer: PeerId, port: Port) {
+    fn on_accepted(&mut self, host: &mut Host, peer: PeerId, port: Port) {
         let (cx, peers) = (&mut host.cx, &mut *host.peers);
         if peers.is_impostor(cx, peer, None) {
             return peers.close(cx, peer, None);
@@ -237,7 +237,7 @@ impl Role {
         peers.inbox.insert(peer, Vec::new());
     }
 
-    fn on_closed(&mut self, host: &mut Host<'_>, peer: PeerId) -> RoleResult {
+    fn on_closed(&mut self, host: &mut Host, peer: PeerId) -> RoleResult {
         let is_election = host.peers.voting.links.has(peer);
         host.peers.forget(peer);
         match self {
@@ -250,7 +250,7 @@ impl Role {
         Ok(())
     }
 
-    fn on_bytes(&mut self, host: &mut Host<'_>, peer: PeerId, bytes: &[u8]) -> RoleResult {
+    fn on_bytes(&mut self, host: &mut Host, peer: PeerId, bytes: &[u8]) -> RoleResult {
         let Some(received) = host.peers.inbox.get_mut(&peer) else {
             self.on_election_bytes(host, peer, bytes);
             return Ok(());
@@ -265,7 +265,7 @@ impl Role {
         Ok(())
     }
 
-    fn on_election_bytes(&mut self, host: &mut Host<'_>, peer: PeerId, bytes: &[u8]) {
+    fn on_election_bytes(&mut self, host: &mut Host, peer: PeerId, bytes: &[u8]) {
         let (cx, peers) = (&mut host.cx, &mut *host.peers);
         if peers.voting.links.has(peer) && peers.certificates.is_unchecked(peer) {
             let Some(claimed) = peers.certificates.hold(peer, bytes) else { return };
@@ -287,7 +287,7 @@ impl Role {
 }
 
 /// What this server claims in an election.
-fn candidate(host: &Host<'_>) -> Candidate {
+fn candidate(host: &Host) -> Candidate {
     let (epochs, pipeline) = (host.peers.epochs.saved, &host.pipeline);
     let zxid = if bugs::on(Bug::Zk2845) { pipeline.applied() } else { pipeline.logged() };
     let epoch = if bugs::on(Bug::Zk1549) { epochs.accepted } else { epochs.current };

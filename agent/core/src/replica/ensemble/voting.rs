@@ -49,7 +49,7 @@ impl Voting {
     /// Lets the election act. Returns the leader if it has ended.
     pub fn with_election(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         known: &Known,
         act: impl FnOnce(&mut Election, &mut Vec<ElectionAction>),
     ) -> Option<Sid> {
@@ -71,7 +71,7 @@ impl Voting {
         elected
     }
 
-    fn log_missing(&self, cx: &mut Cx<'_>, known: &Known) {
+    fn log_missing(&self, cx: &mut Cx, known: &Known) {
         let missing: Vec<Sid> = self.election.unheard(&known.electorate()).collect();
         let line = format!(
             "ensemble: waiting missing={missing:?} reason=\"this disk is empty: it may be a replaced \
@@ -81,13 +81,13 @@ impl Voting {
         cx.log(Level::Warn, line);
     }
 
-    fn notify(&mut self, cx: &mut Cx<'_>, known: &Known, sid: Sid, state: State, vote: Vote) {
+    fn notify(&mut self, cx: &mut Cx, known: &Known, sid: Sid, state: State, vote: Vote) {
         let mut payload = Vec::new();
         notification::put(state, vote, &known.committed.text, &mut payload);
         self.with_links(cx, known, |links, actions| links.send(sid, &payload, actions));
     }
 
-    pub fn dial(&mut self, cx: &mut Cx<'_>, known: &Known, sids: impl IntoIterator<Item = Sid>) {
+    pub fn dial(&mut self, cx: &mut Cx, known: &Known, sids: impl IntoIterator<Item = Sid>) {
         self.with_links(cx, known, |links, actions| {
             sids.into_iter().for_each(|sid| links.dial(sid, Vec::new(), actions));
         });
@@ -96,7 +96,7 @@ impl Voting {
     /// Lets the election port act. Returns the notifications that have arrived, with their senders.
     pub fn with_links(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         known: &Known,
         act: impl FnOnce(&mut Links, &mut Vec<LinkAction>),
     ) -> Vec<(Sid, Vec<u8>)> {

@@ -34,7 +34,7 @@ pub trait Watchers {
     /// `acl` is the number of the znode's ACL list.
     fn fire(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         tree: &DataTree,
         zxid: Zxid,
         what: Change,
@@ -79,7 +79,7 @@ impl Pipeline {
     /// Applies a txn. Writes the body of its reply to `reply` and returns the reply's code.
     pub fn apply(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         duty: Duty,
         txn: &Txn<'_>,
         request: &Request,
@@ -111,7 +111,7 @@ impl Pipeline {
 
     /// This tree differs from the leader's. The server cannot know which one is right.
     #[cold]
-    fn on_mismatch(&mut self, cx: &mut Cx<'_>, duty: Duty, zxid: Zxid) {
+    fn on_mismatch(&mut self, cx: &mut Cx, duty: Duty, zxid: Zxid) {
         if duty != Duty::CatchesUp && !std::mem::replace(&mut self.mismatch_logged, true) {
             let line =
                 format!("ensemble: digest_mismatch zxid={zxid}: this tree is not the leader's");

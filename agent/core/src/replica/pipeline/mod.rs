@@ -161,7 +161,7 @@ impl Pipeline {
         self.durable = zxid;
     }
 
-    pub fn on_disk_space(&mut self, cx: &mut Cx<'_>, available: bool) {
+    pub fn on_disk_space(&mut self, cx: &mut Cx, available: bool) {
         match (std::mem::replace(&mut self.disk_has_room, available), available) {
             (false, true) => cx.log(Level::Info, "the log has room again: writes are accepted"),
             (true, false) => cx.log(Level::Error, "the log has no room: writes are refused"),
@@ -175,7 +175,7 @@ impl Pipeline {
     }
 
     /// Logs a txn of the leader.
-    pub fn log_proposal(&mut self, cx: &mut Cx<'_>, zxid: Zxid, op: Op, txn: &[u8]) {
+    pub fn log_proposal(&mut self, cx: &mut Cx, zxid: Zxid, op: Op, txn: &[u8]) {
         self.enqueue(zxid, Request::new(None, RequestHeader { xid: 0, op }, cx.now), txn);
         let txn = cx.encode(|out| out.extend_from_slice(txn));
         cx.push(Effect::Append { zxid, txn });

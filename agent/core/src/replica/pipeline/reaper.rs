@@ -28,7 +28,7 @@ impl Reaper {
 }
 
 impl Pipeline {
-    pub fn reap(&mut self, cx: &mut Cx<'_>, sequencer: &mut dyn Sequencer) {
+    pub fn reap(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) {
         let (now_ms, interval_ms) = (cx.now.mono_ms, cx.config.container_check_ms.max(1));
         if now_ms >= *self.reaper.next_scan_ms.get_or_insert(now_ms + interval_ms) {
             let due = self.tree.reapable().filter(|number| self.is_reapable(cx, *number));
@@ -54,7 +54,7 @@ impl Pipeline {
         }
     }
 
-    fn is_reapable(&self, cx: &Cx<'_>, number: u32) -> bool {
+    fn is_reapable(&self, cx: &Cx, number: u32) -> bool {
         let node = self.tree.node(number);
         let age_ms = cx.now.wall_ms - node.mtime_ms;
         node.children == 0 && is_due(self.tree.kind(number), node.cversion, age_ms, cx.config)

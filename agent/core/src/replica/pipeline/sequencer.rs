@@ -6,6 +6,7 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
+use crate::config::Config;
 use crate::members::Members;
 use crate::replica::cx::Cx;
 
@@ -32,26 +33,41 @@ impl Duty {
     }
 }
 
-/// The role that orders and publishes the txns of this server.
+/// The role that orders and publishes this server's txns. The defaults are for a server without peers.
 pub trait Sequencer {
     fn duty(&self) -> Duty;
 
     /// The first zxid of the epoch that the leader is about to begin. Meanwhile new txns get zxids
     /// of that epoch, and are neither logged nor proposed.
-    fn next_epoch(&self) -> Option<Zxid>;
+    fn next_epoch(&self) -> Option<Zxid> {
+        None
+    }
 
-    /// Sends a new txn to the followers. `txn` is a range of the effects' bytes.
-    fn propose(&mut self, cx: &mut Cx<'_>, zxid: Zxid, txn: Range<usize>);
+    /// Sends a new txn, a range of the effects' bytes, to the followers.
+    fn propose(&mut self, _: &mut Cx, _: Zxid, _txn: Range<usize>) {}
 
     /// Whether a member runs Apache's server, or may do so.
-    fn has_apache_member(&self) -> bool;
+    fn has_apache_member(&self) -> bool {
+        false
+    }
 
     /// The error for a request that is too large for a member.
-    fn check_size(&mut self, cx: &mut Cx<'_>, body_bytes: usize) -> Option<Code>;
+    fn check_size(&mut self, _: &mut Cx, _body_bytes: usize) -> Option<Code> {
+        None
+    }
 
     /// The configuration that a reconfig leads to, or the reason for refusing it.
-    fn plan_members(&self, cx: &Cx<'_>, request: &ReconfigRequest<'_>) -> Result<Ensemble, Code>;
+    fn plan_members(&self, _: &Config, _: &ReconfigRequest<'_>) -> Result<Ensemble, Code> {
+        Err(Code::UNIMPLEMENTED)
+    }
 
-    /// A reconfig has become a txn. The configuration must be stored before effect number `at`.
-    fn on_reconfig(&mut self, cx: &mut Cx<'_>, members: Members, at: usize);
+    /// A reconfig has become a txn. Its configuration must be stored before effect number `at`.
+    fn on_reconfig(&mut self, _: &mut Cx, _: Members, _at: usize) {}
+}
+
+/// A standalone server, or a member without a leader.
+impl Sequencer for Duty {
+    fn duty(&self) -> Duty {
+        *self
+    }
 }

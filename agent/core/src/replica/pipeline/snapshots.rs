@@ -94,14 +94,14 @@ impl Pipeline {
     }
 
     /// Begins a snapshot of the applied state, unless one runs or nothing has changed.
-    pub fn begin_snapshot_if_idle(&mut self, cx: &mut Cx<'_>) {
+    pub fn begin_snapshot_if_idle(&mut self, cx: &mut Cx) {
         if self.snapshots.running == Running::None && self.snapshots.last != self.applied() {
             self.begin_snapshot(cx, Running::ToDisk);
         }
     }
 
     /// Begins to write the leader's database, which was installed just now.
-    pub fn write_received(&mut self, cx: &mut Cx<'_>) {
+    pub fn write_received(&mut self, cx: &mut Cx) {
         self.consistent = false;
         self.begin_snapshot(cx, Running::Received);
     }
@@ -111,7 +111,7 @@ impl Pipeline {
         self.snapshots.running == Running::Received
     }
 
-    fn begin_snapshot(&mut self, cx: &mut Cx<'_>, running: Running) {
+    fn begin_snapshot(&mut self, cx: &mut Cx, running: Running) {
         let snapshots = &mut self.snapshots;
         (snapshots.running, snapshots.logged) = (running, (0, 0));
         snapshots.limits = draw_limits(cx.config, &mut snapshots.rng);
@@ -124,7 +124,7 @@ impl Pipeline {
     }
 
     /// Gives up the snapshot for the disk, because the state is about to be replaced.
-    pub fn abandon_snapshot(&mut self, cx: &mut Cx<'_>) {
+    pub fn abandon_snapshot(&mut self, cx: &mut Cx) {
         if self.tree.snapshot_runs() {
             self.tree.snapshot_abort();
         }
@@ -138,7 +138,7 @@ impl Pipeline {
         self.tree.snapshot_runs() && self.database_receiver().is_none()
     }
 
-    pub fn on_snapshot_slice(&mut self, cx: &mut Cx<'_>, bytes_max: usize) {
+    pub fn on_snapshot_slice(&mut self, cx: &mut Cx, bytes_max: usize) {
         if !self.has_snapshot_pieces() {
             return;
         }
@@ -152,7 +152,7 @@ impl Pipeline {
     }
 
     /// Returns whether the snapshot was a received database.
-    pub fn on_snapshot_taken(&mut self, cx: &mut Cx<'_>, zxid: Zxid) -> bool {
+    pub fn on_snapshot_taken(&mut self, cx: &mut Cx, zxid: Zxid) -> bool {
         self.snapshots.last = zxid;
         cx.log(Level::Info, format!("snapshot: taken zxid={zxid}"));
         self.snapshots.end_on_disk()
@@ -177,7 +177,7 @@ impl Pipeline {
     }
 
     /// Begins to send the database to a learner. The tree's snapshot cursor must be free.
-    pub fn begin_sending(&mut self, cx: &mut Cx<'_>, peer: PeerId) {
+    pub fn begin_sending(&mut self, cx: &mut Cx, peer: PeerId) {
         let disk_busy = self.snapshots.running != Running::None;
         self.snapshots.running = Running::ToLearner { peer, disk_busy };
         let sessions: Vec<(i64, i32)> = self.sessions.iter().collect();
@@ -185,7 +185,7 @@ impl Pipeline {
     }
 
     /// Sends the next slice of the database. Returns whether it was the last one.
-    pub fn send_slice(&mut self, cx: &mut Cx<'_>, peer: PeerId) -> bool {
+    pub fn send_slice(&mut self, cx: &mut Cx, peer: PeerId) -> bool {
         let mut last = false;
         cx.send_peer(peer, |out| last = self.tree.wire_slice(SLICE_BYTES, out));
         if last {

@@ -97,7 +97,7 @@ impl Pipeline {
     /// learner's client an error txn is made instead, because the learner waits for exactly one txn.
     pub fn write(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         sequencer: &mut dyn Sequencer,
         write: Write<'_>,
         body: Reader<'_>,
@@ -123,7 +123,7 @@ impl Pipeline {
 
     fn reconfig(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         sequencer: &mut dyn Sequencer,
         write: Write<'_>,
         mut body: Reader<'_>,
@@ -133,7 +133,7 @@ impl Pipeline {
             Err(_) if write.request.client.is_some() => return Err(write.request),
             Err(_) => Err(Code::MARSHALLING_ERROR),
             Ok(_) if !cx.config.reconfig_enabled => Err(Code::RECONFIG_DISABLED),
-            Ok(request) => refused.map_or_else(|| sequencer.plan_members(cx, &request), Err),
+            Ok(request) => refused.map_or_else(|| sequencer.plan_members(cx.config, &request), Err),
         };
         let (at, mut next) = (cx.effects.list.len(), None);
         self.make(cx, sequencer, write, |preparer, out| {
@@ -151,7 +151,7 @@ impl Pipeline {
 
     pub fn create_session(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         sequencer: &mut dyn Sequencer,
         write: Write<'_>,
         timeout_ms: i32,
@@ -164,14 +164,14 @@ impl Pipeline {
     }
 
     /// Closes a session for which no client waits.
-    pub fn close_session(&mut self, cx: &mut Cx<'_>, sequencer: &mut dyn Sequencer, session: i64) {
+    pub fn close_session(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
         let write = Write::of_server(Op::CLOSE_SESSION, session, cx.now);
         let closed = self.write(cx, sequencer, write, Reader::new(&[]), None);
         closed.expect("closeSession always becomes a txn");
     }
 
     /// Closes the sessions that have timed out, and returns their number.
-    pub fn expire_sessions(&mut self, cx: &mut Cx<'_>, sequencer: &mut dyn Sequencer) -> usize {
+    pub fn expire_sessions(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) -> usize {
         let expired = self.sessions.expired();
         for session in &expired {
             cx.log(Level::Info, format!("session: expired session={session:#x}"));
@@ -215,7 +215,7 @@ impl Pipeline {
     /// nothing; then no zxid is used.
     pub(super) fn make(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         sequencer: &mut dyn Sequencer,
         write: Write<'_>,
         body: impl FnOnce(&mut Preparer<'_>, &mut Vec<u8>) -> Prepared,

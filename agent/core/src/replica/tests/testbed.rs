@@ -421,7 +421,6 @@ impl Testbed {
         self.mail.push_back((from.0, Mail::Connected(from.1)));
     }
 
-    /// Delivers everything that is on its way.
     pub fn deliver(&mut self) {
         let mut count = 0;
         while let Some((sid, mail)) = self.mail.pop_front() {
@@ -568,7 +567,6 @@ impl Testbed {
         self.ask(sid, Op::RECONFIG, |out| request.encode(out))
     }
 
-    /// What a client was answered.
     pub fn answer(&self, sid: Sid, xid: i32) -> Option<Code> {
         self.nodes[&sid].answers.get(&xid).copied()
     }
@@ -587,7 +585,6 @@ impl Testbed {
         ensemble.peers().known().committed.servers.keys().copied().collect()
     }
 
-    /// Whether a server has a znode.
     pub fn has(&self, sid: Sid, path: &str) -> bool {
         let replica = self.nodes[&sid].replica.as_ref();
         replica.is_some_and(|replica| replica.tree().find(path).is_some())

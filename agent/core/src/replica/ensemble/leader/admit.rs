@@ -29,7 +29,7 @@ impl Leader {
     /// Refuses a learner of another ensemble, and sends it our id so that it can log the reason.
     pub(super) fn check_ensemble(
         &self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         peer: PeerId,
         sid: Sid,
         theirs: Cluster,
@@ -45,7 +45,7 @@ impl Leader {
     /// Closes a learner's older connections. If one of them is active, refuses the learner instead.
     pub(super) fn check_duplicate(
         &mut self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         peer: PeerId,
         sid: Sid,
         extensions: u32,
@@ -74,7 +74,7 @@ impl Leader {
     }
 
     /// Takes the next step towards an agreed id, and sends the id to the learners that lack it.
-    pub(super) fn agree_on_id(&mut self, host: &mut Host<'_>) {
+    pub(super) fn agree_on_id(&mut self, host: &mut Host) {
         if let Some(next) = self.next_id(host) {
             host.peers.save_id(&mut host.cx, next);
         }
@@ -91,7 +91,7 @@ impl Leader {
         }
     }
 
-    fn next_id(&self, host: &Host<'_>) -> Option<Cluster> {
+    fn next_id(&self, host: &Host) -> Option<Cluster> {
         let ours = Some(host.peers.id).filter(|ours| !ours.agreed)?;
         let serving = self.learners.values().filter(|f| f.serves());
         let theirs = serving.filter_map(|f| Some((f.sid, f.id?)));

@@ -64,7 +64,7 @@ impl Leader {
         }
     }
 
-    fn method(&self, host: &Host<'_>, peer: PeerId) -> SyncMethod {
+    fn method(&self, host: &Host, peer: PeerId) -> SyncMethod {
         let (follower, history) = (&self.learners[&peer], &host.peers.history);
         let (position, top) = (follower.position, self.top(host.pipeline));
         let begins_epoch = position.counter() == 0;
@@ -98,7 +98,7 @@ impl Leader {
         }
     }
 
-    pub(super) fn bring_up_waiting(&mut self, host: &mut Host<'_>) {
+    pub(super) fn bring_up_waiting(&mut self, host: &mut Host) {
         if self.phase >= Phase::Synchronizing {
             for peer in self.peers_where(|f| matches!(f.stage, Stage::Promised | Stage::LogUseless))
             {
@@ -107,7 +107,7 @@ impl Leader {
         }
     }
 
-    pub(super) fn bring_up(&mut self, host: &mut Host<'_>, peer: PeerId) {
+    pub(super) fn bring_up(&mut self, host: &mut Host, peer: PeerId) {
         if self.rollover.is_some() {
             return;
         }
@@ -126,7 +126,7 @@ impl Leader {
     }
 
     /// Sends the txns after `from`, which must all be in memory, and NEWLEADER.
-    fn offer(&mut self, host: &mut Host<'_>, peer: PeerId, from: Zxid) {
+    fn offer(&mut self, host: &mut Host, peer: PeerId, from: Zxid) {
         let (top, kept) = (self.top(host.pipeline), host.peers.history.before());
         assert!(
             from >= kept.min(top),
@@ -153,7 +153,7 @@ impl Leader {
     /// Begins to send the database, unless the snapshot cursor is in use or committed txns are not applied
     /// yet. The database replaces the learner's log, and the txns after it may never arrive, so it must
     /// hold everything that the learner has acknowledged.
-    fn send_database(&mut self, host: &mut Host<'_>, peer: PeerId) {
+    fn send_database(&mut self, host: &mut Host, peer: PeerId) {
         if host.pipeline.tree().snapshot_runs() {
             return;
         }
@@ -172,7 +172,7 @@ impl Leader {
     }
 
     /// The network has taken everything that was sent to a learner.
-    pub(super) fn on_drained(&mut self, host: &mut Host<'_>, peer: PeerId) {
+    pub(super) fn on_drained(&mut self, host: &mut Host, peer: PeerId) {
         let stage = self.learners.get(&peer).map_or(Stage::Connected, |follower| follower.stage);
         if (Stage::ReadingFirst..Stage::Offered).contains(&stage) {
             self.extend_time(host.peers.limits, peer);
@@ -187,7 +187,7 @@ impl Leader {
     }
 
     /// Continues from memory if that has all further txns, or else from the log.
-    fn send_rest(&mut self, host: &mut Host<'_>, peer: PeerId) {
+    fn send_rest(&mut self, host: &mut Host, peer: PeerId) {
         match self.learners[&peer].position {
             position if position >= host.peers.history.before() => self.offer(host, peer, position),
             _ => self.read_log(host, peer, Stage::ReadingNext),
@@ -214,7 +214,7 @@ impl Leader {
     }
 
     /// Sends UPTODATE, and the txns that were made since NEWLEADER.
-    pub(super) fn let_serve(&mut self, host: &mut Host<'_>, peer: PeerId) {
+    pub(super) fn let_serve(&mut self, host: &mut Host, peer: PeerId) {
         let follower = &self.learners[&peer];
         let (sid, observer, position) = (follower.sid, follower.observer, follower.position);
         if position < host.peers.history.before() {

@@ -5,20 +5,19 @@ use std::ops::Range;
 
 use zk_wire::Zxid;
 
-use super::Leader;
 use super::follower::Follower;
+use super::{Leader, Leading};
 use crate::bugs::{self, Bug};
 use crate::effect::Effect;
 use crate::ids::PeerId;
 use crate::members::{Electorate, Known, Sid};
 use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, refuse};
-use crate::replica::ensemble::route::Route;
 use crate::zab::packet::{self, kind};
 
 impl Leader {
     /// Sends a new txn to the followers. `txn` is a range of the effects' bytes.
-    pub fn propose(&mut self, cx: &mut Cx<'_>, zxid: Zxid, txn: Range<usize>) {
+    pub fn propose(&mut self, cx: &mut Cx, zxid: Zxid, txn: Range<usize>) {
         let bytes = cx.encode(|out| packet::put_within(kind::PROPOSAL, zxid, txn, out));
         for (peer, follower) in self.learners.iter_mut().filter(|(_, f)| f.acknowledges()) {
             follower.lag.get_or_insert((zxid, cx.now.mono_ms));
@@ -27,7 +26,7 @@ impl Leader {
     }
 
     /// A follower has all txns through this one on disk.
-    pub(super) fn on_ack(&mut self, host: &Host<'_>, peer: PeerId, zxid: Zxid) -> PacketResult {
+    pub(super) fn on_ack(&mut self, host: &Host, peer: PeerId, zxid: Zxid) -> PacketResult {
         let (follower, logged) = (self.follower(peer), host.pipeline.logged());
         if zxid.counter() == 0 || zxid <= follower.acked {
             return Ok(());
@@ -81,7 +80,7 @@ impl Leader {
     }
 
     /// Commits and applies what a quorum has on disk.
-    pub(super) fn commit(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub(super) fn commit(&mut self, host: &mut Host) -> RoleResult {
         if !self.serves() {
             return self.advance(host);
         }
@@ -108,7 +107,7 @@ impl Leader {
     }
 
     /// Sends the commits after `before` through `last`. For a reconfig, `leader` is the next leader.
-    pub(super) fn send_commits(&self, host: &mut Host<'_>, before: Zxid, last: Zxid, leader: Sid) {
+    pub(super) fn send_commits(&self, host: &mut Host, before: Zxid, last: Zxid, leader: Sid) {
         let txns =
             host.pipeline.pending().txns().filter(|(zxid, _)| *zxid > before && *zxid <= last);
         for observers in [false, true] {
@@ -126,15 +125,15 @@ impl Leader {
         }
     }
 
-    pub(super) fn apply(&mut self, host: &mut Host<'_>) {
-        let up = &mut Route::Leader(self, host.peers);
+    pub(super) fn apply(&mut self, host: &mut Host) {
+        let up = &mut Leading { leader: self, peers: host.peers };
         if host.clients.apply_committed(&mut host.cx, host.pipeline, up) {
             self.on_applied(host);
         }
     }
 
     /// Continues what has waited for txns to be applied.
-    pub(super) fn on_applied(&mut self, host: &mut Host<'_>) {
+    pub(super) fn on_applied(&mut self, host: &mut Host) {
         self.answer_syncs(host);
         if self.serves() {
             self.bring_up_waiting(host);

@@ -54,14 +54,14 @@ fn epoch_after(accepted: i64) -> i64 {
 }
 
 /// The planted bug needs snapshots that hold uncommitted txns.
-fn provoke_bug_4837(host: &mut Host<'_>) {
+fn provoke_bug_4837(host: &mut Host) {
     if bugs::on(Bug::Zk4837) {
         host.pipeline.begin_snapshot_if_idle(&mut host.cx);
     }
 }
 
 impl Leader {
-    pub fn new(host: &Host<'_>) -> Leader {
+    pub fn new(host: &Host) -> Leader {
         let (me, epochs, now_ms) = (host.peers.me, &host.peers.epochs, host.now_ms());
         let last = host.pipeline.logged();
         let (own, reported, covered) = ((epochs.saved.current, last), [me].into(), [me].into());
@@ -83,7 +83,7 @@ impl Leader {
     }
 
     /// Takes the learners that connected during the election.
-    pub fn begin(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub fn begin(&mut self, host: &mut Host) -> RoleResult {
         provoke_bug_4837(host);
         for peer in host.peers.inbox.keys().copied().collect::<Vec<_>>() {
             self.add_learner(host.peers.limits, peer);
@@ -92,7 +92,7 @@ impl Leader {
         self.advance(host)
     }
 
-    fn enter(&mut self, host: &Host<'_>, phase: Phase) {
+    fn enter(&mut self, host: &Host, phase: Phase) {
         assert!(phase > self.phase, "from {:?} to {phase:?}", self.phase);
         self.phase = phase;
         let due_ms = host.now_ms() + host.peers.limits.init_ms;
@@ -100,7 +100,7 @@ impl Leader {
     }
 
     /// Enters the next phase if this one has its quorum.
-    pub(super) fn advance(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub(super) fn advance(&mut self, host: &mut Host) -> RoleResult {
         let (electorate, epoch) = (host.peers.electorate(), self.epoch);
         match self.phase {
             Phase::Discovery if electorate.is_quorum(&self.quorums.reported) => {
@@ -124,7 +124,7 @@ impl Leader {
         Ok(())
     }
 
-    pub(super) fn on_epochs_saved(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub(super) fn on_epochs_saved(&mut self, host: &mut Host) -> RoleResult {
         match self.phase {
             Phase::Promising => {
                 self.enter(host, Phase::EpochAck);
@@ -140,13 +140,13 @@ impl Leader {
         self.advance(host)
     }
 
-    pub(super) fn send_epoch_to_waiting(&mut self, host: &mut Host<'_>) {
+    pub(super) fn send_epoch_to_waiting(&mut self, host: &mut Host) {
         for peer in self.peers_where(|f| f.stage == Stage::Introduced) {
             self.send_epoch(host, peer);
         }
     }
 
-    fn send_epoch(&mut self, host: &mut Host<'_>, peer: PeerId) {
+    fn send_epoch(&mut self, host: &mut Host, peer: PeerId) {
         let mut data = PROTOCOL.to_be_bytes().to_vec();
         let follower = self.follower(peer);
         follower.stage = Stage::EpochSent;
@@ -160,7 +160,7 @@ impl Leader {
     /// it is up to date when it joins.
     pub(super) fn on_introduction(
         &mut self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         peer: PeerId,
         packet: &Packet<'_>,
     ) -> PacketResult {
@@ -200,7 +200,7 @@ impl Leader {
 
     /// A learner reports the epoch that it has accepted. The leader's must be above it, also if the
     /// learner has no vote.
-    fn on_report(&mut self, host: &mut Host<'_>, sid: Sid, accepted: i64) -> RoleResult {
+    fn on_report(&mut self, host: &mut Host, sid: Sid, accepted: i64) -> RoleResult {
         let is_voter = host.peers.electorate().counts(sid);
         if self.phase == Phase::Discovery {
             self.epoch = self.epoch.max(epoch_after(accepted));
@@ -221,7 +221,7 @@ impl Leader {
     /// ACKEPOCH. Its epoch is -1 if the learner has made this promise before, perhaps to another leader.
     pub(super) fn on_promise(
         &mut self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         peer: PeerId,
         packet: &Packet<'_>,
     ) -> PacketResult {
@@ -245,12 +245,7 @@ impl Leader {
     }
 
     /// The acknowledgement of NEWLEADER: a learner has the history on disk.
-    pub(super) fn on_synced(
-        &mut self,
-        host: &mut Host<'_>,
-        peer: PeerId,
-        zxid: Zxid,
-    ) -> RoleResult {
+    pub(super) fn on_synced(&mut self, host: &mut Host, peer: PeerId, zxid: Zxid) -> RoleResult {
         let epoch = self.epoch;
         if zxid != first_zxid(epoch) {
             // Some versions acknowledge a proposal first (ZOOKEEPER-4685).
@@ -270,7 +265,7 @@ impl Leader {
     }
 
     /// A quorum has the history: it is committed, and the epoch begins.
-    fn establish(&mut self, host: &mut Host<'_>) -> RoleResult {
+    fn establish(&mut self, host: &mut Host) -> RoleResult {
         let (epoch, history_end) = (self.epoch, host.pipeline.logged());
         self.enter(host, Phase::Serving);
         host.pipeline.commit(history_end);

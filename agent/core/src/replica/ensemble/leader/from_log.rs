@@ -21,7 +21,7 @@ const ZNODE_BYTES: u64 = 76;
 
 impl Leader {
     /// Asks for the piece after a learner's position.
-    pub(super) fn read_log(&mut self, host: &mut Host<'_>, peer: PeerId, stage: Stage) {
+    pub(super) fn read_log(&mut self, host: &mut Host, peer: PeerId, stage: Stage) {
         let (after, through) = (self.learners[&peer].position, host.pipeline.applied());
         self.move_to(host.peers, peer, stage, after);
         host.cx.push(Effect::ReadLog { peer, after, through, bytes_max: PIECE_BYTES });
@@ -29,7 +29,7 @@ impl Leader {
 
     pub(super) fn on_log_read(
         &mut self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         peer: PeerId,
         after: Zxid,
         piece: Option<&LogPiece>,
@@ -54,7 +54,7 @@ impl Leader {
     /// `piece` comes with the zxid of its first txn.
     fn on_first_piece(
         &mut self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         peer: PeerId,
         after: Zxid,
         piece: Option<(&LogPiece, Zxid)>,
@@ -79,7 +79,7 @@ impl Leader {
         self.send_piece(host, peer, piece);
     }
 
-    fn send_piece(&mut self, host: &mut Host<'_>, peer: PeerId, piece: &LogPiece) {
+    fn send_piece(&mut self, host: &mut Host, peer: PeerId, piece: &LogPiece) {
         let (last, _) = piece.txns().last().expect("empty pieces are not sent");
         host.cx.send_peer(peer, |out| {
             piece.txns().for_each(|(zxid, txn)| packet::put_committed(zxid, txn, out));
@@ -89,7 +89,7 @@ impl Leader {
 }
 
 /// Whether the rest of the log is short enough beside the database (`snapshotSizeFactor`).
-fn is_worth_sending(host: &Host<'_>, piece: &LogPiece) -> bool {
+fn is_worth_sending(host: &Host, piece: &LogPiece) -> bool {
     let tree = host.pipeline.tree();
     let database_bytes = tree.content_bytes() + tree.len() as u64 * ZNODE_BYTES;
     let permille = host.cx.config.log_sync_permille.map(u64::from);

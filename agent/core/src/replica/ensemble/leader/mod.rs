@@ -2,6 +2,7 @@
 //! quorum to the leader's history, and broadcast commits what a quorum has on disk.
 
 mod follower;
+mod pings;
 mod admit;
 mod discovery;
 mod bring_up;
@@ -9,8 +10,8 @@ mod from_log;
 mod broadcast;
 mod reconfig;
 mod requests;
-mod pings;
 mod rollover;
+mod upstream;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -25,7 +26,7 @@ use crate::replica::pipeline::Pipeline;
 use crate::zab::packet::{Packet, kind};
 
 use follower::{Follower, Stage};
-pub use requests::SyncFrom;
+use requests::SyncFrom;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
@@ -65,6 +66,12 @@ pub struct Leader {
     unreadable: Zxid,
     /// The change to the next epoch, while it runs. Only in `Serving`.
     rollover: Option<rollover::Rollover>,
+}
+
+/// The leader, lent to the pipeline and the clients.
+pub struct Leading<'a> {
+    pub leader: &'a mut Leader,
+    pub peers: &'a mut Peers,
 }
 
 /// A leader's figures, for operators.
@@ -143,12 +150,12 @@ impl Leader {
         follower.tick_due = follower.tick_due.max(due);
     }
 
-    fn drop_learner(&mut self, host: &mut Host<'_>, peer: PeerId, why: &str) {
+    fn drop_learner(&mut self, host: &mut Host, peer: PeerId, why: &str) {
         host.peers.close(&mut host.cx, peer, Some(why));
         self.on_learner_gone(host, peer);
     }
 
-    pub fn on_learner_gone(&mut self, host: &mut Host<'_>, peer: PeerId) {
+    pub fn on_learner_gone(&mut self, host: &mut Host, peer: PeerId) {
         if host.pipeline.database_receiver() == Some(peer) {
             host.pipeline.end_sending();
         }
@@ -159,7 +166,7 @@ impl Leader {
     }
 
     /// Time has passed, or the disk or the network has finished something.
-    pub fn on_progress(&mut self, host: &mut Host<'_>, event: &Event<'_>) -> RoleResult {
+    pub fn on_progress(&mut self, host: &mut Host, event: &Event<'_>) -> RoleResult {
         match *event {
             Event::Durable { .. } => return self.commit(host),
             Event::Tick => return self.on_tick(host),
@@ -173,7 +180,7 @@ impl Leader {
     }
 
     /// Bytes of a learner have arrived in its inbox.
-    pub fn on_bytes(&mut self, host: &mut Host<'_>, peer: PeerId) -> RoleResult {
+    pub fn on_bytes(&mut self, host: &mut Host, peer: PeerId) -> RoleResult {
         self.take_packets(host, peer)?;
         // Many acknowledgements arrive together, and one commit serves them all.
         if std::mem::take(&mut self.has_new_acks) {
@@ -183,7 +190,7 @@ impl Leader {
         Ok(())
     }
 
-    fn take_packets(&mut self, host: &mut Host<'_>, peer: PeerId) -> RoleResult {
+    fn take_packets(&mut self, host: &mut Host, peer: PeerId) -> RoleResult {
         let Some(bytes) = host.peers.inbox.get_mut(&peer).map(std::mem::take) else {
             return Ok(());
         };
@@ -204,12 +211,7 @@ impl Leader {
         Ok(())
     }
 
-    fn on_packet(
-        &mut self,
-        host: &mut Host<'_>,
-        peer: PeerId,
-        packet: &Packet<'_>,
-    ) -> PacketResult {
+    fn on_packet(&mut self, host: &mut Host, peer: PeerId, packet: &Packet<'_>) -> PacketResult {
         self.extend_time(host.peers.limits, peer);
         let follower = self.follower(peer);
         follower.heard_ms = host.now_ms();

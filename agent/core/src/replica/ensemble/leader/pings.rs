@@ -49,12 +49,12 @@ impl Leader {
     }
 
     /// Pings every serving learner, in a new round.
-    pub(super) fn begin_round(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline) {
+    pub(super) fn begin_round(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
         self.round += 1;
         self.ping(cx, pipeline, |_| true);
     }
 
-    fn ping(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, wanted: impl Fn(&Follower) -> bool) {
+    fn ping(&mut self, cx: &mut Cx, pipeline: &Pipeline, wanted: impl Fn(&Follower) -> bool) {
         let bytes = cx.encode(|out| packet::put(kind::PING, pipeline.logged(), None, out));
         for (peer, follower) in self.learners.iter_mut().filter(|(_, f)| f.serves() && wanted(f)) {
             follower.pings.push_back(self.round);
@@ -65,7 +65,7 @@ impl Leader {
     /// The reply lists the sessions that were active at the learner.
     pub(super) fn on_ping_reply(
         &mut self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         peer: PeerId,
         packet: &Packet<'_>,
     ) -> PacketResult {
@@ -89,7 +89,7 @@ impl Leader {
         Ok(())
     }
 
-    pub(super) fn on_tick(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub(super) fn on_tick(&mut self, host: &mut Host) -> RoleResult {
         let now_ms = host.now_ms();
         if now_ms >= self.clock.next_check_ms {
             self.clock.next_check_ms = now_ms + extension::PING_MS;
@@ -114,7 +114,7 @@ impl Leader {
         if self.serves() { self.on_half_tick(host) } else { Ok(()) }
     }
 
-    fn on_half_tick(&mut self, host: &mut Host<'_>) -> RoleResult {
+    fn on_half_tick(&mut self, host: &mut Host) -> RoleResult {
         let (tick, oldest_ms) = (self.clock.tick(), host.now_ms() - host.peers.limits.sync_ms);
         let is_heard = |f: &Follower| f.tick_due >= tick && f.stage > Stage::Connected;
         if self.clock.half_ticks % 2 == 0
@@ -132,7 +132,7 @@ impl Leader {
     }
 
     /// Steps down if the leader's own disk makes no progress while a quorum of followers has more.
-    fn check_disk(&mut self, host: &Host<'_>) -> RoleResult {
+    fn check_disk(&mut self, host: &Host) -> RoleResult {
         let (durable, now_ms) = (host.pipeline.durable(), host.now_ms());
         let others = self.reached_by_quorum(&host.peers.electorate(), Zxid::NONE, |f| f.acked);
         let since =

@@ -40,7 +40,7 @@ impl Leader {
     /// The txn of `next` is committed. The learners were sent the commits through `sent`.
     pub(super) fn commit_reconfig(
         &mut self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         sent: Zxid,
         next: Members,
     ) -> RoleResult {
@@ -65,7 +65,7 @@ impl Leader {
 
     /// A new leader puts a proposed configuration into force: quorums of both have acknowledged it.
     /// Returns false if this server cannot lead under it.
-    pub(super) fn activate_inherited(&self, host: &mut Host<'_>) -> bool {
+    pub(super) fn activate_inherited(&self, host: &mut Host) -> bool {
         let Some(next) = host.peers.known().proposed.clone() else { return true };
         let stays = host.peers.members.may_lead(&next);
         host.activate(next, stays.then_some(self.me));

@@ -6,7 +6,7 @@ use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
 use zk_wire::{Code, Op, Writer, Zxid};
 
-use super::Leader;
+use super::{Leader, Leading};
 use crate::bugs::{self, Bug};
 use crate::config::LocalSessions;
 use crate::ids::{Client, PeerId};
@@ -15,7 +15,6 @@ use crate::replica::clients::is_write;
 use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult};
 use crate::replica::ensemble::peers::Peers;
-use crate::replica::ensemble::route::Route;
 use crate::replica::pipeline::{Pipeline, Write};
 use crate::zab::packet::{Packet, kind};
 
@@ -38,7 +37,7 @@ impl Leader {
     /// A write or a sync of a learner's client. Every write becomes exactly one txn.
     pub(super) fn on_request(
         &mut self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         peer: PeerId,
         packet: &Packet<'_>,
     ) -> PacketResult {
@@ -67,23 +66,23 @@ impl Leader {
             && !pipeline.pending().opens_session(session);
         let no_ephemerals = is_local.then_some(Code::SESSION_EXPIRED);
         let write = Write { request, session, ids: &packet.auth, no_ephemerals };
-        let route = &mut Route::Leader(self, peers);
+        let up = &mut Leading { leader: self, peers };
         if op == Op::CREATE_SESSION {
-            pipeline.create_session(cx, route, write, body.int("createSession.timeout")?);
+            pipeline.create_session(cx, up, write, body.int("createSession.timeout")?);
             return Ok(());
         }
         let refused = match is_write(op) {
             true => clients.session_error(cx.config, pipeline, op, session, Some(peer)),
             false => Some(Code::UNIMPLEMENTED),
         };
-        pipeline.write(cx, route, write, body, refused).expect("a forwarded write becomes a txn");
+        pipeline.write(cx, up, write, body, refused).expect("a forwarded write becomes a txn");
         Ok(())
     }
 
     /// A client has returned to its session at a learner.
     pub(super) fn on_revalidate(
         &mut self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         peer: PeerId,
         packet: &Packet<'_>,
     ) -> PacketResult {
@@ -112,7 +111,7 @@ impl Leader {
         Ok(())
     }
 
-    pub fn answer_revalidate(&self, cx: &mut Cx<'_>, peer: PeerId, session: i64, alive: bool) {
+    pub fn answer_revalidate(&self, cx: &mut Cx, peer: PeerId, session: i64, alive: bool) {
         if self.learners.contains_key(&peer) {
             let mut answer = Vec::new();
             answer.put_long(session);
@@ -121,7 +120,7 @@ impl Leader {
         }
     }
 
-    pub fn begin_sync(&mut self, cx: &mut Cx<'_>, pipeline: &Pipeline, from: SyncFrom) {
+    pub fn begin_sync(&mut self, cx: &mut Cx, pipeline: &Pipeline, from: SyncFrom) {
         let round = self.round + 1;
         self.syncs.push_back(Sync { from, after: pipeline.logged(), round });
         // While an earlier sync waits for its round, the next round begins when that one has ended.
@@ -131,18 +130,18 @@ impl Leader {
     }
 
     /// Answers the syncs that are confirmed and whose txns are applied.
-    pub(super) fn answer_syncs(&mut self, host: &mut Host<'_>) {
+    pub(super) fn answer_syncs(&mut self, host: &mut Host) {
         host.clients.answer_synced(
             &mut host.cx,
             host.pipeline,
-            &mut Route::Leader(self, host.peers),
+            &mut Leading { leader: self, peers: host.peers },
         );
     }
 
     /// Answers such syncs of learners, up to the next one of a client, and returns that client.
     pub fn next_synced(
         &mut self,
-        cx: &mut Cx<'_>,
+        cx: &mut Cx,
         pipeline: &Pipeline,
         peers: &Peers,
     ) -> Option<Client> {
@@ -177,7 +176,7 @@ impl Leader {
     /// through which commits were sent.
     pub(super) fn answer_syncs_before(
         &mut self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         mut sent: Zxid,
         last: Zxid,
     ) -> Zxid {

@@ -66,7 +66,7 @@ impl Leader {
     }
 
     /// Begins a rollover if one is due. If none is possible, steps down before the counter ends.
-    pub(super) fn check_counter(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub(super) fn check_counter(&mut self, host: &mut Host) -> RoleResult {
         let (counter, limit) = (host.pipeline.logged().counter(), host.cx.config.epoch_txns_max);
         // Until a new leader serves, the counter is that of the epoch before.
         let is_due = counter > limit && self.serves() && self.rollover.is_none();
@@ -81,7 +81,7 @@ impl Leader {
     }
 
     /// Returns false if no rollover is possible now. The leader must serve, and have none running.
-    pub(super) fn begin_rollover(&mut self, host: &mut Host<'_>, epoch: i64) -> bool {
+    pub(super) fn begin_rollover(&mut self, host: &mut Host, epoch: i64) -> bool {
         let is_ready = |f: &Follower| {
             let can_follow = f.supports(extension::EPOCHS) && f.serves() && f.entered == self.epoch;
             can_follow || f.stage <= Stage::Introduced
@@ -98,7 +98,7 @@ impl Leader {
     }
 
     /// Takes the next step if this one is complete.
-    pub(super) fn continue_rollover(&mut self, host: &mut Host<'_>) {
+    pub(super) fn continue_rollover(&mut self, host: &mut Host) {
         let Some(rollover) = &mut self.rollover else { return };
         let (epoch, last) = (rollover.epoch, rollover.last);
         let has_quorum = host.peers.electorate().is_quorum(&rollover.done);
@@ -115,7 +115,7 @@ impl Leader {
         host.save_epochs(epoch, current);
     }
 
-    pub(super) fn on_rollover_saved(&mut self, host: &mut Host<'_>) {
+    pub(super) fn on_rollover_saved(&mut self, host: &mut Host) {
         let Some(rollover) = &mut self.rollover else { return };
         let (step, kind, data) = match rollover.step {
             Step::Promising => (Step::Promised, kind::LEADERINFO, &PROTOCOL.to_be_bytes()[..]),
@@ -134,7 +134,7 @@ impl Leader {
     /// A learner has promised the next epoch (ACKEPOCH) or has entered it (ACK).
     pub(super) fn on_rollover_ack(
         &mut self,
-        host: &mut Host<'_>,
+        host: &mut Host,
         peer: PeerId,
         packet: &Packet<'_>,
     ) -> PacketResult {
@@ -160,7 +160,7 @@ impl Leader {
     }
 
     /// The next epoch is established: the writes that have waited are logged and proposed.
-    fn finish_rollover(&mut self, host: &mut Host<'_>) {
+    fn finish_rollover(&mut self, host: &mut Host) {
         let Some(Rollover { epoch, last, begun_ms, .. }) = self.rollover.take() else { return };
         self.epoch = epoch;
         host.pipeline.begin_epoch(first_zxid(epoch));
@@ -189,7 +189,7 @@ impl Leader {
         }
     }
 
-    pub(super) fn on_rollover_tick(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub(super) fn on_rollover_tick(&mut self, host: &mut Host) -> RoleResult {
         let now_ms = host.now_ms();
         let Some(rollover) = self.rollover.as_mut().filter(|it| now_ms >= it.due_ms) else {
             return Ok(());

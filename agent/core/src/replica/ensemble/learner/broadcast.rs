@@ -12,11 +12,7 @@ use crate::zab::extension;
 use crate::zab::packet::{self, Packet, kind};
 
 impl Learner {
-    pub(super) fn on_broadcast(
-        &mut self,
-        host: &mut Host<'_>,
-        packet: &Packet<'_>,
-    ) -> PacketResult {
+    pub(super) fn on_broadcast(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         match packet.kind {
             kind::PROPOSAL if !self.observer => self.on_proposal(host, packet),
             kind::INFORM | kind::INFORMANDACTIVATE if self.observer => {
@@ -36,7 +32,7 @@ impl Learner {
         }
     }
 
-    fn on_proposal(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+    fn on_proposal(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let (proposal, logged) = (Proposal::read(packet)?, host.pipeline.logged());
         let zxid = proposal.zxid;
         if proposal.repeats(logged) {
@@ -59,7 +55,7 @@ impl Learner {
     }
 
     /// COMMIT or COMMITANDACTIVATE, also before UPTODATE.
-    pub(super) fn on_commit(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+    pub(super) fn on_commit(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let leader =
             (packet.kind == kind::COMMITANDACTIVATE).then(|| next_leader(packet)).transpose()?;
         let (zxid, committed) = (packet.zxid, host.pipeline.committed());
@@ -77,7 +73,7 @@ impl Learner {
     }
 
     /// Acknowledges each proposal that is on disk now.
-    pub(super) fn on_durable(&mut self, host: &mut Host<'_>) {
+    pub(super) fn on_durable(&mut self, host: &mut Host) {
         let count = self.to_ack.iter().take_while(|zxid| **zxid <= host.pipeline.durable()).count();
         if count > 0 {
             host.cx.send_peer(self.peer, |out| {
@@ -90,7 +86,7 @@ impl Learner {
     }
 
     /// Replies with the sessions that were active. A leader of ours may send the ensemble's id.
-    fn on_ping(&self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+    fn on_ping(&self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         if let Some(id) = packet.data.and_then(extension::read_cluster).filter(|it| it.id != 0) {
             host.peers.check_id(host.cx.now, self.leader, id)?;
             if id != host.peers.id && !host.peers.id.agreed {
@@ -107,7 +103,7 @@ impl Learner {
     }
 
     /// Stores the configuration of a reconfig before its txn is logged.
-    pub(super) fn note_reconfig(host: &mut Host<'_>, proposal: &Proposal<'_>) -> PacketResult {
+    pub(super) fn note_reconfig(host: &mut Host, proposal: &Proposal<'_>) -> PacketResult {
         if proposal.txn.header.op == Op::RECONFIG
             && host.cx.config.reconfig_enabled
             && let Body::SetData(_, text, _) = proposal.txn.body
@@ -122,7 +118,7 @@ impl Learner {
 
     /// The txn `zxid` is committed. If it came with the next `leader`, it is a reconfig, and its
     /// configuration comes into force.
-    pub(super) fn activate(host: &mut Host<'_>, zxid: Zxid, leader: Option<Sid>) -> RoleResult {
+    pub(super) fn activate(host: &mut Host, zxid: Zxid, leader: Option<Sid>) -> RoleResult {
         let proposed = host.peers.known().proposed.as_ref();
         let next = proposed.filter(|next| leader.is_some() && next.version == zxid.0).cloned();
         if next.is_some_and(|next| host.activate(next, leader)) {

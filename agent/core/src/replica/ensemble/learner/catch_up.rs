@@ -44,7 +44,7 @@ impl CatchUp {
 
 impl Learner {
     /// DIFF, TRUNC or SNAP.
-    pub(super) fn on_method(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+    pub(super) fn on_method(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let (kind, zxid, logged) = (packet.kind, packet.zxid, host.pipeline.logged());
         self.phase = match kind {
             kind::SNAP => {
@@ -74,7 +74,7 @@ impl Learner {
     }
 
     /// The state was loaded from the truncated log.
-    pub(super) fn on_truncated(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub(super) fn on_truncated(&mut self, host: &mut Host) -> RoleResult {
         let Phase::Truncating(wanted) = self.phase else { return Ok(()) };
         let (last, entered) = (host.pipeline.logged(), host.peers.epochs.saved.current);
         // An epoch's first zxid has no txn. A server that has entered the epoch has all txns before it.
@@ -90,11 +90,7 @@ impl Learner {
     }
 
     /// Takes bytes of the database, and returns how many of them belong to it.
-    pub(super) fn on_database(
-        &mut self,
-        host: &mut Host<'_>,
-        bytes: &[u8],
-    ) -> Result<usize, String> {
+    pub(super) fn on_database(&mut self, host: &mut Host, bytes: &[u8]) -> Result<usize, String> {
         let Phase::Receiving(mut receiver, zxid) =
             std::mem::replace(&mut self.phase, Phase::Syncing)
         else {
@@ -115,13 +111,13 @@ impl Learner {
         Ok(used)
     }
 
-    pub(super) fn on_database_written(&mut self, host: &mut Host<'_>) {
+    pub(super) fn on_database_written(&mut self, host: &mut Host) {
         self.log_committed(host);
         self.enter_if_flushed(host);
     }
 
     /// A proposal before UPTODATE.
-    pub(super) fn on_history(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+    pub(super) fn on_history(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let (proposal, state) = (Proposal::read(packet)?, &mut self.catch_up);
         let (zxid, last) = (proposal.zxid, state.newest.unwrap_or(host.pipeline.logged()));
         if zxid <= state.database {
@@ -152,7 +148,7 @@ impl Learner {
     }
 
     /// A commit before UPTODATE.
-    pub(super) fn commit_history(&mut self, host: &mut Host<'_>, zxid: Zxid) -> PacketResult {
+    pub(super) fn commit_history(&mut self, host: &mut Host, zxid: Zxid) -> PacketResult {
         let state = &mut self.catch_up;
         if zxid <= state.committed {
             return Ok(());
@@ -172,7 +168,7 @@ impl Learner {
         Ok(())
     }
 
-    fn log_committed(&mut self, host: &mut Host<'_>) {
+    fn log_committed(&mut self, host: &mut Host) {
         let state = &mut self.catch_up;
         while !host.pipeline.writes_received()
             && state.held.front().is_some_and(|(zxid, ..)| *zxid <= state.committed)
@@ -185,11 +181,7 @@ impl Learner {
         self.apply(host);
     }
 
-    pub(super) fn on_new_leader(
-        &mut self,
-        host: &mut Host<'_>,
-        packet: &Packet<'_>,
-    ) -> PacketResult {
+    pub(super) fn on_new_leader(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         if packet.zxid != first_zxid(self.epoch) {
             return refuse(format!("NEWLEADER of {}, not of {}", packet.zxid, self.epoch));
         }
@@ -211,7 +203,7 @@ impl Learner {
     }
 
     /// After NEWLEADER: stores the epoch as the current one when the history is on disk.
-    pub(super) fn enter_if_flushed(&mut self, host: &mut Host<'_>) {
+    pub(super) fn enter_if_flushed(&mut self, host: &mut Host) {
         let is_flushed = host.pipeline.is_all_durable() && !host.pipeline.writes_received();
         if matches!(self.phase, Phase::Flushing) && is_flushed {
             self.phase = Phase::Entering;
@@ -219,14 +211,14 @@ impl Learner {
         }
     }
 
-    pub(super) fn on_entered(&mut self, host: &mut Host<'_>) {
+    pub(super) fn on_entered(&mut self, host: &mut Host) {
         self.phase = Phase::Offered;
         self.ack_leader(host);
         self.log_held(host);
     }
 
     /// Logs the proposals that are not committed yet.
-    fn log_held(&mut self, host: &mut Host<'_>) {
+    fn log_held(&mut self, host: &mut Host) {
         self.catch_up.held_bytes = 0;
         for (zxid, op, txn) in std::mem::take(&mut self.catch_up.held) {
             host.pipeline.log_proposal(&mut host.cx, zxid, op, &txn);
@@ -234,7 +226,7 @@ impl Learner {
         }
     }
 
-    pub(super) fn on_up_to_date(&mut self, host: &mut Host<'_>) -> PacketResult {
+    pub(super) fn on_up_to_date(&mut self, host: &mut Host) -> PacketResult {
         if let Some(members) = self.catch_up.offered.take() {
             let changes_role = host.activate(members, None);
             host.show_members();

@@ -33,7 +33,7 @@ pub(super) struct Dialing {
 }
 
 impl Learner {
-    pub fn new(host: &mut Host<'_>, leader: Sid, designated: bool) -> Learner {
+    pub fn new(host: &mut Host, leader: Sid, designated: bool) -> Learner {
         let (now_ms, hangups) = (host.now_ms(), host.peers.attempts.hangups);
         let pause_ms =
             hangups.checked_sub(1).map(|n| (DIAL_PAUSE_MS << n.min(8)).min(HANGUP_PAUSE_MS_MAX));
@@ -53,7 +53,7 @@ impl Learner {
         }
     }
 
-    pub fn begin(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub fn begin(&mut self, host: &mut Host) -> RoleResult {
         if self.observer {
             host.peers.voting.election.observe();
         }
@@ -61,7 +61,7 @@ impl Learner {
         if self.dialing.again_at_ms.is_none() { self.dial(host) } else { Ok(()) }
     }
 
-    pub(super) fn dial_again_if_due(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub(super) fn dial_again_if_due(&mut self, host: &mut Host) -> RoleResult {
         if self.dialing.again_at_ms.take_if(|at_ms| host.now_ms() >= *at_ms).is_none() {
             return Ok(());
         }
@@ -70,7 +70,7 @@ impl Learner {
         self.dial(host)
     }
 
-    fn dial(&self, host: &mut Host<'_>) -> RoleResult {
+    fn dial(&self, host: &mut Host) -> RoleResult {
         let member =
             host.peers.known().both().find_map(|members| members.servers.get(&self.leader));
         let Some(member) = member else { return leave("the leader is not in the server list") };
@@ -83,7 +83,7 @@ impl Learner {
         Ok(())
     }
 
-    pub fn on_connected(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub fn on_connected(&mut self, host: &mut Host) -> RoleResult {
         if host.peers.is_impostor(&mut host.cx, self.peer, Some(self.leader)) {
             host.peers.close(&mut host.cx, self.peer, None);
             return self.on_leader_gone(host);
@@ -106,7 +106,7 @@ impl Learner {
         Ok(())
     }
 
-    pub fn on_leader_gone(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub fn on_leader_gone(&mut self, host: &mut Host) -> RoleResult {
         let hung_up = matches!(self.phase, Phase::Introduced);
         let may_come = matches!(self.phase, Phase::Dialing) || (hung_up && self.dialing.designated);
         if may_come && self.dialing.count < DIALS_MAX {
@@ -122,7 +122,7 @@ impl Learner {
     }
 
     /// LEADERINFO.
-    pub(super) fn on_epoch(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+    pub(super) fn on_epoch(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let (peers, now, leader) = (&mut *host.peers, host.cx.now, self.leader);
         peers.attempts.hangups = 0;
         let mark = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
@@ -155,7 +155,7 @@ impl Learner {
         Ok(())
     }
 
-    pub(super) fn promise(&mut self, host: &mut Host<'_>, current: i64) {
+    pub(super) fn promise(&mut self, host: &mut Host, current: i64) {
         // A server that reports no zxid is sent the database, and does not count for the quorum.
         let peers = &host.peers;
         let trusted = peers.epochs.saved.current > 0 || peers.voting.election.is_trusted();
@@ -168,13 +168,13 @@ impl Learner {
         );
     }
 
-    pub(super) fn send_ack_epoch(&self, host: &mut Host<'_>, last: Zxid, current: i64) {
+    pub(super) fn send_ack_epoch(&self, host: &mut Host, last: Zxid, current: i64) {
         let current = i32::try_from(current).expect("an epoch has 32 bits").to_be_bytes();
         host.cx.send_packet(self.peer, kind::ACKEPOCH, last, Some(&current));
     }
 
     /// Acknowledges NEWLEADER or UPTODATE.
-    pub(super) fn ack_leader(&self, host: &mut Host<'_>) {
+    pub(super) fn ack_leader(&self, host: &mut Host) {
         host.cx.send_packet(self.peer, kind::ACK, first_zxid(self.epoch), None);
     }
 }

@@ -4,10 +4,10 @@
 //! epoch, before the acknowledgement of NEWLEADER; a txn before its ACK.
 
 mod proposal;
-mod discovery;
-mod catch_up;
-mod broadcast;
 mod requests;
+mod catch_up;
+mod discovery;
+mod broadcast;
 mod rollover;
 
 use std::collections::VecDeque;
@@ -15,8 +15,7 @@ use std::collections::VecDeque;
 use zk_wire::Zxid;
 
 use super::host::{Host, PacketResult, RoleResult, Stop, leave, refuse};
-use super::peers::Limits;
-use super::route::Route;
+use super::peers::{Limits, Peers};
 use crate::event::Event;
 use crate::ids::PeerId;
 use crate::members::Sid;
@@ -101,6 +100,12 @@ pub struct Learner {
     requests: requests::Requests,
 }
 
+/// The learner, lent to the clients.
+pub struct Following<'a> {
+    pub learner: &'a mut Learner,
+    pub peers: &'a mut Peers,
+}
+
 impl Learner {
     pub fn peer(&self) -> PeerId {
         self.peer
@@ -123,22 +128,22 @@ impl Learner {
     }
 
     /// Restarts the time for which the leader may be silent.
-    fn restart_timeout(&mut self, host: &Host<'_>) {
+    fn restart_timeout(&mut self, host: &Host) {
         let Limits { init_ms, sync_ms, .. } = host.peers.limits;
         let serving_ms = if self.leader_pings { sync_ms.min(extension::HUNG_MS) } else { sync_ms };
         self.due_ms = host.now_ms() + if self.serves() { serving_ms } else { init_ms };
     }
 
-    fn apply(&mut self, host: &mut Host<'_>) {
+    fn apply(&mut self, host: &mut Host) {
         host.clients.apply_committed(
             &mut host.cx,
             host.pipeline,
-            &mut Route::Learner(self, host.peers),
+            &mut Following { learner: self, peers: host.peers },
         );
     }
 
     /// Time has passed, or the disk has finished something.
-    pub fn on_progress(&mut self, host: &mut Host<'_>, event: &Event<'_>) -> RoleResult {
+    pub fn on_progress(&mut self, host: &mut Host, event: &Event<'_>) -> RoleResult {
         match event {
             Event::Durable { .. } => self.on_durable(host),
             Event::Tick => return self.on_tick(host),
@@ -150,7 +155,7 @@ impl Learner {
         Ok(())
     }
 
-    fn on_tick(&mut self, host: &mut Host<'_>) -> RoleResult {
+    fn on_tick(&mut self, host: &mut Host) -> RoleResult {
         let now_ms = host.now_ms();
         if now_ms - self.due_ms > extension::LATE_MS && self.serves() && !self.extended {
             // This process was stalled, not the leader: its packets are read next.
@@ -162,7 +167,7 @@ impl Learner {
         self.dial_again_if_due(host)
     }
 
-    fn on_epochs_saved(&mut self, host: &mut Host<'_>) -> RoleResult {
+    fn on_epochs_saved(&mut self, host: &mut Host) -> RoleResult {
         match self.phase {
             Phase::Promising => self.promise(host, host.peers.epochs.saved.current),
             Phase::Serving(rollover) => self.on_rollover_saved(host, rollover),
@@ -176,7 +181,7 @@ impl Learner {
     }
 
     /// Handles the bytes in the leader's inbox, as far as the phase allows.
-    pub fn take_packets(&mut self, host: &mut Host<'_>) -> RoleResult {
+    pub fn take_packets(&mut self, host: &mut Host) -> RoleResult {
         let Some(bytes) = host.peers.inbox.get_mut(&self.peer).map(std::mem::take) else {
             return Ok(());
         };
@@ -197,7 +202,7 @@ impl Learner {
     }
 
     /// Takes one packet or a part of the database, and returns its length; `None` if it is incomplete.
-    fn take_next(&mut self, host: &mut Host<'_>, bytes: &[u8]) -> Result<Option<usize>, Stop> {
+    fn take_next(&mut self, host: &mut Host, bytes: &[u8]) -> Result<Option<usize>, Stop> {
         if matches!(self.phase, Phase::Receiving(..)) {
             self.restart_timeout(host);
             return Ok(Some(self.on_database(host, bytes)?));
@@ -208,7 +213,7 @@ impl Learner {
         self.on_packet(host, &packet).map(|()| Some(length))
     }
 
-    fn on_packet(&mut self, host: &mut Host<'_>, packet: &Packet<'_>) -> PacketResult {
+    fn on_packet(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let is_syncing = matches!(
             self.phase,
             Phase::Syncing | Phase::Flushing | Phase::Entering | Phase::Offered

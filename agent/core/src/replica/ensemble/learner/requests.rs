@@ -6,12 +6,14 @@ use zk_wire::jute::Reader;
 use zk_wire::{Code, Id, Op, Writer, Zxid};
 
 use super::proposal::Proposal;
-use super::{Learner, Phase};
+use super::{Following, Learner, Phase};
+use crate::bugs::{self, Bug};
 use crate::ids::Client;
 use crate::pending::Request;
+use crate::replica::clients::Upstream;
 use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult};
-use crate::replica::ensemble::route::Route;
+use crate::replica::pipeline::{Duty, Sequencer};
 use crate::txn::{Body, TxnHeader};
 use crate::zab::packet::{self, Packet, kind};
 
@@ -30,41 +32,75 @@ impl Requests {
     pub fn is_empty(&self) -> bool {
         self.writes.is_empty() && self.syncs.is_empty()
     }
+
+    /// The oldest write, if it has this session and xid.
+    fn take_write(&mut self, session: i64, xid: i32) -> Option<Request> {
+        self.writes.front().filter(|(of, request)| (*of, request.xid) == (session, xid))?;
+        self.writes.pop_front().map(|(_, request)| request)
+    }
 }
 
-impl Learner {
-    pub fn forward(
-        &mut self,
-        cx: &mut Cx<'_>,
-        request: Request,
-        session: i64,
-        ids: &[Id],
-        body: &[u8],
-    ) {
+impl Sequencer for Following<'_> {
+    fn duty(&self) -> Duty {
+        if self.learner.serves() { Duty::Follows } else { Duty::CatchesUp }
+    }
+
+    fn has_apache_member(&self) -> bool {
+        self.peers.apache_member().is_some()
+    }
+}
+
+impl Upstream for Following<'_> {
+    fn forward(&mut self, cx: &mut Cx, request: Request, session: i64, ids: &[Id], body: &[u8]) {
         let mut data = Vec::with_capacity(16 + body.len());
         data.put_long(session);
         data.put_int(request.xid);
         data.put_int(request.op.0);
         data.extend_from_slice(body);
-        cx.send_peer(self.peer, |out| packet::put_for(kind::REQUEST, Zxid::NONE, &data, ids, out));
+        cx.send_peer(self.learner.peer, |out| {
+            packet::put_for(kind::REQUEST, Zxid::NONE, &data, ids, out)
+        });
         match request.op {
-            Op::SYNC => self.requests.syncs.extend(request.client),
-            _ => self.requests.writes.push_back((session, request)),
+            Op::SYNC => self.learner.requests.syncs.extend(request.client),
+            _ => self.learner.requests.writes.push_back((session, request)),
         }
     }
 
-    /// The oldest forwarded write, if it has this session and xid.
-    pub fn take_forwarded(&mut self, session: i64, xid: i32) -> Option<Request> {
-        self.requests
-            .writes
-            .front()
-            .filter(|(of, request)| (*of, request.xid) == (session, xid))?;
-        self.requests.writes.pop_front().map(|(_, request)| request)
+    fn revalidate(&mut self, cx: &mut Cx, client: Client, session: i64, timeout_ms: i32) {
+        self.learner.requests.revalidations.push_back((session, client));
+        let mut data = Vec::new();
+        data.put_long(session);
+        data.put_int(timeout_ms);
+        cx.send_packet(self.learner.peer, kind::REVALIDATE, Zxid::NONE, Some(&data));
+    }
+
+    fn next_refused(&mut self, applied: Zxid) -> Option<(Request, Zxid, Code)> {
+        let requests = &mut self.learner.requests;
+        loop {
+            let (header, code) = *requests.refusals.front().filter(|(it, _)| it.zxid <= applied)?;
+            requests.refusals.pop_front();
+            if let Some(request) = requests.take_write(header.session, header.cxid) {
+                return Some((request, header.zxid, code));
+            }
+        }
+    }
+
+    fn on_applying(&mut self, header: &TxnHeader, txn: &[u8]) -> Option<Request> {
+        if self.learner.keeps_history() {
+            self.peers.history.push(header.zxid, txn);
+        }
+        self.learner.requests.take_write(header.session, header.cxid)
+    }
+}
+
+impl Learner {
+    fn keeps_history(&self) -> bool {
+        self.serves() || !bugs::on(Bug::Zk4925)
     }
 
     /// An Apache leader has proposed an error with the zxid of the txn before. It changes nothing and is
     /// not logged, but the leader commits nothing more until it is acknowledged.
-    pub(super) fn on_repeated(&mut self, host: &mut Host<'_>, proposal: &Proposal<'_>) {
+    pub(super) fn on_repeated(&mut self, host: &mut Host, proposal: &Proposal<'_>) {
         if let Body::Error(code) = proposal.txn.body {
             self.requests.refusals.push_back((proposal.txn.header, code));
         }
@@ -77,48 +113,24 @@ impl Learner {
         host.clients.answer_refused(
             &mut host.cx,
             host.pipeline,
-            &mut Route::Learner(self, host.peers),
+            &mut Following { learner: self, peers: host.peers },
         );
     }
 
-    /// The next write of this server's clients that got such an error, once the txn before is applied.
-    pub fn next_refused(&mut self, applied: Zxid) -> Option<(Request, Zxid, Code)> {
-        loop {
-            let (header, code) =
-                *self.requests.refusals.front().filter(|(it, _)| it.zxid <= applied)?;
-            self.requests.refusals.pop_front();
-            if let Some(request) = self.take_forwarded(header.session, header.cxid) {
-                return Some((request, header.zxid, code));
-            }
-        }
-    }
-
-    pub(super) fn on_synced(&mut self, host: &mut Host<'_>) {
+    pub(super) fn on_synced(&mut self, host: &mut Host) {
         if let Some(client) = self.requests.syncs.pop_front() {
             host.clients.on_sync_confirmed(&mut host.cx, host.pipeline, client);
         }
     }
 
-    pub fn revalidate(&mut self, cx: &mut Cx<'_>, client: Client, session: i64, timeout_ms: i32) {
-        self.requests.revalidations.push_back((session, client));
-        let mut data = Vec::new();
-        data.put_long(session);
-        data.put_int(timeout_ms);
-        cx.send_packet(self.peer, kind::REVALIDATE, Zxid::NONE, Some(&data));
-    }
-
-    pub(super) fn on_revalidated(
-        &mut self,
-        host: &mut Host<'_>,
-        packet: &Packet<'_>,
-    ) -> PacketResult {
+    pub(super) fn on_revalidated(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let mut answer = Reader::new(packet.data.ok_or("a revalidation without an answer")?);
         let (session, alive) =
             (answer.long("REVALIDATE.session")?, answer.boolean("REVALIDATE.valid")?);
         let waiting = &mut self.requests.revalidations;
         let at = waiting.iter().position(|(asked, _)| *asked == session);
         if let Some((_, client)) = at.and_then(|at| waiting.remove(at)) {
-            let up = &mut Route::Learner(self, host.peers);
+            let up = &mut Following { learner: self, peers: host.peers };
             host.clients.on_revalidated(&mut host.cx, host.pipeline, up, client, session, alive);
         }
         Ok(())

@@ -19,11 +19,7 @@ pub(super) enum Rollover {
 
 impl Learner {
     /// LEADERINFO or NEWLEADER while the learner serves.
-    pub(super) fn on_next_epoch(
-        &mut self,
-        host: &mut Host<'_>,
-        packet: &Packet<'_>,
-    ) -> PacketResult {
+    pub(super) fn on_next_epoch(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let (epochs, epoch) = (host.peers.epochs.saved, packet.zxid.epoch());
         match (packet.kind, &self.phase) {
             (kind::LEADERINFO, Phase::Serving(None)) if epoch > epochs.accepted => {
@@ -41,7 +37,7 @@ impl Learner {
         Ok(())
     }
 
-    pub(super) fn enter_next_if_flushed(&mut self, host: &mut Host<'_>) {
+    pub(super) fn enter_next_if_flushed(&mut self, host: &mut Host) {
         if let Phase::Serving(Some(Rollover::Flushing(epoch))) = self.phase
             && host.pipeline.is_all_durable()
         {
@@ -50,7 +46,7 @@ impl Learner {
         }
     }
 
-    pub(super) fn on_rollover_saved(&mut self, host: &mut Host<'_>, step: Option<Rollover>) {
+    pub(super) fn on_rollover_saved(&mut self, host: &mut Host, step: Option<Rollover>) {
         match step {
             Some(Rollover::Promising(epoch)) => {
                 self.phase = Phase::Serving(Some(Rollover::Promised(epoch)));

@@ -1,0 +1,69 @@
+//! The leader as the pipeline and the clients see it.
+
+use std::ops::Range;
+
+use zk_wire::ensemble::Ensemble;
+use zk_wire::request::ReconfigRequest;
+use zk_wire::{Code, Zxid};
+
+use super::Leading;
+use super::requests::SyncFrom;
+use crate::config::Config;
+use crate::ids::{Client, PeerId};
+use crate::members::Members;
+use crate::pending::Request;
+use crate::replica::clients::Upstream;
+use crate::replica::cx::Cx;
+use crate::replica::ensemble::apache;
+use crate::replica::pipeline::{Duty, Pipeline, Sequencer};
+use crate::txn::TxnHeader;
+
+impl Sequencer for Leading<'_> {
+    fn duty(&self) -> Duty {
+        Duty::Leads
+    }
+
+    fn next_epoch(&self) -> Option<Zxid> {
+        self.leader.next_epoch()
+    }
+
+    fn propose(&mut self, cx: &mut Cx, zxid: Zxid, txn: Range<usize>) {
+        self.leader.propose(cx, zxid, txn);
+    }
+
+    fn has_apache_member(&self) -> bool {
+        self.peers.apache_member().is_some()
+    }
+
+    fn check_size(&mut self, cx: &mut Cx, body_bytes: usize) -> Option<Code> {
+        let member = apache::is_too_large(body_bytes).then(|| self.peers.apache_member())??;
+        Some(self.peers.kinds.refuse(cx, member, body_bytes))
+    }
+
+    fn plan_members(&self, config: &Config, asked: &ReconfigRequest<'_>) -> Result<Ensemble, Code> {
+        self.leader.plan_members(config, self.peers.known(), asked)
+    }
+
+    fn on_reconfig(&mut self, cx: &mut Cx, members: Members, at: usize) {
+        self.peers.members.propose_before(cx, &mut self.peers.voting, members, at);
+    }
+}
+
+impl Upstream for Leading<'_> {
+    fn on_applying(&mut self, header: &TxnHeader, txn: &[u8]) -> Option<Request> {
+        self.peers.history.push(header.zxid, txn);
+        None
+    }
+
+    fn begin_sync(&mut self, cx: &mut Cx, pipeline: &Pipeline, client: Client) {
+        self.leader.begin_sync(cx, pipeline, SyncFrom::Client(client));
+    }
+
+    fn next_synced(&mut self, cx: &mut Cx, pipeline: &Pipeline) -> Option<Client> {
+        self.leader.next_synced(cx, pipeline, self.peers)
+    }
+
+    fn on_session_ended(&mut self, cx: &mut Cx, session: i64, learners: &[PeerId]) {
+        learners.iter().for_each(|peer| self.leader.answer_revalidate(cx, *peer, session, false));
+    }
+}
