@@ -410,7 +410,7 @@ impl Clients {
         self.make_dirty(slot);
     }
 
-    /// Clients for whom something was queued in this turn.
+    /// The number of clients for which something was queued in this turn.
     pub fn dirty_count(&self) -> usize {
         self.dirty.len()
     }

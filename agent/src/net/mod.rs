@@ -7,8 +7,8 @@
 //! |---|---|---|
 //! | [`conn::OUTPUT_SOFT_BYTES`] queued for a client | 1 MiB | its requests are not read |
 //! | [`conn::OUTPUT_HARD_BYTES`] queued before one more reply | 16 MiB | closed, session lives |
-//! | [`clients::OUTPUT_TOTAL_BYTES`] queued for all | 1 GiB | who is above 1 MiB is closed |
-//! | [`clients::INPUT_TOTAL_BYTES`] of unfinished frames | 256 MiB | who needs more is closed |
+//! | [`clients::OUTPUT_TOTAL_BYTES`] queued for all | 1 GiB | clients above 1 MiB are closed |
+//! | [`clients::INPUT_TOTAL_BYTES`] of unfinished frames | 256 MiB | a client that needs more is closed |
 //! | [`client_port::OVERSIZED_BYTES_MAX`] of a frame | 64 MiB | closed |
 //! | [`clients::REQUESTS_PER_TURN_MAX`] of a client in a turn | 1024 | the others go first |
 //! | [`peers::OUTPUT_BYTES_MAX`] queued for another server | 256 MiB | closed |

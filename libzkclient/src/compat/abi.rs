@@ -102,7 +102,7 @@ pub struct Id {
 pub struct Acl {
     /// What is allowed, as bits.
     pub perms: i32,
-    /// To whom.
+    /// The identity that has the permissions.
     pub id: Id,
 }
 
