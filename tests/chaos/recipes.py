@@ -196,7 +196,7 @@ class Locker(Workload):
             if self.wait(client, mine):
                 self.write(client, mine)
         finally:
-            # A turn that was made and not told of would stand as long as its session.
+            # An unacknowledged turn would stay as long as its session.
             self.all.insist("locker", lambda: self.leave(client, name))
 
     def leave(self, client, name):

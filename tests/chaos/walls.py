@@ -106,7 +106,7 @@ class Curtain(Workload):
                              f"{self.unknown} perhaps")
             if sorted(acl) != sorted(self.acl("bob")):
                 raise Broken(f"{host}: the last ACL is {acl}")
-        # Whoever compares the servers in the end reads everything.
+        # The final comparison of the servers must read everything.
         self.all.insist("curtain", lambda: self.client.set_acls(self.PATH, OPEN_ACL_UNSAFE))
 
 
@@ -131,7 +131,7 @@ class Walls(Workload):
         for other in self.others:
             other.start()
 
-    # When a writer first saw too many, and nobody has seen fewer since.
+    # When a writer first saw too many, if none has seen fewer since.
     over_since = None
 
     def limit(self, path, text):
@@ -182,7 +182,7 @@ class Walls(Workload):
             if chance < 0.1:
                 self.limit(self.CHURN, b"count=100,bytes=-1")
             elif chance < 0.2:
-                # The usage is counted anew when its znode is made: it must not outlive the limits.
+                # The usage is recounted when its znode is made: it must not outlive the limits.
                 for name in ("zookeeper_stats", "zookeeper_limits"):
                     self.client.delete(f"/zookeeper/quota{self.CHURN}/{name}")
                 self.all.count("quotas gone")

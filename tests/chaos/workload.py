@@ -43,7 +43,7 @@ class Run:
                              connection_retry=retry)
 
         def listen(_state):
-            # The id of a session that is over stands there until there is a new one.
+            # The client keeps the id of an ended session until it has a new one.
             if client.client_id and client.client_id[0]:
                 with self.lock:
                     self.sessions.add(client.client_id[0])

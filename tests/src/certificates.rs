@@ -13,7 +13,7 @@ use zk_secure::{certificate, store};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// What a certificate is to state.
+/// The requested contents of a certificate.
 #[derive(Clone, Debug, Default)]
 pub struct Wish {
     /// The common name; the organisation is `Example`.

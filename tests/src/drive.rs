@@ -1,8 +1,8 @@
 //! A replica driven by hand: no disk, no socket, no clock. Every event is chosen by a test, every
 //! effect is kept where a test can look at it.
 //!
-//! The driver plays the shell: it holds the log, says how much of it is durable, collects snapshots
-//! and buries connections. [`chaos`] chooses events at random, [`model`] says what must come of them.
+//! The driver plays the shell: it holds the log, decides how much is durable, collects snapshots and
+//! closes connections. [`chaos`] chooses events at random, [`model`] predicts their results.
 
 pub mod chaos;
 pub mod model;
@@ -27,9 +27,9 @@ pub enum Stimulus {
     Closed(u32),
     /// The log is durable up to this zxid.
     Durable(Zxid),
-    /// Time passes: so many ms of the monotonic and of the wall clock, then a tick.
+    /// Advances the monotonic and the wall clock by these ms, then ticks.
     Tick(i64, i64),
-    /// The log has room, or has none.
+    /// Whether the log has free space.
     Room(bool),
     /// A snapshot is asked for.
     SnapshotWanted,
@@ -44,7 +44,7 @@ pub enum Stimulus {
 /// A snapshot as it was handed out.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
-    /// Where it stands.
+    /// Its zxid.
     pub zxid: Zxid,
     /// Its pieces, in order.
     pub pieces: Vec<Vec<u8>>,
@@ -63,7 +63,7 @@ pub struct Driver {
     pub now: Now,
     /// Every txn that was appended, in order; those of earlier lives first.
     pub log: Vec<(Zxid, Vec<u8>)>,
-    /// What was said to be durable.
+    /// The newest zxid that was reported as durable.
     pub durable: Zxid,
     /// Bodies of the frames that were sent, until a test takes them.
     pub sent: Vec<(ConnId, Vec<u8>)>,
@@ -109,7 +109,7 @@ impl Driver {
         self.replica.status().logged
     }
 
-    /// Gives the replica one event and books its effects, which stay in `effects`.
+    /// Gives the replica one event and records its effects, which stay in `effects`.
     pub fn step(&mut self, stimulus: &Stimulus) {
         if let Stimulus::Tick(mono_ms, wall_ms) = stimulus {
             self.now.mono_ms += mono_ms;
@@ -180,9 +180,9 @@ impl Driver {
         }
     }
 
-    /// Makes everything durable, and buries whom the replica closed.
+    /// Makes everything durable, and removes the connections that the replica closed.
     pub fn settle(&mut self) {
-        // What waited for its session may write more once it has it.
+        // Requests that waited for their session may write more once it exists.
         while self.logged() > self.durable {
             self.step(&Stimulus::Durable(self.logged()));
         }

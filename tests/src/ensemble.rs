@@ -24,9 +24,9 @@ use crate::{record, words};
 /// How long an ensemble may take to find a leader. The machine may be busy.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Whether a server has printed that its tree is not its leader's. What Apache's servers say of it
-/// while they are brought up, or read their own files, means nothing: their snapshots are fuzzy. So
-/// does what ours say of a database on disk that came from one of those.
+/// Whether a server has logged that its tree differs from its leader's. Such a line is ignored from
+/// Apache's servers while they catch up or read their own files, because their snapshots are fuzzy;
+/// and from ours for a database on disk that came from one of those.
 fn is_mismatch(line: &str) -> bool {
     let apache = line.contains("Digests are not matching") && line.contains("[CommitProcessor");
     apache || line.contains("ensemble: digest_mismatch")
@@ -42,7 +42,7 @@ pub struct Ensemble {
 
 impl Ensemble {
     /// Starts one server per role (`participant` or `observer`) and waits for nothing. An error
-    /// says what tool is missing.
+    /// names the missing tool.
     pub fn start(kinds: &[(Kind, &str)], lines: &[&str]) -> Result<Ensemble, String> {
         Ensemble::start_with(kinds, lines, &[])
     }
@@ -92,8 +92,8 @@ impl Ensemble {
         self.servers[at].home().join("data")
     }
 
-    /// Starts a server again that was killed, and waits for nothing. What its log held is kept for
-    /// the end: the database may take its place.
+    /// Restarts a killed server, without waiting. Its log is saved for the final check, because a
+    /// received database may replace it.
     pub fn respawn(&mut self, at: usize) {
         self.servers[at].kill();
         self.keep(at);
@@ -101,7 +101,7 @@ impl Ensemble {
     }
 
     /// Restarts a server as a service manager does: it ends in order, and starts with its settings as they
-    /// stand on the disk now. Waits for nothing.
+    /// are on the disk now. Waits for nothing.
     pub fn restart_as_left(&mut self, at: usize) {
         self.servers[at].terminate(LIMIT);
         self.keep(at);
@@ -112,12 +112,12 @@ impl Ensemble {
         self.witness.take(&Left::of(&self.data_dir(at)));
     }
 
-    /// The test knows that nothing of its epoch behind this txn was committed.
+    /// Records that no later txn of this txn's epoch was committed.
     pub fn set_end(&mut self, zxid: i64) {
         self.witness.set_end(zxid);
     }
 
-    /// Takes its history from a server that doesn't run: all but its id.
+    /// Deletes all data of a stopped server except its id.
     pub fn wipe(&mut self, at: usize) {
         assert!(!self.servers[at].runs(), "the disk of a running server is wiped");
         self.keep(at);
@@ -137,10 +137,10 @@ impl Ensemble {
         words::field(&text, "Mode").map(str::to_owned)
     }
 
-    /// Creates a znode through whichever of these takes it first; how long that took.
+    /// Creates a znode through whichever of these takes it first; returns how long that took.
     ///
     /// # Panics
-    /// When none does within half a minute, with what all have said.
+    /// When none does within half a minute, with the output of all servers.
     pub fn first_write(&self, through: &[usize], path: &str) -> Duration {
         let begun = Instant::now();
         loop {
@@ -186,7 +186,7 @@ impl Ensemble {
         }
     }
 
-    /// Ends all servers and holds what clients saw against the logs that are left.
+    /// Ends all servers and compares what clients saw with the remaining logs.
     ///
     /// # Panics
     /// When the logs contradict each other or the clients, or a server has found that its tree is
@@ -199,7 +199,7 @@ impl Ensemble {
         load::judge(entries, &self.witness.finish(&now), promises)
     }
 
-    /// Waits until so many servers serve, one of them as leader; says which one.
+    /// Waits until `count` servers serve, one of them as leader; returns the leader.
     pub fn wait_serving(&mut self, count: usize) -> usize {
         let mut leader = None;
         let serving = |ensemble: &mut Ensemble| {
@@ -213,7 +213,7 @@ impl Ensemble {
     }
 }
 
-/// The answer to a word; `None` when nobody listens.
+/// The answer to a four-letter word; `None` when the server does not listen.
 pub fn word(address: SocketAddr, word: &str) -> Option<String> {
     let patience = Duration::from_millis(500);
     TcpStream::connect_timeout(&address, patience).ok()?;

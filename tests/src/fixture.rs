@@ -240,12 +240,12 @@ pub fn multi_results(record: &[u8]) -> Vec<(i32, i32)> {
     }
 }
 
-/// Decodes a stat that stands alone in a record.
+/// Decodes a record that holds only a stat.
 pub fn stat_of(record: &[u8]) -> Stat {
     Stat::decode(&mut Reader::new(record)).expect("a stat")
 }
 
-/// The path and the stat of an answer to create2 and its kin.
+/// The path and the stat of an answer to create2 and its variants.
 pub fn created(record: &[u8]) -> (String, Stat) {
     let mut reader = Reader::new(record);
     let path = reader.string("path").expect("a path").into_owned();

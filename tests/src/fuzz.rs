@@ -1,8 +1,8 @@
 //! Fuzz targets: plain functions of bytes that panic when something is wrong. `fuzz_smoke` runs them
 //! on the corpus and on seeded mutations of it; the crate in `fuzz/` gives them to libFuzzer.
 //!
-//! Each one says what must hold. What reads bytes of a stranger must not panic and must not reserve
-//! more than it was given; what reads our own files must never hand on what was not written.
+//! Each target states its rule. Code that reads untrusted bytes must not panic or reserve more than
+//! it was given; code that reads our own files must never return data that was not written.
 
 pub mod base;
 pub mod wire;

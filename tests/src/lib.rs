@@ -1,5 +1,5 @@
-//! What the tests that cross a room are made of: servers as processes, a raw client that sends any
-//! bytes, seeded chance, and the machinery of the differential test and of the fuzz targets.
+//! Support for the tests that span crates: servers as processes, a raw client that sends any bytes,
+//! seeded randomness, and the machinery of the differential test and of the fuzz targets.
 //!
 //! May touch everything of ours and start processes on loopback; nothing of ours may import it.
 //!

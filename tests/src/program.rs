@@ -37,7 +37,7 @@ pub fn xtask(words: &[&str]) -> Output {
     run.output().expect("cargo runs")
 }
 
-/// Runs a program to its end, which must be a good one and come in time; what it prints.
+/// Runs a program, which must succeed in time; returns its output.
 pub fn run(command: &mut Command) -> String {
     let mut child = command
         .stdin(Stdio::null())

@@ -48,7 +48,7 @@ impl Raw {
         Raw { stream, input: Vec::new() }
     }
 
-    /// Who is at the other end, as long as that is known.
+    /// The address of the other end, as long as it is known.
     pub fn peer(&self) -> Option<SocketAddr> {
         self.stream.peer_addr().ok()
     }

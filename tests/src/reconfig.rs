@@ -28,8 +28,8 @@ pub struct Changing {
 }
 
 impl Changing {
-    /// Three voters of these kinds, with `reconfigEnabled` and without permissions. An error says
-    /// what tool is missing.
+    /// Three voters of these kinds, with `reconfigEnabled` and without permissions. An error names
+    /// the missing tool.
     pub fn start(kinds: [Kind; 3], lines: &[&str]) -> Result<Changing, String> {
         let places = free_addresses(3 * 9);
         let places = (1..).zip(places.chunks(3).map(<[SocketAddr]>::to_vec)).collect();
@@ -70,7 +70,7 @@ impl Changing {
         self.spawn(kind, sid, &list).expect("the others run too");
     }
 
-    /// Moves the ports of a server: clients, proposals, votes. Its line says so from now on.
+    /// Moves the ports of a server: clients, proposals, votes. Its line has the new ports.
     pub fn move_ports(&mut self, sid: i64, client: bool, peers: bool) {
         let fresh = free_addresses(3);
         let places = self.places.get_mut(&sid).expect("nine servers have places");
@@ -158,7 +158,7 @@ impl Changing {
     }
 }
 
-/// Writes that go on meanwhile, through whoever serves.
+/// Background writes, through any server that serves.
 #[derive(Debug)]
 pub struct Load {
     stop: Arc<AtomicBool>,
@@ -201,7 +201,7 @@ impl Load {
         Load { stop, addresses, thread }
     }
 
-    /// Whom to write to from now on.
+    /// Sets the servers to write to from now on.
     pub fn set_addresses(&self, addresses: Vec<SocketAddr>) {
         *self.addresses.lock().expect("nobody panics with it") = addresses;
     }

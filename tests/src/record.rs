@@ -11,12 +11,12 @@ fn bytes(write: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     out
 }
 
-/// create and its kin, with the open ACL.
+/// create and its variants, with the open ACL.
 pub fn create(path: &str, data: &[u8], flags: i32) -> Vec<u8> {
     create_acl(path, Some(data), &Acl::open(), flags)
 }
 
-/// create and its kin.
+/// create and its variants.
 pub fn create_acl(path: &str, data: Option<&[u8]>, acl: &[Acl], flags: i32) -> Vec<u8> {
     bytes(|out| wire::encode_create(out, path, data, acl, flags, None))
 }

@@ -1,4 +1,4 @@
-//! Chance from a seed: the same seed gives the same test.
+//! Seeded random numbers: the same seed gives the same test.
 
 /// SplitMix64. Good enough to choose tests, and one number long.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl Rng {
         unreachable!("the weights add up to the total")
     }
 
-    /// So many bytes.
+    /// `count` random bytes.
     pub fn bytes(&mut self, count: usize) -> Vec<u8> {
         (0..count).map(|_| self.next_u64() as u8).collect()
     }

@@ -68,7 +68,7 @@ impl Rolling {
         Some(Rolling { ensemble, kinds: kinds.to_vec(), ports })
     }
 
-    /// Waits until all serve; says which one leads.
+    /// Waits until all serve; returns the leader.
     pub fn wait_serving(&mut self) -> usize {
         self.ensemble.wait_serving(self.kinds.len())
     }
@@ -86,7 +86,7 @@ impl Rolling {
         load
     }
 
-    /// The clients get on.
+    /// Waits until the clients make progress.
     ///
     /// # Panics
     /// When they do not.
@@ -104,8 +104,8 @@ impl Rolling {
         }
     }
 
-    /// Has the last server lead, then one of the others. Nobody writes meanwhile, so that all are equal
-    /// and the highest id wins.
+    /// Has the last server lead, then one of the others. No client writes meanwhile, so that all are
+    /// equal and the highest id wins.
     pub fn change_leaders(&mut self, load: &Load) {
         let last = self.kinds.len() - 1;
         for wanted in [true, false] {
@@ -127,7 +127,7 @@ impl Rolling {
         }
     }
 
-    /// Ends the clients and the servers, and holds what the clients saw against the logs.
+    /// Ends the clients and the servers, and compares what the clients saw with the logs.
     pub fn finish(self, load: Load) {
         let places: Vec<_> = (0..self.kinds.len()).map(|at| self.ensemble.address(at)).collect();
         load.settle(&places);

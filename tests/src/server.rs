@@ -136,8 +136,8 @@ impl Server {
         Server { options, home, address: free_address(), child: None }
     }
 
-    /// Starts one and waits until it serves. An error says what tool is missing; everything else
-    /// that goes wrong is a panic with the server's output.
+    /// Starts one and waits until it serves. An error names the missing tool; everything else that
+    /// goes wrong is a panic with the server's output.
     pub fn start(options: Options) -> Result<Server, String> {
         let mut server = Server::new(options);
         for attempt in 0..3 {
@@ -151,7 +151,7 @@ impl Server {
         unreachable!("the last attempt returns")
     }
 
-    /// What a server prints that does not start; a panic when it does.
+    /// The output of a server that refuses to start; panics when it starts.
     pub fn refusal(options: Options) -> Result<String, String> {
         let mut server = Server::new(options);
         match server.launch() {
@@ -272,7 +272,7 @@ impl Server {
                 .expect("a test can write its files");
         }
         let mut command = command(&self.options, &config)?;
-        // What it printed in former lives stays.
+        // The output of earlier runs is kept.
         let mut open = std::fs::OpenOptions::new();
         let output = open.create(true).append(true).open(self.home().join("output"));
         let output = output.expect("a file");
@@ -341,7 +341,7 @@ pub fn command(options: &Options, config: &Path) -> Result<Command, String> {
     Ok(command)
 }
 
-/// Has the log of a genuine server printed, from INFO up; says where that is written.
+/// Writes settings that make a genuine server log from INFO up; returns their path.
 fn log_settings(config: &Path) -> String {
     const TEXT: &str = r#"<Configuration status="WARN"><Appenders><Console name="C">
 <PatternLayout pattern="%d{ISO8601} %-5p [%t:%C{1}@%L] - %m%n"/></Console></Appenders>
@@ -405,8 +405,8 @@ pub fn built(name: &str) -> Result<PathBuf, String> {
     }
 }
 
-/// Loopback addresses that nobody listens on now, all different. They lie below the ports that the
-/// kernel gives to connections, so that none is taken before a server listens on it.
+/// Distinct loopback addresses that are free now. They lie below the ports that the kernel gives to
+/// connections, so that none is taken before a server listens on it.
 pub fn free_addresses(count: usize) -> Vec<SocketAddr> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let mut found: Vec<(SocketAddr, TcpListener)> = Vec::new();
@@ -422,7 +422,7 @@ pub fn free_addresses(count: usize) -> Vec<SocketAddr> {
     found.into_iter().map(|(address, _)| address).collect()
 }
 
-/// A loopback address that nobody listens on now.
+/// A loopback address that is free now.
 pub fn free_address() -> SocketAddr {
     free_addresses(1)[0]
 }

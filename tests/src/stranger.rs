@@ -1,4 +1,4 @@
-//! A server that says anything: for what a client must stand.
+//! A server that sends arbitrary bytes, which a client must survive.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::rng::Rng;
 use crate::server::free_address;
 
-/// A server that answers a connection with chance: nothing, garbage, a handshake and then garbage,
+/// A server that answers a connection at random: nothing, garbage, a handshake and then garbage,
 /// each in pieces, now and then slowly; and hangs up at any moment.
 pub fn hostile(seed: u64) -> SocketAddr {
     let listener = TcpListener::bind(free_address()).expect("a free port");
@@ -30,7 +30,7 @@ fn insult(mut stream: TcpStream, seed: u64) {
     let _ = stream.read(&mut heard);
     let mut bytes = Vec::new();
     if rng.below(4) > 0 {
-        // A handshake that is good: what comes behind it is looked at.
+        // A valid handshake, so that the client parses the bytes after it.
         bytes.extend_from_slice(&37u32.to_be_bytes());
         bytes.extend_from_slice(&[0, 0, 0, 0, 0, 0, 1, 0x90, 0, 0, 0, 0, 0, 0, 0, 7]);
         bytes.extend_from_slice(&16u32.to_be_bytes());
@@ -40,7 +40,7 @@ fn insult(mut stream: TcpStream, seed: u64) {
         match rng.below(4) {
             0 => bytes.extend((0..rng.below(64)).map(|_| rng.next_u64() as u8)),
             kind => {
-                // A frame with a header that could be: xids of requests, events, pings, identities.
+                // A frame with a plausible header: xids of requests, events, pings, identities.
                 let xid = [1i32, 2, -1, -2, -4, -8][rng.below(6)] + (kind == 3) as i32;
                 let length = 16 + rng.below(80) as u32;
                 bytes.extend_from_slice(&length.to_be_bytes());

@@ -17,7 +17,7 @@ pub fn ask_within(address: SocketAddr, word: &str, limit: Duration) -> Result<St
     Ok(String::from_utf8(raw.rest_within(limit)?).expect("text"))
 }
 
-/// The value behind a label of `srvr`, `mntr` or `conf`, whatever stands between.
+/// The value after a label of `srvr`, `mntr` or `conf`, with any separator.
 pub fn field<'a>(text: &'a str, label: &str) -> Option<&'a str> {
     text.lines().find_map(|line| {
         let rest = line.strip_prefix(label)?;

@@ -34,7 +34,7 @@ fn write_much(conn: &mut Conn) {
     }
 }
 
-/// Members of these kinds, of which the last is away for long. What the leader says of its return.
+/// Members of these kinds; the last is away for long. Returns the leader's log of its return.
 fn away_and_back(kinds: [Kind; 3], lines: &[&str]) -> Option<String> {
     let voters = kinds.map(|kind| (kind, "participant"));
     let mut ensemble = tools::need(Ensemble::start(&voters, lines))?;

@@ -14,7 +14,7 @@ const ZNODES: usize = 200_000;
 const PATHS: usize = 200;
 const WATCHERS: usize = 2_000;
 
-/// Bytes of this process in memory; `None` where the kernel doesn't say.
+/// Bytes of this process in memory; `None` where the kernel doesn't report it.
 fn resident_bytes() -> Option<usize> {
     let text = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
@@ -88,7 +88,7 @@ fn floods() -> [(Vec<u8>, usize); 2] {
     [(small, WAITING_MAX + 2), (large, WAITING_BYTES_MAX / 100_000 + 2)]
 }
 
-/// Sends a request until the replica says stop; how often.
+/// Sends a request until the replica pauses the connection; returns how often.
 fn flood(driver: &mut Driver, record: &[u8], most: usize) -> usize {
     for sent in 0..most {
         if driver.paused.contains(&0) {
@@ -108,9 +108,9 @@ fn assert_answered(driver: &mut Driver, count: usize) {
     driver.sent.clear();
 }
 
-/// Goal: a client that goes on sending while the disk is late is told to stop before much waits:
-/// before its session is there, behind a write of its own, and with writes alone. Afterwards it is
-/// told to go on, and nothing was dropped.
+/// Goal: a client that goes on sending while the disk is late is paused before much waits: before
+/// its session is there, after a write of its own, and with writes alone. Afterwards it is resumed,
+/// and nothing was dropped.
 fn a_flood_is_stopped() {
     for (record, most) in floods() {
         let mut driver = Driver::new(Config::default(), chaos::start());

@@ -122,7 +122,7 @@ impl Test {
 
     fn change(&mut self) -> Change {
         let path = self.path();
-        // A tree that grows too large meets itself too seldom.
+        // In a tree that grows too large, requests rarely hit the same znode.
         let full = self.model.nodes.len() > 400;
         match self.rng.below(10) {
             0..=3 if !full => {
@@ -214,7 +214,7 @@ impl Test {
         self.changes += 1;
     }
 
-    /// Takes what was sent and holds it to what was expected.
+    /// Takes the sent replies and compares them with the expected ones.
     fn compare(&mut self) {
         for (ConnId(conn), body) in std::mem::take(&mut self.driver.sent) {
             let reply = Reply::parse(&body);

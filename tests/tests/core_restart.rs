@@ -45,7 +45,7 @@ fn lives(seed: u64) {
             with_snapshot += 1;
         }
         with_tail += usize::from(durable < driver.log.len());
-        // A txn that nobody was promised may survive: then it counts.
+        // An unacknowledged txn may survive: then it counts.
         let keeps_tail = chaos.rng().one_in(2);
         let kept = if keeps_tail { driver.log.len() } else { durable };
         driver.settle();
@@ -91,7 +91,7 @@ fn half_a_snapshot_is_none() {
         assert!(load(&driver.config, Some(&half), &[]).is_err(), "{count} pieces");
         let mut without = snapshot.clone();
         let piece = without.pieces.remove(count);
-        // Nobody misses a piece without znodes; sessions are missed by the checks of the file only.
+        // A lost piece without znodes goes unnoticed; only the file's checks cover sessions.
         if piece.len() > 1 && piece[0] != b'S' {
             assert!(load(&driver.config, Some(&without), &[]).is_err(), "without piece {count}");
         }

@@ -1,4 +1,4 @@
-//! Three real processes: who leads, what is read after a sync, and what a killed leader costs.
+//! Three real processes: elections, reads after a sync, and the cost of a killed leader.
 
 use zk_tests::ensemble::{Ensemble, try_create, word};
 use zk_tests::fixture::{Conn, sorted_strings, stat_of};
@@ -145,8 +145,8 @@ fn writes_behind_syncs_are_answered_in_order() {
     }
 }
 
-/// Goal: with leaderServes=no the leader takes no clients, the others serve theirs, and whoever leads
-/// next lets its clients go.
+/// Goal: with leaderServes=no the leader takes no clients, the others serve theirs, and the next
+/// leader disconnects its clients.
 #[test]
 fn a_leader_that_shall_not_serves_nobody() {
     let voter = (Kind::Ours, "participant");

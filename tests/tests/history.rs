@@ -73,7 +73,7 @@ fn correct_histories_have_an_order() {
     assert!(all.operations > 20_000 && all.undecided * 50 < all.znodes, "{all:?}");
 }
 
-/// Plants a read that is too old: behind a sync, it shows what was there before a write that was
+/// Plants a read that is too old: after a sync, it shows what was there before a write that was
 /// answered before that sync was called. False when there is no place for one.
 fn plant_an_old_read(history: &mut History, rng: &mut Rng) -> bool {
     let mut requests: BTreeMap<u64, (usize, Request, usize)> = BTreeMap::new();
@@ -103,7 +103,7 @@ fn plant_an_old_read(history: &mut History, rng: &mut Rng) -> bool {
                         Some((_, read, written @ None)) if *read < *called => *written = Some(at),
                         _ => {}
                     },
-                    // Only what stands behind a sync has a place in the order.
+                    // Only a read after a sync has a place in the order.
                     (Request::GetData(path, _), Reply::Data(..)) if *from > 0 => {
                         match shown.get(path) {
                             // Names that the server gave are not searched.

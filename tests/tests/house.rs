@@ -1,4 +1,4 @@
-//! The house rules that a machine can hold. Each failure says why the rule is there.
+//! The house rules that a machine can check. Each failure gives the reason for the rule.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ const CRATES: &[(&str, &str, &[&str])] = &[
     ("xtask", "xtask", &["zkclient", "zk-wire"]),
 ];
 
-/// Folders in which `unsafe` may stand.
+/// Folders in which `unsafe` is allowed.
 const UNSAFE_ROOMS: &[&str] =
     &["secure/src/sys", "agent/src/sys", "libzkclient/src/ffi", "libzkclient/src/compat"];
 
@@ -62,7 +62,7 @@ fn all_sources() -> Vec<(String, String)> {
     rooms.flat_map(|(folder, ..)| sources(folder)).collect()
 }
 
-/// A line without its comment and without what stands between quotes.
+/// A line without its comment and without quoted text.
 fn code_of(line: &str) -> String {
     let mut out = String::new();
     let mut chars = line.chars().peekable();
@@ -289,8 +289,8 @@ fn unsafe_stands_in_its_rooms_and_says_why() {
             if !UNSAFE_ROOMS.iter().any(|room| path.starts_with(room)) {
                 faults.push(format!("{path}:{}: unsafe outside its rooms", at + 1));
             }
-            // A declaration does nothing yet: what is asked of the caller stands in its words, for
-            // the C API in the header. The blocks inside say why they hold.
+            // A declaration does nothing yet: its documentation states the caller's duties, for the
+            // C API in the header. The blocks inside explain why they are safe.
             if line.contains("unsafe extern \"C\" fn") || line.contains("#[unsafe(no_mangle)]") {
                 continue;
             }

@@ -69,7 +69,7 @@ fn data_of_another_ensemble_is_refused() {
 }
 
 /// Goal: a member whose `myid` is not that with which its directory was used does not start, and
-/// says which is which.
+/// names both ids.
 #[test]
 fn another_myid_is_refused() {
     let Some(mut ensemble) = tools::need(Ensemble::start(&[VOTER; 3], &[])) else { return };
@@ -85,7 +85,7 @@ fn another_myid_is_refused() {
     ensemble.wait_until("the end of the process", |all| !all.servers[1].runs());
 }
 
-/// Members each of whose lines has several places, as this says of a server and its ports.
+/// Members with several addresses in each line; `place` makes them from a server's ports.
 fn with_places(lines: &[&str], place: impl Fn(&[SocketAddr]) -> String) -> Option<Vec<Server>> {
     let places = free_addresses(15);
     let list: Vec<String> = places

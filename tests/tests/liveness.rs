@@ -1,5 +1,5 @@
-//! What only our servers promise among themselves: an empty disk that elects nobody, a leader that
-//! hangs, and one that is stopped.
+//! What only our servers promise among themselves: an empty disk that elects no leader, a leader
+//! that hangs, and one that is stopped.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -56,8 +56,8 @@ fn a_replaced_disk_elects_nobody() {
     Conn::open(ensemble.address(replaced)).create("/again", 0);
 }
 
-/// Goal: empty servers wait for each other, unless the operator says that the ensemble is new; and
-/// that word counts once.
+/// Goal: empty servers wait for each other, unless the operator declares the ensemble new; that
+/// declaration counts once.
 #[test]
 fn a_new_ensemble_begins_with_all_of_its_servers_or_a_word_of_the_operator() {
     let Some(mut ensemble) = three() else { return };
@@ -104,8 +104,8 @@ fn a_hung_leader_is_left_soon_and_follows_when_it_goes_on() {
     }
 }
 
-/// Goal: a follower that was away disturbs nobody when it is back: same leader, same epoch, and the
-/// sessions of the others stay connected.
+/// Goal: a follower that was away causes no disruption when it is back: same leader, same epoch,
+/// and the sessions of the others stay connected.
 #[test]
 fn who_comes_back_disturbs_nobody() {
     let Some(mut ensemble) = three() else { return };

@@ -15,14 +15,14 @@ use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::{Code, Op, Reader};
 
 const TICK: &str = "tickTime=1000";
-/// The longest that this tick allows: nobody here sends pings, and a busy machine can stand still for
+/// The longest that this tick allows: these clients send no pings, and a busy machine can stall for
 /// the 4 s that the clients of the other tests ask for.
 const TIMEOUT_MS: i32 = 20_000;
 const LOCAL: &str = "localSessionsEnabled=true";
 const UPGRADING: &str = "localSessionsUpgradingEnabled=true";
 const A39: Kind = Kind::Apache(Release::Apache39);
 
-/// Three servers that serve, and who of them leads.
+/// Three servers that serve, and their leader.
 fn three(lines: &[&str]) -> Option<(Ensemble, usize)> {
     started(&[Kind::from_env(); 3], lines, &[])
 }
@@ -123,7 +123,7 @@ fn a_local_session_costs_no_txn() {
         let results = multi_results(&conn.ok(Op::MULTI, &record::multi(&subs)));
         assert_eq!(results, [(-1, 0), (-1, Code::NO_NODE.0)]);
         assert_eq!(conn.data(&path).0.as_deref(), Some(&b"x"[..]));
-        // Its end is answered behind what it asked for before, and is no txn either.
+        // Its close is answered after its earlier requests, and is no txn either.
         let requests = [(Op::DELETE, record::path_int(&path, 1)), (Op::CLOSE_SESSION, Vec::new())];
         let replies = pipelined(&mut conn, &requests);
         assert!(
@@ -137,7 +137,7 @@ fn a_local_session_costs_no_txn() {
     }
 }
 
-/// Row B22. The leader's own clients and a learner's are told the same, but for the parts of a
+/// Row B22. The leader's own clients and a learner's get the same reply, except for the parts of a
 /// multi: a learner hands it to the leader, which takes the session for one that has ended.
 #[test]
 fn an_ephemeral_on_a_local_session_is_refused() {
@@ -190,7 +190,7 @@ fn upgrade(ensemble: &Ensemble, at: usize, elsewhere: usize) {
     let owner = conn.session.session_id;
     assert_eq!(conn.stat(&path("e")).ephemeral_owner, owner);
     assert_eq!(figure(ensemble, at, "zk_global_sessions"), globals + 1);
-    // One of the ensemble's now: it goes on elsewhere, and writes no more where it was (row B10).
+    // It is global now: it continues elsewhere, and cannot write at its old server (row B10).
     let mut moved = reattach(ensemble, elsewhere, &conn.session).expect("it goes on elsewhere");
     let late = [(Op::CREATE, record::create(&path("late"), b"", 0))];
     conn.send(Op::MULTI, &record::multi(&late));
@@ -202,7 +202,7 @@ fn upgrade(ensemble: &Ensemble, at: usize, elsewhere: usize) {
     other.ok(Op::SYNC, &record::path("/"));
     assert_eq!(other.code(Op::EXISTS, &record::path_watch(&path("e"), false)), Code::NO_NODE);
     assert_eq!(other.stat(&path("a")).ephemeral_owner, 0);
-    // By a multi, with its end on its heels.
+    // Upgrade by a multi, directly followed by the close.
     let subs = [
         (Op::CREATE, record::create(&path("m"), b"", 0)),
         (Op::CREATE2, record::create(&path("n"), b"", 1)),
@@ -229,7 +229,7 @@ fn an_ephemeral_upgrades_a_session() {
     upgrade(&ensemble, second, leader);
 }
 
-/// Goal: our servers and Apache's agree on what the sessions of the others may.
+/// Goal: our servers and Apache's agree on what each other's sessions may do.
 #[test]
 fn mixed_ensembles_agree_on_local_sessions() {
     for kinds in [[Kind::Ours, A39, A39], [A39, Kind::Ours, Kind::Ours]] {
@@ -272,7 +272,7 @@ fn a_local_session_is_lost_on_another_server() {
     lost_elsewhere(&ensemble, learner, leader);
     lost_elsewhere(&ensemble, leader, learner);
     lost_elsewhere(&ensemble, learner, (leader + 2) % 3);
-    // Whoever is silent for too long is expired by its own server.
+    // A session that is silent for too long is expired by its own server.
     for at in [leader, learner] {
         let mut conn = Conn::with(ensemble.address(at), &new_session(2_000)).expect("a session");
         let before = zxid(&mut conn);
@@ -292,7 +292,7 @@ fn a_local_session_is_lost_on_another_server() {
     assert!(reattach(&ensemble, leader, &at_leader.session).is_none());
 }
 
-/// A handshake of a client that is content with reading.
+/// The handshake of a client that accepts a read-only server.
 fn reader(session: Option<&ConnectResponse>) -> ConnectRequest<'_> {
     let new = new_session(TIMEOUT_MS);
     ConnectRequest {
@@ -303,7 +303,7 @@ fn reader(session: Option<&ConnectResponse>) -> ConnectRequest<'_> {
     }
 }
 
-/// What a server without a leader tells operators.
+/// Checks the four-letter words of a server without a leader.
 fn words_of_a_reader(ensemble: &Ensemble, at: usize) {
     let ask = |name: &str| word(ensemble.address(at), name).expect("an answer");
     assert_eq!(ask("isro"), "ro");
@@ -327,7 +327,7 @@ fn words_of_a_reader(ensemble: &Ensemble, at: usize) {
     assert!(dump.contains("Global Sessions(1):\n0x"), "{dump}");
 }
 
-/// What changes something is answered so by a server without a leader.
+/// Checks that a server without a leader refuses all writes.
 fn refuses_writes(conn: &mut Conn, last: i64) {
     let subs = [(Op::CREATE, record::create("/b", b"", 0))];
     for (op, body) in [
@@ -376,7 +376,7 @@ fn a_server_without_a_leader_serves_readers() {
         .wait_until("read-only mode", |ensemble| ensemble.mode(at).as_deref() == Some("read-only"));
     assert!(alone.elapsed() >= Duration::from_millis(1_900), "{:?}", alone.elapsed());
 
-    // Who would write is refused without an answer, and so is a session of the ensemble.
+    // A client that wants to write is refused without an answer, and so is a global session.
     for would_write in [Some(false), None] {
         let request = ConnectRequest { read_only: would_write, ..new_session(TIMEOUT_MS) };
         assert_eq!(Raw::open(ensemble.address(at)).handshake(&request), None);
@@ -399,7 +399,7 @@ fn a_server_without_a_leader_serves_readers() {
     assert_eq!(again.session, conn.session);
     conn.raw.assert_closed();
 
-    // A leader is found: everybody has to come anew.
+    // A leader is found: all clients must reconnect.
     for other in (0..3).filter(|other| *other != at) {
         ensemble.respawn(other);
     }
@@ -413,8 +413,8 @@ fn a_server_without_a_leader_serves_readers() {
     assert!(reattach(&ensemble, at, &again.session).is_none(), "it was of that time");
 }
 
-/// Goal: ours serves readers whatever the kind of the ensemble's sessions; an Apache server that has
-/// no local ones answers a handshake with a refusal that is none.
+/// Goal: ours serves readers whatever the kind of the ensemble's sessions; an Apache server without
+/// local ones answers a handshake with a malformed refusal.
 #[test]
 fn read_only_mode_needs_no_local_sessions() {
     let property = [("readonlymode.enabled", "true")];

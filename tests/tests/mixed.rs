@@ -1,10 +1,10 @@
-//! Our servers and Apache's in one ensemble, in every combination of who leads and who learns.
+//! Our servers and Apache's in one ensemble, in every combination of leader and learners.
 //!
-//! Goal: whoever leads, every member may be killed and come back at any moment, is brought up by
-//! DIFF, SNAP and TRUNC, and no client is told anything that did not happen or misses what did.
-//! Method: clients write and read all the time and note what they are told. At the end all members
-//! show the same tree at the same zxid with the same digests, their logs are the same bytes, and the
-//! notes fit the logs.
+//! Goal: under any leader, every member may be killed and come back at any moment, is brought up by
+//! DIFF, SNAP and TRUNC, and no client sees anything that did not happen or misses what did.
+//! Method: clients write and read all the time and note the replies. At the end all members show the
+//! same tree at the same zxid with the same digests, their logs are the same bytes, and the notes
+//! fit the logs.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ const A39: Kind = Kind::Apache(Release::Apache39);
 /// A learner is touched when the leader pings, every half of a tick; two ticks for a busy machine.
 const PROMISES: Promises = Promises { linearizable_sync: false, expiry_slack_ms: Some(4_000) };
 
-/// How a learner says that it was brought up, ours and Apache's.
+/// The log lines that show how a learner caught up, ours and Apache's.
 const DIFF: [&str; 2] = ["syncing kind=13 ", "Getting a diff from the leader"];
 const TRUNC: [&str; 2] = ["syncing kind=14 ", "Truncating log to get in sync with the leader"];
 const SNAP: [&str; 2] = ["syncing kind=15 ", "Getting a snapshot from leader"];
@@ -42,7 +42,7 @@ impl Mixed {
         let voter = voters.iter().map(|kind| (*kind, "participant"));
         let observer = observers.iter().map(|kind| (*kind, "observer"));
         let all: Vec<(Kind, &str)> = voter.chain(observer).collect();
-        // Who was away for long is brought up from memory all the same.
+        // A member that was away for long still catches up from memory.
         let lines = ["tickTime=1000", "initLimit=20", "syncLimit=8", "commitLogCount=100000"];
         let mut ensemble = tools::need(Ensemble::start(&all, &lines))?;
         ensemble.wait_serving(all.len());
@@ -71,7 +71,7 @@ impl Mixed {
         }
     }
 
-    /// Starts a server that was killed, and waits until it serves; whether it said one of these.
+    /// Starts a server that was killed, and waits until it serves; true if it logged one of these.
     fn back(&mut self, at: usize, said: [&str; 2]) -> bool {
         let from = self.ensemble.servers[at].output().len();
         self.ensemble.respawn(at);
@@ -80,8 +80,8 @@ impl Mixed {
         said.iter().any(|line| printed.contains(line))
     }
 
-    /// Has one of the voters lead, not the first. Nobody writes meanwhile, so that all are equal and
-    /// the highest id wins.
+    /// Has one of the voters lead, not the first. No client writes meanwhile, so that all are equal
+    /// and the highest id wins.
     fn lead(&mut self, target: usize) {
         self.load.pause();
         for _ in 0..5 {
@@ -134,8 +134,8 @@ impl Mixed {
         snaps
     }
 
-    /// The leader has txns on its disk that nobody else has, and finds another leader when it is
-    /// back; with `moved_on`, one that has written since.
+    /// The leader has txns on its disk that no other server has, and finds another leader when it
+    /// is back; with `moved_on`, one that has written since.
     fn leader_with_a_tail(&mut self, leader: usize, moved_on: bool) -> bool {
         let others: Vec<usize> = (0..self.voters).filter(|at| *at != leader).collect();
         for at in (0..self.count()).filter(|at| *at != leader) {

@@ -97,7 +97,7 @@ impl Workload {
         vec![self.rng.next_u64() as u8; bytes]
     }
 
-    /// A list that hardly any other znode has, and that lets everybody go on.
+    /// An ACL that hardly any other znode has, and that still permits all clients.
     fn acl(&mut self) -> Vec<Acl> {
         let id = format!("u{}:x", self.rng.below(100_000));
         vec![Acl::new(31, "world", "anyone"), Acl::new(1, "digest", &id)]

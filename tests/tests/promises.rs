@@ -83,7 +83,7 @@ fn declarations(header: &str) -> BTreeSet<String> {
 }
 
 /// What a struct that begins with its size was in earlier versions: members are only added at its end, and the
-/// size says how many a program knows.
+/// size shows how many a program knows.
 fn shorter(declaration: &str) -> Vec<String> {
     let Some((members, end)) = declaration.rsplit_once("} ") else { return Vec::new() };
     let Some((head, members)) = members.split_once("{ size_t size; ") else { return Vec::new() };

@@ -1,6 +1,6 @@
 //! Data races of the C libraries, looked for by ThreadSanitizer.
 //!
-//! Goal: whatever threads do with a handle, and whatever a server says, no memory is touched by two
+//! Goal: whatever threads do with a handle, and whatever a server sends, no memory is touched by two
 //! threads without an order between them.
 //! Method: both libraries and the C programs are compiled with the sanitizer and run against real
 //! servers and strange ones. The compiler's switch is one that Rust doesn't promise to keep, so this
@@ -18,7 +18,7 @@ use zk_tests::stranger::hostile;
 use zk_tests::tools::{need, tool};
 
 /// What the sanitizer cannot see of the standard library, which is not compiled with it: the last
-/// owner of an `Arc` frees behind a fence, and a thread's own record goes the same way.
+/// owner of an `Arc` frees after a fence, and a thread's own record goes the same way.
 const UNSEEN: &str = "race:alloc::sync::Arc<*>::drop_slow\nrace:<alloc::sync::Arc<std::thread::*\n";
 
 const FLAGS: &str = "--cfg tsan -Zsanitizer=thread -Cunsafe-allow-abi-mismatch=sanitizer";

@@ -5,11 +5,11 @@
 use zk_tests::sim::plan::{Fault, Plan};
 use zk_tests::sim::{Tally, World, trial};
 
-/// Goal: what was acknowledged is never lost, servers never disagree, clients are told the truth, and
-/// an ensemble that is healthy again comes together, whatever happened.
+/// Goal: what was acknowledged is never lost, servers never disagree, clients get correct replies,
+/// and an ensemble that is healthy again recovers, whatever happened.
 /// Method: ensembles of 1 to 7 voters and up to 2 observers, with clients that move, sleep and watch;
-/// each seed has its own subset of the faults. Invariants are looked at after every step, the
-/// history of the clients is held against the committed txns at the end.
+/// each seed has its own subset of the faults. Invariants are checked after every step, the history
+/// of the clients is compared with the committed txns at the end.
 #[test]
 fn two_hundred_ensembles_keep_their_promises() {
     let (mut tally, mut reads, mut watches, mut unknown) = (Tally::default(), 0, 0, 0);

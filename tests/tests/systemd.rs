@@ -226,8 +226,8 @@ fn run(arguments: &[&str], runtime: &Path) -> Output {
     command.output().expect("it runs")
 }
 
-/// Goal: `zk-agent reload` returns when the server has the new settings, says what has changed, and
-/// fails with the reason for a file that is wrong, which changes nothing.
+/// Goal: `zk-agent reload` returns when the server has the new settings, reports what has changed,
+/// and fails with the reason for a file that is wrong, which changes nothing.
 #[test]
 fn a_reload_is_waited_for() {
     let local = "clientPort=0\nclientPortAddress=127.0.0.1";
@@ -296,7 +296,7 @@ fn a_server_that_runs_is_backed_up() {
                 stop.store(true, Ordering::Relaxed);
                 panic!("{text}");
             }
-            // The name says the second.
+            // A backup's name has the time in whole seconds.
             std::thread::sleep(Duration::from_millis(1100));
         }
         stop.store(true, Ordering::Relaxed);

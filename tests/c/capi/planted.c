@@ -1,5 +1,5 @@
-/* Two threads write one number and nobody orders them: what a race looks like to the tool that looks
-   for them. It ends badly, or the tool sees nothing. */
+/* Two threads write one number without synchronisation: a planted race for the sanitizer.
+   If this program succeeds, the sanitizer does not work. */
 #include "common.h"
 
 #include <pthread.h>

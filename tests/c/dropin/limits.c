@@ -35,7 +35,7 @@ static struct rlimit no_descriptors(void) {
     return before;
 }
 
-/* Threads of a user who may not have any: root may always. */
+/* Runs as a user without the right to start threads; root always has it. */
 static void no_threads(const char *server) {
     struct rlimit none = {0, 0};
     int status = -1;

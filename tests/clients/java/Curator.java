@@ -53,7 +53,7 @@ final class Curator {
         return client;
     }
 
-    /** Ends a client's session behind its back, as its expiry would. */
+    /** Ends a client's session from outside, as its expiry would. */
     static void kill(CuratorFramework victim) throws Exception {
         ZooKeeper theirs = victim.getZookeeperClient().getZooKeeper();
         Events events = new Events();
@@ -163,7 +163,7 @@ final class Curator {
         Steps.equal("ChildWatchRemoved", events.poll(10, TimeUnit.SECONDS).getType().name());
     }
 
-    /** What a client is told through a cut of the connection and the end of its session. */
+    /** The events of a client when its connection is cut and its session ends. */
     private void states() throws Exception {
         List<ConnectionState> states = new CopyOnWriteArrayList<>();
         try (Relay relay = new Relay(ADDRESS); CuratorFramework cut = client(relay.address())) {

@@ -8,7 +8,7 @@ import java.util.concurrent.TimeUnit;
 import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
 
-/** A watcher that keeps what it was told, apart from the state of the connection. */
+/** A watcher that keeps its events, apart from the state of the connection. */
 final class Events implements Watcher {
     private final BlockingQueue<String> events = new LinkedBlockingQueue<>();
     private final BlockingQueue<Event.KeeperState> states = new LinkedBlockingQueue<>();

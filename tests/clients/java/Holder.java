@@ -13,7 +13,7 @@ import org.apache.zookeeper.data.Stat;
 
 /**
  * Holds a session, an ephemeral and watches while the servers behind ZK_ADDRESS change, and writes
- * without pause. Told "quiet" it stops writing and says how much it has written; told "check" it says
+ * without pause. On "quiet" it stops writing and prints how much it has written; on "check" it prints
  * whether anything was lost, and ends. Beside it runs the same in Python (tests/clients/migration.py).
  */
 final class Holder implements Watcher {

@@ -108,7 +108,7 @@ final class PlainWatches {
         events.none();
     }
 
-    /** What happened while the connection was cut is told after it, by setWatches2. */
+    /** Changes made while the connection was cut are reported afterwards, by setWatches2. */
     private void catchUp() throws Exception {
         Events state = new Events();
         try (Relay relay = new Relay(PlainClient.ADDRESS)) {

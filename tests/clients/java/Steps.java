@@ -4,7 +4,7 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.TimeUnit;
 import org.apache.zookeeper.KeeperException;
 
-/** Runs a program's steps one by one, says which held, and counts those that did not. */
+/** Runs a program's steps one by one, prints which passed, and counts those that failed. */
 final class Steps {
     interface Body {
         void run() throws Exception;

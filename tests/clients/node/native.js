@@ -22,7 +22,7 @@ async function refused(code, promise) {
   assert.equal(Number(error.message.split(' ')[0]), code, error.message);
 }
 
-/** A watcher, and a promise of what it is told; the C client tells it the states too. */
+/** A watcher, and a promise of its event; the C client also reports state changes to it. */
 function watch() {
   let tell;
   const told = new Promise((resolve) => {

@@ -23,7 +23,7 @@ async function refused(code, promise) {
   assert.equal(error.getCode(), code);
 }
 
-/** A watcher, and a promise of what it is told. */
+/** A watcher, and a promise of its event. */
 function watch() {
   let tell;
   const told = new Promise((resolve) => { tell = resolve; });

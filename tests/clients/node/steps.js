@@ -1,5 +1,5 @@
 'use strict';
-// Runs steps one by one, says which held, and counts those that did not.
+// Runs steps one by one, prints which passed, and counts those that failed.
 const net = require('node:net');
 
 const PATIENCE_MS = 20_000;

@@ -1,7 +1,7 @@
 //! zk-failover [ROUNDS [ZNODES]]: three servers on loopback, whose leader is killed, stopped by SIGSTOP,
-//! and asked to end; how long until the first write through another server is acknowledged, in ms.
-//! Then how long a server that was killed takes to serve again, and one that has lost its disk, and
-//! what single writes at the leader take meanwhile. With so many znodes of 100 bytes.
+//! and asked to end; how long until the first write through another server is acknowledged, in ms. Then
+//! how long a server that was killed takes to serve again, and one that has lost its disk, and what
+//! single writes at the leader take meanwhile. The tree has ZNODES znodes of 100 bytes.
 //!
 //! A measurement to look at, not a test: it holds for the machine and the build it ran on.
 
@@ -23,8 +23,8 @@ enum End {
 
 /// One round; ms from the signal to the first acknowledged write.
 fn round(ensemble: &mut Ensemble, end: End, number: usize) -> f64 {
-    // A moment of calm: nobody is being brought up, pings have been answered, and who was stopped
-    // knows that it leads no more.
+    // Let the ensemble settle: no server is catching up, pings are answered, and the stopped leader
+    // knows that it no longer leads.
     let mut leader = ensemble.wait_serving(3);
     loop {
         std::thread::sleep(Duration::from_millis(1500));
@@ -51,7 +51,7 @@ fn round(ensemble: &mut Ensemble, end: End, number: usize) -> f64 {
     took.as_secs_f64() * 1000.0
 }
 
-/// Makes so many znodes, a thousand below each parent.
+/// Creates the znodes, a thousand below each parent.
 fn load(ensemble: &mut Ensemble, znodes: usize) {
     let leader = ensemble.wait_serving(3);
     let mut conn = Conn::open(ensemble.address(leader));

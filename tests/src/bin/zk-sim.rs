@@ -2,7 +2,7 @@
 //!
 //! `-v` prints everything that happens; `-j` shares the seeds among threads. `--bug` switches a known
 //! bug on and stops at the first seed that finds it (built with `--features bugs`); `--bugs` does that
-//! for each of them. The report says what was simulated, how fast, and which faults came.
+//! for each of them. The report shows what was simulated, how fast, and which faults came.
 
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -49,7 +49,7 @@ fn parse() -> Result<Options, String> {
     Ok(options)
 }
 
-/// What came of all seeds.
+/// The results of all seeds.
 #[derive(Default)]
 struct Report {
     simulated_ms: i64,
@@ -170,7 +170,7 @@ fn hunt(_: &Options) -> Result<bool, String> {
 }
 
 fn main() -> ExitCode {
-    // Each run's own panic is told by the report.
+    // The report prints each run's panic.
     std::panic::set_hook(Box::new(|_| {}));
     let options = match parse() {
         Ok(options) => options,

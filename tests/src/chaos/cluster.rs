@@ -1,4 +1,4 @@
-//! The servers of a run together: who leads, who should run, and what their logs have said.
+//! The servers of a run: the leader, the ones that should run, and the txns of their logs.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -16,13 +16,13 @@ const LIMIT: Duration = Duration::from_secs(60);
 const LOOK_MIN: Duration = Duration::from_millis(200);
 const LOOK_MAX: Duration = Duration::from_secs(1);
 
-/// How a process ends whose disk failed.
+/// The exit code of a server whose disk failed.
 const EXIT_DISK: i32 = 74;
 
 /// Servers, the first with number 1.
 #[derive(Debug)]
 pub struct Cluster {
-    /// What is between them.
+    /// The network between them.
     pub net: Net,
     nodes: Vec<Node>,
     witness: Witness,
@@ -31,7 +31,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Makes and starts so many servers.
+    /// Makes and starts the servers.
     pub fn start(
         home: &Path,
         count: usize,
@@ -73,15 +73,15 @@ impl Cluster {
         self.numbers().find(|number| self.mode(*number).as_deref() == Some("leader"))
     }
 
-    /// Keeps what the log of a server says, which must not run.
+    /// Saves the txns in the log of a server, which must not be running.
     pub fn keep(&mut self, number: usize) {
         let left = Left::of(&self.nodes[number - 1].data_dir());
         self.witness.take(&left);
     }
 
-    /// Keeps what the logs of all servers say, who run or not, unless it did so just now. To be
-    /// called all the time: a server that is sent the database drops its log, and when this befalls
-    /// one after the other, nobody has what was written before.
+    /// Saves the txns in the logs of all servers, running or not, unless it did so just now. Call
+    /// it continually: a server that receives the database drops its log, and when that happens to
+    /// one after the other, no server has the earlier txns.
     pub fn watch(&mut self) {
         let begun = Instant::now();
         if begun < self.next_look {
@@ -106,7 +106,7 @@ impl Cluster {
     /// Every server that should run does, or ended because its disk failed.
     ///
     /// # Panics
-    /// When one ended by itself, with what it said.
+    /// When one ended by itself, with its output.
     pub fn assert_alive(&mut self) {
         for (at, node) in self.nodes.iter_mut().enumerate() {
             let ended = node.ended().filter(|status| status.code() != Some(EXIT_DISK));
@@ -116,7 +116,7 @@ impl Cluster {
         }
     }
 
-    /// Nothing is wrong any more: the network, the disks, the processes.
+    /// Ends all faults of the network, the disks and the processes.
     pub fn heal(&mut self) {
         self.net.heal();
         for number in self.numbers() {
@@ -134,7 +134,7 @@ impl Cluster {
     /// Waits until all servers serve.
     ///
     /// # Panics
-    /// When they don't in time, with what they said.
+    /// When they don't in time, with their output.
     pub fn wait_serving(&mut self) {
         let deadline = Instant::now() + LIMIT;
         loop {
@@ -160,10 +160,10 @@ impl Cluster {
         self.nodes.iter().map(tail).collect::<Vec<_>>().join("\n----\n")
     }
 
-    /// Ends all servers; what was committed.
+    /// Ends all servers; returns the committed txns.
     ///
     /// # Panics
-    /// When the logs contradict each other, or a server said that its tree is not its leader's.
+    /// When the logs contradict each other, or a server logged a mismatch with its leader's tree.
     pub fn finish(mut self) -> crate::ensemble::certificate::Log {
         self.nodes.iter_mut().for_each(Node::kill);
         for node in &self.nodes {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::tool::run;
 
-/// The smallest filesystem: room for a few log segments and their snapshots.
+/// The smallest filesystem: space for a few log segments and their snapshots.
 const BYTES_MIN: u64 = 640 << 20;
-/// The servers keep every segment and snapshot for the final check, so a long run needs more room.
+/// The servers keep every segment and snapshot for the final check, so a long run needs more space.
 const BYTES_PER_SECOND: u64 = 4 << 20;
 
 /// Shuts a filesystem down without flushing its journal: what was not synced is gone, as after a
@@ -46,18 +46,18 @@ impl Disk {
         run("mount", &["-o", "loop", text(&self.image), text(&self.place)]);
     }
 
-    /// The power goes.
+    /// Simulates a power cut.
     pub fn cut_power(&self) {
         run("python3", &["-c", SHUTDOWN, text(&self.place)]);
     }
 
-    /// The power is back; nobody may use the disk.
+    /// Restores the power; no process may be using the disk.
     pub fn power_on(&self) {
         run("umount", &[text(&self.place)]);
         self.mount();
     }
 
-    /// No byte is left.
+    /// Fills the disk completely.
     pub fn fill(&self) {
         let free = run("df", &["--output=avail", "-B1", text(&self.place)]);
         let bytes: u64 = free.lines().last().and_then(|n| n.trim().parse().ok()).expect("a number");
@@ -76,7 +76,7 @@ impl Disk {
         }
     }
 
-    /// There is room again.
+    /// Frees the space again.
     pub fn empty(&self) {
         let _ = std::fs::remove_file(self.place.join("filler"));
     }

@@ -32,7 +32,7 @@ impl Cut {
     }
 }
 
-/// The network of so many servers, the first with number 1.
+/// The network of the servers, the first with number 1.
 #[derive(Debug)]
 pub struct Net {
     count: usize,
@@ -82,7 +82,7 @@ impl Net {
         nft(from, &["add", "element", "ip", "chaos", how.set(), &list]);
     }
 
-    /// Cuts both ways.
+    /// Cuts both directions.
     pub fn part(&self, a: usize, b: usize, how: Cut) {
         self.cut(a, b, how);
         self.cut(b, a, how);

@@ -64,7 +64,7 @@ impl Node {
         SocketAddrV4::new(net::address(self.number), CLIENT_PORT).into()
     }
 
-    /// What it has printed in all its lives.
+    /// Its output, across all restarts.
     pub fn output(&self) -> String {
         std::fs::read_to_string(self.home.join("output")).unwrap_or_default()
     }

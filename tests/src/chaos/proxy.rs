@@ -21,7 +21,7 @@ const CHUNK: usize = 16 << 10;
 pub struct Faults {
     /// The longest delay of a chunk, in ms.
     pub delay_ms: AtomicU64,
-    /// After so many more bytes every connection ends; 0 for never.
+    /// After this number of further bytes every connection ends; 0 for never.
     pub cut_after: AtomicI64,
     /// Whether the next bytes are followed by garbage, and then by the end.
     pub garbage: AtomicBool,

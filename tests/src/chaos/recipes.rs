@@ -1,5 +1,5 @@
-//! What applications do with kazoo, in a process of its own (`tests/chaos/recipes.py`), and whether
-//! all that held.
+//! Runs kazoo's recipes in a separate process (`tests/chaos/recipes.py`), which also checks their
+//! results.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use super::tool::run;
 
-/// How long it may take to look at what has come of all of it.
+/// How long its final checks may take.
 const END_LIMIT: Duration = Duration::from_secs(240);
 
 /// The running process.
@@ -38,19 +38,19 @@ impl Recipes {
         std::fs::read_to_string(&self.output).unwrap_or_default()
     }
 
-    /// It works as long as it isn't told to end.
+    /// Asserts that it still runs: it ends only on request.
     ///
     /// # Panics
-    /// When it has ended, with what it said.
+    /// When it has ended, with its output.
     pub fn assert_alive(&mut self) {
         let ended = self.child.try_wait().expect("a child of ours");
         assert_eq!(ended, None, "{}", self.said());
     }
 
-    /// Has it end and look whether all is as it must be; the sessions it had.
+    /// Ends it and waits for its final checks; returns the sessions that it had.
     ///
     /// # Panics
-    /// When something isn't, with what it said.
+    /// When a check fails, with its output.
     pub fn finish(mut self) -> BTreeSet<i64> {
         self.assert_alive();
         run("kill", &["-TERM", &self.child.id().to_string()]);

@@ -14,8 +14,8 @@ use crate::history::{Promises, Summary};
 use crate::rng::Rng;
 use crate::scratch::Scratch;
 
-/// A session may end this many ms before its timeout: clients are heard of when their server tells
-/// the leader, twice a tick, and it may be the server that goes.
+/// A session may end this many ms before its timeout: a server reports its clients' activity to the
+/// leader twice a tick, and may fail before it does.
 const EXPIRY_SLACK_MS: i64 = 3_000;
 
 /// What can go wrong. Those that take a disk away come one at a time.
@@ -69,7 +69,7 @@ const FAULTS: [(u32, Fault); 20] = [
 /// How a run is made.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Its chance: which faults, where, how long.
+    /// The seed that chooses the faults, their places and their durations.
     pub seed: u64,
     /// How long things go wrong.
     pub duration: Duration,
@@ -90,7 +90,7 @@ struct Run {
     slowest: (Duration, Vec<Fault>),
 }
 
-/// Makes a run; says what was seen.
+/// Makes a run; returns a summary of the checks.
 ///
 /// # Panics
 /// With the seed, when anything is wrong.
@@ -269,7 +269,7 @@ impl Run {
                 Fault::Isolate if a == any || b == any => net.part(a, b, how),
                 Fault::IsolateLeader if a == leader || b == leader => net.part(a, b, how),
                 Fault::Split | Fault::Reset if apart => net.part(a, b, how),
-                // Both sides see this one.
+                // The bridge server `any` stays connected to both sides.
                 Fault::Bridge if apart && a != any && b != any => net.part(a, b, how),
                 Fault::OneWay if apart && sides.contains(&a) => net.cut(a, b, how),
                 Fault::OneWay if apart => net.cut(b, a, how),
@@ -300,7 +300,7 @@ impl Run {
         let entries = self.load.finish();
         let promises = Promises { linearizable_sync: true, expiry_slack_ms: Some(EXPIRY_SLACK_MS) };
         let mut log = self.cluster.finish();
-        // Those that kazoo's clients have written are in a part of the tree where nobody else is.
+        // Drop the txns of kazoo's clients: they use a separate part of the tree.
         log.retain(|_, txn| !others.contains(&certificate::session(txn)));
         load::judge(entries, &log, &promises)
     }

@@ -1,9 +1,9 @@
-//! Programs of the system that are run.
+//! Runs system programs.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-/// Runs a program; what it printed.
+/// Runs a program; returns its output.
 ///
 /// # Panics
 /// When it fails.
@@ -15,7 +15,7 @@ pub fn run(program: &str, arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Runs a program with text for it to read.
+/// Runs a program with this text as its input.
 ///
 /// # Panics
 /// When it fails.

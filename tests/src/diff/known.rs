@@ -1,4 +1,4 @@
-//! The differences that we want: each with its reason, and with what either side answers.
+//! The deliberate differences: each with its reason, and with the answer of either side.
 //!
 //! They are kept out of the long random sequence, because after them the two servers do not hold
 //! the same any more; each is shown here by itself, on fresh sessions. A side that does not answer as
@@ -25,7 +25,7 @@ pub struct Known {
     pub genuine: Option<&'static str>,
     /// What ours does.
     pub ours: &'static str,
-    /// Provokes it and says what was seen.
+    /// Provokes it and returns the observed behaviour.
     probe: fn(&Server) -> String,
 }
 
@@ -114,8 +114,8 @@ fn state(conn: &mut Conn) -> &'static str {
     if conn.receive_or_end().is_some() { "open" } else { "closed" }
 }
 
-/// Holds both sides against the table. An error names a missing tool; the list what is not as
-/// described.
+/// Compares both sides with the table. An error names a missing tool; the list has the deviations
+/// from the table.
 pub fn check(genuine: Kind, ours: Kind) -> Result<Vec<String>, String> {
     let mut faults = Vec::new();
     let mode = Mode { enforce_quota: true, pipeline_max: 1 };

@@ -1,4 +1,4 @@
-//! One side of the comparison: a server, the sessions on it, and what they said.
+//! One side of the comparison: a server, the sessions on it, and their replies.
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::{Op, Reader};
@@ -8,7 +8,7 @@ use crate::diff::shape::Names;
 use crate::raw::{PATIENCE, Raw, Reply, framed, request};
 use crate::server::Server;
 
-/// Where a slot stands.
+/// The state of a slot.
 #[derive(Debug, Default)]
 struct Slot {
     session: Option<ConnectResponse>,
@@ -41,7 +41,7 @@ pub const CLOSED: &str = "closed";
 pub const SILENT: &str = "silent";
 
 impl Lane {
-    /// A lane with so many slots.
+    /// A lane with `slots` slots.
     pub fn new(server: Server, slots: usize) -> Lane {
         let slots = (0..slots).map(|_| Slot::default()).collect();
         Lane { server, slots, names: Names::default() }
@@ -62,7 +62,7 @@ impl Lane {
         self.slots[slot].raw = None;
     }
 
-    /// Sends requests and a ping behind them.
+    /// Sends requests, followed by a ping.
     pub fn send(&mut self, slot: usize, requests: &[Request]) {
         let mut bytes = Vec::new();
         for r in requests {
@@ -72,7 +72,7 @@ impl Lane {
         self.raw(slot).send(&bytes);
     }
 
-    /// Sends one request and nothing behind it.
+    /// Sends one request, without a ping.
     pub fn send_alone(&mut self, slot: usize, r: &Request) {
         self.raw(slot).send_request(r.xid, r.op, &r.record);
     }
@@ -81,8 +81,8 @@ impl Lane {
         self.slots[slot].raw.as_mut().expect("a live slot")
     }
 
-    /// Reads until the ping behind the requests is answered, or the connection ends. `unordered`
-    /// when a session ends in this step: its ephemerals go in no order, all under one zxid.
+    /// Reads until the ping after the requests is answered, or the connection ends. `unordered`
+    /// when a session ends in this step: its ephemerals go in any order, all under one zxid.
     pub fn collect(&mut self, slot: usize, requests: &[Request], unordered: bool) -> Said {
         let mut pongs = 1 + requests.iter().filter(|r| r.op == Op::PING).count();
         let mut asked = requests.iter().filter(|r| r.op != Op::PING).map(|r| r.op);

@@ -14,7 +14,7 @@ pub struct Request {
     pub xid: i32,
     /// Its operation.
     pub op: Op,
-    /// Its record, which need not be one.
+    /// Its record, which may be malformed.
     pub record: Vec<u8>,
 }
 
@@ -162,8 +162,8 @@ pub fn batch(rng: &mut Rng, seen: &Seen, mode: Mode, next_xid: &mut i32) -> Vec<
         };
         requests.push(Request { xid, op, record });
         if op == Op::SET_ACL {
-            // A genuine server judges what is sent behind a setACL by the old list or by the new
-            // one, as it happens to have been applied or not. Ours always sees the new one.
+            // A genuine server checks requests sent after a setACL against the old or the new list,
+            // depending on whether it was applied yet. Ours always uses the new one.
             break;
         }
     }

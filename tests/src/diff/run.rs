@@ -30,7 +30,7 @@ pub struct Setup {
     pub requests: u64,
     /// The server that is right.
     pub reference: Kind,
-    /// The server that is looked at.
+    /// The server under test.
     pub subject: Kind,
     /// Different kinds of differences after which to give up.
     pub kinds_max: usize,
@@ -125,7 +125,7 @@ impl Pair {
         })
     }
 
-    /// Plays so many requests. Returns the kind and the transcript of a difference.
+    /// Plays `budget` requests. Returns the kind and the transcript of a difference.
     fn play(&mut self, budget: u64, outcome: &mut Outcome) -> Option<(String, String)> {
         let mut sent = 0;
         while sent < budget {

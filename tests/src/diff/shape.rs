@@ -1,5 +1,5 @@
-//! Replies as comparable lines: everything that two servers may rightly differ in is replaced by
-//! what it stands for, and nothing else is lost.
+//! Replies as comparable lines: every value in which two servers may rightly differ is replaced by
+//! a symbolic name, and nothing else is lost.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use zk_wire::{Op, Reader, Stat};
 use crate::diff::text;
 use crate::raw::Reply;
 
-/// What the ids and times of one server stand for.
+/// Symbolic names for the ids and times of one server.
 #[derive(Debug, Default)]
 pub struct Names {
     sessions: Vec<i64>,
@@ -159,7 +159,7 @@ fn event(reader: &mut Reader<'_>) -> Result<String> {
     Ok(format!("event type={kind} state={state} {path}"))
 }
 
-/// A list without an order, each entry of so many strings.
+/// An unordered list whose entries have `each` strings.
 fn strings(reader: &mut Reader<'_>, each: usize) -> Result<String> {
     let Some(count) = reader.count("strings")? else { return Ok("null".to_owned()) };
     let mut list = Vec::new();

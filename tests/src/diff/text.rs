@@ -7,7 +7,7 @@ pub fn bytes(bytes: &[u8]) -> String {
     const SHOWN: usize = 120;
     let mut text = format!("\"{}\"", bytes[..bytes.len().min(SHOWN)].escape_ascii());
     if bytes.len() > SHOWN {
-        // The sum tells two long values apart that begin alike.
+        // The sum distinguishes two long values that begin alike.
         let sum =
             bytes.iter().fold(7u64, |sum, b| sum.wrapping_mul(131).wrapping_add(u64::from(*b)));
         text.push_str(&format!("..{} bytes, sum {sum:x}", bytes.len()));

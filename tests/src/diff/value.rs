@@ -12,8 +12,7 @@ const NAMES: &[&str] = &["a", "b", "c"];
 /// Users with a password; the first is the super user of the servers under test.
 pub const USERS: &[&str] = &["super:secret", "ann:pw", "bob:pw", "eve:"];
 
-/// What the servers are told about the super user: `super:` and base64 of the SHA-1 of
-/// `super:secret`.
+/// The servers' setting for the super user: `super:` and base64 of the SHA-1 of `super:secret`.
 pub const SUPER_DIGEST: &str = "super:lK75jTNcA+U9vtVEw5vB51mj/w4=";
 
 /// A path or another string as bytes; `None` is null.
@@ -204,7 +203,7 @@ fn identity(rng: &mut Rng) -> (Text, Text) {
         0..=15 => (some("world"), some("anyone")),
         16..=20 => (some("auth"), some(word(rng, &["", "x"]))),
         21..=25 => {
-            // The ids of ann:pw and bob:pw, and texts that are none.
+            // The ids of ann:pw and bob:pw, and invalid ids.
             let ids = [
                 "ann:RYbu6l5aZwqon8VWmkcGvezdzfc=",
                 "bob:ikIaKsbtGweaHnb/jKn7OHqbunM=",

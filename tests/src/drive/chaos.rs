@@ -16,7 +16,7 @@ use crate::rng::Rng;
 const CONNS: u32 = 6;
 const SESSIONS_KNOWN_MAX: usize = 8;
 
-/// What comes next, from a seed.
+/// Chooses the next event, from a seed.
 #[derive(Debug)]
 pub struct Chaos {
     rng: Rng,
@@ -71,7 +71,7 @@ impl Chaos {
         }
     }
 
-    /// The chance of this run, for what a test decides by itself.
+    /// The random generator of this run, for a test's own decisions.
     pub fn rng(&mut self) -> &mut Rng {
         &mut self.rng
     }

@@ -1,5 +1,5 @@
-//! What a tree of znodes is, said as simply as possible: a map from paths, and the rules of the
-//! requests that change it. Slow, and easy to believe.
+//! The simplest possible model of a tree of znodes: a map from paths, and the rules of the requests
+//! that change it. Slow, and easy to verify.
 //!
 //! Knows create in its kinds, delete, setData, multi of these with check, and the end of sessions;
 //! ACLs are open and quotas are off.
@@ -109,7 +109,7 @@ impl Model {
         })
     }
 
-    /// Does a change, or says why not. Nothing has happened then.
+    /// Applies a change, or returns an error and changes nothing.
     pub fn change(
         &mut self,
         change: &Change,
@@ -198,7 +198,7 @@ impl Model {
         parent.stat.pzxid = zxid;
     }
 
-    /// Does all of it or nothing; the error says which change failed, and why.
+    /// Applies all changes or none; the error names the change that failed, and why.
     pub fn multi(
         &mut self,
         changes: &[Change],
@@ -229,7 +229,7 @@ impl Model {
         }
     }
 
-    /// The digest of the whole tree, from nothing.
+    /// The digest of the whole tree, computed from scratch.
     pub fn digest(&self) -> u64 {
         let covered = self.nodes.iter().filter(|(path, _)| digested(path));
         covered

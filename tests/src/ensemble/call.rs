@@ -43,7 +43,7 @@ fn encode_change(change: &Change) -> (Op, Vec<u8>) {
     }
 }
 
-/// What the answer to a request says.
+/// Decodes the answer to a request.
 pub fn decode(request: &Request, reply: &raw::Reply) -> Reply {
     let mut reader = Reader::new(&reply.record);
     let reader = &mut reader;

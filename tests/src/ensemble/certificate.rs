@@ -1,4 +1,4 @@
-//! What an ensemble has committed, from the logs that its members left behind.
+//! The txns that an ensemble has committed, read from its members' logs.
 //!
 //! Reads files of stopped servers, ours and Apache's, and changes none.
 
@@ -19,10 +19,10 @@ use crate::history::{Committed, Kind};
 /// Txns by zxid, as bytes.
 pub type Log = BTreeMap<i64, Vec<u8>>;
 
-/// What a member left behind.
+/// The data that a member left on its disk.
 #[derive(Clone, Debug)]
 pub struct Left {
-    /// What of its log is there.
+    /// The remaining part of its log.
     pub log: Log,
     /// Our newest snapshot that precedes the whole log, such as one from the leader: the log
     /// continues right after it.
@@ -64,7 +64,7 @@ impl Left {
     }
 }
 
-/// What logs said at any time: what a member has now may begin later.
+/// The txns seen in any log at any time: a member's present log may begin later.
 #[derive(Debug, Default)]
 pub struct Witness {
     log: Log,
@@ -73,7 +73,7 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// The test knows that nothing of its epoch after this txn was committed.
+    /// Records that no later txn of this txn's epoch was committed.
     pub fn set_end(&mut self, zxid: i64) {
         self.ends.insert(epoch(zxid), zxid);
     }
@@ -157,12 +157,12 @@ fn epoch(zxid: i64) -> i64 {
     zxid >> 32
 }
 
-/// Whose txn it is.
+/// The session of a txn.
 pub fn session(txn: &[u8]) -> i64 {
     TxnHeader::decode(&mut Reader::new(txn)).expect("a txn has a header").session
 }
 
-/// The txns as the checker of histories wants them.
+/// The txns in the format of the history checker.
 pub fn committed(log: &Log) -> Vec<Committed> {
     log.values().map(|bytes| entry(bytes)).collect()
 }

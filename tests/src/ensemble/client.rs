@@ -18,7 +18,7 @@ use crate::raw::{self, Raw, new_session};
 use crate::record;
 use crate::rng::Rng;
 
-/// Znodes that all clients fight for.
+/// Znodes that all clients compete for.
 const PATHS: [&str; 8] = ["/a", "/b", "/a/x", "/a/y", "/b/x", "/a/x/z", "/c", "/b/x/y"];
 
 /// Writes after which clients take other znodes: the search for an order of what was done to one of
@@ -37,7 +37,7 @@ const BATCH_MAX: usize = 4;
 /// Znodes with a number that a client makes before it deletes one of them each time.
 const NUMBERED_MAX: usize = 8;
 
-/// Which watch: what it was left by, as clients keep them apart.
+/// The kind of a watch, by the request that set it, as clients distinguish them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Watch {
     Data,
@@ -62,8 +62,8 @@ pub struct Client {
     /// What was asked for and not answered, in order: call, xid, request.
     asked: VecDeque<(u64, i32, Request)>,
     watches: BTreeSet<(String, Watch)>,
-    /// Znodes whose end the server tells once more, to another kind of watch that was set again. The
-    /// client hears it once.
+    /// Znodes whose deletion the server reports once more, for another kind of restored watch. The
+    /// client records it once.
     repeats: Vec<String>,
     /// Newest zxid of an answer.
     seen: i64,
@@ -204,7 +204,7 @@ impl Client {
         raw.send_request(cxid, op, &record);
     }
 
-    /// Takes the next frame.
+    /// Reads and handles the next frame.
     fn hear(&mut self, raw: &mut Raw) -> Result<(), Gone> {
         let frame = raw.frame_within(SILENCE).map_err(|_| Gone)?.ok_or(Gone)?;
         let reply = raw::Reply::parse(&frame);
@@ -291,7 +291,7 @@ impl Client {
     /// One of the znodes that all clients use now.
     fn path(&mut self) -> String {
         let era = self.shared.done() / ERA_WRITES;
-        // A digit at the end would be a sequential znode's.
+        // A name that ends in a digit would look like a sequential znode.
         let (top, below) = self.rng.pick(&PATHS).split_at(2);
         format!("{top}{era}e{below}")
     }

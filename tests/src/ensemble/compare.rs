@@ -11,15 +11,15 @@ use crate::fixture::{Conn, sorted_strings};
 use crate::raw::{Raw, new_session};
 use crate::{record, words};
 
-/// How long members may take to hold the same once nobody writes.
+/// How long members may take to converge once the writes stop.
 const LIMIT: Duration = Duration::from_secs(40);
 /// Comparisons that are made however long they take. Sessions expire and containers go during a slow one.
 const ATTEMPTS_MIN: usize = 8;
 
-/// What a member says of the whole tree.
+/// The whole tree as a member shows it.
 pub type Tree = BTreeMap<String, (Option<Vec<u8>>, Stat, Vec<u8>)>;
 
-/// Each server fills it from its own settings, and it is in nobody's digest.
+/// Each server fills this znode from its own settings, and no digest includes it.
 const CONFIG: &str = "/zookeeper/config";
 
 /// Everything that a server shows after a sync: data, stat, ACL; an error when it doesn't serve, or when a
@@ -64,7 +64,7 @@ fn read_tree(address: SocketAddr) -> Result<Tree, String> {
     Ok(tree)
 }
 
-/// Digests of the tree by zxid, as the word `hash` tells them.
+/// Digests of the tree by zxid, as the word `hash` reports them.
 fn digests(address: SocketAddr) -> BTreeMap<String, String> {
     let text = word(address, "hash").unwrap_or_default();
     let pairs = text.lines().filter_map(|line| line.split_once(": "));
@@ -76,10 +76,10 @@ fn zxid(address: SocketAddr) -> Option<String> {
     words::field(&text, "Zxid").map(str::to_owned)
 }
 
-/// Waits until all servers show the same tree and the same zxid while nobody writes.
+/// Waits until all servers show the same tree and the same zxid while no client writes.
 ///
 /// # Panics
-/// When they do not come together in time.
+/// When they do not converge in time.
 pub fn assert_equal_trees(places: &[SocketAddr]) {
     assert_equal_trees_after(places, |_| {});
 }
@@ -106,11 +106,11 @@ pub fn assert_equal_trees_after(places: &[SocketAddr], mut excuse: impl FnMut(&m
     }
 }
 
-/// As [`assert_equal_trees`], and holds the digests of the servers against each other. Says at how
-/// many zxids all of them told one; who was brought up since may have none.
+/// As [`assert_equal_trees`], and compares the digests of the servers. Returns the number of zxids
+/// for which all reported one; a server that caught up since may have none.
 ///
 /// # Panics
-/// When they do not come together in time, or two digests differ.
+/// When they do not converge in time, or two digests differ.
 pub fn assert_equal(places: &[SocketAddr]) -> usize {
     assert_equal_trees(places);
     let all: Vec<BTreeMap<String, String>> = places.iter().map(|place| digests(*place)).collect();

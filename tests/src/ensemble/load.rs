@@ -1,8 +1,8 @@
-//! Clients that read and write without pause, move between servers, and write down all that they
-//! ask for and are told.
+//! Clients that read and write without pause, move between servers, and record all their requests
+//! and replies.
 //!
-//! Threads with sessions of their own. They take every failure of a connection as what it is, and
-//! go on elsewhere; nothing is ever sent a second time. Who judges what they saw is `history`.
+//! Each is a thread with its own session. After a connection fails, the client continues on another
+//! server; nothing is ever sent twice. The module `history` checks the records.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -43,7 +43,7 @@ impl Load {
         Load { shared, threads }
     }
 
-    /// Says how a server may be used from now on; who may not stay leaves soon.
+    /// Sets how a server may be used from now on; clients that may not stay leave soon.
     pub fn set_use(&self, at: usize, usage: Use) {
         self.shared.places[at].set_use(usage);
     }
@@ -53,7 +53,7 @@ impl Load {
         self.shared.done()
     }
 
-    /// Waits until so many more writes were acknowledged, and calls `meanwhile` again and again;
+    /// Waits until `count` more writes were acknowledged, and calls `meanwhile` again and again;
     /// false when that takes too long.
     pub fn progresses(&self, count: u64, mut meanwhile: impl FnMut()) -> bool {
         let (wanted, deadline) = (self.done() + count, Instant::now() + PROGRESS_LIMIT);
@@ -89,7 +89,7 @@ impl Load {
         self.shared.set_paused(false);
     }
 
-    /// Lets them work until all servers hold the same and tell the same digests, and sends them away.
+    /// Lets the clients work until all servers have the same tree and digests, then disconnects them.
     ///
     /// # Panics
     /// When they don't, or nothing goes on.
@@ -105,10 +105,10 @@ impl Load {
         panic!("no zxid at which all servers told their digest");
     }
 
-    /// Ends the clients; what they wrote down.
+    /// Ends the clients; returns their records.
     ///
     /// # Panics
-    /// When one of them was told what no server may say.
+    /// When one of them received a reply that no server may send.
     pub fn finish(mut self) -> Vec<Entry> {
         self.shared.stop();
         for thread in self.threads.drain(..) {
@@ -127,7 +127,7 @@ impl Drop for Load {
     }
 }
 
-/// Holds what clients saw against what was committed.
+/// Compares what clients saw with the committed txns.
 ///
 /// # Panics
 /// When they contradict each other.
@@ -147,7 +147,7 @@ pub fn judge(entries: Vec<Entry>, log: &Log, promises: &Promises) -> Summary {
     match history::check(&history, promises) {
         Ok(summary) => {
             if promises.linearizable_sync {
-                // A second opinion, which believes no zxid.
+                // A second opinion, which trusts no zxid.
                 let searched = search(&history.entries, SEARCH_STEPS_MAX);
                 let searched = searched.unwrap_or_else(|text| panic!("{text}"));
                 println!("{searched:?}");

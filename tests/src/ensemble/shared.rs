@@ -19,7 +19,7 @@ pub enum Use {
     All = 2,
 }
 
-/// How many clients, and how they are.
+/// The number and the behaviour of the clients.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     /// Clients that read and write at places for [`Use::All`].
@@ -28,10 +28,10 @@ pub struct Plan {
     pub writers: usize,
     /// What their sessions ask for, in ms.
     pub timeout_ms: i32,
-    /// Their chance.
+    /// Their random seed.
     pub seed: u64,
-    /// Whether a multi may hold create2. Apache 3.8.0 drops it, and what stands behind it, when it
-    /// applies the txn.
+    /// Whether a multi may hold create2. Apache 3.8.0 drops it, and the operations after it, when
+    /// it applies the txn.
     pub create2_in_multi: bool,
 }
 
@@ -48,7 +48,7 @@ impl Place {
         self.address
     }
 
-    /// Says how it may be used from now on.
+    /// Sets how it may be used from now on.
     pub fn set_use(&self, usage: Use) {
         self.usage.store(usage as u8, Ordering::Relaxed);
     }
@@ -74,7 +74,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// A beginning; all servers may be used as it is said.
+    /// The initial state, with the given use of each server.
     pub fn new(places: Vec<(SocketAddr, Use)>) -> Shared {
         let place = |(address, usage): (SocketAddr, Use)| Place {
             address,
@@ -91,7 +91,7 @@ impl Shared {
         }
     }
 
-    /// What was written down; the next one to ask gets what comes from now on.
+    /// Returns the entries recorded since the last call.
     pub fn take_entries(&self) -> Vec<Entry> {
         std::mem::take(&mut *self.entries.lock().expect("no client panics while it writes down"))
     }
@@ -106,17 +106,17 @@ impl Shared {
         self.attached.load(Ordering::Relaxed)
     }
 
-    /// Has clients go away, or come again.
+    /// Makes the clients disconnect, or reconnect.
     pub fn set_paused(&self, paused: bool) {
         self.paused.store(paused, Ordering::Relaxed);
     }
 
-    /// Has clients end.
+    /// Makes the clients end.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);
     }
 
-    /// Writes down what happened. The order of the entries is the order in time.
+    /// Records an event. The entries are in time order.
     pub fn record(&self, event: Event) {
         match &event {
             Event::Attached { .. } => {
@@ -142,12 +142,12 @@ impl Shared {
         self.calls.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Whether clients are to be away.
+    /// Whether the clients must stay disconnected.
     pub fn paused(&self) -> bool {
         self.paused.load(Ordering::Relaxed) || self.stopped()
     }
 
-    /// Whether it is the end.
+    /// Whether the clients must end.
     pub fn stopped(&self) -> bool {
         self.stopped.load(Ordering::Relaxed)
     }

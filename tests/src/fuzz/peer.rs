@@ -1,8 +1,8 @@
 //! A target for what other servers send: the election port, the quorum port, and what is dialed.
 //!
-//! The input is a list of things that happen to one server of three, of which the first byte says
-//! which. It begins with what really happened to it in an ensemble; no socket, no clock, and a disk
-//! that is always quick.
+//! The input is a list of things that happen to one server of three, chosen by the first byte. It
+//! begins with what really happened to it in an ensemble; no socket, no clock, and a disk that is
+//! always quick.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};

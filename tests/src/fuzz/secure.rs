@@ -1,5 +1,5 @@
-//! Targets of what is read before anybody is known: key stores and certificates, the first bytes of a connection
-//! by TLS, the tokens of SASL at both ends, and the files of users.
+//! Targets for input that is read before authentication: key stores and certificates, the first bytes of a TLS
+//! connection, the tokens of SASL at both ends, and the files of users.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::sync::LazyLock;

@@ -60,7 +60,7 @@ pub fn request(bytes: &[u8]) {
     assert!(!decoded || reader.rest().len() <= before);
 }
 
-/// A handshake that decodes says the same when it is written and read again.
+/// A handshake that decodes is unchanged when it is written and read again.
 pub fn connect(bytes: &[u8]) {
     let Ok(request) = ConnectRequest::decode(&mut Reader::new(bytes)) else { return };
     let mut out = Vec::new();
@@ -68,7 +68,7 @@ pub fn connect(bytes: &[u8]) {
     assert_eq!(ConnectRequest::decode(&mut Reader::new(&out)), Ok(request));
 }
 
-/// A multi ends, whatever it says.
+/// Decoding a multi ends, whatever its content.
 pub fn multi(bytes: &[u8]) {
     let mut subs = SubRequests::new(Reader::new(bytes));
     let mut count = 0;
@@ -79,7 +79,7 @@ pub fn multi(bytes: &[u8]) {
     let _ = zkclient::multi::outcomes(bytes);
 }
 
-/// A list that is walked over can be taken apart, and says the same when written again.
+/// A list that can be skipped can also be decoded, and is unchanged when written again.
 pub fn acl_list(bytes: &[u8]) {
     let mut reader = Reader::new(bytes);
     let Ok(list) = AclList::scan(&mut reader) else {

@@ -22,11 +22,11 @@ pub struct Size {
     pub servers: usize,
     /// Clients at a time.
     pub clients: usize,
-    /// Steps of chance.
+    /// Random steps.
     pub steps: usize,
 }
 
-/// Which watch: what it was left by, as clients keep them apart.
+/// The kind of a watch, by the request that set it, as clients distinguish them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Watch {
     Data,
@@ -40,7 +40,7 @@ struct Txn {
     committed: Committed,
     changes: Vec<Change>,
     reply: Reply,
-    /// What it does to which path, in order; the parent's change stands behind the child's.
+    /// Its changes by path, in order; the parent's change comes after the child's.
     touches: Vec<(String, Touch)>,
 }
 
@@ -48,7 +48,7 @@ struct Server {
     model: Model,
     /// Txns of the log that are applied.
     applied: usize,
-    /// Who watches, by session.
+    /// The sessions that have each watch.
     watches: BTreeMap<WatchKey, BTreeSet<i64>>,
 }
 
@@ -143,7 +143,7 @@ impl World {
             _ if self.rng.one_in(10) => self.detach(at),
             _ if self.rng.one_in(12) && self.clients[at].server.is_none() => self.expire(at),
             _ if self.rng.one_in(20) => {
-                // A new leader: the epoch goes up, the counter begins anew.
+                // A new leader: the epoch goes up, the counter restarts.
                 self.zxid = ((self.zxid >> 32) + 1) << 32;
             }
             _ => self.now_ms += 100,
@@ -477,7 +477,7 @@ impl World {
         }
     }
 
-    /// A client connects again, to a server that is not behind what it has seen.
+    /// A client reconnects, to a server that is not older than the last zxid that it saw.
     fn attach(&mut self, at: usize) {
         let (session, seen) = (self.clients[at].session, self.clients[at].seen);
         if self.ended(session) {
@@ -500,7 +500,7 @@ impl World {
         }
     }
 
-    /// What setWatches does with one watch: an event at once, or it stands again.
+    /// Handles one watch as setWatches does: it fires at once, or is set again.
     fn catch_up(&mut self, at: usize, server: usize, path: String, kind: Watch, seen: i64) {
         let key = if path == "/" { "" } else { path.as_str() };
         let stat: Option<Stat> = self.servers[server].model.stat(key);
@@ -515,7 +515,7 @@ impl World {
         match touch {
             Some(touch) => {
                 let event = Event::Watch { session, zxid: None, touch, path: path.clone() };
-                // One event tells of the znode's end, whoever watched.
+                // One event reports the deletion, whichever watches were set.
                 let told = self.clients[at].inbox.iter().any(|(event, _)| {
                     matches!(event, Event::Watch { path: p, touch: t, .. }
                         if *p == path && *t == touch)

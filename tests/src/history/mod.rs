@@ -2,10 +2,9 @@
 //!
 //! A [`History`] is a list of events in real time and the txns that the ensemble committed. Every
 //! reply carries a zxid, and that is its certificate: [`check`] replays the txns in the order of
-//! their zxids on a simple tree, holds every answer against the state at its zxid, and then looks
+//! their zxids on a simple tree, compares every answer with the state at its zxid, and then checks
 //! whether that order fits what happened in real time. It searches nothing, so it is exact and takes
-//! about n log n. The zxids are not trusted: an order that fits is an order that holds, whoever
-//! says it.
+//! about n log n. The zxids are not trusted: an order that fits is valid, whatever its source.
 //!
 //! [`mod@generate`] makes correct histories, [`mutate`] plants one anomaly in them; by these the
 //! checker itself is checked. No server, socket or clock in here.
@@ -20,14 +19,14 @@ pub mod mutate;
 
 pub use record::{Anomaly, Committed, Entry, Event, History, Kind, Promises, Reply, Request, Rule};
 
-/// What was looked at, so that a test can see that it was enough.
+/// How much was checked, so that a test can see that it was enough.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// Calls that were made.
     pub calls: usize,
     /// Of these, calls that were never answered.
     pub unknown: usize,
-    /// Answers to reads that were held against the tree.
+    /// Answers to reads that were compared with the tree.
     pub reads: usize,
     /// Txns that were replayed.
     pub txns: usize,

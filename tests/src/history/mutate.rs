@@ -1,4 +1,4 @@
-//! Plants one anomaly in a correct history, for the checker to be checked with.
+//! Plants one anomaly in a correct history, to test the checker.
 //!
 //! Each kind names the rule that must find it. A kind that does not fit a history plants nothing, so
 //! what was planted is always wrong.
@@ -21,7 +21,7 @@ pub enum Plant {
     LostWrite,
     /// A write is done twice.
     DoneTwice,
-    /// A txn that nobody asked for.
+    /// A txn that no client requested.
     Invented,
     /// Two txns are in the wrong order.
     LogDisorder,
@@ -37,31 +37,31 @@ pub enum Plant {
     LostZnode,
     /// A read finds a znode that is not there, such as an ephemeral of a dead session.
     Ghost,
-    /// Two stats tell different times for one zxid.
+    /// Two stats show different times for one zxid.
     WrongTime,
     /// A session goes back in time.
     BackInTime,
     /// Answers in the wrong order.
     AnswerDisorder,
-    /// A read behind a sync shows what was before it.
+    /// A read after a sync shows a state from before the sync.
     StaleSync,
     /// A sequential znode gets a wrong number.
     WrongNumber,
     /// An answer within a multi is missing.
     PartialMulti,
-    /// A refused write is told the wrong reason.
+    /// A refused write gets the wrong error.
     WrongError,
     /// A watch event never comes.
     LostEvent,
-    /// A watch event comes behind the answer that shows its change.
+    /// A watch event comes after the answer that shows its change.
     LateEvent,
     /// A watch event comes twice.
     TwiceToldEvent,
     /// A watch event for a path that is not watched.
     WrongEvent,
-    /// A session is told that it expired, and lives.
+    /// A session is reported as expired, but lives.
     FalseExpiry,
-    /// A session that was told its end has none in the log.
+    /// A session was reported as ended, but the log has no end for it.
     LostEnd,
     /// A session expires before its time.
     EarlyExpiry,
@@ -186,7 +186,7 @@ fn in_log(
             out.txns[at].time_ms = 0;
         }
         _ => {
-            // An end takes the place of a refused write that nobody was told of.
+            // A session's end replaces a refused write that was never answered.
             let unheard =
                 |t: &Committed| matches!(t.kind, Kind::Refused(_)) && returned(calls, t).is_none();
             let at = one(rng, txns.filter(|(_, txn)| unheard(txn)).map(|(at, _)| at))?;
@@ -360,7 +360,7 @@ fn pairs(
     found
 }
 
-/// An answer that is none of the errors that come without a txn.
+/// Whether this is an answer, other than an error that comes without a txn.
 fn answered(event: &Event) -> bool {
     matches!(event, Event::Return { zxid, reply, .. }
         if *zxid > 0 && !matches!(reply, Reply::Failed(_)))
@@ -426,7 +426,7 @@ fn in_events(
         }
         _ => false,
     };
-    // Before the first answer of a connection nobody knows since when a watch stands again.
+    // Before a connection's first answer, it is unknown since when a watch is set again.
     let settled = |(from, _): &(usize, usize)| {
         let name = session_of(calls, &history.entries[*from].event);
         let before = history.entries[..*from].iter().rev().map(|entry| &entry.event);
@@ -467,14 +467,14 @@ struct Synced {
     newest: i64,
     /// The same before the sync was answered.
     before: i64,
-    /// Newest zxid that anybody had seen when it was called.
+    /// Newest zxid that any client had seen when it was called.
     floor: i64,
-    /// Where its answer stands, while the next event of the session is awaited.
+    /// The index of its answer, while the next event of the session is awaited.
     at: Option<usize>,
 }
 
-/// Answers a sync, and the read behind it, as of before the sync was called; the znode that is read
-/// did not change since, so that nothing but the zxid tells.
+/// Answers a sync, and the read after it, as of before the sync was called; the znode that is read
+/// has not changed since, so only the zxid reveals it.
 fn stale_sync(
     out: &mut History,
     history: &History,
@@ -513,7 +513,7 @@ fn stale_sync(
                     session.newest = session.newest.max(*zxid);
                 }
             }
-            // A watch event in between would tell the age of the answer, too.
+            // A watch event in between would reveal the age of the answer, too.
             _ => session.at = None,
         }
     }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use zk_wire::Code;
 
-/// What a znode may end by, without a request for it.
+/// The owner whose end deletes a znode without a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Owner {
     Nobody,
@@ -13,7 +13,7 @@ pub(super) enum Owner {
     Container(usize),
 }
 
-/// A znode, as far as it is looked at here. Data by number.
+/// The modelled part of a znode. Data is identified by a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Node {
     data: usize,
@@ -51,7 +51,7 @@ pub(super) enum Outcome {
     /// Done; the version that the answer showed.
     Done(Option<i32>),
     Failed(Code),
-    /// It changed nothing, and says no more than that.
+    /// It changed nothing, and reveals nothing about the state.
     Nothing,
 }
 
@@ -69,7 +69,7 @@ fn fits(version: i32, node: &Node) -> bool {
     version == -1 || version == node.version
 }
 
-/// The state behind an act that was done; `None` when it cannot have been.
+/// The state after a successful act; `None` when it cannot have succeeded.
 fn done(state: State, act: Act, shown: Option<i32>) -> Option<State> {
     let next = match (act, state) {
         (Act::Create { data, owner }, None) => Some(Node { data, version: 0, owner }),
@@ -99,7 +99,7 @@ fn done(state: State, act: Act, shown: Option<i32>) -> Option<State> {
 fn fails(state: State, act: Act, code: Code) -> bool {
     match (code, act) {
         (Code::NODE_EXISTS, _) | (Code::NOT_EMPTY, _) => state.is_some(),
-        // Of a create it is the parent that is missing.
+        // For a create, this error means that the parent is missing.
         (Code::NO_NODE, Act::Create { .. }) => true,
         (Code::NO_NODE, _) => state.is_none(),
         (Code::BAD_VERSION, Act::Delete { version })
@@ -196,14 +196,14 @@ fn set(bits: &mut Bits, number: usize, on: bool) {
     }
 }
 
-/// Where the search has been: which answered operations had their place, in which state, and with
-/// which of those that nobody answered. Who has used fewer of these has every way open that another
-/// one has.
+/// The visited search states: the answered operations that are placed, the znode's state, and the
+/// unanswered operations that are placed. A search state that has used fewer unanswered ones keeps
+/// every option of one that has used more.
 #[derive(Default)]
 struct Seen(HashMap<(Bits, State), Vec<Bits>>);
 
 impl Seen {
-    /// Enters a place. False when one as good was there.
+    /// Records a search state. False when an equal or better one was visited.
     fn enter(&mut self, answered: &Bits, state: State, pending: &Bits) -> bool {
         let known = self.0.entry((answered.clone(), state)).or_default();
         let within = |less: &Bits, more: &Bits| less.iter().zip(more).all(|(a, b)| a & !b == 0);
@@ -218,17 +218,17 @@ impl Seen {
 
 /// A place in the search.
 struct Frame {
-    /// What may come next, and how many of these were tried.
+    /// The operations that may come next, and how many of these were tried.
     candidates: Vec<usize>,
     tried: usize,
     state: State,
-    /// What led here.
+    /// The operation that led here.
     by: Option<usize>,
 }
 
 impl Line {
-    /// What may have its place next: what was called before the first answer that is left. Those that
-    /// nobody answered come last, as they need no place.
+    /// The operations that may be placed next: those called before the first remaining answer.
+    /// Unanswered ones come last, as they need not be placed.
     fn candidates(&self, operations: &[Operation]) -> Vec<usize> {
         let (mut answered, mut pending) = (Vec::new(), Vec::new());
         let mut at = self.next[0];
@@ -242,7 +242,7 @@ impl Line {
     }
 }
 
-/// Whether some order of the operations fits; `None` when that was not found out in so many steps.
+/// Whether some order of the operations fits; `None` when undecided after `steps_max` steps.
 pub(super) fn is_linearizable(operations: &[Operation], steps_max: usize) -> Option<bool> {
     let mut line = Line::of(operations);
     let mut left = operations.iter().filter(|operation| operation.to != NEVER).count();
@@ -270,7 +270,7 @@ pub(super) fn is_linearizable(operations: &[Operation], steps_max: usize) -> Opt
         }
         frame.tried += 1;
         let pending = operations[number].to == NEVER;
-        // Who was never answered need not have been heard: without an effect it says nothing.
+        // An unanswered operation may never have arrived: skip it if it has no effect.
         let next = operations[number].step(state).filter(|next| !pending || *next != state);
         let Some(next) = next else { continue };
         set(&mut taken[usize::from(pending)], number, true);

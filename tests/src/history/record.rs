@@ -6,7 +6,7 @@ use zk_wire::{Code, Stat};
 
 use crate::drive::model::{Answer, Change};
 
-/// Anomalies that are told of one rule; the first ones say the most.
+/// Anomalies that are reported for one rule; the first ones are the most useful.
 pub const ANOMALIES_MAX: usize = 8;
 
 /// What a client asks for.
@@ -73,11 +73,11 @@ pub enum Reply {
 pub enum Touch {
     /// The znode appeared.
     Created,
-    /// It went.
+    /// It was deleted.
     Deleted,
     /// Its data was set.
     Data,
-    /// A child of it appeared or went.
+    /// A child of it was created or deleted.
     Children,
 }
 
@@ -96,7 +96,7 @@ pub enum Event {
         /// The session.
         session: i64,
     },
-    /// The client was told that its session has expired.
+    /// The client learned that its session has expired.
     Expired {
         /// The session.
         session: i64,
@@ -144,7 +144,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Whether a client is told here that its session has expired.
+    /// Whether this entry reports an expired session to a client.
     pub fn is_expiry(&self) -> bool {
         matches!(self.event, Event::Expired { .. })
     }
@@ -192,10 +192,10 @@ pub struct History {
 /// What is promised beyond Apache's guarantees, or measured in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Promises {
-    /// A read behind a `sync` shows everything that anybody saw before the sync was called.
+    /// A read after a `sync` shows everything that any client saw before the sync was called.
     pub linearizable_sync: bool,
     /// A session expires no earlier than its timeout, less this many ms, after it was last heard
-    /// of. `None`: the clocks say nothing.
+    /// of. `None`: expiry times are not checked.
     pub expiry_slack_ms: Option<i64>,
 }
 
@@ -210,19 +210,19 @@ pub enum Rule {
     Once,
     /// Every txn was asked for.
     Invented,
-    /// What was acknowledged is in the log, at the zxid that was told.
+    /// An acknowledged write is in the log, at the zxid of its answer.
     Durable,
-    /// A write is answered as the tree before it says.
+    /// The answer to a write matches the tree before it.
     Result,
     /// A read shows the tree as it was at its zxid.
     Read,
-    /// All stats tell the same time for the same zxid.
+    /// All stats show the same time for the same zxid.
     Time,
-    /// What is called later has the higher zxid.
+    /// A later call has the higher zxid.
     RealTime,
     /// A session's answers come in order, and none is older than one before.
     SessionOrder,
-    /// A read behind a sync is up to date.
+    /// A read after a sync is up to date.
     Sync,
     /// A session does nothing after its end, and ends when it should.
     SessionEnd,
@@ -234,7 +234,7 @@ pub enum Rule {
     WatchOrder,
 }
 
-/// Something that must not be.
+/// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly {
     /// Which promise is broken.
@@ -254,14 +254,14 @@ impl std::fmt::Display for Anomaly {
 pub struct Found(Vec<Anomaly>);
 
 impl Found {
-    /// One more.
+    /// Adds an anomaly.
     pub fn add(&mut self, rule: Rule, text: String) {
         if self.0.iter().filter(|anomaly| anomaly.rule == rule).count() < ANOMALIES_MAX {
             self.0.push(Anomaly { rule, text });
         }
     }
 
-    /// None, or all of them.
+    /// `Ok` without anomalies, else all of them.
     pub fn finish(self) -> Result<(), Vec<Anomaly>> {
         if self.0.is_empty() { Ok(()) } else { Err(self.0) }
     }

@@ -1,4 +1,4 @@
-//! Replays the committed txns in the order of their zxids and holds every answer against the tree.
+//! Replays the committed txns in zxid order and compares every answer with the tree.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ pub struct Replayed {
     pub ends: BTreeMap<i64, (i64, i64)>,
     /// The zxid of each write that is in the log, by session and xid.
     pub zxids: BTreeMap<(i64, i32), i64>,
-    /// Reads that were held against the tree.
+    /// Reads that were compared with the tree.
     pub reads: usize,
 }
 
@@ -37,7 +37,7 @@ pub struct Replayed {
 struct Times(BTreeMap<i64, i64>);
 
 impl Times {
-    /// Takes the times out of a stat; false when one of them contradicts what was told before.
+    /// Removes the times from a stat; false when one of them contradicts an earlier stat.
     fn strip(&mut self, stat: &mut Stat) -> bool {
         let mut fits = true;
         for (zxid, time_ms) in [(stat.czxid, stat.ctime_ms), (stat.mzxid, stat.mtime_ms)] {
@@ -131,7 +131,7 @@ impl Replay<'_, '_> {
         match &txn.kind {
             Kind::Begin => {}
             Kind::End => {
-                // It may end by its client's wish and by silence at once: the second end does nothing.
+                // A session may be closed and expire at once: the second end does nothing.
                 self.out.ends.entry(txn.session).or_insert((txn.zxid, txn.time_ms));
                 let owned = self.model.nodes.iter();
                 let owned = owned.filter(|(_, node)| node.stat.ephemeral_owner == txn.session);
@@ -190,7 +190,7 @@ impl Replay<'_, '_> {
         self.compare(Rule::Result, &name, reply, &wanted);
     }
 
-    /// A configuration is no znode of the model: of its answer the place in the order is held.
+    /// The model has no configuration: only the answer's place in the order is checked.
     fn reconfig(&mut self, txn: &Committed, name: &str, call: &Call<'_>) {
         if txn.kind == Kind::Write {
             self.touch(CONFIG, txn.zxid, Touch::Data);
@@ -210,7 +210,7 @@ impl Replay<'_, '_> {
         }
     }
 
-    /// Does the changes; says what the client is to be answered.
+    /// Applies the changes; returns the expected answer.
     fn change(&mut self, txn: &Committed, changes: &[Change], request: &Request) -> Reply {
         let outcome = match changes {
             [change] if matches!(request, Request::Change(_)) => {
@@ -262,12 +262,12 @@ impl Replay<'_, '_> {
             (Some(stat), Request::Children(..)) => Reply::Children(self.model.children(key), stat),
             (Some(stat), _) => Reply::Stat(stat),
         };
-        // The model keeps no time: only the znodes that everybody has from the beginning are at 0.
+        // The model keeps no time: only the initial znodes have the time 0.
         let name = format!("{:?} at {zxid:#x}", call.request);
         self.compare(Rule::Read, &name, reply, &wanted);
     }
 
-    /// What was acknowledged is in the log.
+    /// Checks that every acknowledged write is in the log.
     fn acknowledged(&mut self) {
         for call in &self.calls.list {
             let Some((zxid, reply)) = call.returned.filter(|_| call.request.is_write()) else {

@@ -1,11 +1,10 @@
 //! Looks for an order of what was done to one znode that fits real time: linearizability by search.
 //!
-//! Where [`check`](super::check) takes the order from the zxids that servers tell, this believes no
-//! zxid and asks only whether there is any order at all, as Wing and Gong do it, with the states
-//! remembered that were seen before. What counts are writes, and reads right behind a sync of the
-//! same session: such a pair is one operation, from the call of the sync to the answer of the read.
-//! Each znode for itself, with its data and version. Exact where it decides; it gives up after so
-//! many steps.
+//! [`check`](super::check) takes the order from the servers' zxids. This search (Wing and Gong,
+//! with visited states remembered) trusts no zxid and asks only whether any order exists. It covers
+//! writes, and reads right after a sync of the same session: such a pair is one operation, from the
+//! call of the sync to the answer of the read. Each znode is checked separately, with its data and
+//! version. The search is exact where it decides; it gives up after a limit of steps.
 //!
 //! Needs `Promises::linearizable_sync`. No server, socket or clock in here.
 
@@ -17,8 +16,8 @@ use super::order::{Act, NEVER, Operation, Outcome, Owner, is_linearizable};
 use super::record::{Entry, Event, Reply, Request};
 use crate::drive::model::{Answer, Change};
 
-/// Flags of a create, as requests have them: whose znodes go with a session, whose names are
-/// completed, and which ones the server deletes by itself.
+/// Create flags as in requests: for ephemeral znodes, for sequential znodes, and for znodes that
+/// the server deletes by itself.
 const EPHEMERAL: [i32; 2] = [1, 3];
 const SEQUENTIAL: [i32; 3] = [2, 3, 6];
 const REAPED: [i32; 2] = [4, 5];
@@ -47,7 +46,7 @@ struct Gather<'e> {
     calls: BTreeMap<u64, Called<'e>>,
     /// The last call of each session that asked for a sync last, and where that was.
     synced: BTreeMap<i64, (u64, usize)>,
-    /// Syncs that came to nothing.
+    /// Syncs that failed.
     failed: BTreeSet<u64>,
 }
 
@@ -127,7 +126,7 @@ impl<'e> Gather<'e> {
             (Request::Multi(changes), reply) => {
                 self.changes(changes, session, place, |number| match reply {
                     Some(Reply::Multi(answers)) => Outcome::Done(shown(&answers[number])),
-                    // What stood before the failure may have changed what it failed at.
+                    // An earlier operation of the multi may have caused the failure.
                     Some(_) => Outcome::Nothing,
                     None => Outcome::Unknown,
                 });
@@ -212,7 +211,7 @@ pub fn search(entries: &[Entry], steps_max: usize) -> Result<Searched, String> {
     for (at, entry) in entries.iter().enumerate() {
         gather.event(at, &entry.event);
     }
-    // What was never answered may have been done, whenever.
+    // An unanswered call may have taken effect at any time.
     for (_, call) in std::mem::take(&mut gather.calls) {
         gather.returned(call, NEVER, None);
     }

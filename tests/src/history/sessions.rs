@@ -29,8 +29,8 @@ impl Class {
 struct Armed {
     /// What will fire it.
     trigger: Option<(i64, Touch)>,
-    /// The connection went since, and nothing was answered on the next one yet: what happened
-    /// meanwhile is told in sum.
+    /// The connection was lost since, and the next one has had no answer yet: changes made
+    /// meanwhile are reported as one event.
     loose: bool,
     /// It waits for a znode to appear.
     absent: bool,
@@ -40,12 +40,12 @@ struct Armed {
 struct Session {
     attached: bool,
     timeout_ms: i64,
-    /// It was told that it ended.
+    /// Its end was reported to the client.
     over: bool,
     outstanding: VecDeque<usize>,
     /// Newest zxid of its answers.
     seen: i64,
-    /// Newest change that an event told of, on this connection.
+    /// Newest change that an event reported, on this connection.
     told: i64,
     /// What a read must show because of a sync.
     synced: i64,
@@ -58,7 +58,7 @@ struct Session {
 #[derive(Clone, Copy, Debug, Default)]
 struct Made {
     at_ms: i64,
-    /// Newest zxid that anybody had seen.
+    /// Newest zxid that any client had seen.
     seen: i64,
 }
 
@@ -69,12 +69,12 @@ struct Scan<'h, 'f> {
     found: &'f mut Found,
     sessions: BTreeMap<i64, Session>,
     made: Vec<Made>,
-    /// Newest zxid that anybody has seen so far.
+    /// Newest zxid that any client has seen so far.
     seen: i64,
     watches: usize,
 }
 
-/// Scans a history; says how many watch events there were.
+/// Scans a history; returns the number of watch events.
 pub fn scan(
     history: &History,
     promises: &Promises,
@@ -153,7 +153,7 @@ impl Scan<'_, '_> {
     fn returned(&mut self, at: usize, zxid: i64, reply: &Reply) {
         let call = &self.calls.list[at];
         let failed = matches!(reply, Reply::Failed(code) if *code != Code::NO_NODE);
-        // An epoch begins with a zxid that no txn carries: who has the one before has as much.
+        // The first zxid of an epoch has no txn: its state is that of the previous txn.
         if zxid & 0xffff_ffff != 0 {
             self.seen = self.seen.max(zxid);
         }
@@ -163,8 +163,8 @@ impl Scan<'_, '_> {
             let text = format!("{:#x} hears of {:?} out of order", call.session, call.request);
             self.found.add(Rule::SessionOrder, text);
         }
-        // Errors that are told without a txn come with any zxid. A read at 0 is none of these: it
-        // shows what a server has that has nothing, and its watch stands.
+        // Errors without a txn may have any zxid. A read at zxid 0 is not such an error: it shows
+        // the state of an empty server, and its watch is set.
         if zxid < 0 || (failed && (zxid == 0 || !call.request.is_write())) {
             return;
         }
@@ -174,7 +174,7 @@ impl Scan<'_, '_> {
             self.found.add(Rule::SessionOrder, text);
         }
         session.seen = session.seen.max(zxid);
-        // Who is told that its session is gone was not heard in time.
+        // A request answered with "session expired" did not renew the session.
         if *reply != Reply::Failed(Code::SESSION_EXPIRED) {
             session.heard_ms = session.heard_ms.max(Some(self.made[at].at_ms));
         }
@@ -237,7 +237,7 @@ impl Scan<'_, '_> {
     fn late_watches(&mut self, name: i64, zxid: i64) {
         let Some(session) = self.sessions.get(&name) else { return };
         let late = |path: &str, watch: &Armed| {
-            // Who waits for a znode that came and went while it was away hears nothing.
+            // A client gets no event for a znode that was created and deleted while it was away.
             let excused = watch.loose && watch.absent && self.is_absent(path, zxid);
             watch.trigger.is_some_and(|(trigger, _)| trigger <= zxid) && !excused
         };
@@ -251,8 +251,8 @@ impl Scan<'_, '_> {
         }
     }
 
-    /// Behind the first answer of a connection, watches are set again: each one that has not fired
-    /// by then stands, and waits for a change behind that answer.
+    /// After the first answer of a connection, watches are restored: each one that has not fired by
+    /// then is active, and waits for a change after that answer.
     fn settle_watches(&mut self, name: i64, zxid: i64) {
         let mut watches = std::mem::take(&mut self.sessions.entry(name).or_default().watches);
         for ((path, class), watch) in watches.iter_mut().filter(|(_, watch)| watch.loose) {
@@ -274,7 +274,7 @@ impl Scan<'_, '_> {
                 false => touch == wanted && zxid.is_none_or(|zxid| zxid == at),
             };
             if fits && session.attached {
-                // Of what was told in sum nobody knows which change it was.
+                // An event that sums up several changes has no single zxid.
                 changed = changed.max(Some(if watch.loose { 0 } else { at }));
                 session.watches.remove(&key);
             }
@@ -291,7 +291,7 @@ impl Scan<'_, '_> {
         self.seen = self.seen.max(changed);
     }
 
-    /// Sessions that ended without being asked to did so late enough.
+    /// Checks that no session expired too early.
     fn expiries(&mut self) {
         let Some(slack_ms) = self.promises.expiry_slack_ms else { return };
         let closes = self.calls.list.iter();

@@ -1,5 +1,5 @@
-//! What simulated clients ask for: chance makes requests, and their bytes and answers are translated
-//! between the wire and the records of a history.
+//! Random requests of simulated clients, and the translation of requests and replies between the
+//! wire format and the records of a history.
 
 use std::collections::BTreeSet;
 
@@ -16,10 +16,10 @@ use crate::drive::model::{Answer, Change};
 use crate::history::{Reply, Request};
 use crate::rng::Rng;
 
-/// Znodes that all clients meet at.
+/// Znodes that all clients use.
 const PATHS: [&str; 6] = ["/a", "/b", "/a/x", "/a/y", "/b/x", "/c"];
 
-/// A request of chance. `call` makes its data unlike all other.
+/// A random request. `call` makes its data unique.
 pub fn request(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> Request {
     match rng.below(24) {
         0..=8 => Request::Change(change(rng, call, seen)),
@@ -35,7 +35,7 @@ pub fn request(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> Request {
     }
 }
 
-/// A read of chance, or a sync.
+/// A random read, or a sync.
 pub fn read(rng: &mut Rng, seen: &[(String, i32)]) -> Request {
     let watch = rng.one_in(2);
     match rng.below(13) {
@@ -165,7 +165,7 @@ fn multi(reader: &mut Reader<'_>) -> Result<Reply> {
         }
         if op == -1 {
             let code = Code(reader.int("ErrorResult.err")?);
-            // Those before the failed one say OK, those behind it that they were not tried.
+            // Operations before the failed one report OK; later ones report "not tried".
             if code != Code::OK && failed.is_none() {
                 failed = Some((at, code));
             }
@@ -179,7 +179,7 @@ fn multi(reader: &mut Reader<'_>) -> Result<Reply> {
     })
 }
 
-/// Reads the answer to a request; the reader stands behind the header.
+/// Reads the reply to a request; the reader is positioned after the header.
 pub fn decode(request: &Request, header: &ReplyHeader, reader: &mut Reader<'_>) -> Result<Reply> {
     if header.code != Code::OK && !matches!(request, Request::Multi(_)) {
         return Ok(Reply::Failed(header.code));

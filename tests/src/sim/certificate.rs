@@ -1,7 +1,7 @@
-//! What clients were told, held against what was committed.
+//! Compares the replies that clients received with the committed txns.
 //!
-//! The history of a run is what its clients recorded, and the txns that were served, with the bytes
-//! that stand in the logs. `history::check` does the rest.
+//! The history of a run consists of the clients' records and the served txns, with the bytes from
+//! the logs. `history::check` does the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,13 +17,13 @@ use crate::history::{
     Committed, Event, History, Kind, Promises, Reply, Request, Summary, check, replay,
 };
 
-/// One run of so many is held against the search as well, which believes no zxid.
+/// One run in N is also checked by the linearizability search, which trusts no zxid.
 const SEARCHED_ONE_IN: u64 = 8;
 /// Steps of the search for each znode.
 const SEARCH_STEPS_MAX: usize = 20_000;
 
-/// A session that only its server knows has no txn of its own, at its end as little as before. And the
-/// leader, which does not know it, says that it has expired, where the server knows better.
+/// Removes the close requests of local sessions: they have no txn, and the leader, which does not know
+/// such a session, reports it as expired although its server still has it.
 fn leave_out_local(history: &mut History) {
     let begins = history.txns.iter().filter(|txn| matches!(txn.kind, Kind::Begin));
     let shared: BTreeSet<i64> = begins.map(|txn| txn.session).collect();
@@ -52,7 +52,7 @@ fn leave_out_local(history: &mut History) {
 }
 
 impl World {
-    /// The committed txns, as the checker wants them.
+    /// The committed txns, in the checker's format.
     fn committed(&self) -> Vec<Committed> {
         let proposed = &self.monitor.proposed;
         let txns = self.monitor.chain.iter().map(|zxid| {
@@ -76,7 +76,7 @@ impl World {
                 _ => Kind::Write,
             };
             let (session, cxid) = (header.session, header.cxid);
-            // The clock that all servers share here; theirs jump.
+            // The simulation's clock, because the servers' own clocks jump.
             Committed { zxid: zxid.0, session, cxid, time_ms: known.at_ms, kind }
         });
         txns.collect()
@@ -92,8 +92,8 @@ impl World {
         below.checked_sub(1).map_or(0, |at| self.monitor.chain[at].0)
     }
 
-    /// Who only reads shows all of its log behind a start, as Apache's servers do; the end of that may
-    /// never have been committed. There is no such state to hold these sessions against.
+    /// After a start, a read-only server shows its whole log, as Apache's servers do, and the tail may
+    /// never have been committed. Sessions that saw such a tail cannot be checked.
     fn leave_out_phantoms(&self, history: &mut History) {
         let mut sessions = BTreeMap::new();
         let mut phantoms: BTreeSet<i64> = BTreeSet::new();
@@ -137,11 +137,11 @@ impl World {
         history
     }
 
-    /// 26: what clients were told fits what was committed.
+    /// 26: the replies that clients received match the committed txns.
     pub(super) fn i26_client_promises(&self) -> Held<Summary> {
         let history = self.history();
-        // Learners tell their leader what they heard with the next ping: only who is alone knows at
-        // once.
+        // Learners report session activity to the leader with the next ping: only a single server
+        // knows of it at once.
         let calm = self.plan.fault_every_ms == 0 && self.servers.len() == 1;
         let promises = Promises { linearizable_sync: true, expiry_slack_ms: calm.then_some(2_500) };
         let found = check(&history, &promises);

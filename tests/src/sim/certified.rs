@@ -1,7 +1,7 @@
 //! Certificates of simulated servers, in the runs that have TLS between servers.
 //!
 //! Each server shows a certificate for its own host. For a while one of them shows that of another member,
-//! or of a client: nothing must be sent to it by a server that has seen that.
+//! or of a client: a server that has seen the wrong certificate must send it nothing.
 
 use zk_core::Event;
 

@@ -1,5 +1,5 @@
 //! A simulated client: a session that outlives connections, requests in a pipeline, watches that it
-//! sets again after it moved, and the record of everything that it asked and was told.
+//! sets again after it moved, and the record of all its requests and replies.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -22,7 +22,7 @@ use crate::rng::Rng;
 pub struct Recorder {
     /// The events so far.
     pub entries: Vec<Entry>,
-    /// Sessions that a server gave which only reads.
+    /// Sessions that a read-only server granted.
     pub limited: BTreeSet<i64>,
     /// The present, in ms.
     pub now_ms: i64,
@@ -46,10 +46,10 @@ pub enum Phase {
     Open,
 }
 
-/// What a client is there for.
+/// The workload of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Habit {
-    /// It asks for anything.
+    /// It sends all kinds of requests.
     All,
     /// It reads and syncs, and waits for no write: nothing makes it leave a leader that lost the others.
     Reads,
@@ -57,7 +57,7 @@ pub enum Habit {
     Mirrors,
 }
 
-/// A watch that fires once, by what it was left by.
+/// The kind of a one-shot watch, by the request that set it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Left {
     Data,
@@ -82,9 +82,9 @@ pub struct Client {
     pub at: Option<(usize, u32)>,
     /// How far it has come.
     pub phase: Phase,
-    /// When it gives up on what it waits for.
+    /// When its wait times out.
     pub patience_ms: i64,
-    /// It never does, nor does it close a connection by itself.
+    /// It never times out, and never closes a connection by itself.
     pub patient: bool,
     /// When it does the next thing.
     pub next_ms: i64,
@@ -96,18 +96,18 @@ pub struct Client {
     xid: i32,
     asked: VecDeque<Asked>,
     watches: BTreeSet<(String, Left)>,
-    /// Znodes with the versions that it was told last.
+    /// Znodes with the last versions that it saw.
     known: BTreeMap<String, i32>,
-    /// What it keeps by persistent watches, if it is one of those.
+    /// Its copy of the tree, if it keeps one by persistent watches.
     pub mirror: Option<Mirror>,
     habit: Habit,
-    /// It is content with a server that only reads.
+    /// It accepts a read-only server.
     pub reads_only: bool,
     /// New sessions are known to their server only.
     pub locally: bool,
-    /// Its session is the ensemble's, as far as it was shown.
+    /// Its session is known to be global.
     shared: bool,
-    /// Its server only reads.
+    /// Its server is read-only.
     pub limited: bool,
     sent_ms: i64,
     /// Requests that were answered.
@@ -118,12 +118,12 @@ pub struct Client {
     pub moved: u64,
 }
 
-/// What became of bytes of the server.
+/// The result of processing bytes from the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
     /// The connection goes on.
     Fine,
-    /// The client wants to say something at once.
+    /// The client wants to send something at once.
     Say,
     /// The client closes the connection.
     Close,
@@ -160,12 +160,12 @@ impl Client {
         }
     }
 
-    /// Requests that wait for their answers.
+    /// The number of unanswered requests.
     pub fn waits(&self) -> usize {
         self.asked.len() + usize::from(self.phase == Phase::Connecting)
     }
 
-    /// Since when the oldest of its requests waits; the connect request is one, too.
+    /// When its oldest unanswered request was sent; the connect request counts too.
     pub fn waits_since_ms(&self) -> Option<i64> {
         match self.phase {
             Phase::Connecting => Some(self.sent_ms),
@@ -202,7 +202,7 @@ impl Client {
         out
     }
 
-    /// The next request of chance, or a ping: the body of its frame.
+    /// The frame body of the next random request, or of a ping.
     pub fn ask(&mut self, rng: &mut Rng, record: &mut Recorder) -> Vec<u8> {
         if self.mirror.is_some() || rng.one_in(12) {
             return self.ping(record.now_ms);
@@ -254,7 +254,7 @@ impl Client {
         out
     }
 
-    /// What it says first on a new connection: its watches.
+    /// The first requests on a new connection: they restore its watches.
     pub fn greet(&mut self) -> Vec<Vec<u8>> {
         let mut frames = Vec::new();
         let mut lists: [Vec<_>; 5] = Default::default();
@@ -299,7 +299,7 @@ impl Client {
         }
     }
 
-    /// The session is over, whoever ended it.
+    /// The session has ended, for any reason.
     fn lost(&mut self) {
         self.session = 0;
         self.shared = false;
@@ -316,7 +316,7 @@ impl Client {
     /// Takes frames of the server.
     ///
     /// # Errors
-    /// What no server may answer.
+    /// A reply that no server may send.
     pub fn take(&mut self, mut bytes: &[u8], record: &mut Recorder) -> Result<Taken, String> {
         let mut taken = Taken::Fine;
         while let frame::Cut::Frame { length } = frame::cut(bytes, 1 << 20) {
@@ -345,7 +345,7 @@ impl Client {
                 self.last_zxid = self.last_zxid.max(header.zxid.0);
             }
             number if number < 0 => {
-                // A ping or the watches: the answer to the latter says how far they reach.
+                // A ping or setWatches: the latter's reply has the zxid at which they begin.
                 if let Some(mirror) = self.mirror.as_mut().filter(|_| number == xid::SET_WATCHES) {
                     mirror.arm(header.zxid.0);
                 }
@@ -362,7 +362,7 @@ impl Client {
                 return Err("a new session is refused by an answer".to_owned());
             }
             self.expired += 1;
-            // Another server knows nothing of a session that was this one's.
+            // Other servers do not know a local session of this server.
             if self.shared {
                 record.add(Event::Expired { session: self.session });
             }
@@ -412,8 +412,8 @@ impl Client {
             return mirror.told(header.zxid.0, touch, told.path);
         }
         let zxid = (header.zxid.0 > 0).then_some(header.zxid.0);
-        // Who sets several watches of a znode again that is gone is told once for each; the first
-        // event takes them all, and libraries drop the rest.
+        // A client that restores several watches of a deleted znode gets one event for each; the
+        // first event consumes them all, and libraries drop the rest.
         if zxid.is_none() && !watched && touch == Touch::Deleted {
             return Ok(());
         }
@@ -452,9 +452,9 @@ impl Client {
         Ok(Taken::Fine)
     }
 
-    /// Keeps what helps to ask well, and the watches that were left.
+    /// Remembers the data for later requests, and the watches that were set.
     fn learn(&mut self, request: &Request, reply: &Reply) {
-        // A session that has an ephemeral is the ensemble's.
+        // A session that has an ephemeral is global.
         self.shared |= match (request, reply) {
             (Request::Change(change), Reply::Changed(_)) => change.is_ephemeral(),
             (Request::Multi(changes), Reply::Multi(_)) => changes.iter().any(Change::is_ephemeral),

@@ -19,12 +19,12 @@ use crate::rng::Rng;
 pub use damage::Damage;
 pub use refusal::{Errand, Refusal, Refused};
 
-/// What goes with the end of a process.
+/// Which data is lost when a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// What was not handed to the operating system.
+    /// Data that was not handed to the operating system.
     Process,
-    /// What was not synced, in part or whole, in any order.
+    /// Data that was not synced, in part or whole, in any order.
     Power,
 }
 
@@ -35,14 +35,14 @@ pub struct Logged {
     pub zxid: Zxid,
     /// The txn.
     pub txn: Rc<[u8]>,
-    /// What was durable when it was written.
+    /// The newest durable zxid when it was written.
     watermark: Zxid,
 }
 
 /// A snapshot that is on disk.
 #[derive(Clone, Debug)]
 pub struct Saved {
-    /// The zxid it stands at.
+    /// Its zxid.
     pub zxid: Zxid,
     /// Its pieces.
     pub pieces: Vec<Vec<u8>>,
@@ -50,43 +50,43 @@ pub struct Saved {
     pub log_from: usize,
 }
 
-/// What the disk does, one after the other.
+/// The disk's jobs, done in order.
 #[derive(Debug)]
 pub enum Work {
-    /// Sync the log up to so many records.
+    /// Sync the log up to this number of records.
     Sync(usize, Zxid),
     /// Write the epochs.
     Epochs(Epochs),
     /// Publish a snapshot; whether it is of a database that was received.
     Publish(Saved, bool),
-    /// Report that a snapshot cannot be written: where the log behind it begins, and whether it is of
-    /// a database that was received.
+    /// Report that a snapshot cannot be written: where the log after it begins, and whether it is of
+    /// a received database.
     Refuse(usize, bool),
-    /// Cut the log and load anew.
+    /// Cut the log and reload the state.
     Reload(Option<Zxid>),
-    /// Read txns for a learner: behind one, up to another.
+    /// Read txns for a learner: after the first zxid, up to the second.
     Read(PeerId, Zxid, Zxid),
 }
 
-/// What it says when that is done.
+/// The report of a finished job.
 #[derive(Debug)]
 pub enum Done {
     /// The log is durable up to here.
     Durable(Zxid),
-    /// The epochs are.
+    /// The epochs are durable.
     Epochs(Epochs),
-    /// The snapshot is; whether it stands in the place of everything else.
+    /// The snapshot is durable; whether it replaces all other data.
     Taken(Zxid, bool),
     /// A snapshot could not be written; whether it was of a database that was received.
     Refused(bool),
-    /// The state was loaded anew, behind a cut.
+    /// The state was reloaded, after an optional cut.
     Reloaded(Box<Recovered>, Option<Zxid>),
-    /// What was read, unless that failed.
+    /// The txns that were read; `None` if reading failed.
     Read(PeerId, Zxid, Option<LogPiece>),
 }
 
 impl Done {
-    /// Tells it to a replica, by one step.
+    /// Passes the report to a replica, in one step.
     pub fn tell(self, step: impl FnOnce(Event<'_>)) {
         match self {
             Done::Durable(zxid) => step(Event::Durable { zxid }),
@@ -170,7 +170,7 @@ impl Disk {
         writing.map(|(saved, _)| saved.log_from).chain(queued).min()
     }
 
-    /// When the first work is done.
+    /// When the first job finishes.
     pub fn next_ms(&self) -> i64 {
         self.work.front().map_or(i64::MAX, |(at, _)| *at)
     }
@@ -192,7 +192,7 @@ impl Disk {
         self.log.len() > asked.max().unwrap_or(self.durable)
     }
 
-    /// Queues work behind what is queued.
+    /// Adds a job to the end of the queue.
     pub fn push(&mut self, done_ms: i64, work: Work) {
         let last = self.work.back().map_or(0, |(at, _)| *at);
         self.work.push_back((done_ms.max(last), work));
@@ -215,13 +215,13 @@ impl Disk {
         self.writing = Some((Saved { zxid, pieces: Vec::new(), log_from }, replaces));
     }
 
-    /// Gives it up, though it may be on its way to the disk: nothing is reported of it.
+    /// Abandons the snapshot, although it may still reach the disk: nothing is reported of it.
     pub fn abandon_snapshot(&mut self) {
         self.writing = None;
         self.work.retain(|(_, work)| !matches!(work, Work::Publish(..) | Work::Refuse(..)));
     }
 
-    /// A piece of it.
+    /// Adds a piece to the snapshot.
     pub fn snapshot_piece(&mut self, piece: &[u8], last: bool, done_ms: i64) {
         if let Some((saved, _)) = &mut self.writing {
             saved.pieces.push(piece.to_vec());
@@ -231,7 +231,7 @@ impl Disk {
         }
     }
 
-    /// Takes what a replica wants of a disk that is always quick. False when it is not the disk's.
+    /// Carries out an effect without delay. False when the effect is not for the disk.
     pub fn carry_out_at_once(&mut self, effect: &Effect, bytes: &[u8]) -> bool {
         let builds_on_log = matches!(
             effect,
@@ -333,7 +333,7 @@ impl Disk {
         }
     }
 
-    /// What a start finds.
+    /// Loads the state, as a starting server does.
     ///
     /// # Errors
     /// Why the server does not start.
@@ -341,8 +341,8 @@ impl Disk {
         self.load_watched(config, &mut |_, _| {})
     }
 
-    /// The same; shows the tree of the snapshot, and the tree behind each txn: all that a start could
-    /// have found if the log had ended there.
+    /// As `load`; also shows the tree of the snapshot and the tree after each txn: every state that a
+    /// start could have found if the log had ended there.
     ///
     /// # Errors
     /// Why the server does not start.
@@ -387,7 +387,7 @@ impl Disk {
             Loss::Power => self.lose_power(rng)?,
         }
         self.durable = self.log.len();
-        // What was being written may be there, and is so whole.
+        // The write in progress is either complete or absent.
         if let Some(work @ (Work::Epochs(_) | Work::Publish(..) | Work::Reload(_))) = under_way
             && rng.one_in(2)
         {
@@ -396,7 +396,7 @@ impl Disk {
         Ok(())
     }
 
-    /// What the newest snapshot covers goes, as when old files are purged. Nothing is under way.
+    /// Purges the records that the newest snapshot covers. No job may be in progress.
     pub fn purge(&mut self) {
         assert!(self.work.is_empty() && self.writing.is_none(), "a disk that works is purged");
         let Some(mut saved) = self.snapshots.pop() else { return };
@@ -408,7 +408,7 @@ impl Disk {
         self.snapshots = vec![saved];
     }
 
-    /// How often its log was cut or replaced: what was acknowledged before is not what it has.
+    /// How often its log was cut or replaced, which voids earlier acknowledgements.
     pub fn rewrites(&self) -> u64 {
         self.rewrites
     }
@@ -423,7 +423,7 @@ impl Disk {
         &self.log
     }
 
-    /// The zxid that the newest snapshot stands at.
+    /// The zxid of the newest snapshot.
     pub fn snapshot(&self) -> Option<Zxid> {
         self.snapshots.last().map(|saved| saved.zxid)
     }
@@ -433,7 +433,7 @@ impl Disk {
         !self.begins_later || self.snapshots.iter().any(|saved| saved.zxid <= zxid)
     }
 
-    /// Whether a snapshot stands above this zxid.
+    /// Whether a snapshot is newer than this zxid.
     pub fn has_snapshot_above(&self, zxid: Zxid) -> bool {
         self.snapshots.iter().any(|saved| saved.zxid > zxid)
     }

@@ -1,16 +1,16 @@
-//! Disks that hang, refuse, or have no room, and logs that are damaged where they are cut.
+//! Disks that hang, refuse or are full, and logs that are damaged where they are cut.
 
 use super::disk::{Damage, Errand, Refusal, Refused};
 use super::plan::Fault;
 use super::{SESSION_MS_MAX, World};
 
-/// The shortest time for which a disk hangs, in ms: no session lives as long without a word.
+/// The shortest time for which a disk hangs, in ms: longer than any session timeout.
 const HANG_MS_MIN: i64 = SESSION_MS_MAX as i64 + 2_000;
 /// The longest, in ms.
 pub(super) const HANG_MS_MAX: i64 = HANG_MS_MIN + 15_000;
 
 impl World {
-    /// One of the faults of this module.
+    /// Injects one of the faults of this module.
     pub(super) fn trouble_disk(&mut self, fault: Fault, server: usize) {
         let name = fault.name();
         match fault {
@@ -33,7 +33,7 @@ impl World {
     }
 
     fn hang_disk(&mut self, server: usize) {
-        // While most disks hang nothing else happens: that is tried, and not often.
+        // While most disks hang, nothing else happens, so that case is kept rare.
         let others = self.servers.iter().any(|state| state.disk_hangs_until_ms > 0);
         if self.servers[server].replica.is_none() || (others && !self.rng.one_in(4)) {
             return;
@@ -43,7 +43,7 @@ impl World {
         self.note(|| format!("S{} disk hangs for {for_ms}", server + 1));
     }
 
-    /// Whether a disk hangs. Counted when it goes on.
+    /// Whether a disk hangs. The fault is counted when the disk resumes.
     pub(super) fn disk_hangs(&mut self, server: usize) -> bool {
         let until_ms = &mut self.servers[server].disk_hangs_until_ms;
         if *until_ms > self.now_ms {
@@ -55,7 +55,7 @@ impl World {
         false
     }
 
-    /// A snapshot has begun, and there may be no room for its file.
+    /// A snapshot has begun, and there may be no free space for its file.
     pub(super) fn refuse_begun_snapshot(&mut self, server: usize) {
         if !self.servers[server].disk.may_refuse() || self.rng.one_in(2) {
             return;

@@ -23,7 +23,7 @@ impl World {
         };
     }
 
-    /// What an end of the process may cost.
+    /// Chooses which data a crash loses.
     pub(super) fn loss(&mut self) -> Loss {
         if self.rng.one_in(2) { Loss::Process } else { Loss::Power }
     }
@@ -42,7 +42,7 @@ impl World {
         self.draw_fault();
     }
 
-    /// A fault of this kind, where chance wants it.
+    /// Injects a fault of this kind at a random place.
     pub fn inflict(&mut self, fault: Fault) {
         let server = self.rng.below(self.servers.len());
         let up = self.servers[server].replica.is_some();
@@ -112,7 +112,7 @@ impl World {
 
     fn stand_still(&mut self, server: usize) {
         let for_ms = self.rng.below(8_000) as i64;
-        // Never shorter than a pause that runs: what waits for its end would be overtaken.
+        // Never shorten a running pause: the packets held until its end would be overtaken.
         let until_ms = &mut self.servers[server].paused_until_ms;
         *until_ms = (self.now_ms + for_ms).max(*until_ms);
         self.note(|| format!("S{} pauses for {for_ms}", server + 1));
@@ -150,7 +150,7 @@ impl World {
         self.step(server, Event::DiskSpace { available: false });
     }
 
-    /// The next server of a rolling restart: when all serve, or when nobody waits for that any more.
+    /// Restarts the next server of a rolling restart, once all serve or the wait times out.
     pub(super) fn roll(&mut self) {
         let whole = self.servers.iter().all(|server| server.serving);
         if (whole || self.now_ms > self.rolls_at_ms + ROLL_MS)
@@ -179,7 +179,7 @@ impl World {
             let voter = self.monitor.newest_members().is_voter(server as i64 + 1);
             match self.rng.below(8) {
                 0..=2 => leaving.push((server + 1).to_string()),
-                // A voter stays one mostly: ensembles that shrink are soon too small for faults.
+                // A voter mostly stays a voter: shrinking ensembles get too small for faults.
                 kind => joining.push(super::line(server, if voter { kind == 3 } else { kind < 5 })),
             }
         }
@@ -236,8 +236,8 @@ impl World {
         self.net.send(rng, now_ms, false, other, Packet::Closed);
     }
 
-    /// A bit of what is durable turns while a server is down. Recovery has to refuse, or to find all
-    /// that it had.
+    /// Flips a bit of durable data while a server is down. Recovery must refuse to start, or find
+    /// all txns that it had.
     fn flip(&mut self) {
         let down = |at: &usize| self.servers[*at].replica.is_none();
         let down: Vec<usize> = (0..self.servers.len()).filter(down).collect();
@@ -260,7 +260,7 @@ impl World {
     }
 
     fn wipe(&mut self, server: usize) {
-        // One at a time, and only while all others have everything: what a majority lost is lost.
+        // One at a time, and only while all others have everything: a majority's loss is final.
         let others = self.servers.iter().enumerate().filter(|(other, _)| *other != server);
         let whole = others.clone().all(|(_, other)| other.serving);
         let voters = self.monitor.newest_members().voters().count();

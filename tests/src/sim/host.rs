@@ -23,7 +23,7 @@ impl World {
         state.dies_behind = None;
         let ensemble = state.config.ensemble.as_mut().expect("it is in an ensemble");
         if !ensemble.members.servers.contains_key(&ensemble.me) {
-            // A list without itself is refused: an operator gives it one.
+            // A server list without the server itself is refused, so an operator adds it.
             ensemble.members = list_of_joiner(self.monitor.newest_members(), server);
             ensemble.proposed = None;
         }
@@ -64,7 +64,7 @@ impl World {
         let lost = state.disk.crash(loss, &mut self.rng);
         let boot = state.boots;
         for (conn, client) in std::mem::take(&mut state.conns) {
-            // Who was cut off is somewhere else by now.
+            // A client that was cut off has connected elsewhere by now.
             if self.clients[client].at == Some((server, conn)) {
                 self.clients[client].disconnected(&mut self.record);
             }
@@ -81,7 +81,7 @@ impl World {
         self.hold_durability();
     }
 
-    /// One event for a replica, and what follows from it.
+    /// Gives a replica one event and carries out its effects.
     pub fn step(&mut self, server: usize, event: Event<'_>) {
         let now = self.now_of(server);
         let Some(replica) = &mut self.servers[server].replica else { return };
@@ -99,7 +99,7 @@ impl World {
         }
     }
 
-    /// What must hold after every step.
+    /// Checks the invariants after a step.
     fn check(&mut self, server: usize) {
         let state = &self.servers[server];
         let Some(replica) = &state.replica else { return };
@@ -110,7 +110,7 @@ impl World {
         }
     }
 
-    /// What was ever served is on the disks of a quorum.
+    /// Checks that every txn ever served is on the disks of a quorum.
     pub(super) fn hold_durability(&mut self) {
         let held = self.monitor.durability(self.servers.iter().map(|server| &server.disk));
         self.hold(held);
@@ -124,7 +124,7 @@ impl World {
         self.now_ms.max(state.disk_full_until_ms) + ms as i64
     }
 
-    /// Does what the replica wants, in order. False when the process ended meanwhile.
+    /// Carries out the replica's effects in order. False when the process ended meanwhile.
     fn carry_out(&mut self, server: usize, effects: &Effects) -> bool {
         for effect in &effects.list {
             if let Some(left) = &mut self.servers[server].dies_behind {
@@ -171,7 +171,7 @@ impl World {
                     let held = self.monitor.on_log(server, line, self.now_ms);
                     self.hold(held);
                 }
-                // Durable at once: the contract is "before anything that is asked for behind it".
+                // Durable at once: the contract is "before any later effect".
                 Effect::MembersProposed { members } => {
                     let told = self.servers[server].config.ensemble.as_mut();
                     told.expect("it is in an ensemble").proposed = Some((**members).clone());
@@ -246,7 +246,7 @@ impl World {
                     self.tally.count(Fault::CrashInSnap.name());
                     self.servers[server].dies_behind = Some(self.rng.below(3));
                 }
-                // Who dials sends no databases, and nobody else asks when all is sent.
+                // Only the accepting side sends databases, and only those need this event.
                 if port == Port::Quorum && peer.0 >= PeerId::ACCEPTED {
                     self.net.drained(self.now_ms, from);
                 }
@@ -416,7 +416,7 @@ impl World {
         while self.servers[server].disk.next_ms() <= now_ms {
             let state = &mut self.servers[server];
             if state.disk.fails_next() {
-                // The page cache can no longer be believed: the process ends.
+                // The page cache can no longer be trusted: the process ends.
                 self.tally.count("failed sync");
                 self.crash(server, Loss::Power);
                 let after_ms = 1 + self.rng.below(1_000) as i64;

@@ -1,16 +1,16 @@
-//! What a client hears by a persistent recursive watch of the whole tree.
+//! The events that a client receives from a persistent recursive watch on the whole tree.
 //!
-//! Every change while it is connected, once, in the order of the log; nothing else. What happened
-//! while it was away is not told again: a persistent watch says only what comes.
+//! It must get every change while it is connected, once, in log order, and nothing else. Changes
+//! while it was away are not replayed: a persistent watch reports only new changes.
 
 use std::collections::BTreeMap;
 
 use crate::history::record::Touch;
 
-/// A stretch of time in which the watch stood: what came, and between which zxids.
+/// A period in which the watch was active: its events, and its range of zxids.
 #[derive(Clone, Debug, Default)]
 pub struct Stretch {
-    /// The watch stands for changes above this zxid.
+    /// The watch covers changes above this zxid.
     pub from: i64,
     /// Events in the order in which they came.
     pub events: Vec<(i64, Touch, String)>,
@@ -29,7 +29,7 @@ pub struct Mirror {
 }
 
 impl Mirror {
-    /// The watch stands from here on.
+    /// The watch is active from this zxid on.
     pub fn arm(&mut self, zxid: i64) {
         self.armed = true;
         self.asked = None;
@@ -39,13 +39,13 @@ impl Mirror {
         }
     }
 
-    /// The connection is gone, and with it what was on its way.
+    /// The connection is gone, and so are the events in flight.
     pub fn detached(&mut self) {
         self.live = false;
         self.asked = None;
     }
 
-    /// The session is over; what was heard is kept.
+    /// The session is over; the received events are kept.
     pub fn over(&mut self) {
         self.detached();
         self.armed = false;
@@ -70,10 +70,10 @@ impl Mirror {
         Ok(())
     }
 
-    /// Holds what came against what happened to each path.
+    /// Compares the received events with the changes of each path.
     ///
     /// # Errors
-    /// What is missing, doubled, invented or out of order.
+    /// An event is missing, doubled, invented or out of order.
     pub fn check(&self, touches: &BTreeMap<String, Vec<(i64, Touch)>>) -> Result<usize, String> {
         let mut count = 0;
         for stretch in &self.stretches {

@@ -1,9 +1,9 @@
 //! A simulated ensemble: replicas, disks, a network and clients in one thread, from one seed.
 //!
 //! The same `Replica` as in the server, with the bytes that servers exchange. Faults come at random;
-//! what must hold ([`invariants`]) is looked at after every step, and what clients were told is held
-//! against the committed log at the end ([`mod@certificate`]). Same seed, same run. No clock, thread
-//! or file of this machine.
+//! the [`invariants`] are checked after every step, and the replies to clients are compared with the
+//! committed log at the end ([`mod@certificate`]). Same seed, same run. No clock, thread or file of
+//! this machine.
 
 pub mod plan;
 mod fingerprint;
@@ -76,7 +76,7 @@ struct Server {
     next_conn: u32,
     /// It hears nothing and does nothing until then.
     paused_until_ms: i64,
-    /// What came meanwhile.
+    /// Packets that arrived during the pause.
     held: VecDeque<(End, Packet)>,
     /// Txns that a planted bug keeps out of the log.
     withheld: Vec<(Zxid, Vec<u8>)>,
@@ -86,7 +86,7 @@ struct Server {
     wall_ms: i64,
     /// When the replica wants a tick.
     due_ms: i64,
-    /// Its process ends behind so many more effects.
+    /// Its process ends after this number of further effects.
     dies_behind: Option<usize>,
     disk_full_until_ms: i64,
     disk_slow_until_ms: i64,
@@ -96,7 +96,7 @@ struct Server {
     wrong_certificate: Option<(String, i64)>,
 }
 
-/// Everything.
+/// The whole simulation.
 pub struct World {
     plan: Plan,
     seed: u64,
@@ -110,7 +110,7 @@ pub struct World {
     /// Ends of connections that were shown a certificate for another host than that of the other end.
     strangers: BTreeSet<End>,
     effects: Effects,
-    /// What must hold.
+    /// Checks the invariants.
     pub monitor: Monitor,
     /// What clients did and saw.
     pub record: Recorder,
@@ -120,9 +120,9 @@ pub struct World {
     healed: bool,
     /// Since when all servers serve after that.
     whole_since_ms: Option<i64>,
-    /// Servers that a rolling restart has still to take.
+    /// Servers that a rolling restart has yet to restart.
     rolling: VecDeque<usize>,
-    /// When its next one is taken, whether all serve or not.
+    /// When the next of them restarts, whether all serve or not.
     rolls_at_ms: i64,
     /// What happened, newest last.
     pub trace: VecDeque<String>,
@@ -165,8 +165,8 @@ pub fn members(plan: &Plan) -> Members {
     members
 }
 
-/// What a server that is in no configuration starts with: the members, and itself. Every other one
-/// takes itself for a voter until it hears what is so.
+/// The server list of a server that is in no configuration: the members, and itself. Every second
+/// such server starts as a voter, until it learns the real configuration.
 fn list_of_joiner(members: &Members, server: usize) -> Members {
     let text = members.with_version(0).text;
     let lines = text.lines().filter(|line| !line.starts_with("version="));
@@ -185,7 +185,7 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
         history_bytes_max: if plan.from_log { 0 } else { 32 << 20 },
         history_pinned_bytes_max: if plan.from_log { 300 } else { 128 << 20 },
         epoch_txns_max: plan.epoch_txns_max,
-        // Half of them send the database instead, behind which more is written than is kept.
+        // Half of the seeds send the database instead, and more is written meanwhile than is kept.
         log_sync_permille: (plan.from_log && seed.is_multiple_of(2)).then_some(0),
         session_tag: (server + 1) as u8,
         seed: seed ^ server as u64,
@@ -198,7 +198,7 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
         local_sessions: plan.local_sessions,
         read_only_after_ms: plan.read_only.then_some(2_000),
         reconfig_enabled: plan.reconfigs,
-        // Nobody but an administrator may change a configuration otherwise.
+        // Otherwise only an administrator may change a configuration.
         skip_acl: plan.reconfigs,
         ensemble: Some(EnsembleConfig {
             me: server as i64 + 1,
@@ -242,7 +242,7 @@ impl World {
             paused_until_ms: 0,
             held: VecDeque::new(),
             withheld: Vec::new(),
-            // Who comes later without a reconfig is started by hand.
+            // A spare that joins without a reconfig is started by the script.
             restart_at_ms: (plan.reconfigs || number < plan.servers() - plan.spares).then_some(1),
             boots: 0,
             wall_ms: 1_700_000_000_000,
@@ -374,7 +374,7 @@ impl World {
         }
     }
 
-    /// What clients asked for and were told since the last time.
+    /// Prints the clients' requests and replies since the last call.
     fn print_record(&mut self) {
         // An expiry may have been taken back.
         self.printed = self.printed.min(self.record.entries.len());
@@ -384,7 +384,7 @@ impl World {
         self.printed = self.record.entries.len();
     }
 
-    /// Lets so much time pass, without faults.
+    /// Lets `ms` pass, without faults.
     pub fn pass(&mut self, ms: i64) {
         let until_ms = self.now_ms + ms;
         while self.now_ms < until_ms {
@@ -392,7 +392,7 @@ impl World {
         }
     }
 
-    /// Lets time pass until something is so. False when it is not within `ms`.
+    /// Lets time pass until a condition holds. False when it does not within `ms`.
     pub fn pass_until(&mut self, ms: i64, mut so: impl FnMut(&World) -> bool) -> bool {
         let until_ms = self.now_ms + ms;
         while !so(self) {

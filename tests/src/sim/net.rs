@@ -1,4 +1,4 @@
-//! The network: connections, what is on its way, and who does not hear whom.
+//! The network: connections, packets in flight, and partitions.
 //!
 //! A connection keeps its order; nothing is ordered between two of them. Bytes that are lost make
 //! the rest of that direction unreadable, as a stream has no holes.
@@ -17,7 +17,7 @@ pub struct End {
     pub peer: PeerId,
 }
 
-/// Something on its way.
+/// A packet in flight.
 #[derive(Clone, Debug)]
 pub enum Packet {
     Accepted(Port),
@@ -34,7 +34,7 @@ pub enum Packet {
 /// The network.
 #[derive(Debug)]
 pub struct Net {
-    /// What is on its way: time and order, to whom, what.
+    /// Packets in flight: (arrival time, order) to (receiver, packet).
     flying: BTreeMap<(i64, u64), (End, Packet)>,
     order: u64,
     pub links: BTreeMap<End, End>,
@@ -42,18 +42,18 @@ pub struct Net {
     pub ports: BTreeMap<End, Port>,
     /// The time of the last packet in each direction: streams keep their order.
     last: BTreeMap<End, i64>,
-    /// Who (first) is not heard by whom.
+    /// Blocked directions: (sender, receiver).
     pub cut: BTreeSet<(usize, usize)>,
     /// Ends that lost bytes.
     pub deaf: BTreeSet<End>,
-    /// Ends that will be told that everything is sent.
+    /// Ends that will be notified that all their output is sent.
     draining: BTreeSet<End>,
     next_accepted: u64,
     late_one_in: usize,
 }
 
 impl Net {
-    /// A whole network.
+    /// A network without faults.
     pub fn new(late_one_in: usize) -> Net {
         Net {
             flying: BTreeMap::new(),
@@ -87,7 +87,7 @@ impl Net {
         Some((to, packet))
     }
 
-    /// Sends something; behind what went to the same end before when it is of a stream.
+    /// Sends a packet; if `streamed`, it arrives after earlier packets to the same end.
     pub fn send(&mut self, rng: &mut Rng, now_ms: i64, streamed: bool, to: End, packet: Packet) {
         let late = rng.one_in(self.late_one_in);
         let mut at = now_ms + 1 + if late { rng.below(80) } else { rng.below(3) } as i64;
@@ -105,7 +105,7 @@ impl Net {
         self.flying.insert((at, self.order), (to, packet));
     }
 
-    /// Tells an end that everything it sent has left.
+    /// Notifies an end that all its output is sent.
     pub fn drained(&mut self, now_ms: i64, to: End) {
         if self.draining.insert(to) {
             self.put(now_ms + 1, to, Packet::Drained);
@@ -117,7 +117,7 @@ impl Net {
         !self.cut.contains(&(from, to))
     }
 
-    /// Makes a connection; says what its other end is.
+    /// Makes a connection; returns its other end.
     pub fn connect(&mut self, from: End, to: usize, boot: u64, port: Port) -> End {
         self.next_accepted += 1;
         let other = End { server: to, boot, peer: PeerId(self.next_accepted) };
@@ -135,7 +135,7 @@ impl Net {
         ends.map(|(end, other)| (*end, *other)).collect()
     }
 
-    /// An end of a connection is of no use any more.
+    /// Forgets an end of a connection.
     pub fn forget(&mut self, end: End) {
         self.links.remove(&end);
         self.ports.remove(&end);

@@ -1,4 +1,4 @@
-//! Clients in the world: who is connected where, and what they do next.
+//! The simulated clients: their connections and their next actions.
 
 use zk_core::replica::ServerRole;
 use zk_core::{ConnId, Event, PeerId, Replica};
@@ -24,8 +24,8 @@ impl World {
         let Packet::ToClient(_, _, bytes) = packet else { return self.disconnect(client) };
         let told = self.record.entries.len();
         let taken = self.clients[client].take(&bytes, &mut self.record);
-        // A leader that was deposed and does not know it, or who follows it, knows no newer sessions
-        // and says so, as Apache's servers do.
+        // A deposed leader that does not know it yet, or its follower, reports newer sessions as
+        // expired, as Apache's servers do.
         let deposed = self.servers[to.server].disk.epochs().current < self.monitor.newest_epoch();
         if deposed && matches!(self.record.entries[told..].last(), Some(last) if last.is_expiry()) {
             self.record.entries.truncate(told);
@@ -45,7 +45,7 @@ impl World {
         }
     }
 
-    /// Sessions that not everybody knows were simulated, too.
+    /// Counts read-only, local and upgraded sessions, to show that they were simulated.
     fn count_session(&mut self, client: usize, server: usize) {
         let (client, replica) = (&self.clients[client], &self.servers[server].replica);
         let known = replica.as_ref().is_none_or(|replica| replica.knows_session(client.session));
@@ -94,7 +94,7 @@ impl World {
         let state = &mut self.servers[server];
         let pauses = state.paused_until_ms > self.now_ms;
         let reads = |replica: &Replica| replica.role() == ServerRole::ReadOnly;
-        // Who wants to write is refused by a server that only reads.
+        // A read-only server refuses clients that want to write.
         let serves = state.serving || state.replica.as_ref().is_some_and(reads);
         if apart || pauses || !serves {
             return;
@@ -153,7 +153,7 @@ impl World {
                 return;
             }
             2 => {
-                // It stays connected and says nothing.
+                // It stays connected and sends nothing.
                 self.tally.count("client is silent");
                 let sleep_ms = self.rng.below(2 * self.plan.timeout_ms as usize) as i64;
                 self.clients[number].next_ms = now_ms + sleep_ms;

@@ -18,7 +18,7 @@ pub enum Fault {
     PowerAll,
     /// The newest leader's process ends.
     CrashLeader,
-    /// A leader's process ends while it sends its database, or right behind that.
+    /// A leader's process ends while it sends its database, or right after.
     CrashInSnap,
     /// Some members restart one after the other.
     Rolling,
@@ -26,7 +26,7 @@ pub enum Fault {
     Cut,
     /// One of them does not hear the other.
     CutOneWay,
-    /// One server hears nobody, or nobody hears it.
+    /// One server receives nothing, or nothing that it sends arrives.
     Isolate,
     /// The newest leader and the others do not hear each other; some clients stay with it.
     IsolateLeader,
@@ -38,7 +38,7 @@ pub enum Fault {
     Reset,
     /// It breaks, and one of the two does not notice: a second one comes beside it.
     HalfOpen,
-    /// A server stands still.
+    /// A server is paused.
     Pause,
     /// A client's connection breaks.
     Hangup,
@@ -48,7 +48,7 @@ pub enum Fault {
     FailedSync,
     /// A disk is full for a while.
     FullDisk,
-    /// A bit of what is durable turns while the server is down.
+    /// A bit of durable data flips while the server is down.
     BitFlip,
     /// A wall clock jumps.
     ClockJump,
@@ -60,7 +60,7 @@ pub enum Fault {
     HungDisk,
     /// A disk refuses some of what is asked of it, once or for a while.
     Refusal,
-    /// A disk has no room for the next database that its server is sent, for a while.
+    /// A disk has no free space for the next database that its server receives, for a while.
     NoRoom,
     /// The next log that is cut has a damaged record.
     DamagedCut,
@@ -151,7 +151,7 @@ pub struct Plan {
     pub reconfigs: bool,
     /// Learners are brought up from the log on disk.
     pub from_log: bool,
-    /// Txns of an epoch, about; then the next one begins.
+    /// The approximate number of txns after which the next epoch begins.
     pub epoch_txns_max: u32,
     /// Voters are grouped by threes, and a quorum is a majority of groups.
     pub groups: bool,
@@ -159,7 +159,7 @@ pub struct Plan {
     pub clients: usize,
     /// The last of them keeps a copy of the tree by watches.
     pub mirrors: bool,
-    /// So many of them read and sync only.
+    /// How many of them only read and sync.
     pub readers: usize,
     /// Requests that a client has under way at most.
     pub pipeline: usize,
@@ -173,25 +173,24 @@ pub struct Plan {
     pub fault_every_ms: usize,
     /// The kinds that come.
     pub faults: Vec<Fault>,
-    /// One packet in so many is late by up to 80 ms.
+    /// One packet in N is late by up to 80 ms.
     pub late_one_in: usize,
     /// Txns after which servers take snapshots.
     pub snapshot_txns: u32,
     /// A member may lose its disk; then empty disks ask before they vote.
     pub wipes: bool,
-    /// What new sessions are.
+    /// Whether new sessions are local.
     pub local_sessions: LocalSessions,
-    /// Who looks for a leader serves reads, and every other client is content with that.
+    /// A server without a leader serves reads, and every second client accepts that.
     pub read_only: bool,
-    /// Every other client waits for ever: it gives up nothing and closes no connection by itself.
+    /// Every second client waits for ever: it never times out or closes a connection by itself.
     pub patient: bool,
     /// Servers connect by TLS and have to show certificates for their hosts.
     pub certified: bool,
 }
 
-/// Kinds of faults, from the first on, that a seed draws from its first stream of chance. The later
-/// ones have a stream of their own, so that a seed without them is the run that it was before they
-/// came.
+/// The first N kinds of faults are drawn from a seed's first random stream. Later kinds have a
+/// stream of their own, so that adding a kind does not change the runs that do not use it.
 const FIRST_KINDS: usize = 24;
 
 impl Plan {

@@ -12,7 +12,7 @@ use zk_wire::Op;
 use super::World;
 use super::invariants::{Held, broken};
 
-/// A znode that may go by itself.
+/// A znode that the ensemble may delete by itself.
 struct Doomed {
     /// `None` for a container.
     ttl_ms: Option<i64>,
@@ -22,7 +22,7 @@ struct Doomed {
 #[derive(Default)]
 struct Doom {
     nodes: BTreeMap<String, Doomed>,
-    /// How many went by themselves.
+    /// How many the ensemble deleted by itself.
     reaped: u64,
 }
 
@@ -58,7 +58,7 @@ impl Doom {
                     }
                 }
             }
-            // One that fails is done in no part.
+            // A failed multi changes nothing.
             Body::Multi(list) if !list.iter().any(|(_, body)| matches!(body, Body::Error(_))) => {
                 for (op, body) in list {
                     self.take(*op, body, time_ms)?;
@@ -71,7 +71,7 @@ impl Doom {
 }
 
 impl World {
-    /// What went by itself was what may, and not too early.
+    /// Checks that the ensemble deleted only znodes that it may delete, and not too early.
     pub(super) fn what_goes_by_itself(&mut self) -> Held {
         let mut doom = Doom::default();
         for zxid in &self.monitor.chain {

@@ -1,4 +1,4 @@
-//! One run: a time of faults, then a time in which everything must come together again.
+//! One run: a period of faults, then a period in which the ensemble must recover.
 
 use zk_wire::Zxid;
 
@@ -8,7 +8,7 @@ use super::invariants::{Held, broken};
 use super::net::{End, Packet};
 use crate::history::Summary;
 
-/// How long a healthy ensemble may take to come together, in ms. A learner that had no room for the database
+/// How long a healthy ensemble may take to recover, in ms. A learner that had no free space for the database
 /// pauses for up to a minute of that.
 const RECOVERY_MS: i64 = 90_000;
 /// How long a request may wait for its answer in an ensemble that is whole, in ms.
@@ -40,7 +40,7 @@ impl World {
         self.finish()
     }
 
-    /// The second part: every fault ends, and everything comes together.
+    /// The second part: every fault ends, and the ensemble recovers.
     ///
     /// # Panics
     /// When something does not hold.
@@ -92,7 +92,7 @@ impl World {
     }
 
     pub(super) fn heal_network(&mut self) {
-        // Who was cut off lost bytes: such a connection is of no use any more.
+        // Connections that were cut off have lost bytes and are unusable.
         self.apart.clear();
         let cut = std::mem::take(&mut self.net.cut);
         let broken = self.net.links.iter().filter(|(end, other)| {
@@ -106,7 +106,7 @@ impl World {
         }
     }
 
-    /// 27: a healthy ensemble serves, and everybody gets answers.
+    /// 27: a healthy ensemble serves, and every client gets answers.
     fn i27_everything_comes_together(&mut self) -> Held {
         let before: Vec<u64> = self.clients.iter().map(|client| client.answered).collect();
         for client in &mut self.clients {
@@ -115,7 +115,7 @@ impl World {
         let together = self.pass_until(RECOVERY_MS, |world| {
             let served = world.servers.iter().all(|server| server.serving);
             let mut moved = world.clients.iter().zip(&before);
-            // Who only watches asks for nothing.
+            // A client that only watches sends no requests.
             served && moved.all(|(c, before)| c.mirror.is_some() || c.answered > before + ANSWERS)
         });
         if together {
@@ -147,7 +147,7 @@ impl World {
         Ok(())
     }
 
-    /// Nobody asks any more; what is under way comes to an end.
+    /// Clients stop sending; requests in flight complete.
     fn quiesce(&mut self) {
         for client in &mut self.clients {
             client.next_ms = i64::MAX;
@@ -157,19 +157,19 @@ impl World {
             !waits && world.ends_are_equal() && world.i24_nothing_waits().is_ok()
         };
         self.pass_until(10_000, rests);
-        // What is on its way arrives, and a session that ends meanwhile ends everywhere.
+        // Packets in flight arrive, and a session that ends meanwhile ends everywhere.
         self.pass(200);
         self.pass_until(10_000, rests);
     }
 
     fn last_zxids(&self) -> Vec<Zxid> {
         let replicas = self.servers.iter().filter_map(|server| server.replica.as_ref());
-        // An idle leader stands at the beginning of its epoch; no txn carries that.
+        // An idle leader's zxid is the beginning of its epoch; no txn has that zxid.
         replicas.map(|replica| replica.applied_txn()).collect()
     }
 
-    /// Whether all have applied the same last txn. Who was sent a database of an epoch without one
-    /// stands at its beginning: the database itself is compared.
+    /// Whether all have applied the same last txn. A server that received a database in an epoch
+    /// without txns is at the epoch's beginning: the database itself is compared.
     fn ends_are_equal(&self) -> bool {
         let zxids = self.last_zxids();
         let last = zxids.iter().copied().filter(|zxid| zxid.counter() > 0).max();

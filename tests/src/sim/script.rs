@@ -1,7 +1,7 @@
-//! Scripted schedules: a quiet ensemble in which only that happens which the script says.
+//! Scripted schedules: a quiet ensemble in which only the script makes things happen.
 //!
-//! Clients ask for what they are told to; faults come where the script wants them. Everything that
-//! must hold is looked at all the same, and at the end of a script everything must come together.
+//! The script chooses the clients' requests and the faults. All invariants are still checked, and
+//! at the end of a script the ensemble must recover.
 
 use zk_core::Replica;
 use zk_wire::{Op, Zxid};
@@ -16,7 +16,7 @@ use crate::history::{Request, Summary};
 const PATIENCE_MS: i64 = 30_000;
 
 impl World {
-    /// An ensemble that serves. Its clients wait to be told.
+    /// An ensemble that serves. Its clients wait for the script.
     ///
     /// # Panics
     /// When it does not come up.
@@ -80,7 +80,7 @@ impl World {
         self.monitor.newest_members().voters().map(|sid| sid as usize - 1).collect()
     }
 
-    /// The settings of a server that is down name so many voters from now on.
+    /// Changes the settings of a stopped server to list this number of voters.
     pub fn give_list(&mut self, server: usize, voters: usize) {
         assert!(self.servers[server].replica.is_none(), "S{} is not down", server + 1);
         let plan = Plan { voters, ..self.plan.clone() };
@@ -127,8 +127,7 @@ impl World {
         self.pass(2);
     }
 
-    /// An ensemble, and a follower of it that is down and lacks so many txns, more than the others
-    /// keep.
+    /// An ensemble, and a stopped follower of it that lacks `txns` txns, more than the others keep.
     ///
     /// # Panics
     /// When it does not come up, or DIFF would do.
@@ -143,7 +142,7 @@ impl World {
     }
 
     /// The others restart, and their disks are purged, so that a server that is down lacks more than
-    /// they keep: whoever leads has to send it the whole database.
+    /// they keep: any leader has to send it the whole database.
     ///
     /// # Panics
     /// When DIFF would do, because a snapshot is missing.
@@ -165,12 +164,12 @@ impl World {
         self.monitor.databases_sent_to(server)
     }
 
-    /// Its process ends behind so many more effects, and starts again within a while.
+    /// Its process ends after `effects` more effects, and starts again within a while.
     pub fn dies_behind(&mut self, server: usize, effects: usize) {
         self.servers[server].dies_behind = Some(effects);
     }
 
-    /// Nothing that is asked of a disk is done for so long.
+    /// Stalls a server's disk for `ms`.
     pub fn stall_disk(&mut self, server: usize, ms: i64) {
         self.servers[server].disk_hangs_until_ms = self.now_ms + ms;
     }
@@ -180,7 +179,7 @@ impl World {
         self.servers[server].disk.refuse(refusal);
     }
 
-    /// A server stands still for so long.
+    /// Pauses a server for `ms`.
     pub fn pause(&mut self, server: usize, ms: i64) {
         self.servers[server].paused_until_ms = self.now_ms + ms;
     }
@@ -195,7 +194,7 @@ impl World {
         self.net.cut.insert((from, to));
     }
 
-    /// A server hears nobody and is heard by nobody.
+    /// Cuts a server off from all others, in both directions.
     pub fn isolate(&mut self, server: usize) {
         for other in (0..self.servers.len()).filter(|other| *other != server) {
             self.net.cut.insert((server, other));
@@ -259,7 +258,7 @@ impl World {
         self.clients[client].waits() > 0
     }
 
-    /// Creates so many znodes, one after the other.
+    /// Creates `count` znodes, one after the other.
     ///
     /// # Panics
     /// When one is not answered.
@@ -276,8 +275,8 @@ impl World {
         replica.is_some_and(|replica| replica.tree().find(path).is_some())
     }
 
-    /// The end of a script: everybody is started, the clients ask for what they like, and all that a
-    /// run must hold at its end is looked at.
+    /// Ends a script: starts all servers, lets the clients send random requests, and runs all checks
+    /// of the end of a run.
     ///
     /// # Panics
     /// When something does not hold.

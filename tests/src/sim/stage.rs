@@ -1,9 +1,9 @@
-//! One server of ours whose peers are played by the script, in bytes: what other versions send,
-//! orders of packets that no server of ours produces, half-words and silence.
+//! One of our servers whose peers the script plays, in bytes: messages of other versions, packet
+//! orders that our servers never produce, partial messages and silence.
 //!
-//! The disk is the simulator's, and what is asked of it is done at once. Nothing happens that the
-//! script does not want: time stands still until it is told to pass. No invariant is looked at here
-//! but those that the script asserts.
+//! The disk is the simulator's, and works without delay. Nothing happens unless the script causes
+//! it, and time passes only on request. No invariants are checked here except those that the script
+//! asserts.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -22,7 +22,7 @@ use crate::rng::Rng;
 /// A packet of the quorum port, as the server sent it.
 pub type Said = (i32, Zxid, Option<Vec<u8>>);
 
-/// A server, and everything that it said to its peers.
+/// A server, and everything that it sent to its peers.
 pub struct Stage {
     me: i64,
     config: Config,
@@ -38,7 +38,7 @@ pub struct Stage {
     next_accepted: u64,
     /// Whether it serves clients.
     pub serves: bool,
-    /// What it told its operator.
+    /// Its log lines.
     pub lines: Vec<String>,
 }
 
@@ -112,7 +112,7 @@ impl Stage {
         self.start();
     }
 
-    /// An event, and what follows from it.
+    /// Gives the server one event and carries out its effects.
     pub fn step(&mut self, event: Event<'_>) {
         let replica = self.replica.as_mut().expect("it runs");
         let mut effects = std::mem::take(&mut self.effects);
@@ -175,7 +175,7 @@ impl Stage {
         peer
     }
 
-    /// Takes the call of the server to a peer, if there is one.
+    /// Accepts the server's connection to a peer, if it is dialing one.
     pub fn take_call(&mut self, sid: i64, port: Port) -> Option<PeerId> {
         let at = self.dialed.iter().position(|call| (call.1, call.2) == (sid, port))?;
         let (peer, ..) = self.dialed.remove(at)?;
@@ -274,7 +274,7 @@ impl Stage {
         out
     }
 
-    /// A peer says what it votes for, in so many bytes of the whole form.
+    /// A peer sends its vote, cut to the first `bytes` bytes of the notification.
     pub fn vote(&mut self, peer: PeerId, state: State, vote: Vote, bytes: usize) {
         let whole = self.notification(state, vote);
         let mut frame = Vec::new();
@@ -283,7 +283,7 @@ impl Stage {
     }
 
     /// The server, which must be server 1, learns from others that server 3 leads, and connects to it.
-    /// Gives the connection once the server has introduced itself and promised the epoch.
+    /// Returns the connection once the server has introduced itself and promised the epoch.
     ///
     /// # Panics
     /// When it does not come.
@@ -304,7 +304,7 @@ impl Stage {
         leader
     }
 
-    /// The server, which must be the one with the largest id, is elected by the others. Gives the
+    /// The server, which must be the one with the largest id, is elected by the others. Returns the
     /// connections over which they vote.
     pub fn is_elected(&mut self) -> Vec<PeerId> {
         let links: Vec<PeerId> = (1..self.me).map(|sid| self.vote_link(sid)).collect();
@@ -315,18 +315,18 @@ impl Stage {
     /// All others vote for the server, in this round.
     pub fn elect(&mut self, links: &[PeerId], round: i64) {
         let epoch = self.disk.epochs().current;
-        // Who has led stands at the beginning of its epoch.
+        // A former leader's zxid is at least the beginning of its epoch.
         let zxid = self.disk.durable_last().max(Zxid::new(epoch as i32, 0));
         let vote = Vote { leader: self.me, zxid, round, epoch };
         links.iter().for_each(|link| self.vote(*link, State::Looking, vote, usize::MAX));
         self.pass(300);
     }
 
-    /// A follower with this on its disk comes to the server, and has promised it the epoch. `info`:
-    /// what it says of itself.
+    /// A follower with this state on its disk connects to the server and promises it the epoch.
+    /// `info`: the follower's `learner_info`.
     ///
     /// # Panics
-    /// When the server tells it no epoch.
+    /// When the server sends it no epoch.
     pub fn follower(&mut self, last: Zxid, epochs: Epochs, info: &[u8]) -> PeerId {
         let peer = self.connect(Port::Quorum);
         let accepted = Zxid::new(epochs.accepted as i32, 0);
@@ -344,8 +344,8 @@ impl Stage {
     }
 }
 
-/// What a follower says of itself: its id, the protocol, and the version of its configuration, as far
-/// as `longs` wants it (8, 12 or 20 bytes).
+/// A follower's introduction: its id, the protocol version and the version of its configuration, cut
+/// to `bytes` (8, 12 or 20).
 pub fn learner_info(sid: i64, bytes: usize) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_long(sid);

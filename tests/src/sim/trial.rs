@@ -1,4 +1,4 @@
-//! A seed as a trial: the run, and what came of it.
+//! Runs one seed and collects its outcome.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -16,7 +16,7 @@ pub struct Failure {
     pub trace: Vec<String>,
 }
 
-/// What came of a run.
+/// The outcome of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// Simulated time, in ms.

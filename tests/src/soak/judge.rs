@@ -25,7 +25,7 @@ pub struct Figure {
     pub slack: f64,
 }
 
-/// What became of a figure.
+/// The verdict on a figure.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Verdict {
     /// The median of the beginning.
@@ -94,7 +94,7 @@ mod tests {
             // One socket a sample that is never closed.
             (&FILES, slow(40.0, 1.0)),
             (&THREADS, slow(6.0, 0.2)),
-            // Snapshots of 15 MiB that nobody removes.
+            // Snapshots of 15 MiB that are never removed.
             (&DISK, slow(300.0, 15.0)),
             // No snapshot is taken after the beginning.
             (&SNAPSHOT_TXNS, run(|at| 10_000.0 + 15_000.0 * at.saturating_sub(25) as f64)),

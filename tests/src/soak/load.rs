@@ -1,9 +1,9 @@
-//! Clients that work without pause, come and go, and leave nothing behind. One thread turns them all:
-//! each sends a batch, then the answers of all are read.
+//! Clients that work without pause, come and go, and clean up. One thread drives them all: each sends
+//! a batch, then the answers of all are read.
 //!
 //! A client's znodes and watches have a bound, and each znode that is created is deleted. After some
-//! batches the connection ends in one of three ways: the session is closed, it goes on at a server
-//! drawn anew, or it is left alone until it expires.
+//! batches the connection ends in one of three ways: the session is closed, it goes on at a newly
+//! drawn server, or it is left alone until it expires.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -44,14 +44,14 @@ const ALONE_EVERY: Duration = Duration::from_millis(200);
 /// How long a client waits before it connects again after a failure.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// What the load shares with who watches it.
+/// The state that the load shares with the sampling thread.
 #[derive(Debug, Default)]
 pub struct Shared {
     /// Ends the clients.
     pub stop: AtomicBool,
     /// Answers so far.
     pub answers: AtomicU64,
-    /// Connections that ended against their client's will.
+    /// Connections that ended unexpectedly.
     pub lost: AtomicU64,
     /// The newest zxid that a client has seen.
     pub zxid: AtomicI64,

@@ -34,8 +34,8 @@ pub static DISK: Figure = Figure { name: "disk", unit: "MiB", share: 0.2, slack:
 /// the speed of the machine; a disk that others write to may need some seconds more for one.
 pub static SNAPSHOT_AGE: Figure =
     Figure { name: "snapshot", unit: "s old", share: 0.5, slack: 10.0 };
-/// Txns after the one at which the last snapshot stands. The speed of the machine hardly matters here;
-/// the distance between two snapshots varies by a factor of two, by design.
+/// Txns since the zxid of the last snapshot. The speed of the machine hardly matters here; the
+/// distance between two snapshots varies by a factor of two, by design.
 pub static SNAPSHOT_TXNS: Figure =
     Figure { name: "txns since", unit: "", share: 0.5, slack: 10_000.0 };
 /// Znodes. Each client has a few more or less; the ephemerals of sessions that were left alone stay
@@ -111,7 +111,7 @@ fn number(text: Option<&str>) -> Option<f64> {
     text?.parse().ok()
 }
 
-/// The room that all files below a folder take on the disk. A file that goes meanwhile takes none.
+/// The disk space of all files below a folder. A file that is deleted meanwhile counts as 0.
 fn bytes_below(folder: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;
     let Ok(entries) = fs::read_dir(folder) else { return 0 };

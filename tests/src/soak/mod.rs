@@ -1,8 +1,8 @@
-//! A long run at full speed: real servers, clients that change much and leave nothing behind, and a
-//! judge who compares the end of the run with its beginning.
+//! A long run at full speed: real servers, clients that change much and clean up, and a comparison
+//! of the end of the run with its beginning.
 //!
-//! What the clients create they delete, and their number is always the same. So whatever grows in a
-//! server from the first minutes to the last ones grows by the server's fault.
+//! The clients delete what they create, and their number is constant. So any growth in a server
+//! from the first minutes to the last ones is the server's fault.
 
 pub mod judge;
 pub mod record;

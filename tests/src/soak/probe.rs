@@ -14,8 +14,8 @@ use super::tree::PROBE;
 use crate::record;
 
 /// The median of the writes. Latencies follow what else the machine does: a few ms become twice as many
-/// when another program takes one of two cores, and a disk that others write to adds some more. What
-/// is too small to be told from that shows in the processor's time for each answer.
+/// when another program takes one of two cores, and a disk that others write to adds some more. Growth
+/// too small to be distinguished from that shows in the processor's time for each answer.
 pub static WRITE_MEDIAN: Figure = Figure { name: "write", unit: "ms", share: 0.5, slack: 10.0 };
 /// The 99th percentile of the writes. In an interval of a second the slowest one or two make it, and a
 /// large file that another program writes holds these up for 100 ms and more.
@@ -25,10 +25,10 @@ pub static READ_MEDIAN: Figure = Figure { name: "read", unit: "ms", share: 0.5, 
 /// The 99th percentile of the reads: what a turn of the processor among several programs takes.
 pub static READ_LATE: Figure = Figure { name: "read 99 %", unit: "ms", share: 0.5, slack: 25.0 };
 
-/// Time between two pairs of requests: the probe measures the load, it is none.
+/// Time between two pairs of requests, so that the probe itself adds no load.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Latencies since somebody looked, in ms.
+/// Latencies since the last sample, in ms.
 #[derive(Debug, Default)]
 pub struct Latencies(Mutex<[Vec<f64>; 2]>);
 

@@ -36,7 +36,7 @@ impl Record {
         }
     }
 
-    /// The newest values in one line; those of several servers stand together.
+    /// The newest values in one line; those of several servers are grouped.
     pub fn newest(&self) -> String {
         let mut line = String::new();
         for (at, series) in self.0.iter().enumerate() {
@@ -57,7 +57,7 @@ impl Record {
         line
     }
 
-    /// Prints what became of each figure; returns those that grew.
+    /// Prints the verdict on each figure; returns those that grew.
     ///
     /// # Errors
     /// When there are too few samples to judge by.

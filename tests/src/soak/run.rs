@@ -1,7 +1,7 @@
 //! One run: starts the servers, loads them, samples them from outside, and judges.
 //!
-//! Every call has a time limit of its own. A deadline for the whole program stands behind them, so that
-//! a mistake in one of them ends a run too.
+//! Every call has a time limit of its own. A deadline for the whole program backs them up, so that a
+//! run also ends when one of them is faulty.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -31,9 +31,9 @@ pub struct Options {
     pub seconds: u64,
     /// Znodes that are there all the time.
     pub znodes: usize,
-    /// One server, or an ensemble of so many.
+    /// The number of servers.
     pub servers: usize,
-    /// Chance of the clients.
+    /// The random seed of the clients.
     pub seed: u64,
 }
 

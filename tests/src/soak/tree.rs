@@ -44,7 +44,7 @@ pub fn base(at: usize) -> String {
     format!("/soak/base/{:04}/{:03}", at / CHILDREN, at % CHILDREN)
 }
 
-/// One of the few that everybody writes and watches.
+/// One of the few znodes that all clients write and watch.
 pub fn hot(at: usize) -> String {
     format!("/soak/hot/{at:03}")
 }
@@ -111,7 +111,7 @@ impl Filler {
     fn ask(&mut self, op: Op, record: &[u8]) -> Result<(), String> {
         self.link.ask(op, record);
         (self.waiting, self.bytes) = (self.waiting + 1, self.bytes + record.len());
-        // Few bytes at once: nobody reads the answers while these are sent.
+        // Few bytes at once: the answers are not read while these are sent.
         if self.waiting < BATCH && self.bytes < BATCH * DATA_MAX { Ok(()) } else { self.flush() }
     }
 

@@ -20,10 +20,10 @@ const INTERVAL_S_MAX: u64 = 30;
 /// Without a single answer for so long the run has failed. An ensemble finds a new leader in less.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// With fewer snapshots than these nobody has seen that old ones are removed.
+/// With fewer snapshots than these, a run does not show that old ones are removed.
 const SNAPSHOTS_MIN: usize = 4;
 
-/// Who watches a run.
+/// The sampler of a run.
 pub struct Watch<'a> {
     ensemble: &'a mut Ensemble,
     shared: &'a Shared,
@@ -103,7 +103,7 @@ impl<'a> Watch<'a> {
         Ok(new)
     }
 
-    /// Prints what became of each figure; returns those that grew.
+    /// Prints the verdict on each figure; returns those that grew.
     ///
     /// # Errors
     /// When the run was too short to judge by.

@@ -1,4 +1,4 @@
-//! The stories of ZOOKEEPER issues that need a peer of another make: it is played, byte by byte.
+//! Scenarios of ZOOKEEPER issues that need a foreign peer, which the script plays byte by byte.
 
 use zk_core::Epochs;
 use zk_core::txn::TxnHeader;
@@ -11,13 +11,13 @@ use zk_wire::{Code, Op, Writer, Zxid};
 /// Epochs of a server that has followed one leader.
 const ONE: Epochs = Epochs { accepted: 1, current: 1 };
 
-/// So many txns of the first epoch.
+/// `count` txns of the first epoch.
 fn log(count: u32) -> Vec<(Zxid, Vec<u8>)> {
     let zxids = (1..=count).map(|counter| Zxid::new(1, counter));
     zxids.map(|zxid| (zxid, create_txn(zxid, &format!("/n{}", zxid.counter()), None))).collect()
 }
 
-/// Goal: a proposal that stands before NEWLEADER and is committed behind it is neither forgotten nor
+/// Goal: a proposal that comes before NEWLEADER and is committed after it is neither forgotten nor
 /// acknowledged too early.
 #[test]
 fn b03_zookeeper_4394() {
@@ -64,8 +64,8 @@ fn b04_zookeeper_4685() {
     assert_eq!(stage.kinds(peer), [(kind::UPTODATE, Zxid::NONE)]);
 }
 
-/// Goal: whatever a learner says it has (nothing, nothing to be trusted, the beginning of an epoch,
-/// the oldest txn, one that nobody knows), what it is sent leads to the leader's history without a
+/// Goal: whatever a learner claims to have (nothing, nothing to be trusted, the beginning of an
+/// epoch, the oldest txn, an unknown one), what it is sent leads to the leader's history without a
 /// hole (also 4352).
 #[test]
 fn b11_zookeeper_2418() {
@@ -80,7 +80,7 @@ fn b11_zookeeper_2418() {
     for (position, epochs) in positions {
         let mut stage = Stage::with_log(3, 3, ONE, &log(4));
         stage.is_elected();
-        // Somebody else has everything: who is new need not be believed.
+        // Another follower has everything, so the new one need not be trusted.
         let whole = stage.follower(Zxid::new(1, 4), ONE, &learner_info(1, 20));
         stage.say(whole, kind::ACK, Zxid::new(2, 0), None);
         assert!(stage.serves);
@@ -114,9 +114,9 @@ fn request(session: i64, xid: i32, op: Op, body: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Goal: what a learner hands in, a bare check and bodies that end in the middle among it, becomes
-/// exactly one txn each, with a zxid of its own, in order; the next write goes on (also 2623, and the
-/// create2 in a multi that members of older versions skip).
+/// Goal: each request that a learner forwards, even a bare check or a truncated body, becomes exactly
+/// one txn, with a zxid of its own, in order; the next write goes on (also 2623, and the create2 in a
+/// multi that members of older versions skip).
 #[test]
 fn b15_requests_that_are_no_requests() {
     let mut stage = Stage::with_log(3, 3, ONE, &log(1));
@@ -180,8 +180,8 @@ fn b15_a_lethal_close() {
     assert!(stage.is_closed(leader) || stage.disk.durable_last() == zxid);
 }
 
-/// Goal: an offer without a configuration, as versions before 3.5 send it, and a promise that says
-/// nothing of the protocol's version, are enough.
+/// Goal: an offer without a configuration, as versions before 3.5 send it, and a promise without
+/// the protocol's version, are enough.
 #[test]
 fn b15_a_leader_that_says_little() {
     let mut stage = Stage::new(1, 3);

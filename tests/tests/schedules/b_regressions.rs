@@ -1,10 +1,10 @@
-//! The stories of ZOOKEEPER issues, told to our servers.
+//! Scenarios of ZOOKEEPER issues, replayed on our servers.
 
 use zk_tests::history::Request;
 use zk_tests::sim::World;
 use zk_tests::sim::disk::Loss;
 
-/// Goal: what a leader brought to its followers by DIFF survives a power loss of both right behind
+/// Goal: what a leader brought to its followers by DIFF survives a power loss of both right after
 /// their acknowledgement of NEWLEADER, with the leader gone (also 4646).
 #[test]
 fn b01_zookeeper_3911() {
@@ -46,7 +46,7 @@ fn b02_zookeeper_4643() {
     }
 }
 
-/// Goal: who joined by DIFF and leads later hands on a history without a hole (also 4785).
+/// Goal: a server that joined by DIFF and leads later passes on a gapless history (also 4785).
 #[test]
 fn b05_zookeeper_4925() {
     let mut world = World::scripted(3, 0, 1);
@@ -109,7 +109,7 @@ fn b07_zookeeper_4882() {
     }
 }
 
-/// Goal: the tail of a leader that nobody else has is gone for good once it was cut off, snapshots
+/// Goal: a leader's tail that no other server has is gone for good once it was cut off, snapshots
 /// included.
 #[test]
 fn b08_zookeeper_4837() {
@@ -171,7 +171,7 @@ fn b10_zookeeper_3104() {
     }
 }
 
-/// Goal: a snapshot that is taken while znodes come, go and come again loads to what everybody has.
+/// Goal: a snapshot taken while znodes come, go and come again loads to the common state.
 #[test]
 fn b12_fuzzy_snapshots() {
     let mut world = World::scripted_with(|plan| {
@@ -225,7 +225,7 @@ fn b14_zookeeper_3829() {
     world.attach(0, leader);
     world.fill(0, "n", 3);
     world.give_list(3, 4);
-    // The new one first: who knows of four wants three of them to follow. The leader last.
+    // The new server first: with a list of four, a quorum is three. The leader last.
     world.restart(3);
     world.all_serve();
     let leader = world.leader();
@@ -250,9 +250,9 @@ fn b14_zookeeper_3829() {
     world.conclude();
 }
 
-/// Goal: the counter of an epoch is spent while writes are under way, and somebody ends between every
+/// Goal: the counter of an epoch is spent while writes are under way, and a server ends between every
 /// two effects of what follows: nothing is lost, and nothing is done twice. The numbers at which that
-/// happens are a setting; at their real place they stand in the core's own tests.
+/// happens are a setting; the core's own tests use the real values.
 #[test]
 fn b16_the_counter_is_spent() {
     for effects in 0..48 {

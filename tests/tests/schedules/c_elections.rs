@@ -11,7 +11,7 @@ use zk_tests::sim::stage::Stage;
 use zk_wire::Zxid;
 
 /// Goal: two of five that are settled on a dead leader, a leader that hears and is not heard, and a
-/// best candidate that comes at any moment: somebody leads soon.
+/// best candidate that comes at any moment: a leader is elected soon.
 #[test]
 fn c20_a_candidate_comes_late() {
     for ms in 0..60 {
@@ -30,7 +30,7 @@ fn c20_a_candidate_comes_late() {
     }
 }
 
-/// Goal: a leader whose words do not arrive, while it hears everybody, is replaced.
+/// Goal: a leader that receives all messages, but whose own do not arrive, is replaced.
 #[test]
 fn c20_a_leader_that_is_not_heard() {
     let mut world = World::scripted(3, 0, 1);
@@ -43,8 +43,8 @@ fn c20_a_leader_that_is_not_heard() {
     world.conclude();
 }
 
-/// Goal: a voter that has accepted a newer epoch than the leader's stays out or comes in, and harms
-/// nobody.
+/// Goal: a voter that has accepted a newer epoch than the leader's stays out or comes in, and does
+/// no harm.
 #[test]
 fn c21_a_newer_epoch_was_accepted() {
     for ms in 0..60 {
@@ -110,7 +110,7 @@ fn c22_a_ttl_under_a_clock_that_jumps() {
 }
 
 /// Goal: a znode whose TTL is over, and which is written at the moment at which it would go, stays; its
-/// writer was told that it is there. Method: the leader's disk is slow, so that the write is under way
+/// writer got a successful reply. Method: the leader's disk is slow, so that the write is under way
 /// while the leader looks.
 #[test]
 fn c22_a_ttl_that_is_renewed_while_it_ends() {
@@ -129,8 +129,8 @@ fn c22_a_ttl_that_is_renewed_while_it_ends() {
     world.conclude();
 }
 
-/// Goal: a leader that stood still longer than anybody waits tells its clients nothing that is not
-/// so any more: what follows a sync is what holds.
+/// Goal: a leader that was paused beyond all timeouts gives its clients no stale answers: a read
+/// after a sync is up to date.
 #[test]
 fn c22_a_leader_stands_still() {
     let mut world = World::scripted(3, 0, 2);

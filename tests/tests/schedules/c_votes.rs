@@ -1,4 +1,4 @@
-//! The election port under bad luck: who dials, who is silent, and what comes late.
+//! The election port under bad luck: crossed dials, silent peers, and late messages.
 
 use zk_core::zab::election::{State, Vote};
 use zk_core::zab::packet::kind;
@@ -30,7 +30,7 @@ fn named(stage: &mut Stage, peer: zk_core::PeerId) -> Vec<(i64, i64)> {
     named
 }
 
-/// Goal: an initial message in pieces of a byte is understood, and so is the notification behind it.
+/// Goal: an initial message and the following notification are understood byte by byte.
 #[test]
 fn c18_an_initial_message_byte_by_byte() {
     let mut stage = Stage::new(1, 3);
@@ -44,8 +44,8 @@ fn c18_an_initial_message_byte_by_byte() {
     assert_eq!(named(&mut stage, peer).last().map(|(leader, _)| *leader), Some(3));
 }
 
-/// Goal: who connects and stays silent keeps nobody from voting, and its place is taken by a later
-/// connection of the same server.
+/// Goal: a peer that connects and stays silent blocks no voter, and a later connection of the same
+/// server replaces it.
 #[test]
 fn c18_a_silent_peer() {
     let mut stage = Stage::new(1, 3);
@@ -103,7 +103,7 @@ fn c18_a_half_open_connection() {
     assert!(!named(&mut stage, new).is_empty(), "what was said last is said again");
 }
 
-/// Goal: a server tells itself from a stranger with its own id.
+/// Goal: a server distinguishes itself from a stranger with its own id.
 #[test]
 fn c18_the_own_id_calls() {
     let mut stage = Stage::new(2, 3);
@@ -112,8 +112,8 @@ fn c18_the_own_id_calls() {
     assert!(stage.is_closed(twin));
 }
 
-/// Goal: a voter that has promised a newer epoch than its leader's, with nobody left to hold it to
-/// that, is not kept out for ever: the leader gives way once, and the next epoch is above the promise.
+/// Goal: a voter that has promised a newer epoch than its leader's, to a server that is gone, is not
+/// kept out for ever: the leader gives way once, and the next epoch is above the promise.
 #[test]
 fn c21_a_voter_has_promised_more() {
     let one = Epochs { accepted: 1, current: 1 };
@@ -123,7 +123,7 @@ fn c21_a_voter_has_promised_more() {
     let follower = stage.follower(Zxid::new(1, 1), one, &learner_info(1, 20));
     stage.say(follower, kind::ACK, Zxid::new(2, 0), None);
     assert!(stage.serves);
-    // Who has no vote changes nothing.
+    // A server without a vote changes nothing.
     let stranger = stage.connect(Port::Quorum);
     stage.say(stranger, kind::OBSERVERINFO, Zxid::new(9, 0), Some(&learner_info(8, 20)));
     assert!(stage.serves);
@@ -139,7 +139,7 @@ fn c21_a_voter_has_promised_more() {
 }
 
 /// Goal: notifications of rounds that are over change nothing, however often they come and in
-/// whatever order; what the last message says is what counts.
+/// whatever order; the last message counts.
 #[test]
 fn c19_old_rounds_come_late() {
     let mut stage = Stage::with_log(1, 5, Epochs { accepted: 1, current: 1 }, &[]);
@@ -182,7 +182,7 @@ fn c19_a_vote_that_was_changed() {
     assert!(stage.take_call(5, Port::Quorum).is_some(), "{:?}", stage.lines);
 }
 
-/// Goal: five servers whose every packet may be late elect somebody again and again, whatever old
+/// Goal: five servers whose every packet may be late elect a leader again and again, whatever old
 /// notifications are still on their way.
 #[test]
 fn c19_everything_is_late() {

@@ -3,8 +3,8 @@
 use zk_tests::sim::World;
 use zk_tests::sim::disk::Loss;
 
-/// Goal: what a leader proposed in a minority is gone when it is back, and nobody was told that it
-/// was done.
+/// Goal: a leader's proposals in a minority are gone when it is back, and no client got an
+/// acknowledgement for them.
 #[test]
 fn d23_a_leader_in_the_minority() {
     let mut world = World::scripted(5, 0, 1);
@@ -40,7 +40,7 @@ fn d24_a_slow_follower() {
     world.conclude();
 }
 
-/// Goal: a server that comes back while its leader's own disk lags is not told to cut off what a
+/// Goal: a server that comes back while its leader's own disk lags is not made to cut off what a
 /// quorum has committed.
 #[test]
 fn d24_a_leader_whose_disk_lags() {
@@ -73,8 +73,8 @@ fn d25_a_commit_before_the_own_disk() {
     world.conclude();
 }
 
-/// Goal: writes that a learner has handed in when it loses its leader are done once or not at all,
-/// and their client is told nothing that is not so.
+/// Goal: writes that a learner has forwarded when it loses its leader are done once or not at all,
+/// and their client gets no false answer.
 #[test]
 fn d26_requests_in_flight() {
     for ms in 0..30 {

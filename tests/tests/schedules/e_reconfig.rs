@@ -1,10 +1,10 @@
-//! Configurations that change, with an end of somebody between every two effects. Message by message
-//! these stand in the core's own tests.
+//! Configuration changes, with a server that ends between every two effects. The core's own tests
+//! cover them message by message.
 
 use zk_tests::sim::disk::Loss;
 use zk_tests::sim::{World, line};
 
-/// Three voters and so many servers that no configuration names yet.
+/// Three voters, and `spares` servers that no configuration names yet.
 fn three(spares: usize) -> World {
     let mut world = World::scripted_with(|plan| {
         (plan.spares, plan.reconfigs, plan.clients) = (spares, true, 2);
@@ -38,8 +38,8 @@ fn e28_the_leader_is_removed() {
     world.conclude();
 }
 
-/// Goal: wherever the leader ends that removes itself, also between its word to some and to others,
-/// there is one history and somebody leads.
+/// Goal: wherever a leader that removes itself ends, even when only some servers have its commit,
+/// there is one history and a new leader.
 #[test]
 fn e28_the_leader_ends_while_it_leaves() {
     for effects in 0..40 {
@@ -55,7 +55,7 @@ fn e28_the_leader_ends_while_it_leaves() {
     }
 }
 
-/// Goal: the leader's place changes: it gives way, and is a member at the new place.
+/// Goal: the leader's address changes: it steps down, and is a member at the new address.
 #[test]
 fn e28_the_leaders_port_changes() {
     for effects in 0..30 {
@@ -102,7 +102,7 @@ fn e28_the_named_leader_is_dead() {
         let leader = world.leader();
         world.reconfigure(0, &[], &(leader + 1).to_string());
         world.pass(ms);
-        // Whoever is named: one of the others dies.
+        // One of the others dies, whichever server is named.
         let heir = world.voters().into_iter().rev().find(|server| *server != leader);
         world.stop(heir.expect("there are three"), Loss::Power);
         world.pass(4_000);
@@ -112,7 +112,7 @@ fn e28_the_named_leader_is_dead() {
 }
 
 /// Goal: a configuration that was proposed when its leader lost power is completed by the next
-/// leader, or comes to nothing, and everybody agrees which; the next one works.
+/// leader, or is dropped, and all servers agree which; the next one works.
 #[test]
 fn e28_a_pending_one_is_completed() {
     for ms in 0..25 {
@@ -169,7 +169,7 @@ fn e28_a_joiner_with_a_stale_list() {
 }
 
 /// Goal: while a quorum of the old servers has acknowledged a configuration and none of the new ones,
-/// it is not in force, nor is anything behind it done.
+/// it is not in force, and no later txn is committed.
 #[test]
 fn e28_the_new_servers_do_not_acknowledge() {
     let mut world = three(2);

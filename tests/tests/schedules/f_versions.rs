@@ -13,7 +13,7 @@ const ONE: Epochs = Epochs { accepted: 1, current: 1 };
 enum Acks {
     /// Before NEWLEADER: 3.5.10 to 3.8.0, in part.
     Before,
-    /// Behind UPTODATE: 3.4, 3.5, 3.6, 3.8.4, 3.9.2.
+    /// After UPTODATE: 3.4, 3.5, 3.6, 3.8.4, 3.9.2.
     Behind,
     /// Never, as they are committed: 3.9.3 and later.
     Never,
@@ -28,7 +28,7 @@ fn log(count: u32) -> Vec<(Zxid, Vec<u8>)> {
 #[test]
 fn f_followers_acknowledge_when_they_like() {
     for acks in [Acks::Before, Acks::Behind, Acks::Never] {
-        // 3.4 says its id only; before 3.5 nobody has a version of the configuration.
+        // 3.4 sends only its id; before 3.5 there is no configuration version.
         for info in [8, 12, 20] {
             let mut stage = Stage::with_log(3, 3, ONE, &log(4));
             stage.is_elected();
@@ -44,7 +44,7 @@ fn f_followers_acknowledge_when_they_like() {
             assert!(!stage.serves);
             stage.say(peer, kind::ACK, Zxid::new(2, 0), None);
             assert!(stage.serves, "{acks:?}: {:?}", stage.lines);
-            // Most acknowledge the epoch once more behind UPTODATE.
+            // Most acknowledge the epoch once more after UPTODATE.
             stage.say(peer, kind::ACK, Zxid::new(2, 0), None);
             if acks == Acks::Behind {
                 late.iter().for_each(|zxid| stage.say(peer, kind::ACK, *zxid, None));
@@ -80,7 +80,7 @@ fn f_notifications_of_each_length() {
         assert!(stage.take_call(3, Port::Quorum).is_none(), "what nobody reads elects nobody");
         for link in &links {
             assert!(!stage.is_closed(*link), "{bytes}: {:?}", stage.lines);
-            // What is 44 bytes long says that a configuration follows, and none does.
+            // A 44-byte notification announces a configuration, and none follows.
             let short = if bytes == 44 { 40 } else { bytes };
             stage.vote(*link, State::Looking, vote, short);
         }
@@ -90,7 +90,7 @@ fn f_notifications_of_each_length() {
 }
 
 /// Goal: a follower takes txns with a digest and without, in any mixture, and a digest that is not its
-/// tree's is told once and stops nothing.
+/// tree's is logged once and stops nothing.
 #[test]
 fn f_digests_are_missing_or_wrong() {
     let mut stage = Stage::new(1, 3);

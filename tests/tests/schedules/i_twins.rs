@@ -1,5 +1,5 @@
-//! Two processes with one server id: who is heard stays, who comes is told, and a server that comes
-//! back is not mistaken for another.
+//! Two processes with one server id: the active one stays, the newcomer is refused, and a server
+//! that comes back is not mistaken for another.
 
 use zk_core::Epochs;
 use zk_core::zab::election::{State, Vote};
@@ -28,7 +28,7 @@ fn led() -> (Stage, PeerId) {
     (stage, peer)
 }
 
-/// Another one says that it is server 1. Gives its connection and what it is answered.
+/// Another process claims to be server 1. Returns its connection and the answer.
 fn comes(stage: &mut Stage, info: &[u8]) -> (PeerId, Vec<Said>) {
     let peer = stage.connect(Port::Quorum);
     stage.say(peer, kind::FOLLOWERINFO, Zxid::ZERO, Some(info));
@@ -43,8 +43,8 @@ fn is_told(stage: &Stage) -> bool {
         .any(|line| line.contains("two servers have the id 1") && line.contains("myid"))
 }
 
-/// Goal: while a follower is heard, whoever comes with its id is refused: of ours with the reason,
-/// Apache's with the end of the connection.
+/// Goal: while a follower is active, a second process with its id is refused: ours with the reason,
+/// Apache's by closing the connection.
 #[test]
 fn a_second_process_is_refused() {
     let (mut stage, first) = led();
@@ -82,7 +82,7 @@ fn a_server_that_comes_back_is_taken() {
     assert!(stage.is_closed(second) && !stage.is_closed(third) && !is_told(&stage));
 }
 
-/// Goal: who is refused says why, waits, and then tries again.
+/// Goal: a refused server logs the reason, waits, and then tries again.
 #[test]
 fn who_is_refused_says_why_and_tries_again() {
     let mut stage = Stage::new(1, 3);

@@ -1,4 +1,4 @@
-//! Disks that hang, refuse, have no room, or are damaged where the log is cut.
+//! Disks that hang, refuse, are full, or are damaged where the log is cut.
 
 use zk_tests::sim::disk::{Errand, Loss, Refusal};
 use zk_tests::sim::{Fault, World};
@@ -12,9 +12,9 @@ fn restart_the_leader(world: &mut World) {
     world.restart(leader);
 }
 
-/// Goal: a disk that hangs for longer than any session lives holds up nobody but its own server, and
-/// who waits there for ever is answered or let go. Method: each of three servers in turn, with a
-/// client that never gives up; another client goes on elsewhere.
+/// Goal: a disk that hangs for longer than any session lives holds up only its own server, whose
+/// clients are answered or disconnected. Method: each of three servers in turn, with a client that
+/// never gives up; another client goes on elsewhere.
 #[test]
 fn j30_a_disk_that_hangs() {
     for server in 0..3 {
@@ -59,8 +59,8 @@ fn j31_a_disk_that_refuses() {
     }
 }
 
-/// Goal: a learner without room for the database does not ask for it without pause, and has it soon
-/// after there is room. Method: there is none for 30 s, and after 10 s the leader is elected anew.
+/// Goal: a learner with a full disk pauses between requests for the database, and has it soon after
+/// there is space. The disk is full for 30 s; after 10 s the leader is re-elected.
 #[test]
 fn j32_a_learner_without_room() {
     let (mut world, behind) = World::one_lacks(10, Loss::Process);
@@ -78,7 +78,7 @@ fn j32_a_learner_without_room() {
 }
 
 /// Goal: the same when the disk takes so long to refuse the database that the connection to the
-/// leader is gone by then. What is looked at is the invariant of that pause.
+/// leader is gone by then. The invariant of that pause is checked.
 #[test]
 fn j32_a_disk_that_is_slow_to_refuse() {
     let (mut world, behind) = World::one_lacks(10, Loss::Process);
@@ -94,8 +94,8 @@ fn j32_a_disk_that_is_slow_to_refuse() {
 }
 
 /// Goal: damage above a cut does not matter, and damage below it is refused: the log is cut once it
-/// was repaired. Method: a leader that was alone with its last txns comes back; a bit turns near the
-/// place where its log is cut.
+/// was repaired. Method: a leader that was alone with its last txns comes back; a bit flips near the
+/// cut.
 #[test]
 fn j33_a_cut_over_a_damaged_log() {
     let (mut refused, mut made) = (0, 0);

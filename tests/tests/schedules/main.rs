@@ -1,9 +1,8 @@
 //! Adversarial schedules, scripted on the simulator: one test for each, by its number.
 //!
-//! What must hold is looked at after every step; a script only says what happens. Groups: `a` crash
-//! points, `b` bugs of others, `c` elections and clocks, `d` broadcast, `e` reconfiguration, `f` peers of
-//! other versions, `h` groups, `i` twins, `j` disks. Where a peer of another make is needed it is played
-//! by the script.
+//! The invariants are checked after every step; a script only causes events. Groups: `a` crash points,
+//! `b` bugs of others, `c` elections and clocks, `d` broadcast, `e` reconfiguration, `f` peers of other
+//! versions, `h` groups, `i` twins, `j` disks. Where a foreign peer is needed, the script plays it.
 
 mod a_crash_points;
 mod b_played_peers;

@@ -61,7 +61,7 @@ fn what_waits_goes_with_its_connection() {
     send_flood(&mut gone);
     gone.receive();
     drop(gone);
-    // One's own write waits behind what is left of them.
+    // The client's own write waits for the rest of them.
     conn.ok(Op::SET_DATA, &record::set_data("/n", Some(b"mine"), -1));
     let (data, stat) = conn.data("/n");
     assert_eq!(data.as_deref(), Some(&b"mine"[..]), "nothing came behind");

@@ -72,7 +72,7 @@ fn each_write_moves_its_own_fields() {
     assert_eq!(conn.stat("/a"), set, "reads, syncs and checks move nothing");
 }
 
-/// F7: what is there before anybody came.
+/// F7: the znodes of a fresh database.
 #[test]
 fn a_fresh_tree() {
     let server = server!();

@@ -49,7 +49,7 @@ fn only_exists_watches_what_is_missing() {
     assert_eq!(conn.happened(), [(1, "/a".to_owned())]);
 }
 
-/// G3: every read of a znode asks for READ, exists too; none of them says so for a missing one.
+/// G3: every read of a znode needs READ, exists too; none reports that for a missing znode.
 #[test]
 fn reads_ask_for_read() {
     let server = server!();

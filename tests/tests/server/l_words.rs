@@ -31,7 +31,7 @@ fn masked(text: &str) -> String {
     out
 }
 
-/// L1, L2: only `srvr` is answered unless the list says more; the others say why not.
+/// L1, L2: only `srvr` is answered unless the list allows more; the others give the reason.
 #[test]
 fn words_must_be_on_the_list() {
     let refusal =

@@ -52,7 +52,7 @@ fn one_command_makes_certificates_that_work() {
     assert!(refused.exit == 10 && refused.out.contains("requires a certificate"), "{refused:?}");
 }
 
-/// Goal: certificates are issued anew with the same names, and nothing else is ever overwritten.
+/// Goal: certificates are reissued with the same names, and nothing else is ever overwritten.
 #[test]
 fn certificates_are_renewed_and_never_overwritten() {
     let scratch = Scratch::new("tls-renew");

@@ -1,4 +1,4 @@
-//! Lost sectors and turned bits of a simulated disk, judged by the server's own scan of the log.
+//! Lost sectors and flipped bits of a simulated disk, judged by the server's own log scan.
 
 use std::path::Path;
 
@@ -11,13 +11,13 @@ use zk_wire::Zxid;
 use super::{Disk, Work};
 use crate::rng::Rng;
 
-/// What a disk writes whole or not at all.
+/// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 
 /// Records that are looked at before the place of a cut.
 const BEFORE_CUT: usize = 8;
 
-/// Where a bit turned in a log that is being cut.
+/// Where a bit flipped in a log that is being cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
     /// In a txn that stays: the cut is refused, and so is each start until the log is repaired.
@@ -95,8 +95,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Turns a bit of a record that is known to be durable by a later one, and looks what recovery
-    /// makes of that. The disk itself stays as it is.
+    /// Flips a bit of a record that a later one marks as durable, and checks how recovery handles
+    /// it. The disk itself is not changed.
     pub fn flip(&self, rng: &mut Rng) -> Option<Result<(), String>> {
         let known = self.log.last()?.watermark;
         let from = self.log.len().saturating_sub(12);
@@ -116,13 +116,13 @@ impl Disk {
         })
     }
 
-    /// The next cut of the log finds a bit of it turned, or does not.
+    /// Sets whether the next cut of the log finds a flipped bit.
     pub fn damage_next_cut(&mut self, damages: bool) {
         self.damages_cut = damages;
     }
 
-    /// Turns a bit when the work that is due is a cut, and looks what the cut makes of that. `None`
-    /// when nothing was turned.
+    /// Flips a bit when the due job is a cut, and checks how the cut handles it. `None` when
+    /// nothing was flipped.
     ///
     /// A cut that is refused was written down before the log was read: it is made as soon as the
     /// operator has repaired the log, which is taken as done here.
@@ -142,7 +142,7 @@ impl Disk {
         Some(judged)
     }
 
-    /// Turns a bit near the place of a cut, on one side of it, and lets the server's own scan read
+    /// Flips a bit near the place of a cut, on one side of it, and lets the server's own scan read
     /// the log as a cut does. The disk itself stays as it is.
     fn flip_at_cut(&self, cut: Zxid, rng: &mut Rng) -> Option<Result<Damage, String>> {
         let at = self.log.binary_search_by_key(&cut, |logged| logged.zxid).ok()?;

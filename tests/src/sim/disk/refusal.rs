@@ -1,23 +1,23 @@
-//! What a simulated disk refuses: it has no room for another file, or answers with an error.
+//! Operations that a simulated disk refuses, for lack of free space or with an I/O error.
 //!
-//! What the shell makes of that is done here, too: it reports a snapshot that it cannot write and a
-//! log that it cannot read for a learner, and ends the process over anything else.
+//! The shell's reaction is simulated here too: it reports a snapshot that it cannot write and a log
+//! that it cannot read for a learner, and ends the process on any other error.
 
 use super::{Disk, Done, Work};
 use crate::rng::Rng;
 
-/// What a disk may refuse to do.
+/// An operation that a disk may refuse.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Errand {
     /// Save the epochs.
     Epochs,
     /// Write a snapshot.
     Snapshot,
-    /// Write a database that was received, or put it in the place of what is there.
+    /// Write a received database, or replace the existing data with it.
     Database,
     /// Read the log for a learner.
     Log,
-    /// Cut the log, or load the state anew.
+    /// Cut the log, or reload the state.
     Reload,
 }
 
@@ -38,7 +38,7 @@ impl Errand {
     }
 }
 
-/// Some errands are refused, from the first one that comes on.
+/// A fault that refuses some operations. Its time begins with the first refusal.
 #[derive(Clone, Debug)]
 pub struct Refusal {
     /// The name of the fault.
@@ -58,7 +58,7 @@ impl Refusal {
     }
 }
 
-/// What becomes of work that is refused.
+/// The consequence of a refused job.
 #[derive(Debug)]
 pub enum Refused {
     /// The shell reports it.
@@ -84,7 +84,7 @@ impl Disk {
         self.refusals.clear();
     }
 
-    /// Whether this is refused now; the name of the fault when it is so for the first time.
+    /// `Some` if this is refused now; it holds the name of the fault on the first refusal.
     fn refuses(&mut self, errand: Errand, now_ms: i64) -> Option<Option<&'static str>> {
         self.refusals.retain(|refusal| refusal.until_ms.is_none_or(|until_ms| now_ms < until_ms));
         let refusal = self.refusals.iter_mut().find(|r| r.errands.contains(&errand))?;
@@ -93,8 +93,8 @@ impl Disk {
         Some(first)
     }
 
-    /// Refuses the snapshot that has just begun before anything of it is written. Gives the name of
-    /// the fault when that is its first time.
+    /// Refuses the snapshot that has just begun, before any of it is written. Returns the name of
+    /// the fault on its first refusal.
     pub fn refuse_begun(&mut self, now_ms: i64, done_ms: i64) -> Option<&'static str> {
         let (saved, replaces) = self.writing.as_ref()?;
         let (log_from, replaces) = (saved.log_from, *replaces);
@@ -105,8 +105,8 @@ impl Disk {
         first
     }
 
-    /// Refuses the work that is due, if this disk does so; with the name of the fault when that is
-    /// its first time.
+    /// Refuses the due job if a fault covers it; also returns the name of the fault on its first
+    /// refusal.
     pub fn refuse_due(
         &mut self,
         now_ms: i64,
@@ -116,7 +116,7 @@ impl Disk {
         let first = self.refuses(errand, now_ms)?;
         let ends = match errand {
             Errand::Epochs | Errand::Reload => true,
-            // It was written, and cannot take the place of what is there.
+            // It was written, but cannot replace the existing data.
             Errand::Database => rng.one_in(4),
             Errand::Snapshot | Errand::Log => false,
         };

@@ -1,4 +1,4 @@
-//! What stands in logs: epochs, contents, order.
+//! Invariants of the logs: epochs, contents, order.
 
 use std::rc::Rc;
 
@@ -45,7 +45,7 @@ impl Monitor {
             return Ok(Shared { txn: known.txn.clone(), fresh: None });
         }
         let txn: Rc<[u8]> = txn.into();
-        // The first one of an epoch follows all that its leader has, which is what is served.
+        // The first txn of an epoch follows its leader's history, which is the served txns.
         let pred = match zxid.counter() {
             1 => {
                 let below = self.chain.partition_point(|served| served.epoch() < zxid.epoch());
@@ -62,7 +62,7 @@ impl Monitor {
         Ok(Shared { txn, fresh: Some(zxid) })
     }
 
-    /// 18: a leader proposes a configuration when the one before is in force, and none else.
+    /// 18: a leader proposes a configuration only when the previous one is in force.
     fn config_of(
         &mut self,
         server: usize,
@@ -107,7 +107,7 @@ impl Monitor {
     pub(super) fn i05_log_matching(&mut self, server: usize, zxid: Zxid, disk: &Disk) -> Held {
         let before = disk.log().last().map(|logged| logged.zxid);
         let covered = disk.snapshot().unwrap_or(Zxid::ZERO);
-        // Behind a snapshot the log may begin anywhere up to it.
+        // After a snapshot, the log may begin anywhere up to the snapshot's zxid.
         let begins = before.is_none_or(|before| before <= covered) && disk.snapshot().is_some();
         let before = before.unwrap_or(Zxid::ZERO);
         let pred = self.proposed[&zxid].pred;
@@ -129,7 +129,7 @@ impl Monitor {
         }
     }
 
-    /// 8: what stands in a log was proposed by the established leader of its epoch.
+    /// 8: every txn in a log was proposed by the established leader of its epoch.
     pub(super) fn i08_integrity(
         &self,
         server: usize,
@@ -148,7 +148,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 19: behind a cut nothing is left above it, in no place.
+    /// 19: after a cut, nothing above it is left anywhere on the disk.
     pub(super) fn i19_nothing_is_left_above_a_cut(
         &self,
         server: usize,
@@ -169,7 +169,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 20: behind a database that was received a restart never goes back.
+    /// 20: a restart never goes back to a state before a received database.
     pub(super) fn i20_a_received_database_stays(&self, server: usize, last: Zxid) -> Held {
         let received = self.servers[server].received;
         if last < received {
@@ -179,8 +179,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 21: what is loaded from disk is the state that everybody had at that zxid, and no digest on
-    /// the way is another one.
+    /// 21: the state loaded from disk equals that of all servers at that zxid, and every digest on
+    /// the way matches.
     pub(super) fn i21_restart_equivalence(&self, server: usize, recovered: &Recovered) -> Held {
         let zxid = recovered.tree.last_zxid();
         if let Some(mismatches) = recovered.mismatches {

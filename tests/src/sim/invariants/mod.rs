@@ -1,9 +1,9 @@
-//! What must hold, looked at after every step: one function for each invariant, by its number.
+//! The invariants, checked after every step: one function for each, named by its number.
 //!
 //! The monitor sees what a server hands to its disk and to the network, what is durable, and what
-//! the replica shows; it takes nobody's word. Numbers follow the list of the protocol's invariants
+//! the replica shows; it trusts no server. Numbers follow the list of the protocol's invariants
 //! (`docs/ZAB.md`, section 5). 26 is the certificate at the end of a run, 27 the part of a run in
-//! which everything must come together, 29 what must hold from then on.
+//! which everything must recover, 29 what must hold from then on.
 
 mod history;
 mod replay;
@@ -29,7 +29,7 @@ pub struct Broken {
     pub text: String,
 }
 
-/// Says that something does not hold.
+/// Creates the report of a broken invariant.
 pub fn broken(name: &'static str, text: String) -> Broken {
     Broken { name, text }
 }
@@ -47,7 +47,7 @@ struct Known {
     received: Zxid,
     /// What it served last, on this boot; the zxid of the tree.
     served: Option<Zxid>,
-    /// Its disk was wiped: until it has this, it counts as having it.
+    /// Its disk was wiped: txns up to this zxid count as present until it has them again.
     excused: Zxid,
     /// The version of the configuration in force.
     version: i64,
@@ -57,12 +57,12 @@ struct Known {
     rewrites: u64,
     /// The leader that it follows, or followed last; on this boot.
     leader: Option<i64>,
-    /// Whose database its disk refused last, and when; on this boot.
+    /// The leader whose database its disk last refused, and when; on this boot.
     refused: Option<(i64, i64)>,
 }
 
 impl Known {
-    /// What it acknowledged before its log was cut or replaced counts no more.
+    /// Voids its acknowledgements if its log was cut or replaced since.
     fn look_at(&mut self, disk: &Disk) {
         if self.rewrites != disk.rewrites() {
             (self.rewrites, self.acked) = (disk.rewrites(), Zxid::ZERO);
@@ -79,9 +79,9 @@ pub struct Proposed {
     pub at_ms: i64,
     /// The txn before it in its leader's log.
     pred: Zxid,
-    /// The version of the configuration that decides about it.
+    /// The version of the configuration whose quorum commits it.
     config: i64,
-    /// The version of the one that decides about it as well, when it is a reconfig.
+    /// For a reconfig, the version of the other configuration whose quorum is needed.
     before: i64,
 }
 
@@ -103,9 +103,9 @@ pub struct Monitor {
     pub chain: Vec<Zxid>,
     /// Digest of every state that was ever served, by the zxid of the tree.
     digests: BTreeMap<Zxid, u64>,
-    /// Who established itself as leader of an epoch.
+    /// The established leader of each epoch.
     leaders: BTreeMap<i64, usize>,
-    /// Who offered an epoch, and so chose it with a quorum.
+    /// The server that offered each epoch, and so chose it with a quorum.
     choosers: BTreeMap<i64, usize>,
     /// Sessions that ended, with the zxid.
     ended: BTreeMap<i64, Zxid>,
@@ -152,7 +152,7 @@ impl Monitor {
     pub fn on_stop(&mut self, server: usize, disk: &Disk) -> Held {
         let known = &mut self.servers[server];
         (known.served, known.leader, known.refused) = (None, None, None);
-        // The power may go between the cut and the word that it is done.
+        // The power may fail between the cut and its report.
         self.servers[server].look_at(disk);
         self.i01_epochs_never_decrease(server, disk)
     }
@@ -160,12 +160,12 @@ impl Monitor {
     /// A server lost its disk, and everything that it promised.
     pub fn on_wipe(&mut self, server: usize, disk: &Disk) {
         let excused = disk.durable_last().max(self.servers[server].excused);
-        // The configuration stands beside the settings, not among the data.
+        // The configuration is stored with the settings, not with the data.
         let version = self.servers[server].version;
         self.servers[server] = Known { excused, version, wiped: true, ..Known::default() };
     }
 
-    /// A server logs a txn. Gives the bytes that all servers share.
+    /// A server logs a txn. Returns the bytes that all servers share.
     pub fn on_append(
         &mut self,
         server: usize,
@@ -225,8 +225,8 @@ impl Monitor {
         }
     }
 
-    /// A configuration comes into force on a server. True when it is new, and no mere stamp on the
-    /// servers that there were.
+    /// A configuration comes into force on a server. True when it is new and changes the servers,
+    /// not only the version.
     pub fn on_members(&mut self, server: usize, members: &Members) -> Held<bool> {
         let before = self.newest_members().clone();
         let newer = self.in_force < members.version;
@@ -234,7 +234,7 @@ impl Monitor {
         Ok(newer && !before.same_servers(members))
     }
 
-    /// The newest configuration that came into force somewhere: nobody can go behind it.
+    /// The newest configuration that came into force anywhere: it cannot be undone.
     pub fn newest_members(&self) -> &Members {
         &self.configs[&self.in_force]
     }
@@ -260,7 +260,7 @@ impl Monitor {
         Ok(grew)
     }
 
-    /// The newest epoch that anybody led.
+    /// The newest epoch that had a leader.
     pub fn newest_epoch(&self) -> i64 {
         self.leaders.last_key_value().map_or(0, |(epoch, _)| *epoch)
     }
@@ -280,19 +280,19 @@ impl Monitor {
         }
     }
 
-    /// What was ever served is durable on a quorum.
+    /// Checks that every txn ever served is durable on a quorum.
     pub fn durability<'d>(&self, disks: impl Iterator<Item = &'d Disk>) -> Held {
         self.i12_durability(disks)
     }
 
-    /// A server says something to its operator.
+    /// A server writes a log line.
     pub fn on_log(&mut self, server: usize, line: &str, now_ms: i64) -> Held {
         self.i30_who_has_no_room_pauses(server, line, now_ms)?;
         self.i28_nothing_is_out_of_phase(server, line)
     }
 
-    /// The voters among these servers, by their numbers, are a quorum of that configuration. Counted
-    /// here: what the servers take for one is what is looked at.
+    /// Whether the voters among these servers (by number) are a quorum of that configuration.
+    /// Counted here independently, because the servers' own quorum logic is under test.
     fn is_quorum(&self, version: i64, servers: impl Iterator<Item = usize>) -> bool {
         let members = &self.configs[&version];
         let sids: BTreeSet<i64> = servers.map(|server| server as i64 + 1).collect();

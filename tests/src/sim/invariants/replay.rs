@@ -1,4 +1,4 @@
-//! What a start finds, looked at behind every txn that it replays.
+//! Checks the state of a starting server after every txn that it replays.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ fn touched(body: &Body<'_>, paths: &mut Vec<String>) {
     }
 }
 
-/// What must not go back while a znode lives.
+/// Whether a field decreased that must not decrease while a znode lives.
 fn goes_back(old: &StatPersisted, new: &StatPersisted) -> bool {
     let same = old.czxid == new.czxid;
     let versions = new.version < old.version || new.aversion < old.aversion;
@@ -103,8 +103,8 @@ impl Replay<'_> {
 }
 
 impl Monitor {
-    /// 21, 22: wherever the log had ended, a start would find what everybody had at that zxid, a multi
-    /// whole or not at all; and no version, cversion or pzxid goes back on the way.
+    /// 21, 22: wherever the log had ended, a start would find the common state at that zxid, with each
+    /// multi whole or absent; and no version, cversion or pzxid decreases on the way.
     pub(super) fn i22_versions_never_decrease(
         &self,
         server: usize,

@@ -46,8 +46,7 @@ impl Monitor {
                 Err(_) => bad(format!("{applied} is served, and is none of what is, up to {last}")),
             };
         }
-        // What was not served before may stand in a database that was received: only the proposals
-        // know it all.
+        // New txns may have come in a received database: only the list of proposals has them all.
         let mut fresh = Vec::new();
         let mut at = applied;
         while at > last {
@@ -82,7 +81,7 @@ impl Monitor {
         }
     }
 
-    /// 10 as well: of each leader's txns a beginning without holes is served.
+    /// Also 10: the served txns of each leader are a prefix of its txns, without holes.
     fn i10_no_holes(&self) -> Held {
         let fresh = self.chain.len().saturating_sub(64);
         for pair in self.chain[fresh..].windows(2) {
@@ -98,7 +97,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 11: before a leader proposes, it has everything that anybody ever served.
+    /// 11: before a leader proposes, it has every txn that any server ever served.
     pub(super) fn i11_primary_integrity(
         &self,
         server: usize,
@@ -117,14 +116,14 @@ impl Monitor {
         Ok(())
     }
 
-    /// 12: what was ever served is durable on a quorum, at every later time.
+    /// 12: every txn ever served is durable on a quorum, at every later time.
     pub(super) fn i12_durability<'d>(&self, disks: impl Iterator<Item = &'d Disk>) -> Held {
         let Some(last) = self.chain.last().copied() else { return Ok(()) };
         let have = disks
             .enumerate()
             .filter(|(server, disk)| disk.has(last) || self.servers[*server].excused >= last);
         let have: Vec<usize> = have.map(|(server, _)| server).collect();
-        // Who is in no configuration any more may lose what it has.
+        // A server that is no longer a member may lose its data.
         if !self.is_quorum(self.in_force, have.iter().copied()) {
             let have: Vec<String> = have.into_iter().map(name).collect();
             let text = format!("{last} is served, and is durable on {have:?} only");
@@ -151,8 +150,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 23: what a leader would send to those who lack it is the tail of what is served, without
-    /// gaps.
+    /// 23: the txns that a leader keeps for lagging learners are the tail of the served txns,
+    /// without gaps.
     pub(super) fn i23_committed_log_is_the_tail(&self, server: usize, replica: &Replica) -> Held {
         let bad = |text: String| {
             Err(broken("i23_committed_log_is_the_tail", format!("{}: {text}", name(server))))
@@ -168,7 +167,7 @@ impl Monitor {
         let Ok(mut place) = self.chain.binary_search(&newest) else {
             return bad(format!("{newest} is kept and was never served"));
         };
-        // What is older was looked at when it was new.
+        // Older txns were checked when they were new.
         for zxid in kept.take(8) {
             if place == 0 || self.chain[place - 1] != zxid {
                 return bad(format!("{zxid} is kept where {:?} is due", self.chain.get(place)));
@@ -178,7 +177,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 25: an ephemeral znode has a session, and goes with it.
+    /// 25: an ephemeral znode has a session, and is deleted with it.
     pub(super) fn i25_sessions_own_ephemerals(&self, server: usize, replica: &Replica) -> Held {
         let tree = replica.tree();
         let at = tree.last_zxid();

@@ -1,4 +1,4 @@
-//! What servers say to each other: read from the bytes that they send, as they send them.
+//! Invariants of the messages between servers, parsed from the bytes as they are sent.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,7 +15,7 @@ use crate::sim::net::End;
 /// The end of a database in a stream.
 const DATABASE_END: &[u8] = b"\0\0\0\x0aBenWasHere";
 
-/// A connection of the quorum port, by the end of who dialed.
+/// A connection of the quorum port, keyed by the end that dialed.
 #[derive(Debug, Default)]
 pub(super) struct Talk {
     learner: usize,
@@ -36,7 +36,7 @@ pub(super) struct Talk {
     uncommitted: VecDeque<Zxid>,
     committed: Zxid,
     acked: Zxid,
-    /// Writes that the learner handed in, and that no proposal answers yet.
+    /// Writes that the learner forwarded and that have no proposal yet.
     requests: VecDeque<(i64, i32)>,
     handed: usize,
     /// The zxids of the writes that were answered.
@@ -57,9 +57,9 @@ struct Votes {
 pub(super) struct Wire {
     talks: BTreeMap<End, Talk>,
     votes: BTreeMap<End, Votes>,
-    /// Who promised to follow a leader in an epoch.
+    /// The servers that promised to follow a leader in an epoch.
     promised: BTreeMap<(i64, usize), BTreeSet<usize>>,
-    /// Who has what on disk, by epoch: what it said itself.
+    /// The zxid that each server has acknowledged as durable, by epoch.
     acks: BTreeMap<i64, BTreeMap<usize, Zxid>>,
     /// How often a server was sent the database.
     databases: BTreeMap<usize, usize>,
@@ -69,13 +69,13 @@ pub(super) struct Wire {
 
 impl Wire {
     pub fn dialed(&mut self, from: End, to: End) {
-        // A learner has one leader: what is said on an older connection is void.
+        // A learner has one leader: messages on an older connection are void.
         self.talks.retain(|_, talk| talk.learner != from.server);
         let talk = Talk { learner: from.server, leader: to.server, ..Talk::default() };
         self.talks.insert(from, talk);
     }
 
-    /// Who has taken the offer of an epoch, besides its leader.
+    /// The servers that accepted the offer of an epoch, besides its leader.
     pub fn followers_of(&self, epoch: i64) -> Vec<usize> {
         self.acks.get(&epoch).map(|acks| acks.keys().copied().collect()).unwrap_or_default()
     }
@@ -129,12 +129,12 @@ impl Monitor {
             kind::OBSERVERINFO => talk.observer = true,
             kind::ACKEPOCH => {
                 self.i13_the_epoch_is_promised_on_disk(talk, disk)?;
-                // -1: promised before, perhaps to another.
+                // -1: the epoch was promised before, perhaps to another leader.
                 if packet.data != Some(&(-1i32).to_be_bytes()[..]) {
                     self.i02_a_promise_is_given_once(talk)?;
                 }
             }
-            // It is sent once more behind UPTODATE.
+            // This ACK is sent once more after UPTODATE.
             kind::ACK if packet.zxid.counter() == 0 && packet.zxid.epoch() < talk.epoch => {}
             kind::ACK if packet.zxid.counter() == 0 && talk.took_offer => {}
             kind::ACK if packet.zxid.counter() == 0 => {
@@ -175,7 +175,7 @@ impl Monitor {
             kind::LEADERINFO => {
                 talk.epoch = zxid.epoch();
                 if talk.serving {
-                    // The next epoch of a leader that goes on: it is offered what it has proposed.
+                    // A leader continues in its next epoch: its proposals are the new history.
                     (talk.offered, talk.took_offer) = (false, false);
                     talk.history_end = talk.history_end.max(talk.proposed);
                 }
@@ -191,7 +191,7 @@ impl Monitor {
             kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE => {
                 let mut txn = packet.data.unwrap_or_default();
                 if packet.kind == kind::INFORMANDACTIVATE {
-                    // Who leads from then on stands before it.
+                    // Skip the id of the next leader, which precedes the txn.
                     txn = txn.get(8..).unwrap_or_default();
                 }
                 self.i16_proposals_are_in_order(talk, zxid, txn)?;
@@ -228,12 +228,12 @@ impl Monitor {
         Ok(())
     }
 
-    /// 2: who promised an epoch to a leader promises it to no other.
+    /// 2: a server promises an epoch to one leader only.
     fn i02_a_promise_is_given_once(&mut self, talk: &Talk) -> Held {
         let to = (talk.epoch, talk.leader);
         let others = self.wire.promised.range((talk.epoch, 0)..=(talk.epoch, usize::MAX));
         let mut others = others.filter(|(key, who)| **key != to && who.contains(&talk.learner));
-        // Whose disk was lost knows of no promise, and is not trusted to have given none.
+        // A server that lost its disk has forgotten its promises, so it is exempt.
         let wiped = self.servers[talk.learner].wiped;
         if let Some(((_, first), _)) = others.next().filter(|_| !wiped) {
             let (who, first, second) = (name(talk.learner), name(*first), name(talk.leader));
@@ -249,7 +249,7 @@ impl Monitor {
         let promised = self.wire.promised.get(&(talk.epoch, talk.leader));
         let all: Vec<usize> = promised.into_iter().flatten().copied().collect();
         let version = self.servers[talk.leader].version;
-        // Whoever comes later finds an epoch that was entered, and perhaps another configuration.
+        // A later learner finds the epoch entered already, and perhaps another configuration.
         let entered = self.choosers.contains_key(&talk.epoch);
         if !entered && !self.is_quorum(version, all.iter().copied().chain([talk.leader])) {
             let who = name(talk.leader);
@@ -324,7 +324,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 3, 4: proposals of a connection follow each other, with the content that everybody has.
+    /// 3, 4: the proposals of a connection are consecutive, with the same content everywhere.
     fn i16_proposals_are_in_order(&self, talk: &Talk, zxid: Zxid, txn: &[u8]) -> Held {
         if self.proposed.get(&zxid).is_none_or(|known| *known.txn != *txn) {
             let text = format!("{}: {zxid} is sent with another content", name(talk.leader));
@@ -340,7 +340,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 16: what is committed is the oldest proposal of the connection.
+    /// 16: a commit is for the oldest open proposal of the connection.
     fn i16_commits_follow_proposals(&self, talk: &mut Talk, zxid: Zxid) -> Held {
         let oldest = talk.uncommitted.pop_front();
         if oldest != Some(zxid) {
@@ -350,12 +350,12 @@ impl Monitor {
         Ok(())
     }
 
-    /// 17: a txn is committed when a quorum has said that it has it.
+    /// 17: a txn is committed only when a quorum has acknowledged it.
     fn i17_a_quorum_commits(&self, talk: &Talk, zxid: Zxid, disk: &Disk) -> Held {
         let acks = self.wire.acks.get(&talk.epoch);
         let acks = acks.into_iter().flatten().filter(|(_, acked)| **acked >= zxid);
         let mut have: Vec<usize> = acks.map(|(server, _)| *server).collect();
-        // What an earlier leader committed was part of the history that a quorum has.
+        // Txns that an earlier leader committed are part of the history that a quorum has.
         if disk.has(zxid) {
             have.push(talk.leader);
         }
@@ -369,7 +369,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 24: each write that a learner hands in becomes one txn, in the order in which it did.
+    /// 24: each write that a learner forwards becomes one txn, in the order of forwarding.
     fn i24_writes_are_answered_in_order(&self, talk: &mut Talk, zxid: Zxid, txn: &[u8]) -> Held {
         let Ok(header) = TxnHeader::decode(&mut Reader::new(txn)) else { return Ok(()) };
         let key = (header.session, header.cxid);
@@ -388,7 +388,7 @@ impl Monitor {
         }
     }
 
-    /// 24: a sync is answered behind the commits of what was handed in before it.
+    /// 24: a sync is answered after the commits of the writes that were forwarded before it.
     fn i24_syncs_are_answered_in_order(&self, talk: &mut Talk) -> Held {
         let done = talk.answered.len();
         let before = talk.syncs.pop_front();
@@ -403,7 +403,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// Whether a leader brings a learner up by a database, and is not done with that.
+    /// Whether a leader is still sending a database to a learner.
     pub fn sends_database(&self, to: &End) -> bool {
         self.wire.talks.get(to).is_some_and(|talk| talk.by_database && !talk.serving)
     }
@@ -452,7 +452,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 14: nobody votes for itself with more than is on its disk, nor with less than it has
+    /// 14: no server votes for itself with more than is on its disk, nor with less than it has
     /// acknowledged.
     fn i14_votes_are_true(&mut self, from: End, frame: &[u8], disk: &Disk) -> Held {
         use zk_core::zab::election::State;
@@ -460,7 +460,7 @@ impl Monitor {
         let me = server as i64 + 1;
         let Some(heard) = zk_core::zab::notification::decode(me, frame) else { return Ok(()) };
         let (vote, seen) = (heard.vote, self.wire.rounds.entry(server).or_insert((0, 0)));
-        // What was said last is said again on a new connection, and may be old.
+        // The last vote is repeated on a new connection, and may be old.
         let abstains = vote.zxid == Zxid::NONE;
         let old = (from.boot, vote.round) <= *seen;
         if heard.state != State::Looking || vote.leader != me || old || abstains {
@@ -478,7 +478,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 28: among servers of ours nobody hears what it does not expect.
+    /// 28: among our own servers, none receives an unexpected packet.
     pub(super) fn i28_nothing_is_out_of_phase(&self, server: usize, line: &str) -> Held {
         const CONTRADICTIONS: [&str; 12] = [
             "packet ",
@@ -502,8 +502,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 30: who could not write the database of a leader does not ask that leader again at once: each
-    /// time costs it the whole database.
+    /// 30: a learner that could not write a leader's database does not ask that leader again at
+    /// once: each attempt costs the leader a whole transfer.
     pub(super) fn i30_who_has_no_room_pauses(
         &mut self,
         server: usize,
