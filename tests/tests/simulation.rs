@@ -35,6 +35,15 @@ fn two_hundred_ensembles_keep_their_promises() {
     assert!(reads > 10_000 && watches > 1_000 && unknown > 100);
 }
 
+/// Goal: a leader is elected although a joiner stood for election once, and a server with an empty
+/// disk, which does not know the joiner, heard a vote for it.
+#[test]
+fn a_vote_for_a_joiner_blocks_no_election() {
+    if let Err(failure) = trial::run(4_034_332, false).result {
+        panic!("{}", failure.text);
+    }
+}
+
 /// Goal: the same seed gives the same run, to the byte.
 #[test]
 fn a_seed_is_a_run() {

@@ -69,6 +69,11 @@ impl Vote {
     fn rank(&self) -> (i64, i64, Sid) {
         (self.epoch, self.zxid.0, self.leader)
     }
+
+    /// Whether the candidate is no voter here. This server could never follow it.
+    fn is_for_stranger(&self, electorate: &Electorate<'_>) -> bool {
+        self.leader != NOBODY && !electorate.is_voter(self.leader)
+    }
 }
 
 /// A notification of another server, or of this one.
@@ -144,7 +149,7 @@ pub struct Election {
     current: Vote,
     own: Vote,
     candidate: Option<Candidate>,
-    /// Each voter's best vote since this process began.
+    /// Each voter's best vote since this process began, but for votes for strangers.
     stood: BTreeMap<Sid, Vote>,
     proposal: Vote,
     received: BTreeMap<Sid, Cast>,
@@ -207,6 +212,7 @@ impl Election {
         self.state = State::Looking;
         self.candidate = candidate;
         self.trusted = false;
+        self.stood.retain(|_, vote| !vote.is_for_stranger(electorate));
         self.own = self.own_vote(electorate);
         self.proposal = Vote { round: self.round, ..self.own };
         self.received.clear();
@@ -358,7 +364,7 @@ impl Election {
             return;
         }
         self.heard_since = true;
-        if heard.state == State::Looking {
+        if heard.state == State::Looking && !heard.vote.is_for_stranger(electorate) {
             self.note(&heard, electorate, out);
         }
         if heard.state == State::Looking && heard.vote.round < self.round {

@@ -167,6 +167,31 @@ fn who_lost_its_disk_remembers_the_best_that_it_heard() {
     assert!(room.settled.is_empty(), "{:?}", room.settled);
 }
 
+/// Goal: a server with an empty disk never votes for a server that is no voter in its configuration.
+/// It would ignore all votes for that server, and never follow it: no leader would get its quorum.
+#[test]
+fn an_empty_server_votes_only_for_a_voter_of_its_own_configuration() {
+    let (three, four) = (members(3, 0), members(4, 0));
+    let hear = |election: &mut Election, members: &Members, from, leader, counter| {
+        let vote = Vote { leader, zxid: Zxid::new(6, counter), round: 1, epoch: 6 };
+        let heard = Heard { from, state: State::Looking, vote, version: 2 };
+        election.on_heard(0, heard, &members.electorate(), &mut Vec::new());
+    };
+    // Server 4 was never a voter here, or it was one until the configuration changed.
+    for first in [&three, &four] {
+        let mut election = Election::new(3, SETTLE_MS);
+        election.start(0, blank(), &first.electorate(), &mut Vec::new());
+        hear(&mut election, first, 2, 4, 11);
+        if first.is_voter(4) {
+            election.start(0, blank(), &three.electorate(), &mut Vec::new());
+        }
+        hear(&mut election, &three, 1, 1, 9);
+        assert!(election.abstains(), "the history of server 2 is unknown: {election:?}");
+        hear(&mut election, &three, 2, 2, 11);
+        assert_eq!(election.current().leader, 2);
+    }
+}
+
 #[test]
 fn empty_servers_begin_an_ensemble_once_all_of_them_are_there() {
     let mut room = Room::new(members(3, 0));
