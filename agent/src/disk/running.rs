@@ -33,7 +33,7 @@ const REPLAYED_BYTES_MAX: u64 = 16 << 20;
 /// What the disk reports to the loop.
 #[derive(Debug)]
 pub enum DiskReport {
-    /// A report of the log writer; `Failed` also stands for any other fatal error of the disk.
+    /// A report of the log writer; `Failed` is also used for every other fatal disk error.
     Log(Report),
     /// The epochs are on disk.
     EpochsSaved(Epochs),

@@ -450,7 +450,7 @@ impl LogThread {
     }
 
     /// Writes what the segment was given. A filesystem that copies on write (btrfs) needs free
-    /// space even for blocks that are allocated: while there is none, this waits and tries again.
+    /// space even for blocks that are allocated: the writer retries while the disk is full.
     fn write(&mut self) -> std::result::Result<(), Ending> {
         while let Err(error) = self.segment.write() {
             if !is_full(&error) {

@@ -16,7 +16,7 @@ mod secure;
 mod unreachable;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::io::{self};
+use std::io;
 use std::net::SocketAddr;
 use std::os::fd::BorrowedFd;
 

@@ -405,7 +405,7 @@ mod tests {
 
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
-    /// Loads a file in which `jaas` stands for the setting of a JAAS file with this text.
+    /// Writes a JAAS file with this text and loads `lines`, with `jaas` replaced by its setting.
     fn load_in(dir: &TestDir, text: impl AsRef<[u8]>, lines: &str) -> Result<Settings, String> {
         fs::write(dir.0.join("login.conf"), text).unwrap();
         let jaas = format!("{JAAS}={}/login.conf", dir.0.display());
