@@ -1,6 +1,6 @@
 # Three servers as a StatefulSet: kubectl apply -f zk-agent.yaml
 # Rendered from packaging/helm/zk-agent, where the reasons stand, by
-# tests/deploy/kubernetes.sh --write. In another namespace than default change ZOO_SERVERS.
+# tests/hosts/deploy/kubernetes.sh --write. In another namespace than default change ZOO_SERVERS.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

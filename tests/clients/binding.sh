@@ -3,7 +3,7 @@
 # to its libzookeeper_st instead of the client that the package brings: our steps, and its own tests
 # that need a server.
 #   ZK_AGENT_BIN  our server
-#   ZKPEER        directory above node/node_modules, which peers.sh fills
+#   ZKPEER        directory above node/node_modules, which setup.sh fills
 #   DROPIN        directory with libzookeeper_st.so.2 (cargo xtask dropin)
 #   CLIENTS_OUT   where the binding is built
 set -euo pipefail

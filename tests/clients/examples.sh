@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # examples.sh ours|apache [LANGUAGE..] - builds the programs of examples/python, java, go and node, and runs
-# examples.py with them against one server. Needs what tests/peers.sh installs.
+# examples.py with them against one server. Needs what tests/setup.sh installs.
 #   ZK_AGENT_BIN  our server (ours)          ZKCTL_BIN  zkctl (beside ZK_AGENT_BIN)
 #   CLIENTS_OUT   where the programs go      ZKPEER     directory above zk39/ and node/, /opt/zkpeer
 set -euo pipefail

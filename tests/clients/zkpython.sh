@@ -3,7 +3,7 @@
 # and run on the drop-in's libzookeeper_mt, with its own tests. (One of them rejects a version with two
 # digits, such as the 3.10 of our headers.)
 #   ZK_AGENT_BIN  our server
-#   ZKPEER        directory above c-source/, which peers.sh fills
+#   ZKPEER        directory above c-source/, which setup.sh fills
 #   DROPIN        directory with libzookeeper_mt.so.2 (cargo xtask dropin)
 #   CLIENTS_OUT   where the binding is built
 set -euo pipefail

@@ -5,7 +5,7 @@
 # pages, and a reader's browser loads nothing from another host.
 # Method: the site is built; then a copy with one fault of each kind must fail, and name them all.
 set -euo pipefail
-. "$(dirname "$0")/../packages/checks.sh"
+. "$(dirname "$0")/../hosts/packages/checks.sh"
 work=$(mktemp -d)
 trap 'rm -rf "$work" "$packages_said" "$packages_before"' EXIT
 cd "$packages_top"

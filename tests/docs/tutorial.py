@@ -73,7 +73,7 @@ def main():
             sys.exit(f"tutorial: there is no {programs / name}; run cargo build, or set ZK_AGENT_BIN")
     for tool, package in ("unshare", "util-linux"), ("ip", "iproute2"):
         if not shutil.which(tool, path="/usr/bin:/bin:/usr/sbin:/sbin"):
-            sys.exit(f"tutorial: {tool} is not installed; run tests/peers.sh, or apt install {package}")
+            sys.exit(f"tutorial: {tool} is not installed; run tests/setup.sh, or apt install {package}")
     for page in [Path(name) for name in sys.argv[1:]] or [TOP / "README.md", TOP / "docs/TUTORIAL.md"]:
         with tempfile.TemporaryDirectory() as home:
             fault = run(page, programs, Path(home))

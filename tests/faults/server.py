@@ -8,7 +8,7 @@ import sys
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "power"))
+sys.path.insert(0, os.path.join(HERE, "power"))
 from powercut import CREATE, OPEN_ACL, Client, text  # noqa: E402
 
 FOREVER = 1 << 30

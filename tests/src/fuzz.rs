@@ -1,5 +1,5 @@
 //! Fuzz targets: plain functions of bytes that panic when something is wrong. `fuzz_smoke` runs them
-//! on the corpus and on seeded mutations of it; the crate in `fuzz/` gives them to libFuzzer.
+//! on the corpus and on seeded mutations of it; the crate in `tests/fuzz/` gives them to libFuzzer.
 //!
 //! Each target states its rule. Code that reads untrusted bytes must not panic or reserve more than
 //! it was given; code that reads our own files must never return data that was not written.

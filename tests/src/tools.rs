@@ -48,7 +48,7 @@ pub fn class_path(release: Release) -> Result<String, String> {
     }
 }
 
-/// Has Java map the classes of a release instead of loading them, where `tests/peers.sh` has stored them.
+/// Has Java map the classes of a release instead of loading them, where `tests/setup.sh` has stored them.
 pub fn class_archive(release: Release) -> Option<String> {
     let archive = peer_root().join("zk39.jsa");
     let fits = release == Release::Apache39 && archive.exists();

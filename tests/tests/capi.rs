@@ -2,7 +2,7 @@
 //!
 //! Goal: header and library work as documented with any C99, C++11 and C++17 compiler, and a
 //! program that uses them in any wrong way gets a code and neither crashes nor leaks. Method: the
-//! library is built as it is installed; the programs of `tests/c/capi` are compiled against it and
+//! library is built as it is installed; the programs of `tests/clients/c/capi` are compiled against it and
 //! run plain, under valgrind and with AddressSanitizer, against real servers and against one that
 //! sends garbage. The examples are built and run as their readers would.
 
@@ -66,7 +66,7 @@ fn compile(scratch: &Scratch, sources: &[PathBuf], extra: &[&str]) -> Option<Pat
 }
 
 fn source(name: &str) -> Vec<PathBuf> {
-    vec![root().join("tests/c/capi").join(format!("{name}.c"))]
+    vec![root().join("tests/clients/c/capi").join(format!("{name}.c"))]
 }
 
 /// How a program is run.
@@ -320,7 +320,7 @@ fn pkg_config_and_cmake_find_it() {
         "cmake_minimum_required(VERSION 3.10)\nproject(t C)\nfind_package(zkclient 0.1 REQUIRED)\n\
          foreach(kind zkclient static)\nadd_executable(t_${{kind}} {})\n\
          target_link_libraries(t_${{kind}} zkclient::${{kind}})\nendforeach()\n",
-        root().join("tests/c/capi/misuse.c").display()
+        root().join("tests/clients/c/capi/misuse.c").display()
     );
     std::fs::write(scratch.path().join("CMakeLists.txt"), text).unwrap();
     let build = scratch.path().join("build");

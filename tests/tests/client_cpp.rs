@@ -41,7 +41,7 @@ fn what_fails_is_an_exception_and_frees_once() {
         .arg(prefix.join("include"))
         .arg("-o")
         .arg(&program)
-        .arg(root().join("tests/tests/client_cpp.cpp"))
+        .arg(root().join("tests/clients/c/client_cpp.cpp"))
         .arg("-L")
         .arg(&lib)
         .arg(format!("-Wl,-rpath,{}", lib.display()))

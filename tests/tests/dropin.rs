@@ -1,6 +1,6 @@
 //! The drop-in for Apache's C client: the same programs with Apache's library and with ours.
 //!
-//! Programs of `tests/c/dropin` are compiled against Debian's headers, run once with each library
+//! Programs of `tests/clients/c/dropin` are compiled against Debian's headers, run once with each library
 //! against one server, and must print the same. Debian's own programs run on ours, too.
 
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -78,7 +78,7 @@ fn run(command: &mut Command, what: &str) {
     assert!(output.status.success(), "{what}: {}\n{said}", output.status);
 }
 
-/// Compiles a program of `tests/c/dropin` against headers and Debian's library.
+/// Compiles a program of `tests/clients/c/dropin` against headers and Debian's library.
 fn compile(name: &str, threads: Threads, headers: &str, more: &[&str], to: &Scratch) -> PathBuf {
     let program = to.path().join(name);
     let mut cc = Command::new("cc");
@@ -86,7 +86,7 @@ fn compile(name: &str, threads: Threads, headers: &str, more: &[&str], to: &Scra
     if threads == Threads::Mt {
         cc.arg("-DTHREADED");
     }
-    cc.arg(root().join(format!("tests/c/dropin/{name}.c"))).arg("-o").arg(&program);
+    cc.arg(root().join(format!("tests/clients/c/dropin/{name}.c"))).arg("-o").arg(&program);
     cc.arg(Path::new(APACHE_LIBRARIES).join(threads.name())).arg("-lpthread");
     run(&mut cc, name);
     program
@@ -365,7 +365,7 @@ fn the_static_library_links() {
     let program = scratch.path().join("static");
     let mut cc = Command::new("cc");
     cc.args(["-std=gnu11", "-DTHREADED", "-I"]).arg(root().join("include/zookeeper"));
-    cc.arg(root().join("tests/c/dropin/misuse.c")).arg("-o").arg(&program);
+    cc.arg(root().join("tests/clients/c/dropin/misuse.c")).arg("-o").arg(&program);
     cc.arg(ours().join("libzookeeper_mt.a")).args(["-lpthread", "-ldl", "-lm"]);
     run(&mut cc, "the static library");
     assert_eq!(printed(&program, scratch.path(), &address(&server)), "0 failures\n");
@@ -463,8 +463,8 @@ fn tls_and_sasl_are_there() {
     let mut cc = Command::new("cc");
     cc.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-g", "-DTHREADED", "-I"]);
     cc.arg(root().join("include/zookeeper")).arg("-I");
-    cc.arg(root().join("tests/c/dropin/stand-ins")).arg("-o").arg(&program);
-    cc.arg(root().join("tests/c/dropin/secure.c")).arg(ours().join(Threads::Mt.name()));
+    cc.arg(root().join("tests/clients/c/dropin/stand-ins")).arg("-o").arg(&program);
+    cc.arg(root().join("tests/clients/c/dropin/secure.c")).arg(ours().join(Threads::Mt.name()));
     run(cc.arg("-lpthread"), "secure");
     let printed = |words: &[&str]| {
         let output = Command::new(&program).args(words).env("LD_LIBRARY_PATH", ours()).output();
@@ -528,7 +528,7 @@ fn debians_command_line_runs_on_ours() {
 fn apaches_command_line_without_threads_runs_on_ours() {
     let Some(server) = ready(Threads::St) else { return };
     let source = zk_tests::tools::peer_root().join("c-source/client/src/cli.c");
-    let source = file(source, "zookeeper, as source: tests/peers.sh brings it");
+    let source = file(source, "zookeeper, as source: tests/setup.sh brings it");
     let Some(source) = need(source) else { return };
     let scratch = Scratch::new("dropin");
     let program = scratch.path().join("cli_st");

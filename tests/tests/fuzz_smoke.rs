@@ -1,5 +1,5 @@
 //! The fuzz targets on their corpus and on a few thousand seeded mutations of it each. Longer runs
-//! are made with cargo-fuzz in `fuzz/`, which shares targets and corpus, or here: `FUZZ_ROUNDS` and `FUZZ_SEED` set
+//! are made with cargo-fuzz in `tests/fuzz/`, which shares targets and corpus, or here: `FUZZ_ROUNDS` and `FUZZ_SEED` set
 //! the number of mutations and the seed.
 
 use std::path::Path;
@@ -19,7 +19,7 @@ fn number(name: &str, default: u64) -> u64 {
 
 /// Files that were found to matter, beside the inputs that the code makes.
 fn committed(target: &str) -> Vec<Vec<u8>> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus").join(target);
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus").join(target);
     let mut files: Vec<_> = match std::fs::read_dir(&dir) {
         Ok(entries) => entries.map(|entry| entry.expect("an entry").path()).collect(),
         Err(_) => Vec::new(),

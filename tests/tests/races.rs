@@ -88,7 +88,7 @@ fn link(
 }
 
 fn own(parts: &Parts, scratch: &Scratch, name: &str) -> PathBuf {
-    let source = format!("tests/c/capi/{name}.c");
+    let source = format!("tests/clients/c/capi/{name}.c");
     link(parts, scratch, &[&source], &["-std=c99", "-Iinclude"], "libzkcapi.a")
 }
 
@@ -150,7 +150,7 @@ fn the_drop_in_has_no_races() {
     for name in ["crowd", "misuse"] {
         let Some(server) = fixture::server() else { return };
         let scratch = Scratch::new("races");
-        let source = format!("tests/c/dropin/{name}.c");
+        let source = format!("tests/clients/c/dropin/{name}.c");
         let sources = [&source, "libzkclient/dropin/shim.c", "libzkclient/dropin/jute.c"];
         let flags = ["-std=gnu11", "-Iinclude/zookeeper", "-DTHREADED", "-DZKD_THREADED=1"];
         let program = link(&parts, &scratch, &sources, &flags, "libzkdropin.a");

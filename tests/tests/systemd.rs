@@ -1,5 +1,5 @@
 //! The daemon as systemd and the journal meet it: passed sockets, a reload that is waited for, backups
-//! while it runs, and a catalog that fits the code. tests/systemd/boot.sh has the same under a real
+//! while it runs, and a catalog that fits the code. tests/hosts/systemd/boot.sh has the same under a real
 //! systemd.
 
 use std::collections::BTreeMap;

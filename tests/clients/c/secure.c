@@ -3,7 +3,7 @@
 #include <signal.h>
 #include <sys/socket.h>
 
-#include "../../c/dropin/common.h"
+#include "dropin/common.h"
 
 static char large[1000000], back[sizeof large];
 

@@ -1,5 +1,5 @@
 //! zk-chaos --servers N --seconds S [--seed N]: real servers in namespaces, and everything that can go
-//! wrong with them. Started by `tests/chaos/run.sh`, which gives it namespaces of its own.
+//! wrong with them. Started by `tests/faults/chaos/run.sh`, which gives it namespaces of its own.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};

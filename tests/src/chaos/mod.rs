@@ -1,6 +1,6 @@
 //! Real servers in network namespaces, and everything that can go wrong with them.
 //!
-//! Needs root and a network, mount and process namespace of its own (`tests/chaos/run.sh` makes
+//! Needs root and a network, mount and process namespace of its own (`tests/faults/chaos/run.sh` makes
 //! them): what is made here, namespaces, bridges, loop devices, mounts, processes, ends with those.
 //! Clients run in the outer namespace, whose name here is the hub.
 

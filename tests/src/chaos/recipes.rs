@@ -1,4 +1,4 @@
-//! Runs kazoo's recipes in a separate process (`tests/chaos/recipes.py`), which also checks their
+//! Runs kazoo's recipes in a separate process (`tests/faults/chaos/recipes.py`), which also checks their
 //! results.
 
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ impl Recipes {
         let errors = File::create(home.join("recipes-errors")).expect("a file of our own");
         let hosts: Vec<String> = places.iter().map(SocketAddr::to_string).collect();
         let mut command = Command::new(python);
-        command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("chaos/recipes.py"));
+        command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("faults/chaos/recipes.py"));
         command.arg(hosts.join(",")).arg(seed.to_string());
         command.stdin(Stdio::null()).stdout(file).stderr(errors);
         Recipes { child: command.spawn().expect("python runs"), output }

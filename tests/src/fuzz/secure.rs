@@ -64,7 +64,7 @@ impl Write for Wire<'_> {
 }
 
 static ENDS: LazyLock<(tls::Server, tls::Client)> = LazyLock::new(|| {
-    let bytes = include_bytes!("../../../fuzz/corpus/key_store/openssl.pem");
+    let bytes = include_bytes!("../../fuzz/corpus/key_store/openssl.pem");
     let identity = store::identity(bytes, "").expect("a good store").value;
     let settings = Settings {
         trusted: identity.chain.clone(),

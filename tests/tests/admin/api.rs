@@ -1,4 +1,4 @@
-//! The API of the console and of zkctl. `tests/console` uses it through a browser.
+//! The API of the console and of zkctl. `tests/hosts/console` uses it through a browser.
 
 use serde_json::{Value, json};
 use zk_tests::fixture::Conn;

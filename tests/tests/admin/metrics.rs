@@ -1,4 +1,4 @@
-//! `/metrics`. `tests/monitoring` reads it with a real Prometheus.
+//! `/metrics`. `tests/hosts/monitoring` reads it with a real Prometheus.
 
 use zk_tests::ensemble::word;
 use zk_tests::record;

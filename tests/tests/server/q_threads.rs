@@ -1,4 +1,4 @@
-//! Group Q: network threads. `tests/threads/run.sh` runs the other groups with them too.
+//! Group Q: network threads. `tests/faults/threads/run.sh` runs the other groups with them too.
 
 use std::time::Duration;
 

@@ -60,7 +60,7 @@ impl Replica {
     /// Takes one event and appends its effects to `effects`, in order.
     ///
     /// The same state and the same event always give the same effects.
-    #[inline(never)] // `tests/instructions` counts by this symbol.
+    #[inline(never)] // `tests/bench/instructions` counts by this symbol.
     pub fn step(&mut self, now: Now, event: Event<'_>, effects: &mut Effects) {
         let Replica { config, pipeline, clients, ensemble, measures } = self;
         let cx = &mut Cx { now, config, effects, measures };

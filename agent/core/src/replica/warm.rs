@@ -38,7 +38,7 @@ fn paths_of(body: &[u8], mut add: impl FnMut(&[u8])) -> jute::Result<()> {
 impl Replica {
     /// Prefetches for requests that are about to be stepped, and changes nothing. Each item holds the
     /// frames of one client, with their lengths; the last frame may be incomplete.
-    #[inline(never)] // `tests/instructions` counts by this symbol.
+    #[inline(never)] // `tests/bench/instructions` counts by this symbol.
     pub fn warm<'a>(&self, clients: impl Iterator<Item = &'a [u8]>) {
         let mut warmer = Warmer::new(self.tree());
         for frames in clients {
