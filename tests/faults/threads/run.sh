@@ -8,9 +8,9 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 out=$target/threads
 host=$(rustc --print host-tuple)
 fail() { echo "threads: FAILED: $*" >&2; exit 1; }
-protocol() { ZK_TEST_IO_THREADS=3 cargo test --quiet --workspace --exclude xtask --test server -- "$@"; }
+protocol() { ZK_TEST_IO_THREADS=3 cargo test --quiet --workspace --exclude xtask --test system -- "${@/#/protocol::}"; }
 
-protocol
+protocol ""
 
 # The linker wraps three functions of the standard library; see locks.c.
 mkdir -p "$out"
@@ -30,6 +30,6 @@ RUSTC_BOOTSTRAP=1 CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}") \
 nm "$out/$host/debug/libzk_agent.rlib" 2> /dev/null | grep ' U __tsan_write' > /dev/null || fail "the server is not instrumented"
 rm -f "$out"/report.*
 TSAN_OPTIONS=log_path=$out/report ZK_AGENT_BIN=$out/$host/debug/zk-agent \
-    protocol a_handshake c_envelope i_watches l_words p_tls q_threads
+    protocol handshake envelope watches four_letter tls io_threads
 ! cat "$out"/report.* 2> /dev/null || fail "ThreadSanitizer has reported"
 echo "threads: ThreadSanitizer reports nothing"

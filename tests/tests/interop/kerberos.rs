@@ -1,0 +1,78 @@
+//! Group J, Kerberos: Java's client, and a KDC of the test.
+
+#[path = "../../../secure/tests/realm/mod.rs"]
+#[allow(dead_code, reason = "other tests need more of it")]
+mod realm;
+
+use std::process::Command;
+
+use realm::Realm;
+use zk_tests::fixture::server_with;
+use zk_tests::server::{Options, Server};
+use zk_tests::tools::{self, Release};
+
+const PROVIDER: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
+
+fn jaas(realm: &Realm, section: &str, keytab: &str, principal: &str) -> String {
+    let keytab = realm.folder.join(keytab);
+    format!(
+        "{section} {{\n com.sun.security.auth.module.Krb5LoginModule required\n useKeyTab=true \
+         storeKey=true keyTab=\"{}\" principal=\"{principal}@EXAMPLE.TEST\";\n}};\n",
+        keytab.display()
+    )
+}
+
+fn krb5_conf(realm: &Realm) -> String {
+    realm.folder.join("krb5.conf").display().to_string()
+}
+
+fn with_keytab(options: Options, realm: &Realm) -> Options {
+    let text = jaas(realm, "Server", "server.keytab", "zookeeper/localhost");
+    let mut options = options.file("jaas.conf", text.into_bytes()).line(PROVIDER);
+    let environment = realm.environment().into_iter();
+    options.environment.extend(environment.map(|(name, value)| (name.to_owned(), value)));
+    options
+        .property("java.security.auth.login.config", "data/jaas.conf")
+        .property("java.security.krb5.conf", &krb5_conf(realm))
+}
+
+/// The user that Java's client is at the server, when it has the keytab of this principal.
+fn whoami(realm: &Realm, server: &Server, keytab: &str, principal: &str) -> String {
+    let file = realm.folder.join(format!("{keytab}.jaas"));
+    std::fs::write(&file, jaas(realm, "Client", keytab, principal)).expect("a file");
+    let mut java = Command::new("java");
+    java.arg(format!("-Djava.security.auth.login.config={}", file.display()))
+        .arg(format!("-Djava.security.krb5.conf={}", krb5_conf(realm)))
+        .args(["-cp", &tools::class_path(Release::Apache39).expect("it was there before")])
+        .args(["org.apache.zookeeper.ZooKeeperMain", "-server"])
+        .arg(format!("localhost:{}", server.address().port()))
+        .arg("whoami");
+    let output = java.output().expect("java runs");
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    let user = text.lines().find_map(|line| line.strip_prefix("sasl: "));
+    let errors = String::from_utf8_lossy(&output.stderr);
+    user.unwrap_or_else(|| panic!("{text}\n{errors}\n{}", server.output())).to_owned()
+}
+
+/// J18: a client with a ticket has the identity of its principal, whose name follows the settings.
+#[test]
+fn tickets_prove_principals() {
+    let tools = realm::need_tools().and_then(|()| tools::class_path(Release::Apache39));
+    if tools::need(tools).is_none() {
+        return;
+    }
+    let realm = Realm::new();
+    let server = server_with(|options| with_keytab(options, &realm)).unwrap();
+    let user = |keytab, principal| whoami(&realm, &server, keytab, principal);
+    assert_eq!(user("alice.keytab", "alice"), "alice@EXAMPLE.TEST");
+    assert_eq!(user("bob.keytab", "bob/host1"), "bob/host1@EXAMPLE.TEST");
+    let server = server_with(|options| {
+        let rule = "RULE:[2:$1-$2@$0](.*-host1@EXAMPLE.TEST)s/-host1@EXAMPLE.TEST/X/";
+        with_keytab(options, &realm)
+            .property("zookeeper.kerberos.removeHostFromPrincipal", "true")
+            .property("zookeeper.kerberos.removeRealmFromPrincipal", "true")
+            .property("zookeeper.security.auth_to_local", rule)
+    })
+    .unwrap();
+    assert_eq!(whoami(&realm, &server, "bob.keytab", "bob/host1"), "bobX");
+}

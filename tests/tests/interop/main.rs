@@ -1,0 +1,13 @@
+//! Tests that need other software: Apache's servers and C client, Kerberos, valgrind, btrfs.
+
+mod capi;
+mod client_cpp;
+mod client_sasl;
+mod differential;
+mod disk_full;
+mod dropin;
+mod foreign_tls;
+mod kerberos;
+mod mixed;
+mod mixed_workload;
+mod races;

@@ -1,0 +1,414 @@
+//! The house rules that a machine can check. Each failure gives the reason for the rule.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const FILE_LINES_MAX: usize = 600;
+const FUNCTION_LINES_MAX: usize = 70;
+const DAEMON_CRATES_MAX: usize = 50;
+
+/// The crates of the house: folder, name, and which of ours it may import.
+const CRATES: &[(&str, &str, &[&str])] = &[
+    ("wire", "zk-wire", &[]),
+    ("secure", "zk-secure", &[]),
+    ("agent/core", "zk-core", &["zk-wire"]),
+    ("agent", "zk-agent", &["zk-core", "zk-secure", "zk-wire"]),
+    ("libzkclient", "zkclient", &["zk-secure", "zk-wire"]),
+    ("libzkclient/capi", "zkclient-capi", &["zkclient"]),
+    ("libzkclient/dropin", "zkclient-dropin", &["zkclient"]),
+    ("zkctl", "zkctl", &["zkclient", "zk-secure", "zk-wire"]),
+    ("tests", "zk-tests", &["zk-wire", "zk-secure", "zk-core", "zk-agent", "zkclient"]),
+    ("xtask", "xtask", &["zkclient", "zk-wire"]),
+];
+
+/// Folders in which `unsafe` is allowed.
+const UNSAFE_ROOMS: &[&str] =
+    &["secure/src/sys", "agent/src/sys", "libzkclient/src/ffi", "libzkclient/src/compat"];
+
+fn root() -> PathBuf {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
+    root.expect("the crate of the tests stands in the workspace").to_owned()
+}
+
+/// Every Rust file under a folder of the workspace, with its path from the root and its text.
+fn sources(folder: &str) -> Vec<(String, String)> {
+    let root = root();
+    let mut found = Vec::new();
+    let mut folders = vec![root.join(folder)];
+    while let Some(folder) = folders.pop() {
+        let Ok(entries) = std::fs::read_dir(&folder) else { continue };
+        for entry in entries {
+            let path = entry.expect("a readable folder").path();
+            let name = path.file_name().expect("an entry has a name").to_string_lossy();
+            if path.is_dir() && name != "target" {
+                folders.push(path);
+            } else if name.ends_with(".rs") {
+                let text = std::fs::read_to_string(&path).expect("a readable file");
+                let path = path.strip_prefix(&root).expect("below the root");
+                found.push((path.to_string_lossy().into_owned(), text));
+            }
+        }
+    }
+    found.sort();
+    assert!(!found.is_empty(), "{folder} holds no sources: the rules would check nothing");
+    found
+}
+
+fn all_sources() -> Vec<(String, String)> {
+    // agent/ holds agent/core, libzkclient/ holds the libraries made of it.
+    let inner = ["agent/core", "libzkclient/capi", "libzkclient/dropin"];
+    let rooms = CRATES.iter().filter(|(folder, ..)| !inner.contains(folder));
+    rooms.flat_map(|(folder, ..)| sources(folder)).collect()
+}
+
+/// A line without its comment and without quoted text.
+fn code_of(line: &str) -> String {
+    let mut out = String::new();
+    let mut chars = line.chars().peekable();
+    while let Some(c) = chars.next() {
+        match c {
+            '/' if chars.peek() == Some(&'/') => break,
+            '"' => {
+                while let Some(c) = chars.next() {
+                    match c {
+                        '\\' => {
+                            chars.next();
+                        }
+                        '"' => break,
+                        _ => {}
+                    }
+                }
+                out.push_str("\"\"");
+            }
+            '\'' => {
+                // A char literal, or a lifetime, which has no closing quote.
+                let rest: Vec<char> = chars.clone().take(4).collect();
+                match rest.as_slice() {
+                    ['\\', _, '\'', ..] => drop(chars.by_ref().take(3).count()),
+                    [_, '\'', ..] => drop(chars.by_ref().take(2).count()),
+                    _ => out.push('\''),
+                }
+            }
+            c => out.push(c),
+        }
+    }
+    out
+}
+
+fn report(rule: &str, faults: &[String]) {
+    assert!(faults.is_empty(), "{rule}:\n  {}", faults.join("\n  "));
+}
+
+#[test]
+fn imports_between_crates_go_down() {
+    let mut faults = Vec::new();
+    for (folder, name, allowed) in CRATES {
+        let manifest = root().join(folder).join("Cargo.toml");
+        let text = std::fs::read_to_string(&manifest).expect("each crate has a manifest");
+        assert!(text.contains(&format!("name = \"{name}\"")), "{folder} should be {name}");
+        let mut depends = false;
+        for line in text.lines() {
+            if line.starts_with('[') {
+                depends = line.contains("dependencies");
+                continue;
+            }
+            let key = line.split(['.', ' ', '=']).next().unwrap_or("");
+            let ours = CRATES.iter().any(|(_, name, _)| *name == key);
+            if depends && ours && !allowed.contains(&key) {
+                faults.push(format!("{name} imports {key}"));
+            }
+        }
+    }
+    report(
+        "arrows between crates go down or not at all, so that the core can be simulated, the \
+         client shipped without the server, and each read alone",
+        &faults,
+    );
+}
+
+#[test]
+fn modules_use_only_what_is_declared_above_them() {
+    let mut faults = Vec::new();
+    for (folder, ..) in CRATES {
+        let lib = root().join(folder).join("src/lib.rs");
+        let Ok(text) = std::fs::read_to_string(&lib) else { continue };
+        let floors = declared_modules(&text);
+        for (path, text) in sources(&format!("{folder}/src")) {
+            let inner = path.strip_prefix(&format!("{folder}/src/")).expect("below src");
+            let module = inner.split('/').next().unwrap_or("").trim_end_matches(".rs");
+            let Some(floor) = floors.iter().position(|name| *name == module) else { continue };
+            for used in paths_after("crate::", &text) {
+                let above = floors.iter().position(|name| *name == used);
+                if above.is_some_and(|above| above > floor) {
+                    faults.push(format!("{path} uses crate::{used}, which is declared below it"));
+                }
+            }
+        }
+    }
+    report(
+        "the order of the mod lines in lib.rs is the floor plan: what stands on a floor can be \
+         understood without the floors above",
+        &faults,
+    );
+}
+
+/// Goal: the same rule for the folders inside the core.
+#[test]
+fn modules_inside_the_core_use_only_what_is_declared_above_them() {
+    // `DataTree` holds the state that these files work on, and they add its methods.
+    const ONE_TYPE: &str = "agent/core/src/tree/data_tree.rs";
+    let (files, mut faults) = (sources("agent/core/src"), Vec::new());
+    for (list_path, list) in files.iter().filter(|(path, _)| path.ends_with("/mod.rs")) {
+        let (folder, floors) = (list_path.trim_end_matches("mod.rs"), declared_modules(list));
+        let absolute = folder.replace("agent/core/src", "crate").replace('/', "::");
+        for (path, text) in files.iter().filter(|(path, _)| path != ONE_TYPE) {
+            let Some(inner) = path.strip_prefix(folder) else { continue };
+            let module = inner.split('/').next().unwrap_or("").trim_end_matches(".rs");
+            let Some(floor) = floors.iter().position(|name| *name == module) else { continue };
+            let mut used = paths_after(&absolute, text);
+            if !inner.trim_end_matches("/mod.rs").contains('/') {
+                used.extend(paths_after("super::", text));
+            }
+            let later = floors[floor + 1..].iter().filter(|name| used.contains(**name));
+            faults.extend(
+                later.map(|name| format!("{path} uses {name}, which is declared below it")),
+            );
+        }
+    }
+    report("a module can be understood without those that are declared after it", &faults);
+}
+
+fn declared_modules(text: &str) -> Vec<&str> {
+    let lines = text.lines().map(|line| line.strip_prefix("pub ").unwrap_or(line));
+    lines.filter_map(|line| line.strip_prefix("mod ")?.strip_suffix(';')).collect()
+}
+
+/// The first segments after a prefix such as `crate::`, also inside braces.
+fn paths_after(prefix: &str, text: &str) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    let code: Vec<String> = text.lines().map(code_of).collect();
+    let code = code.join("\n");
+    let word = |text: &str| -> String {
+        text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
+    };
+    for (at, _) in code.match_indices(prefix) {
+        if code[..at].ends_with('$') {
+            continue;
+        }
+        let rest = &code[at + prefix.len()..];
+        match rest.strip_prefix('{') {
+            None => drop(found.insert(word(rest))),
+            Some(group) => {
+                let mut depth = 0;
+                let mut start = true;
+                for (at, c) in group.char_indices() {
+                    match c {
+                        '{' => depth += 1,
+                        '}' if depth == 0 => break,
+                        '}' => depth -= 1,
+                        ',' if depth == 0 => start = true,
+                        c if start && depth == 0 && c.is_alphabetic() => {
+                            found.insert(word(&group[at..]));
+                            start = false;
+                        }
+                        _ => {}
+                    }
+                }
+            }
+        }
+    }
+    found
+}
+
+#[test]
+fn files_fit_in_a_head() {
+    let faults: Vec<String> = all_sources()
+        .iter()
+        .map(|(path, text)| (path, text.lines().count()))
+        .filter(|(_, lines)| *lines > FILE_LINES_MAX)
+        .map(|(path, lines)| format!("{path}: {lines} lines"))
+        .collect();
+    report("a file of more than 600 lines is a room that holds two rooms", &faults);
+}
+
+#[test]
+fn functions_fit_on_a_screen() {
+    let mut faults = Vec::new();
+    for (path, text) in all_sources() {
+        let lines: Vec<&str> = text.lines().collect();
+        for (start, line) in lines.iter().enumerate() {
+            let indent = line.len() - line.trim_start().len();
+            if !is_function(&code_of(line)) {
+                continue;
+            }
+            let end = format!("{}}}", " ".repeat(indent));
+            let body = lines[start..].iter().position(|l| *l == end || l.ends_with(';'));
+            let length = match body {
+                Some(at) if lines[start + at] == end => at + 1,
+                _ => match lines[start..].iter().position(|l| *l == end) {
+                    Some(at) => at + 1,
+                    None => continue,
+                },
+            };
+            if length > FUNCTION_LINES_MAX {
+                faults.push(format!("{path}:{}: {length} lines: {}", start + 1, line.trim()));
+            }
+        }
+    }
+    report("a function of more than 70 lines does more than one thing", &faults);
+}
+
+/// True for a line that opens a function with a body.
+fn is_function(code: &str) -> bool {
+    let code = code.trim_start();
+    if code.ends_with(';') || code.ends_with('}') {
+        return false;
+    }
+    let mut words = code.split([' ', '(']).filter(|word| {
+        !matches!(*word, "pub" | "const" | "unsafe" | "extern" | "\"\"" | "crate)" | "super)")
+    });
+    words.next() == Some("fn")
+}
+
+#[test]
+fn unsafe_stands_in_its_rooms_and_says_why() {
+    let mut faults = Vec::new();
+    let mut seen = 0;
+    for (path, text) in all_sources() {
+        let lines: Vec<&str> = text.lines().collect();
+        for (at, line) in lines.iter().enumerate() {
+            let code = code_of(line);
+            let is_unsafe = code
+                .split(|c: char| !(c.is_alphanumeric() || c == '_'))
+                .any(|word| word == "unsafe");
+            if !is_unsafe {
+                continue;
+            }
+            seen += 1;
+            if !UNSAFE_ROOMS.iter().any(|room| path.starts_with(room)) {
+                faults.push(format!("{path}:{}: unsafe outside its rooms", at + 1));
+            }
+            // A declaration does nothing yet: its documentation states the caller's duties, for the
+            // C API in the header. The blocks inside explain why they are safe.
+            if line.contains("unsafe extern \"C\" fn") || line.contains("#[unsafe(no_mangle)]") {
+                continue;
+            }
+            let above = lines[..at].iter().rev().take_while(|l| {
+                let l = l.trim_start();
+                l.starts_with("//") || l.starts_with("#[")
+            });
+            let said = above.into_iter().any(|l| l.contains("SAFETY:") || l.contains("# Safety"));
+            if !said && !line.contains("SAFETY:") {
+                faults.push(format!("{path}:{}: unsafe without a SAFETY comment", at + 1));
+            }
+        }
+    }
+    println!("{seen} places of unsafe");
+    report(
+        "what the compiler cannot check is kept in few rooms, each place with the reason why it \
+         holds",
+        &faults,
+    );
+}
+
+#[test]
+fn the_core_knows_no_world() {
+    // Addresses are values; sockets are not.
+    const FORBIDDEN: &[(&str, &str)] = &[
+        ("HashMap::new", "a random seed: the same events must give the same effects"),
+        ("HashSet::new", "a random seed: the same events must give the same effects"),
+        ("RandomState", "a random seed: the same events must give the same effects"),
+        ("Instant", "a clock: time comes in as a parameter"),
+        ("SystemTime", "a clock: time comes in as a parameter"),
+        ("std::thread", "a thread: the core is one door"),
+        ("std::env", "the environment: settings come in as Config"),
+        ("std::fs", "a file: the shell does the disk"),
+        ("std::process", "a process: the core ends nothing"),
+        ("TcpStream", "a socket: the shell does the network"),
+        ("TcpListener", "a socket: the shell does the network"),
+        ("UdpSocket", "a socket: the shell does the network"),
+        ("std::io", "input or output: bytes come in and go out as slices"),
+        ("println!", "output: say it with Effect::Log"),
+        ("log::", "a logger: say it with Effect::Log"),
+    ];
+    let mut faults = Vec::new();
+    for (path, text) in sources("agent/core/src") {
+        for (at, line) in text.lines().enumerate() {
+            let code = code_of(line);
+            for (word, reason) in FORBIDDEN {
+                let hit = code.match_indices(word).any(|(at, _)| {
+                    !code[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_')
+                });
+                if hit {
+                    faults.push(format!("{path}:{}: {word} is {reason}", at + 1));
+                }
+            }
+        }
+    }
+    report("the core decides and touches nothing, so that every run can be replayed", &faults);
+}
+
+#[test]
+fn nothing_committed_names_this_machine() {
+    let listed = Command::new("git").arg("-C").arg(root()).args(["ls-files", "-z"]).output();
+    let Ok(listed) = listed else { return println!("skipped: git is not installed") };
+    let names = String::from_utf8(listed.stdout).expect("names are text");
+    let mut faults = Vec::new();
+    let home = ["/wo", "rk/"].concat();
+    let needles = [home.as_str(), "/home/", "/root/", "/Users/"];
+    for name in names.split('\0').filter(|name| !name.is_empty()) {
+        if name == "tests/tests/sim/house.rs" {
+            continue;
+        }
+        let Ok(bytes) = std::fs::read(root().join(name)) else { continue };
+        let text = String::from_utf8_lossy(&bytes);
+        for (at, line) in text.lines().enumerate() {
+            // A path begins a word: `a/work/b` is a relative one.
+            let hit = needles.iter().any(|needle| {
+                line.match_indices(needle).any(|(at, _)| {
+                    !line[..at].ends_with(|c: char| c.is_alphanumeric() || "._-/}".contains(c))
+                })
+            });
+            if hit {
+                faults.push(format!("{name}:{}: {}", at + 1, line.trim()));
+            }
+        }
+    }
+    report("a path of the machine it was written on breaks on every other machine", &faults);
+}
+
+#[test]
+fn scripts_read_their_pipes_to_the_end() {
+    let search = ["grep", "-nE", r"[^|]\| *grep( -[a-zA-Z]+)* -[a-zA-Z]*q", "--", "*.sh", ".ci"];
+    let found = Command::new("git").arg("-C").arg(root()).args(search).output();
+    let Ok(found) = found else { return println!("skipped: git is not installed") };
+    let faults: Vec<_> = String::from_utf8_lossy(&found.stdout).lines().map(Into::into).collect();
+    report(
+        "grep -q exits at the first match, and the writer may then fail; use grep > /dev/null",
+        &faults,
+    );
+}
+
+#[test]
+fn the_daemon_stays_light() {
+    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
+    let tree = Command::new(cargo)
+        .arg("tree")
+        .args(["-p", "zk-agent", "-e", "normal", "--prefix", "none", "--no-dedupe"])
+        .args(["--format", "{p}", "--offline", "--manifest-path"])
+        .arg(root().join("Cargo.toml"))
+        .output()
+        .expect("cargo runs");
+    assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
+    let text = String::from_utf8(tree.stdout).expect("names are text");
+    let crates: BTreeSet<&str> =
+        text.lines().filter_map(|line| line.split(" (").next()).filter(|l| !l.is_empty()).collect();
+    println!("{} crates", crates.len());
+    assert!(
+        crates.len() <= DAEMON_CRATES_MAX,
+        "{} crates in the daemon's tree, {DAEMON_CRATES_MAX} at most: each one is code that runs \
+         with the data in its hands:\n{crates:#?}",
+        crates.len()
+    );
+}

@@ -1,0 +1,13 @@
+//! Tests that start no server: the simulator, models of the core, fuzz targets on their corpus, and
+//! the project's rules.
+
+mod client_replica;
+mod compatibility;
+mod core_determinism;
+mod core_model;
+mod core_restart;
+mod fuzz_smoke;
+mod history;
+mod house;
+mod schedules;
+mod seeds;

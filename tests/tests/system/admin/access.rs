@@ -1,0 +1,247 @@
+//! Who may do what, and that no answer holds a secret.
+
+use std::io::{BufReader, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixStream;
+
+use zk_tests::fixture::Conn;
+use zk_tests::record;
+use zk_tests::scratch::Scratch;
+use zk_tests::secured::Files;
+use zk_tests::server::Server;
+use zk_tests::tunnel::{self, Tunnel};
+use zk_wire::{Acl, Op, perms};
+
+use super::http::{
+    ALICE, AS_ALICE, Admin, Answer, BY_ADDRESS, give_to_alice, options, request, standalone,
+};
+
+const NO_LIMIT: &str = "admin.rateLimiterIntervalInMS=0";
+const FROM_AFAR: &str = "X-Forwarded-For: 10.1.2.3";
+
+fn snapshot(admin: Admin, headers: &[&str]) -> u16 {
+    admin.call("GET /commands/snapshot?streaming=false", headers, b"").status
+}
+
+#[test]
+fn cve_2025_58457_admin_snapshot_needs_all_permissions() {
+    let (_server, admin, mut conn) = standalone(&[NO_LIMIT]);
+    conn.ok(Op::AUTH, &record::auth("digest", b"alice:secret"));
+    for lacks in [perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, 0] {
+        give_to_alice(&mut conn, "/", perms::ALL & !lacks);
+        assert_eq!(
+            snapshot(admin, &[AS_ALICE]),
+            if lacks == 0 { 200 } else { 403 },
+            "without {lacks}"
+        );
+    }
+    assert_eq!(
+        [["Authorization: digest alice:wrong"], [BY_ADDRESS]].map(|it| snapshot(admin, &it)),
+        [403; 2]
+    );
+    give_to_alice(&mut conn, "/", perms::ALL & !perms::ADMIN);
+    assert_eq!(snapshot(admin, &[AS_ALICE]), 403);
+}
+
+#[test]
+fn cve_2024_51504_admin_forwarded_header_is_ignored() {
+    const BELIEVES: &str = "IPAuthenticationProvider.usexforwardedfor=true";
+    for (proxies, statuses) in
+        [("", [403; 3]), ("10.0.0.0/8", [403; 3]), ("127.0.0.1", [200, 403, 200])]
+    {
+        let (_server, admin, mut conn) =
+            standalone(&[NO_LIMIT, BELIEVES, &format!("admin.trustedProxies={proxies}")]);
+        conn.ok(Op::SET_ACL, &record::set_acl("/", &[Acl::new(perms::ALL, "ip", "10.1.2.3")], -1));
+        let headers = [
+            FROM_AFAR,
+            "X-Forwarded-For: 10.1.2.3, 10.9.9.9",
+            "X-Forwarded-For: 10.9.9.9, 10.1.2.3",
+        ];
+        assert_eq!(
+            headers.map(|header| snapshot(admin, &[BY_ADDRESS, header])),
+            statuses,
+            "{proxies}"
+        );
+    }
+}
+
+#[test]
+fn an_open_root_makes_only_local_callers_and_the_super_user_administrators() {
+    let (_server, admin, _) =
+        standalone(&[NO_LIMIT, &format!("DigestAuthenticationProvider.superDigest={ALICE}")]);
+    let anybody = "Authorization: digest a:b";
+    let headers = [&[anybody][..], &[anybody, FROM_AFAR], &[AS_ALICE, FROM_AFAR]];
+    assert_eq!(headers.map(|headers| snapshot(admin, headers)), [200, 403, 200]);
+    let (_server, admin, _) = standalone(&["admin.openRootAcl=allow"]);
+    assert_eq!(snapshot(admin, &[anybody, FROM_AFAR]), 200);
+}
+
+#[test]
+fn with_auth_required_everything_but_the_probes_needs_read_on_the_root() {
+    let (_server, admin, mut conn) = standalone(&["admin.authRequired=true"]);
+    give_to_alice(&mut conn, "/", perms::READ);
+    for target in [
+        "/commands",
+        "/commands/wchp",
+        "/commands/envi",
+        "/metrics",
+        "/api/status",
+        "/api/znode?path=/zookeeper",
+    ] {
+        let headers = [&[][..], &["Authorization: digest alice:wrong"], &[AS_ALICE]];
+        let statuses =
+            headers.map(|headers| admin.call(&format!("GET {target}"), headers, b"").status);
+        assert_eq!(statuses, [401, 403, 200], "{target}");
+    }
+    assert_eq!(admin.get("/health/ready").status, 200);
+}
+
+#[test]
+fn the_tree_is_closed_to_those_whom_the_client_port_would_not_serve() {
+    let read =
+        |admin: Admin, headers: &[&str]| admin.call("GET /api/znode?path=/", headers, b"").status;
+    let (_server, admin, _) = standalone(&[]);
+    assert_eq!(
+        (read(admin, &[]), read(admin, &[FROM_AFAR])),
+        (200, 403),
+        "by default only for this host"
+    );
+    assert_eq!(admin.call("GET /console/", &[FROM_AFAR], b"").status, 403);
+    let (_server, admin, _) = standalone(&["admin.console.enabled=true"]);
+    assert_eq!(
+        (read(admin, &[FROM_AFAR]), read(admin, &[FROM_AFAR, AS_ALICE])),
+        (200, 403),
+        "no open password"
+    );
+    let (_server, admin, _) = standalone(&["admin.console.enabled=false"]);
+    assert_eq!(
+        (read(admin, &[]), admin.get("/console/").status, admin.get("/api/status").status),
+        (403, 403, 200)
+    );
+    let (_server, admin, _) =
+        standalone(&["enforce.auth.enabled=true", "enforce.auth.schemes=digest"]);
+    assert_eq!((read(admin, &[]), read(admin, &[AS_ALICE])), (403, 200));
+}
+
+#[test]
+fn https_takes_certificates_as_identities() {
+    let files = Files::new();
+    let lines = ["admin.portUnification=true", "admin.needClientAuth=true", NO_LIMIT];
+    let server = Server::start(files.secure(options(&lines)).0).unwrap();
+    let (plain, mut conn) = (Admin::of(&server), Conn::open(server.address()));
+    let tunnel = Tunnel::new(plain.0, &tunnel::settings(&files.ca, Some(&files.client)));
+    let secure = Admin(tunnel.address());
+    let subject = secure.json("/api/whoami")["ids"][1]["name"].as_str().unwrap().to_owned();
+    conn.ok(Op::SET_ACL, &record::set_acl("/", &[Acl::new(perms::ALL, "x509", &subject)], -1));
+    assert_eq!([secure, plain].map(|admin| snapshot(admin, &["Authorization: x509"])), [200, 401]);
+    assert_eq!([secure, plain].map(|admin| admin.get("/api/children?path=/").status), [200, 403]);
+    let hsts = |admin: Admin, host| {
+        admin.call("GET /health/live", &[host], b"").header("strict-transport-security").is_some()
+    };
+    assert!(
+        hsts(secure, "Host: localhost")
+            && !hsts(secure, "Host: 127.0.0.1")
+            && !hsts(plain, "Host: localhost")
+    );
+    assert_eq!(secure.metric("insecure_admin_count"), Some(3.0));
+    let log = |admin: Admin| {
+        let lines = ["GET /api/log", "POST /api/log-level?level=info"];
+        lines.map(|line| admin.call(line, &["X-Requested-With: test"], b"").status)
+    };
+    assert_eq!([secure, plain].map(log), [[200; 2], [401; 2]]);
+    assert_eq!(snapshot(secure, &[]), 401, "Apache's commands need the header");
+    let stranger = tunnel::settings(&files.ca, Some(&files.authority.client("bob")));
+    let stranger = Tunnel::new(plain.0, &stranger);
+    assert_eq!(log(Admin(stranger.address())), [403; 2]);
+    let nameless = Tunnel::new(plain.0, &tunnel::settings(&files.ca, None));
+    let _link = Admin(nameless.address()).connect();
+    server.wait_line("the client shows no certificate");
+    let only_tls = Server::start(files.secure(options(&["admin.forceHttps=true"])).0).unwrap();
+    assert_eq!(Admin::of(&only_tls).get("/commands/ruok").status, 400);
+    let refusal = Server::refusal(options(&["admin.forceHttps=true"])).unwrap();
+    assert!(refusal.contains("keyStore.location: not given, and HTTPS"), "{refusal}");
+}
+
+#[test]
+fn the_unix_socket_is_private_and_its_callers_may_do_everything() {
+    let home = Scratch::new("socket");
+    let (path, mut options) =
+        (home.path().join("admin.sock"), options(&["admin.enableServer=false"]));
+    options.environment.push(("RUNTIME_DIRECTORY".to_owned(), home.path().display().to_string()));
+    let mut server = Server::start(options).unwrap();
+    give_to_alice(&mut Conn::open(server.address()), "/", perms::ALL);
+    // The killed process leaves its socket.
+    server.restart();
+    assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    for line in ["GET /api/children?path=/", "GET /api/log", "GET /commands/snapshot"] {
+        let mut link = BufReader::new(UnixStream::connect(&path).unwrap());
+        link.get_mut().write_all(&request(line, &["Host: any"], b"")).unwrap();
+        assert_eq!(Answer::read(&mut link, true).status, 200, "{line}");
+    }
+    let open = home.path().join("health.sock");
+    assert_eq!(open.metadata().unwrap().permissions().mode() & 0o777, 0o666);
+    let pages =
+        ["health/ready", "health/live", "api/log", "commands/snapshot", "metrics", "console/"];
+    for page in pages {
+        let mut link = BufReader::new(UnixStream::connect(&open).unwrap());
+        link.get_mut().write_all(&request(&format!("GET /{page}"), &["Host: any"], b"")).unwrap();
+        let status = if page.starts_with("health") { 200 } else { 404 };
+        assert_eq!(Answer::read(&mut link, true).status, status, "{page}");
+    }
+    assert!(server.terminate(super::http::PATIENCE).success() && !path.exists() && !open.exists());
+}
+
+/// Every page that a GET reaches, with each command that the port lists.
+fn pages(admin: Admin, session: i64) -> Vec<String> {
+    let list = admin.get("/commands").text();
+    let commands = list.split('"').filter(|part| part.starts_with("/commands/"));
+    let session = format!("session?id={session:#x}");
+    let api = "status members whoami sessions znode?path=/a children?path=/ search?text=a quotas \
+        slow top settings log";
+    let api = api.split(' ').chain([&*session]).map(|name| format!("/api/{name}"));
+    let others = ["/metrics", "/health/live?verbose", "/health/ready?verbose", "/console/"];
+    commands.chain(others).map(str::to_owned).chain(api).collect()
+}
+
+/// Goal: no page shows a secret of zoo.cfg, of Java's flags, of a file that they name, or of a login.
+/// Method: an administrator reads every page of a server that logs all it can. The secrets begin with "hunter".
+#[test]
+fn no_answer_holds_a_secret() {
+    let files = Files::new();
+    let users = format!("sasl.users={}", files.write("users", "carol:hunter0\n").display());
+    let lines = [
+        "DigestAuthenticationProvider.superDigest=super:hunter1",
+        "ssl.keyStore.password=hunter2",
+        "metricsProvider.ssl.trustStore.password=hunter3",
+        "my.token=hunter4",
+        "# old password: hunter5",
+        "SASLAuthenticationProvider.superPassword=hunter6",
+        "ssl.quorum.keyStore.password=hunter7",
+        "agent.logLevel=trace",
+        "audit.enable=true",
+        &users,
+    ];
+    let options = files.authenticate(files.secure(options(&lines)).0);
+    let options = options.property("zookeeper.ssl.trustStore.password", "hunter8");
+    let server = Server::start(options).unwrap();
+    let (admin, mut conn) = (Admin::of(&server), Conn::open(server.address()));
+    conn.ok(Op::AUTH, &record::auth("digest", b"alice:secret"));
+    conn.create("/a", 0);
+    give_to_alice(&mut conn, "/a", perms::ALL);
+    let pem = std::fs::read_to_string(&files.server).unwrap();
+    let key = pem.lines().skip_while(|line| !line.contains("BEGIN PRIVATE")).nth(1).unwrap();
+    let (pages, mut all) = (pages(admin, conn.session.session_id), String::new());
+    assert_eq!(pages.len(), 46);
+    for page in pages {
+        let answer = admin.call(&format!("GET {page}"), &[AS_ALICE], b"");
+        let takes_post = ["/commands/restore", "/commands/shed_connections"].contains(&&*page);
+        assert_eq!(answer.status, if takes_post { 405 } else { 200 }, "{page}");
+        // A snapshot is a copy of the data, with its ACLs.
+        let hash = (page != "/commands/snapshot").then_some(ALICE);
+        for secret in ["hunter", "bobsecret", "alice:secret", key].into_iter().chain(hash) {
+            assert!(!answer.text().contains(secret), "{page} shows {secret}: {}", answer.text());
+        }
+        all += &answer.text();
+    }
+    assert!(all.contains("ssl.keyStore.password=***") && all.contains("\"alice:x\""));
+}

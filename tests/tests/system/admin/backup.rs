@@ -1,0 +1,155 @@
+//! The commands `snapshot` and `restore`.
+
+use std::io::Write;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use zk_tests::fixture::{Conn, server_with};
+use zk_tests::record;
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::tools::{Release, need};
+use zk_wire::{Code, Op, perms};
+
+use super::http::{
+    Admin, Answer, BY_ADDRESS, create_many, ensemble, give_to_alice, options, standalone,
+};
+
+const NO_LIMIT: &str = "admin.rateLimiterIntervalInMS=0";
+
+/// The bytes of a snapshot, and its zxid.
+fn take(admin: Admin) -> (Vec<u8>, i64) {
+    let answer = admin.call("GET /commands/snapshot", &[BY_ADDRESS], b"");
+    assert_eq!(
+        (answer.status, answer.header("content-type")),
+        (200, Some("application/octet-stream"))
+    );
+    assert_eq!(answer.header("snapshot_size"), Some(&*answer.body.len().to_string()));
+    let zxid = i64::from_str_radix(&answer.header("last_zxid").unwrap()[2..], 16).unwrap();
+    (answer.body, zxid)
+}
+
+fn restore(admin: Admin, bytes: &[u8]) -> Answer {
+    admin.call("POST /commands/restore", &[BY_ADDRESS], bytes)
+}
+
+/// Goal: a snapshot holds the state at its zxid although writes go on, and a restore of it survives a crash.
+/// Method: each multi writes the first and the last znode of a tree of many slices.
+#[test]
+fn a_snapshot_under_writes_is_restored_whole_and_stays() {
+    let (mut server, admin, mut conn) = standalone(&[NO_LIMIT, "forceSync=no"]);
+    create_many(&mut conn, (0..8000).map(|number| format!("/n{number}")), &[7; 200]);
+    give_to_alice(&mut conn, "/n5", perms::ALL);
+    conn.create("/ephemeral", 1);
+    let is_taken = AtomicBool::new(false);
+    let (bytes, zxid) = std::thread::scope(|scope| {
+        let both = record::multi(
+            &["/n0", "/n7999"].map(|path| (Op::SET_DATA, record::set_data(path, None, -1))),
+        );
+        conn.ok(Op::MULTI, &both);
+        let (conn, is_taken) = (&mut conn, &is_taken);
+        scope.spawn(move || {
+            while !is_taken.load(Ordering::Relaxed) {
+                conn.ok(Op::MULTI, &both);
+            }
+        });
+        let taken = std::panic::catch_unwind(|| take(admin));
+        is_taken.store(true, Ordering::Relaxed);
+        taken.unwrap()
+    });
+    conn.create("/later", 0);
+    assert_eq!(restore(admin, &bytes).json()["last_zxid"], zxid);
+    assert!(conn.receive_or_end().is_none(), "clients are disconnected");
+    Conn::open(server.address()).create("/after", 0);
+    server.restart();
+    let mut conn = Conn::open(server.address());
+    assert_eq!(["/n0", "/n7999"].map(|path| conn.stat(path).mzxid), [zxid; 2]);
+    assert_eq!((conn.children("/").len(), conn.stat("/after").czxid), (8003, zxid + 2));
+    let read = |conn: &mut Conn, path| conn.code(Op::GET_DATA, &record::path_watch(path, false));
+    assert_eq!(["/later", "/n5"].map(|path| read(&mut conn, path)), [Code::NO_NODE, Code::NO_AUTH]);
+    assert!(!server.output().contains("mismatch"), "{}", server.output());
+}
+
+#[test]
+fn a_damaged_upload_changes_nothing_and_counts_for_the_limit() {
+    let (_server, admin, mut conn) = standalone(&[NO_LIMIT]);
+    let (bytes, _) = take(admin);
+    conn.create("/kept", 0);
+    let mut flipped = bytes.clone();
+    flipped[100] ^= 1;
+    for (damaged, status) in
+        [(&b""[..], 400), (b"garbage", 500), (&bytes[..bytes.len() - 1], 500), (&flipped, 500)]
+    {
+        assert_eq!(restore(admin, damaged).status, status);
+    }
+    let head = format!("POST /commands/restore HTTP/1.1\r\nHost: localhost\r\n{BY_ADDRESS}\r\n");
+    assert_eq!(
+        admin.raw(format!("{head}Content-Length: {}\r\n\r\n", 1u64 << 60).as_bytes()).status,
+        413
+    );
+    conn.stat("/kept");
+    assert_eq!(admin.metric("restore_error_count"), Some(4.0));
+    let (_server, limited, _) = standalone(&["admin.rateLimiterIntervalInMS=600000000"]);
+    assert_eq!([&b"garbage"[..], &bytes].map(|body| restore(limited, body).status), [500, 429]);
+    take(limited);
+    assert_eq!(limited.call("GET /commands/snap", &[BY_ADDRESS], b"").status, 429);
+    assert_eq!(limited.metric("snapshot_rate_limited_count"), Some(1.0));
+    assert_eq!(limited.command("lsnp")["zxid"], "1");
+}
+
+/// curl sends both for a large file from a pipe.
+#[test]
+fn an_upload_may_come_in_chunks_after_100_continue() {
+    let (server, admin, mut conn) = standalone(&["digest.enabled=false"]);
+    conn.create("/a", 0);
+    let (bytes, zxid) = take(admin);
+    conn.ok(Op::DELETE, &record::path_int("/a", -1));
+    let mut link = admin.connect();
+    let fields = "Host: localhost\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked";
+    write!(link.get_mut(), "POST /commands/restore HTTP/1.1\r\n{BY_ADDRESS}\r\n{fields}\r\n\r\n")
+        .unwrap();
+    assert_eq!(Answer::read(&mut link, false).status, 100);
+    for chunk in bytes.chunks(100).chain([&[][..]]) {
+        link.get_mut()
+            .write_all(&[format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat())
+            .unwrap();
+    }
+    assert_eq!(Answer::read(&mut link, true).json()["last_zxid"], zxid);
+    Conn::open(server.address()).stat("/a");
+}
+
+#[test]
+fn a_member_gives_snapshots_and_refuses_a_restore() {
+    let (ensemble, admins, leader) = ensemble(&["participant"; 3]);
+    let follower = (leader + 1) % 3;
+    Conn::open(ensemble.address(follower)).create("/of-the-ensemble", 0);
+    let (server, alone, _) = standalone(&[NO_LIMIT]);
+    for at in [leader, follower] {
+        Conn::open(ensemble.address(at)).stat("/of-the-ensemble");
+        let (bytes, zxid) = take(admins[at]);
+        assert_eq!(restore(admins[at], &bytes).status, 409);
+        assert_eq!(restore(alone, &bytes).json()["last_zxid"], zxid);
+        Conn::open(server.address()).stat("/of-the-ensemble");
+    }
+}
+
+/// Goal: backups go both ways between the programs, also onto a server that was started on Apache's newer files.
+#[test]
+fn apaches_server_reads_our_snapshot_and_we_restore_its_own() {
+    let (_server, admin, mut conn) = standalone(&[]);
+    conn.ok(Op::CREATE, &record::create("/a", b"ours", 0));
+    let (bytes, zxid) = take(admin);
+    let name = format!("version-2/snapshot.{zxid:x}");
+    let genuine = Options::new(Kind::Apache(Release::Apache39)).file(&name, bytes.clone());
+    let Some(mut apache) = need(Server::start(genuine)) else { return };
+    let mut conn = Conn::open(apache.address());
+    assert_eq!(conn.data("/a").0.unwrap(), b"ours");
+    conn.create("/later", 0);
+    assert!(!apache.output().contains("mismatch"), "{}", apache.output());
+    // It has written the file again at its start.
+    let theirs = std::fs::read(apache.home().join("data").join(&name)).unwrap();
+    apache.kill();
+    let Some(mut ours) = server_with(|_| options(&[]).data_of(&apache)) else { return };
+    Conn::open(ours.address()).stat("/later");
+    assert_eq!(restore(Admin::of(&ours), &theirs).json()["last_zxid"], zxid);
+    ours.restart();
+    assert_eq!(Conn::open(ours.address()).children("/"), ["a", "zookeeper"]);
+}

@@ -1,0 +1,7 @@
+//! The Rust client library against real servers.
+
+mod calls;
+mod examples;
+mod futures;
+mod recipes;
+mod secure;

@@ -1,0 +1,14 @@
+//! Ensembles of real processes.
+
+mod audit;
+mod catch_up;
+mod crowd;
+mod disk_reload;
+mod epochs;
+mod failover;
+mod identity;
+mod liveness;
+mod local_sessions;
+mod quorum_sasl;
+mod quorum_tls;
+mod reconfig;

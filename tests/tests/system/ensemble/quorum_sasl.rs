@@ -1,0 +1,167 @@
+//! SASL between servers: it is introduced without downtime, with Apache's servers too, and
+//! strangers are refused.
+//!
+//! The answer to each packet is tested beside the code (`agent/src/net/peers/exchange.rs`).
+
+#[path = "../../../../secure/tests/realm/mod.rs"]
+#[allow(dead_code, reason = "other tests need more of it")]
+mod realm;
+
+use std::io::Read;
+use std::net::TcpStream;
+use std::time::Duration;
+
+use realm::Realm;
+use zk_tests::certificates::Authority;
+use zk_tests::rolling::{Rolling, certified, host};
+use zk_tests::scratch::Scratch;
+use zk_tests::server::{Kind, Options};
+use zk_tests::tools::{self, Release};
+
+const OURS: Kind = Kind::Ours;
+const A39: Kind = Kind::Apache(Release::Apache39);
+
+const JAAS: &str = "java.security.auth.login.config";
+
+/// In the order in which an ensemble gets SASL.
+const SWITCHES: [&str; 3] = [
+    "quorum.auth.enableSasl=true",
+    "quorum.auth.learnerRequireSasl=true",
+    "quorum.auth.serverRequireSasl=true",
+];
+
+/// The JAAS file of a server that knows the password `quorumsecret`, and has this one.
+fn jaas(password: &str) -> String {
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
+    format!(
+        "QuorumServer {{\n {module}\n user_zk=\"quorumsecret\";\n}};\n\
+         QuorumLearner {{\n {module}\n username=\"zk\" password=\"{password}\";\n}};\n"
+    )
+}
+
+/// Goal: an ensemble gets SASL while clients write, and nothing is lost. With SASL each kind of
+/// server leads and follows. Method: each switch on all servers before the next; at the end the
+/// clients' records are compared with the logs. With TLS the exchange runs inside it.
+fn introduce(name: &str, kinds: &[Kind], has_tls: bool) {
+    let folder = Scratch::new(name);
+    let ca = Authority::new(folder.path(), "ca");
+    let file = folder.path().join("jaas.conf");
+    std::fs::write(&file, jaas("quorumsecret")).unwrap();
+    let with = |at, options: Options| {
+        let options = match has_tls {
+            true => certified(&ca, at, options).line("sslQuorum=true"),
+            false => options,
+        };
+        // Without this Apache's servers refuse MD5 among themselves.
+        let options = options.line("fips-mode=false").property("zookeeper.fips-mode", "false");
+        options.property(JAAS, &file.display().to_string())
+    };
+    let Some(mut servers) = Rolling::start(kinds, with) else { return };
+    servers.wait_serving();
+    let load = servers.load();
+    for switch in SWITCHES {
+        servers.roll(&[switch.to_owned()], &load);
+    }
+    servers.change_leaders(&load);
+    servers.finish(load);
+}
+
+#[test]
+fn three_of_ours_with_tls_get_sasl_without_a_stop() {
+    introduce("sasl-ours", &[OURS, OURS, OURS], true);
+}
+
+#[test]
+fn one_of_ours_and_two_apache_members_get_sasl_without_a_stop() {
+    introduce("sasl-two-39", &[A39, A39, OURS], false);
+}
+
+/// Goal: a server with another password is no member, and both logs have the reason, but not several times a
+/// second. It comes in when the right one is in the file, without another start, and connections that are
+/// silent do not delay it.
+#[test]
+fn a_server_needs_the_password() {
+    let folder = Scratch::new("sasl-password");
+    let file = |at: usize| folder.path().join(format!("jaas{at}.conf"));
+    let with = |at: usize, options: Options| {
+        std::fs::write(file(at), jaas(if at == 0 { "hidden" } else { "quorumsecret" })).unwrap();
+        let options = options.property(JAAS, &file(at).display().to_string());
+        SWITCHES.iter().fold(options, |options, switch| options.line(switch))
+    };
+    let Some(mut servers) = Rolling::start(&[OURS; 3], with) else { return };
+    servers.ensemble.wait_serving(2);
+    let refused = "wrong password: zk";
+    servers.wait_line(2, refused);
+    servers.wait_line(0, "it refuses the password or the ticket that this server has for others");
+    std::thread::sleep(Duration::from_secs(3));
+    assert_eq!(servers.ensemble.mode(0), None, "{}", servers.ensemble.output());
+    let output = servers.ensemble.output();
+    assert!(output.matches(refused).count() <= 6, "{output}");
+    assert!(!output.contains("hidden") && !output.contains("quorumsecret"), "{output}");
+    std::fs::write(file(0), jaas("quorumsecret")).unwrap();
+    let silent = servers.ports[2].map(|port| TcpStream::connect(port).unwrap());
+    servers.ensemble.servers[0].signal("HUP");
+    servers.wait_serving();
+    servers.wait_line(0, "reloaded passwords between servers");
+    for mut stream in silent {
+        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        assert_eq!(stream.read(&mut [0; 8]).unwrap(), 0, "a silent connection is closed");
+    }
+}
+
+/// The JAAS file of a server that has this keytab for the servers that it dials.
+fn tickets(realm: &Realm, keytab: &str, principal: &str) -> String {
+    let section = |name: &str, keytab: &str, principal: &str| {
+        let keytab = realm.folder.join(format!("{keytab}.keytab"));
+        format!(
+            "{name} {{\n com.sun.security.auth.module.Krb5LoginModule required\n useKeyTab=true \
+             storeKey=true useTicketCache=false keyTab=\"{}\" principal=\"{principal}@EXAMPLE.TEST\";\n}};\n",
+            keytab.display()
+        )
+    };
+    section("QuorumServer", "zkquorum", "zkquorum/localhost")
+        + &section("QuorumLearner", keytab, principal)
+}
+
+/// Goal: by Kerberos ours and Apache's servers join each other. Others with a ticket of the realm do not: a
+/// user (CVE-2023-44981), and the service of a host that is no member.
+#[test]
+fn a_ticket_must_name_a_member() {
+    let tools = realm::need_tools().and_then(|()| tools::class_path(Release::Apache39));
+    if tools::need(tools).is_none() {
+        return;
+    }
+    let realm = Realm::new();
+    realm.run("kadmin.local", &["-q", "addprinc -randkey zkquorum/localhost"]);
+    realm.add_keys("zkquorum/localhost", "zkquorum");
+    let file = |at: usize| realm.folder.join(format!("jaas{at}.conf"));
+    let with = |at: usize, mut options: Options| {
+        std::fs::write(file(at), tickets(&realm, "zkquorum", "zkquorum/localhost")).unwrap();
+        let environment = realm.environment().into_iter();
+        options.environment.extend(environment.map(|(name, value)| (name.to_owned(), value)));
+        // Principals name hosts as the server list does.
+        for host in (0..3).map(host) {
+            let lines = options.config.iter_mut();
+            lines.for_each(|line| *line = line.replace(&format!("={host}:"), "=localhost:"));
+        }
+        let options = options
+            .property(JAAS, &file(at).display().to_string())
+            .property("java.security.krb5.conf", &realm.folder.join("krb5.conf").to_string_lossy());
+        SWITCHES.iter().fold(options, |options, switch| options.line(switch))
+    };
+    let Some(mut servers) = Rolling::start(&[OURS, OURS, A39], with) else { return };
+    servers.wait_serving();
+    for (keytab, principal, reason) in [
+        ("alice", "alice", "the principal alice@EXAMPLE.TEST names no host"),
+        (
+            "bob",
+            "bob/host1",
+            "the principal bob/host1@EXAMPLE.TEST is of no host in the server list",
+        ),
+    ] {
+        std::fs::write(file(0), tickets(&realm, keytab, principal)).unwrap();
+        servers.ensemble.respawn(0);
+        servers.wait_line(1, reason);
+        assert_eq!(servers.ensemble.mode(0), None, "{}", servers.ensemble.output());
+    }
+}

@@ -1,0 +1,12 @@
+//! Our programs as real processes, through real sockets.
+
+mod admin;
+mod client;
+mod ensemble;
+mod migrate_script;
+mod promises;
+mod protocol;
+mod released;
+mod security;
+mod systemd;
+mod zkctl;

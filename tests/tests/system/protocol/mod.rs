@@ -1,0 +1,41 @@
+//! The checklist of the client protocol, row by row, on a real server through real sockets.
+//!
+//! The row numbers in the comments are those of `docs/COMPATIBILITY.md`. Each test runs against our
+//! binary, and with `ZK_TEST_TARGET=apache` against a genuine server, to test the test.
+
+mod handshake;
+mod sessions;
+mod throttle;
+mod envelope;
+mod create;
+mod writes;
+mod stat;
+mod reads;
+mod multi;
+mod watches;
+mod set_watches;
+mod audit_log;
+mod auth;
+mod permissions;
+mod sasl;
+mod quota;
+mod four_letter;
+mod config;
+mod apache_data;
+mod old_data;
+mod tls;
+mod io_threads;
+
+/// A started server, or the end of the test where its tools are missing.
+macro_rules! server {
+    () => {
+        server!(|options| options)
+    };
+    ($options:expr) => {
+        match zk_tests::fixture::server_with($options) {
+            Some(server) => server,
+            None => return,
+        }
+    };
+}
+pub(crate) use server;

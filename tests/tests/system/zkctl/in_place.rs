@@ -1,0 +1,93 @@
+//! `migrate in-place` and `packaging/migrate.sh`: refusals and failed steps.
+//!
+//! Goal: a refusal has exit code 2 and stops nothing; a failed step has exit code 1 and is named.
+//! Method: a zoo.cfg without a server, and a stop command that leaves a file. The migration of a
+//! live ensemble is `tests/clients/migration.sh`.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use zk_tests::program::root;
+use zk_tests::scratch::Scratch;
+use zk_tests::server::{free_address, our_binary};
+
+use super::{Ran, binary, finish};
+
+struct Member {
+    scratch: Scratch,
+    address: String,
+}
+
+impl Member {
+    fn new(name: &str) -> Member {
+        let member = Member { scratch: Scratch::new(name), address: free_address().to_string() };
+        fs::create_dir_all(member.file("data/zk-agent")).unwrap();
+        member.configure("");
+        member
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.scratch.path().join(name)
+    }
+
+    fn configure(&self, more: &str) {
+        let (data, port) = (self.file("data"), self.address.rsplit(':').next().unwrap());
+        let text = format!("dataDir={}\nclientPort={port}\n{more}", data.display());
+        fs::write(self.file("zoo.cfg"), text).unwrap();
+    }
+
+    /// Runs the script, which calls zkctl.
+    fn migrate(&self, direction: &str, variables: &[(&str, &str)]) -> Ran {
+        let mut command = Command::new(root().join("packaging/migrate.sh"));
+        command.args([direction, "zoo.cfg"]).current_dir(self.scratch.path());
+        command.env("ZKCTL", binary()).env("ZK_AGENT", our_binary().unwrap());
+        command.envs([("STOP", "touch stopped"), ("START", "true"), ("MEMBERS", &self.address)]);
+        command.envs(variables.iter().copied());
+        finish(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
+    }
+
+    fn is_refused(&self, direction: &str, variables: &[(&str, &str)], reason: &str) {
+        let ran = self.migrate(direction, variables);
+        assert!(ran.exit == 2 && ran.error.contains(reason), "{reason}: {ran:?}");
+        assert!(!self.file("stopped").exists(), "{reason}: the stop command was run");
+        assert!(self.file("data/zk-agent").exists(), "{reason}: the data was moved");
+    }
+}
+
+#[test]
+fn a_refusal_changes_nothing() {
+    let member = Member::new("in-place-refused");
+    let force = ("FORCE", "1");
+    member.is_refused("sideways", &[force], "to-zk-agent");
+    member.is_refused("to-apache", &[force, ("START", "")], "START");
+    member.is_refused("to-apache", &[force, ("ZKCTL", "./no-zkctl")], "no-zkctl");
+    member.is_refused("to-apache", &[force, ("ZK_AGENT", "./no-agent")], "no-agent");
+    member.is_refused("to-apache", &[], "doesn't serve");
+    member.configure("dataDir=none\n");
+    member.is_refused("to-apache", &[force], "dataDir none");
+    member.configure("tickTime=2s\n");
+    fs::write(member.file("java.env"), "\nJVMFLAGS=-Dzookeeper.skipACL=yes\n").unwrap();
+    member.is_refused("to-zk-agent", &[force], "java.env:2: -Dzookeeper.skipACL");
+    member.is_refused("to-zk-agent", &[force, ("OPTIONS", "taken")], "tickTime=2s");
+    fs::remove_file(member.file("zoo.cfg")).unwrap();
+    member.is_refused("to-apache", &[force], "zoo.cfg");
+}
+
+#[test]
+fn a_failed_step_is_named_in_the_last_line() {
+    let member = Member::new("in-place-failed");
+    for (direction, variable, step) in [
+        ("to-zk-agent", ("STOP", "exit 2"), "the stop command failed"),
+        ("to-zk-agent", ("START", "exit 2"), "the start command failed"),
+        ("to-zk-agent", ("WAIT_S", "0"), "did not serve within 0 s"),
+        ("to-apache", ("ZK_AGENT", "false"), "zk-agent can be started again"),
+    ] {
+        let ran = member.migrate(direction, &[("FORCE", "1"), variable]);
+        let last = ran.error.lines().last().unwrap_or_default();
+        assert!(ran.exit == 1 && last.contains(step), "{step}: {ran:?}");
+    }
+    let left: Vec<_> = fs::read_dir(member.file("data")).unwrap().flatten().collect();
+    assert_eq!(left.len(), 1, "{left:?}");
+    assert!(left[0].file_name().to_string_lossy().starts_with("zk-agent."), "{left:?}");
+}
