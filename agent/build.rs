@@ -7,7 +7,10 @@ use std::process::Command;
 fn main() {
     println!("cargo::rerun-if-env-changed=ZK_AGENT_COMMIT");
     println!("cargo::rerun-if-env-changed=SOURCE_DATE_EPOCH");
-    if let Some(path) = git(&["rev-parse", "--path-format=absolute", "--git-path", "logs/HEAD"]) {
+    let asks_git = ["ZK_AGENT_COMMIT", "SOURCE_DATE_EPOCH"].iter().any(|v| env::var(v).is_err());
+    if asks_git
+        && let Some(path) = git(&["rev-parse", "--path-format=absolute", "--git-path", "logs/HEAD"])
+    {
         println!("cargo::rerun-if-changed={path}");
     }
     let commit = env::var("ZK_AGENT_COMMIT").ok().or_else(|| git(&["rev-parse", "HEAD"]));
