@@ -1,6 +1,6 @@
 //! Known bugs of others, each switched on in the simulator: the seed that finds it, and what it breaks.
 //!
-//! Runs with `--features bugs` only. `zk-sim --bugs 1 10000` regenerates the table.
+//! Runs with `--features bugs` only. `zk-test sim --bugs 1 10000` regenerates the table.
 
 use zk_core::bugs::{ALL, named};
 use zk_tests::sim::trial;

@@ -162,7 +162,7 @@ fn sim(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), S
         return Err(format!("sim {count} {first}: not numbers"));
     }
     run(Command::new(library::cargo())
-        .args(["run", "--quiet", "--profile", "sim", "-p", "zk-tests", "--bin", "zk-sim", "--"])
+        .args(["run", "--quiet", "--profile", "sim", "-p", "zk-tests", "--", "sim"])
         .args(["-j", "2", &first, &count])
         .current_dir(root))
 }
@@ -188,11 +188,11 @@ fn soak(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), 
     let target = target(root);
     let built = release(root, &target)?;
     run(Command::new(library::cargo())
-        .args(["build", "--quiet", "-p", "zk-tests", "--bin", "zk-soak"])
+        .args(["build", "--quiet", "-p", "zk-tests"])
         .current_dir(root))?;
     for (servers, znodes) in [("1", znodes), ("3", znodes.min(ENSEMBLE_ZNODES_MAX))] {
-        run(Command::new(target.join("debug/zk-soak"))
-            .args(["--servers", servers])
+        run(Command::new(target.join("debug/zk-test"))
+            .args(["soak", "--servers", servers])
             .args(["--seconds", &(seconds / 2).to_string()])
             .args(["--znodes", &znodes.to_string()])
             .env("ZK_AGENT_BIN", built.join("zk-agent")))?;

@@ -1,6 +1,6 @@
 //! The differential test against a genuine server, and the tests of that test.
 //!
-//! `ZK_DIFF_REQUESTS` and `ZK_DIFF_SEED` set the length and the seed; `zk-diff` does the same from
+//! `ZK_DIFF_REQUESTS` and `ZK_DIFF_SEED` set the length and the seed; `zk-test diff` does the same from
 //! the command line and can go on after a difference.
 
 use zk_tests::diff::known;

@@ -1,13 +1,9 @@
 //! Group J, Kerberos: Java's client, and a KDC of the test.
 
-#[path = "../../../secure/tests/realm/mod.rs"]
-#[allow(dead_code, reason = "other tests need more of it")]
-mod realm;
-
 use std::process::Command;
 
-use realm::Realm;
 use zk_tests::fixture::server_with;
+use zk_tests::realm::{self, Realm};
 use zk_tests::server::{Options, Server};
 use zk_tests::tools::{self, Release};
 

@@ -1,6 +1,6 @@
 //! Simulated ensembles under faults, some hundred seeds of them.
 //!
-//! `cargo run -p zk-tests --bin zk-sim -- SEED 1 -v` shows one run in full.
+//! `cargo run -p zk-tests -- sim SEED 1 -v` shows one run in full.
 
 use zk_tests::sim::plan::{Fault, Plan};
 use zk_tests::sim::{Tally, World, trial};

@@ -2,6 +2,7 @@
 
 mod admin;
 mod client;
+mod daemon;
 mod ensemble;
 mod migrate_script;
 mod promises;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zk_tests::crowd::{self, Plan};
+use zk_tests::bench::crowd::{self, Plan};
 use zk_tests::tools::need;
 
 /// Goal: no session, ephemeral or watch is lost, at voters or at an observer.
@@ -10,7 +10,7 @@ use zk_tests::tools::need;
 #[test]
 fn a_crowd_outlives_its_leader() {
     let plan = Plan {
-        program: env!("CARGO_BIN_EXE_zk-crowd").into(),
+        program: env!("CARGO_BIN_EXE_zk-test").into(),
         sessions: 300,
         timeout_ms: 120_000,
         per_process: Some(100),

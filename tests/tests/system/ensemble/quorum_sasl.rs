@@ -3,16 +3,12 @@
 //!
 //! The answer to each packet is tested beside the code (`agent/src/net/peers/exchange.rs`).
 
-#[path = "../../../../secure/tests/realm/mod.rs"]
-#[allow(dead_code, reason = "other tests need more of it")]
-mod realm;
-
 use std::io::Read;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use realm::Realm;
 use zk_tests::certificates::Authority;
+use zk_tests::realm::{self, Realm};
 use zk_tests::rolling::{Rolling, certified, host};
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options};

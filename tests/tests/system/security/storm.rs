@@ -1,6 +1,7 @@
-//! Many clients with certificates. How long others wait meanwhile is measured by `zk-storm`.
+//! Many clients with certificates. How long others wait meanwhile is measured by `zk-test storm`.
 
-use zk_tests::{storm, tools};
+use zk_tests::bench::storm;
+use zk_tests::tools;
 
 /// Goal: an idle connection with TLS costs less than 6 KiB, and all clients that return at once get their sessions back.
 #[test]

@@ -8,5 +8,6 @@ mod client;
 pub mod worker;
 mod probe;
 mod run;
+pub mod command;
 
 pub use run::{Memory, Plan, Report, Stretch, run};

@@ -1,4 +1,4 @@
-//! `zk-corpus DIR` - writes the inputs that the code makes for each fuzz target to
+//! `zk-test corpus DIR` - writes the inputs that the code makes for each fuzz target to
 //! `DIR/<target>/seed-<n>`, for libFuzzer to begin with.
 
 use std::path::PathBuf;
@@ -19,9 +19,9 @@ fn write(root: PathBuf) -> std::io::Result<usize> {
     Ok(written)
 }
 
-fn main() -> ExitCode {
-    let Some(root) = std::env::args_os().nth(1) else {
-        eprintln!("zk-corpus: which directory?");
+pub fn main() -> ExitCode {
+    let Some(root) = std::env::args_os().nth(2) else {
+        eprintln!("zk-test corpus: which directory?");
         return ExitCode::from(2);
     };
     match write(PathBuf::from(root)) {
@@ -30,7 +30,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(error) => {
-            eprintln!("zk-corpus: {error}");
+            eprintln!("zk-test corpus: {error}");
             ExitCode::FAILURE
         }
     }

@@ -4,6 +4,7 @@
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::process::ExitCode;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
@@ -21,6 +22,9 @@ use crate::tunnel::settings;
 
 /// Clients that open their first connection at a time.
 const CALM: usize = 32;
+
+/// The session timeout of Apache's shell.
+const TIMEOUT_MS: i32 = 30_000;
 /// How long clients may take to be connected.
 const LIMIT: Duration = Duration::from_secs(180);
 
@@ -178,4 +182,31 @@ pub(crate) fn resident_bytes(server: &Server) -> usize {
         std::fs::read_to_string(format!("/proc/{}/status", server.pid())).expect("it runs");
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("Linux has it");
     line.trim_end_matches("kB").trim().parse::<usize>().expect("a number") * 1024
+}
+
+/// zk-test storm [CLIENTS]: measures what 10,000 clients with certificates cost the server of `$ZK_AGENT_BIN`, while they are
+/// idle and when all come back at once. Ends with 1 when a session has expired.
+pub fn main() -> ExitCode {
+    let clients = std::env::args().nth(2).map_or(Ok(10_000), |text| text.parse());
+    let clients = clients.map_err(|_| "usage: zk-test storm [CLIENTS]".to_owned());
+    let report = match clients.and_then(|clients| run(clients, TIMEOUT_MS)) {
+        Ok(report) => report,
+        Err(error) => {
+            eprintln!("{error}");
+            return ExitCode::FAILURE;
+        }
+    };
+    let sizes = [report.empty_bytes, report.idle_bytes, report.after_bytes];
+    let [empty, idle, after] = sizes.map(|bytes| bytes as f64 / 1e6);
+    println!(
+        "resident: {empty:.1} MB empty, {idle:.1} MB with idle clients, {after:.1} MB after the storm"
+    );
+    println!(
+        "back in {:.1?}: {} sessions expired, {} retries",
+        report.took, report.expired, report.retries
+    );
+    let [median, most, worst] =
+        [50, 99, 100].map(|percent| report.reads[(report.reads.len() - 1) * percent / 100]);
+    println!("reads of another client: median {median:.2?}, 99 % {most:.2?}, worst {worst:.2?}");
+    ExitCode::from(u8::from(report.expired > 0))
 }

@@ -1,16 +1,17 @@
-//! zk-failover [ROUNDS [ZNODES]]: three servers on loopback, whose leader is killed, stopped by SIGSTOP,
+//! zk-test failover [ROUNDS [ZNODES]]: three servers on loopback, whose leader is killed, stopped by SIGSTOP,
 //! and asked to end; how long until the first write through another server is acknowledged, in ms. Then
 //! how long a server that was killed takes to serve again, and one that has lost its disk, and what
 //! single writes at the leader take meanwhile. The tree has ZNODES znodes of 100 bytes.
 //!
 //! A measurement to look at, not a test: it holds for the machine and the build it ran on.
 
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use zk_tests::ensemble::Ensemble;
-use zk_tests::fixture::Conn;
-use zk_tests::record;
-use zk_tests::server::Kind;
+use crate::ensemble::Ensemble;
+use crate::fixture::Conn;
+use crate::record;
+use crate::server::Kind;
 use zk_wire::{Code, Op};
 
 /// What happens to the leader.
@@ -96,8 +97,9 @@ fn back(ensemble: &mut Ensemble, wiped: bool, number: usize) {
     );
 }
 
-fn main() {
-    let number = |at| std::env::args().nth(at).map(|text| text.parse().expect("a number"));
+pub fn main() -> ExitCode {
+    let number =
+        |at: usize| std::env::args().nth(1 + at).map(|text| text.parse().expect("a number"));
     let rounds = number(1).unwrap_or(20);
     let voter = (Kind::Ours, "participant");
     let mut ensemble = Ensemble::start(&[voter, voter, voter], &[]).expect("a server of ours");
@@ -112,4 +114,5 @@ fn main() {
         back(&mut ensemble, false, number);
         back(&mut ensemble, true, number);
     }
+    ExitCode::SUCCESS
 }

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::Mode;
 use nix::unistd::{Pid, mkfifo};
+use zk_tests::server::our_binary;
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::jute::Writer as _;
 use zk_wire::request::encode_create;
@@ -64,7 +65,7 @@ impl Drop for Daemon {
 }
 
 fn command() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_zk-agent"));
+    let mut command = Command::new(our_binary().unwrap());
     for name in ["RUST_LOG", "JOURNAL_STREAM", "NOTIFY_SOCKET", "STATE_DIRECTORY", "JVMFLAGS"] {
         command.env_remove(name);
     }
@@ -273,7 +274,7 @@ fn the_service_manager_is_told() {
     let mut command = Command::new("sh");
     command
         .args(["-c", "WATCHDOG_PID=$$ exec \"$0\" --config \"$1\""])
-        .arg(env!("CARGO_BIN_EXE_zk-agent"))
+        .arg(our_binary().unwrap())
         .arg(&config);
     command.env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "100000").env_remove("RUST_LOG");
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
@@ -338,7 +339,7 @@ fn a_slow_reload_keeps_nobody_waiting() {
     let deadline = Instant::now() + PATIENCE;
     let mut pipe = loop {
         let mut options = fs::File::options();
-        match options.write(true).custom_flags(libc::O_NONBLOCK).open(&config) {
+        match options.write(true).custom_flags(nix::libc::O_NONBLOCK).open(&config) {
             Ok(pipe) => break pipe,
             Err(e) => assert!(Instant::now() < deadline, "nobody reads the settings: {e}"),
         }

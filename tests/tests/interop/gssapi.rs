@@ -5,11 +5,9 @@
 //! library takes the path of its configuration from the environment, which must be set before a
 //! process has threads: the test starts itself once more, with this environment.
 
-mod realm;
-
-use realm::{FOLDER, Realm};
 use zk_secure::sasl::gssapi::{Acceptor, Initiator, Library};
 use zk_secure::sasl::{ClientStep, Step};
+use zk_tests::realm::{self, FOLDER, Realm};
 
 #[test]
 fn kerberos_works_on_both_sides() {
@@ -27,10 +25,10 @@ fn kerberos_works_on_both_sides() {
         let text = String::from_utf8_lossy(&again.stdout) + String::from_utf8_lossy(&again.stderr);
         assert!(again.status.success() && text.contains("1 passed"), "{test}:\n{text}");
     };
-    run("with_a_realm");
+    run("gssapi::with_a_realm");
     // From now on the server's keytab is older than the tickets that clients get.
     realm.add_keys("zookeeper/localhost", "newer");
-    run("with_an_old_keytab");
+    run("gssapi::with_an_old_keytab");
 }
 
 /// Passes the tokens between a client and a server until both have ended.

@@ -1,10 +1,11 @@
 //! What TLS costs: handshakes, idle connections, and requests of 40 bytes with answers of 100.
 //!
-//! `cargo run --profile dist -p zk-secure --example tls_cost`. Both ends run in one thread over
+//! `cargo run --profile dist -p zk-tests -- tls-cost`. Both ends run in one thread over
 //! vectors, so that the figures include no system calls. Times are the server's alone.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, PKCS_ECDSA_P256_SHA256};
@@ -114,7 +115,7 @@ fn requests(client: &mut Sealed, server: &mut Sealed, per_turn: u32, buffer: &mu
     spent.as_nanos() as f64 / f64::from(REQUESTS)
 }
 
-fn main() {
+pub fn main() -> ExitCode {
     let mut buffer = vec![0; 64 << 10];
     // Kept to the end, so that no connection uses memory that another one has left.
     let mut idle = Vec::with_capacity(2 * IDLE);
@@ -153,4 +154,5 @@ fn main() {
             println!("  {per_turn} in a turn: {nanoseconds:.0} ns for each request and answer");
         }
     }
+    ExitCode::SUCCESS
 }

@@ -94,7 +94,7 @@ impl Workers {
             let mut command = Command::new("nice");
             command.args(["-n", if plan.nice { "19" } else { "0" }]).arg(&plan.program);
             let numbers = [first, per_process.min(plan.sessions - first), plan.timeout_ms as usize];
-            command.arg("--worker").args(numbers.map(|number| number.to_string()));
+            command.args(["crowd", "--worker"]).args(numbers.map(|number| number.to_string()));
             command.args(ensemble.servers.iter().map(|server| server.address().to_string()));
             let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
             let mut child = child.expect("nice runs");

@@ -1,4 +1,4 @@
-//! Runs simulated ensembles: `zk-sim [-v] [-j THREADS] [--bug NAME] SEED [COUNT]`. Same seed, same run.
+//! Runs simulated ensembles: `zk-test sim [-v] [-j THREADS] [--bug NAME] SEED [COUNT]`. Same seed, same run.
 //!
 //! `-v` prints everything that happens; `-j` shares the seeds among threads. `--bug` switches a known
 //! bug on and stops at the first seed that finds it (built with `--features bugs`); `--bugs` does that
@@ -13,7 +13,7 @@ use zk_tests::history::Summary;
 use zk_tests::sim::trial::{self, Outcome};
 use zk_tests::sim::{Fault, Tally};
 
-const USAGE: &str = "usage: zk-sim [-v] [-j THREADS] [--bug NAME | --bugs] SEED [COUNT]";
+const USAGE: &str = "usage: zk-test sim [-v] [-j THREADS] [--bug NAME | --bugs] SEED [COUNT]";
 
 #[derive(Default)]
 struct Options {
@@ -27,7 +27,7 @@ struct Options {
 
 fn parse() -> Result<Options, String> {
     let mut options = Options { threads: 1, count: 1, ..Options::default() };
-    let mut args = std::env::args().skip(1);
+    let mut args = std::env::args().skip(2);
     let mut numbers = Vec::new();
     while let Some(arg) = args.next() {
         match arg.as_str() {
@@ -169,19 +169,19 @@ fn hunt(_: &Options) -> Result<bool, String> {
     Err("there are no bugs in here: build with --features bugs".to_owned())
 }
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     // The report prints each run's panic.
     std::panic::set_hook(Box::new(|_| {}));
     let options = match parse() {
         Ok(options) => options,
         Err(why) => {
-            eprintln!("zk-sim: {why}");
+            eprintln!("zk-test sim: {why}");
             return ExitCode::FAILURE;
         }
     };
     let fine = match options.bug.is_some() || options.all_bugs {
         true => hunt(&options).unwrap_or_else(|why| {
-            eprintln!("zk-sim: {why}");
+            eprintln!("zk-test sim: {why}");
             false
         }),
         false => run(&options),

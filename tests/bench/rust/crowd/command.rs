@@ -1,4 +1,4 @@
-//! zk-crowd: measures what a crowd of sessions costs three servers of `$ZK_AGENT_BIN` when their leader is
+//! zk-test crowd: measures what a crowd of sessions costs three servers of `$ZK_AGENT_BIN` when their leader is
 //! killed and all clients return. Ends with 1 when a session, an ephemeral or a watch is lost.
 //!
 //! The times are a measurement to look at, not a test: they hold for the machine and the build.
@@ -6,9 +6,9 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use zk_tests::crowd::{self, Plan, Report};
+use crate::bench::crowd::{self, Plan, Report};
 
-const USAGE: &str = "usage: zk-crowd [OPTION]...
+const USAGE: &str = "usage: zk-test crowd [OPTION]...
   --sessions N      the size of the crowd; 100000 by default
   --timeout-ms MS   the timeout of its sessions; 30000 by default
   --nice            run the crowd at the lowest priority, so that the probe measures the servers
@@ -77,8 +77,8 @@ fn print(plan: &Plan, report: &Report) {
     }
 }
 
-fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+pub fn main() -> ExitCode {
+    let arguments: Vec<String> = std::env::args().skip(2).collect();
     if arguments.first().is_some_and(|first| first == "--worker") {
         crowd::worker::run(&arguments[1..]);
         return ExitCode::SUCCESS;

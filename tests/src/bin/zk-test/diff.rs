@@ -1,6 +1,6 @@
 //! The differential test from the command line, for long runs and for hunting one difference.
 //!
-//! `zk-diff [--seed N] [--requests N] [--episode N] [--mode pipeline|quota] [--kinds N]
+//! `zk-test diff [--seed N] [--requests N] [--episode N] [--mode pipeline|quota] [--kinds N]
 //! [--reference KIND] [--subject KIND] [--coverage]` with KIND one of `ours`, `apache39`, `apache38`.
 //! A transcript names seed and mode: with both it is played again. Exit 0 when both sides agree, 1
 //! when not, 2 when a tool is missing or the call is wrong.
@@ -26,7 +26,7 @@ fn setup() -> Result<(Setup, bool), String> {
         SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |age| age.as_millis() as u64);
     let mut setup = Setup::new(clock, 100_000);
     let mut coverage = false;
-    let mut arguments = std::env::args().skip(1);
+    let mut arguments = std::env::args().skip(2);
     while let Some(name) = arguments.next() {
         if name == "--coverage" {
             coverage = true;
@@ -48,17 +48,17 @@ fn setup() -> Result<(Setup, bool), String> {
             }
             "--reference" => setup.reference = kind(&value)?,
             "--subject" => setup.subject = kind(&value)?,
-            _ => return Err(format!("{name} is no option of zk-diff")),
+            _ => return Err(format!("{name} is no option of zk-test diff")),
         }
     }
     Ok((setup, coverage))
 }
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     let (setup, coverage) = match setup() {
         Ok(setup) => setup,
         Err(error) => {
-            eprintln!("zk-diff: {error}");
+            eprintln!("zk-test diff: {error}");
             return ExitCode::from(2);
         }
     };
@@ -67,7 +67,7 @@ fn main() -> ExitCode {
     let outcome = match run(&setup) {
         Ok(outcome) => outcome,
         Err(error) => {
-            eprintln!("zk-diff: {error}");
+            eprintln!("zk-test diff: {error}");
             return ExitCode::from(2);
         }
     };

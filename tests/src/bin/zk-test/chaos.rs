@@ -1,12 +1,13 @@
-//! zk-chaos --servers N --seconds S [--seed N]: real servers in namespaces, and everything that can go
+//! zk-test chaos --servers N --seconds S [--seed N]: real servers in namespaces, and everything that can go
 //! wrong with them. Started by `tests/faults/chaos/run.sh`, which gives it namespaces of its own.
 
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use zk_tests::chaos::run::{Options, run};
 
-fn main() {
+pub fn main() -> ExitCode {
     let clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
     let mut options = Options {
         seed: clock.as_secs(),
@@ -16,7 +17,7 @@ fn main() {
         python: None,
     };
     options.python = std::env::var_os("KAZOO_VENV").map(|venv| Path::new(&venv).join("bin/python"));
-    let mut arguments = std::env::args().skip(1);
+    let mut arguments = std::env::args().skip(2);
     while let Some(name) = arguments.next() {
         let value = arguments.next().and_then(|text| text.parse::<u64>().ok());
         let value = value.unwrap_or_else(|| panic!("{name} wants a number"));
@@ -33,7 +34,8 @@ fn main() {
         Ok(summary) => println!("chaos: {summary:?}"),
         Err(_) => {
             println!("chaos: FAILED with --seed {seed} --servers {}", options.servers);
-            std::process::exit(1);
+            return ExitCode::FAILURE;
         }
     }
+    ExitCode::SUCCESS
 }

@@ -1,4 +1,4 @@
-//! zk-soak [--seconds N] [--znodes N] [--servers 1|3] [--seed N]: real servers at full speed, which
+//! zk-test soak [--seconds N] [--znodes N] [--servers 1|3] [--seed N]: real servers at full speed, which
 //! must need at the end what they needed at the beginning. Ends with 1 and names what grew.
 //!
 //! The servers are those of `$ZK_AGENT_BIN`; `cargo xtask soak` builds them and runs both kinds.
@@ -26,8 +26,8 @@ fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options, Strin
     Ok(options)
 }
 
-fn main() -> ExitCode {
-    let ended = options(std::env::args().skip(1)).and_then(|options| {
+pub fn main() -> ExitCode {
+    let ended = options(std::env::args().skip(2)).and_then(|options| {
         // A server that does not start is a panic, which has printed its reason.
         std::panic::catch_unwind(|| run(&options)).unwrap_or(Err("panicked".to_owned()))
     });
