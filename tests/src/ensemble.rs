@@ -6,6 +6,7 @@ pub mod shared;
 mod client;
 pub mod compare;
 pub mod load;
+mod member;
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
@@ -14,15 +15,13 @@ use std::time::{Duration, Instant};
 use zk_wire::{Code, Op};
 
 use certificate::{Left, Witness};
+pub use member::Member;
 
 use crate::fixture::Conn;
 use crate::history::{Entry, Promises, Summary};
 use crate::raw::{Reply, new_session};
-use crate::server::{Kind, Options, Server, free_addresses};
-use crate::{record, words};
-
-/// How long an ensemble may take to find a leader. The machine may be busy.
-const LIMIT: Duration = Duration::from_secs(60);
+use crate::server::{Kind, Options, Server};
+use crate::{record, wait, words};
 
 /// Whether a server has logged that its tree differs from its leader's. Such a line is ignored from
 /// Apache's servers while they catch up or read their own files, because their snapshots are fuzzy;
@@ -37,49 +36,27 @@ fn is_mismatch(line: &str) -> bool {
 pub struct Ensemble {
     /// The processes.
     pub servers: Vec<Server>,
+    /// Their places in the list of servers.
+    pub members: Vec<Member>,
     witness: Witness,
 }
 
 impl Ensemble {
-    /// Starts one server per role (`participant` or `observer`) and waits for nothing. An error
-    /// names the missing tool.
-    pub fn start(kinds: &[(Kind, &str)], lines: &[&str]) -> Result<Ensemble, String> {
-        Ensemble::start_with(kinds, lines, &[])
+    /// Starts one server per role (`participant` or `observer`), with further lines of zoo.cfg.
+    pub fn start(kinds: &[(Kind, &'static str)], lines: &[&str]) -> Ensemble {
+        Ensemble::start_with(&Member::all(kinds), |_, options| options.lines(lines))
     }
 
-    /// The same, with properties of the JVM, which ours take from the command line.
+    /// Starts the members, each with the options that `with` adds for its index, and waits for nothing.
+    /// A single member gets no list, and is standalone.
     pub fn start_with(
-        kinds: &[(Kind, &str)],
-        lines: &[&str],
-        properties: &[(&str, &str)],
-    ) -> Result<Ensemble, String> {
-        let places = free_addresses(kinds.len() * 3);
-        let list: Vec<String> = kinds
-            .iter()
-            .zip(places.chunks(3))
-            .enumerate()
-            .map(|(at, ((_, role), ports))| {
-                let (quorum, election) = (ports[1].port(), ports[2].port());
-                format!("server.{}=127.0.0.1:{quorum}:{election}:{role}", at + 1)
-            })
-            .collect();
-        let start = |(at, (kind, _)): (usize, &(Kind, &str))| {
-            let mut options = Options::new(*kind).line("initLimit=10").line("syncLimit=5");
-            options.config.extend(list.iter().cloned());
-            options.config.extend(lines.iter().map(|line| (*line).to_owned()));
-            options.heap_mb = 256;
-            let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
-            options.properties.extend(properties.iter().map(owned));
-            let options = options.file("myid", format!("{}\n", at + 1).into_bytes());
-            Server::spawn(options, places[at * 3])
-        };
-        let servers: Result<Vec<Server>, String> = kinds.iter().enumerate().map(start).collect();
-        Ok(Ensemble { servers: servers?, witness: Witness::default() })
-    }
-
-    /// Servers that were started one by one.
-    pub fn of(servers: Vec<Server>) -> Ensemble {
-        Ensemble { servers, witness: Witness::default() }
+        members: &[Member],
+        mut with: impl FnMut(usize, Options) -> Options,
+    ) -> Ensemble {
+        let list = if members.len() > 1 { members } else { &[] };
+        let spawn = |at: usize| members[at].spawn(list, |options| with(at, options));
+        let servers = (0..members.len()).map(spawn).collect();
+        Ensemble { servers, members: members.to_vec(), witness: Witness::default() }
     }
 
     /// What a server has printed since it had printed `from` bytes.
@@ -103,7 +80,7 @@ impl Ensemble {
     /// Restarts a server as a service manager does: it ends in order, and starts with its settings as they
     /// are on the disk now. Waits for nothing.
     pub fn restart_as_left(&mut self, at: usize) {
-        self.servers[at].terminate(LIMIT);
+        self.servers[at].terminate();
         self.keep(at);
         self.servers[at].respawn_as_left();
     }
@@ -133,24 +110,23 @@ impl Ensemble {
 
     /// The mode of a server; `None` when it doesn't serve.
     pub fn mode(&self, at: usize) -> Option<String> {
-        let text = word(self.address(at), "srvr")?;
-        words::field(&text, "Mode").map(str::to_owned)
+        words::mode(self.address(at))
+    }
+
+    /// The epoch of a server that serves. Each election begins a new one.
+    pub fn epoch(&self, at: usize) -> i64 {
+        let mut conn = Conn::open(self.address(at));
+        conn.call(Op::CLOSE_SESSION, &[]).header.zxid.0 >> 32
     }
 
     /// Creates a znode through whichever of these takes it first; returns how long that took.
-    ///
-    /// # Panics
-    /// When none does within half a minute, with the output of all servers.
     pub fn first_write(&self, through: &[usize], path: &str) -> Duration {
         let begun = Instant::now();
-        loop {
+        wait::until("a write", || {
             let tried = through.iter().map(|at| try_create(self.address(*at), path, b""));
-            if tried.flatten().any(|code| code == Code::OK || code == Code::NODE_EXISTS) {
-                return begun.elapsed();
-            }
-            assert!(begun.elapsed().as_secs() < 30, "nobody took over:\n{}", self.output());
-            std::thread::sleep(Duration::from_millis(1));
-        }
+            tried.flatten().any(|code| code == Code::OK || code == Code::NODE_EXISTS)
+        });
+        begun.elapsed()
     }
 
     /// What all servers have printed.
@@ -163,16 +139,10 @@ impl Ensemble {
         (0..self.servers.len()).find(|at| self.mode(*at).as_deref() == Some("leader"))
     }
 
-    /// Waits until this holds; a panic with the output of all servers when it doesn't.
+    /// Waits until this holds.
+    #[track_caller]
     pub fn wait_until(&mut self, what: &str, mut done: impl FnMut(&mut Ensemble) -> bool) {
-        let deadline = Instant::now() + LIMIT;
-        while !done(self) {
-            if Instant::now() > deadline {
-                let output: Vec<String> = self.servers.iter().map(Server::output).collect();
-                panic!("{what} did not happen in {LIMIT:?}:\n{}", output.join("\n----\n"));
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        wait::until(what, || done(self));
     }
 
     /// No server has printed that its tree is not its leader's.
@@ -211,13 +181,6 @@ impl Ensemble {
         self.wait_until(&format!("serving by {count}"), serving);
         leader.expect("it was waited for")
     }
-}
-
-/// The answer to a four-letter word; `None` when the server does not listen.
-pub fn word(address: SocketAddr, word: &str) -> Option<String> {
-    let patience = Duration::from_millis(500);
-    TcpStream::connect_timeout(&address, patience).ok()?;
-    words::ask_within(address, word, Duration::from_secs(2)).ok()
 }
 
 /// Creates a znode over a connection of its own; `None` when the server doesn't serve or goes away.

@@ -8,18 +8,19 @@ use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::header::xid;
 use zk_wire::{Code, Op, Reader, Stat};
 
-use crate::raw::{Late, PATIENCE, Raw, Reply, new_session};
+use crate::raw::{Late, Raw, Reply, new_session};
 use crate::server::{Kind, Options, Server};
-use crate::tools;
+use crate::wait;
+use crate::wait::DEADLINE;
 
-/// A server of the kind that is under test; `None` skips the test.
-pub fn server() -> Option<Server> {
+/// A server of the kind that is under test.
+pub fn server() -> Server {
     server_with(|options| options)
 }
 
 /// As [`server`], with options of one's own.
-pub fn server_with(change: impl FnOnce(Options) -> Options) -> Option<Server> {
-    tools::need(Server::start(change(Options::new(Kind::from_env()))))
+pub fn server_with(change: impl FnOnce(Options) -> Options) -> Server {
+    Server::start(change(Options::new(Kind::from_env())))
 }
 
 /// A watch event, flat.
@@ -94,7 +95,7 @@ impl Conn {
 
     /// As [`Conn::receive`], `None` when the server has closed.
     pub fn receive_or_end(&mut self) -> Option<Reply> {
-        self.answer_within(PATIENCE).expect("a reply or the end within the patience of a test")
+        self.answer_within(DEADLINE).expect("a reply or the end within the patience of a test")
     }
 
     /// As [`Conn::receive_or_end`].
@@ -185,15 +186,12 @@ impl Conn {
 
     /// The next event, waiting for it; pings go on meanwhile.
     pub fn wait_event(&mut self) -> Event {
-        let deadline = std::time::Instant::now() + crate::raw::PATIENCE * 3;
-        loop {
-            if let Some(event) = self.events.pop_front() {
-                return event;
+        wait::value("a watch event", || {
+            if self.events.is_empty() {
+                self.call(Op::PING, &[]);
             }
-            assert!(std::time::Instant::now() < deadline, "no event came");
-            self.call(Op::PING, &[]);
-            std::thread::sleep(Duration::from_millis(20));
-        }
+            self.events.pop_front()
+        })
     }
 }
 

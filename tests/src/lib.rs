@@ -9,6 +9,10 @@
 pub mod rng;
 pub mod scratch;
 pub mod tools;
+pub mod wait;
+pub mod ports;
+pub mod process;
+pub mod program;
 pub mod raw;
 pub mod certificates;
 pub mod tunnel;
@@ -17,7 +21,6 @@ pub mod words;
 pub mod server;
 pub mod secured;
 pub mod realm;
-pub mod program;
 pub mod stranger;
 pub mod fixture;
 pub mod diff;

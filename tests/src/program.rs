@@ -1,15 +1,15 @@
-//! Programs that a test builds or runs: where the tree is, what `cargo xtask` makes, and a child
-//! that has an end.
+//! Our programs and libraries as they were built, and a program that a test runs to its end. No test
+//! starts a build of Rust.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::server::wait_exit;
+use crate::wait;
 
 /// How long a program may take; valgrind is slow.
-const LIMIT: Duration = Duration::from_secs(240);
+const RUN_MAX: Duration = Duration::from_secs(240);
 
 /// The root of the tree.
 pub fn root() -> PathBuf {
@@ -17,24 +17,33 @@ pub fn root() -> PathBuf {
     root.expect("the crate of the tests stands in the workspace").to_owned()
 }
 
-/// The target directory that the running test was built in.
-pub fn target() -> PathBuf {
-    let here = std::env::current_exe().expect("a test knows its file");
-    here.ancestors().nth(3).expect("a test runs from a target directory").to_owned()
+/// The folder of the profile that the running program was built in, such as `target/debug`.
+pub fn profile_dir() -> PathBuf {
+    let here = std::env::current_exe().expect("a program knows its file");
+    let folder = here.ancestors().skip(1).find(|folder| !folder.ends_with("deps"));
+    folder.expect("a file is in a folder").to_owned()
 }
 
-/// Cargo, in the root of the tree, with the target directory of the running test.
-pub fn cargo() -> Command {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.env("CARGO_TARGET_DIR", target()).current_dir(root());
-    cargo
+/// Our server: `$ZK_AGENT_BIN`, or the one that cargo has built with the tests.
+pub fn our_binary() -> PathBuf {
+    built("ZK_AGENT_BIN", "zk-agent", "cargo build")
 }
 
-/// Runs `cargo xtask`.
-pub fn xtask(words: &[&str]) -> Output {
-    let mut run = cargo();
-    run.args(["run", "--quiet", "-p", "xtask", "--"]).args(words);
-    run.output().expect("cargo runs")
+/// Our command line: `$ZKCTL_BIN`, or the one that cargo has built with the tests.
+pub fn zkctl_binary() -> PathBuf {
+    built("ZKCTL_BIN", "zkctl", "cargo build")
+}
+
+/// What `cargo xtask capi` or `cargo xtask dropin` has made, by the name of the task.
+pub fn c_library(task: &str) -> PathBuf {
+    built("ZK_C_LIBRARIES", "c", ".ci/run build-c").join(task)
+}
+
+fn built(variable: &str, name: &str, remedy: &str) -> PathBuf {
+    let path = std::env::var_os(variable).map_or_else(|| profile_dir().join(name), PathBuf::from);
+    assert!(path.exists(), "{} is missing; run {remedy}, or set {variable}", path.display());
+    // Servers run in directories of their own.
+    std::path::absolute(path).expect("a working directory")
 }
 
 /// Runs a program, which must succeed in time; returns its output.
@@ -56,11 +65,7 @@ pub fn run(command: &mut Command) -> String {
         let _ = out.read_to_end(&mut text);
         String::from_utf8_lossy(&text).into_owned()
     });
-    let status = wait_exit(&mut child, LIMIT);
-    if status.is_none() {
-        let _ = child.kill();
-        let _ = child.wait();
-    }
+    let status = wait::exit(&mut child, RUN_MAX);
     let (output, errors) = (output.join().unwrap(), errors.join().unwrap());
     let good = status.is_some_and(|status| status.success());
     assert!(good, "{command:?}: {status:?}\n{output}{errors}");

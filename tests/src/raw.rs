@@ -10,8 +10,7 @@ use zk_wire::header::ReplyHeader;
 use zk_wire::watch::WatcherEvent;
 use zk_wire::{Op, Reader, Writer};
 
-/// How long a test waits for something that must come.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+use crate::wait::DEADLINE;
 
 /// The largest frame a test is ready to take.
 const FRAME_MAX: usize = 64 << 20;
@@ -35,7 +34,7 @@ impl Raw {
 
     /// Connects; `None` when the server refuses the connection at once.
     pub fn try_open(address: SocketAddr) -> Option<Raw> {
-        match TcpStream::connect_timeout(&address, PATIENCE) {
+        match TcpStream::connect_timeout(&address, DEADLINE) {
             Ok(stream) => Some(Raw::over(stream)),
             Err(error) if error.kind() == ErrorKind::ConnectionReset => None,
             Err(error) => panic!("the server listens: {error}"),
@@ -70,7 +69,7 @@ impl Raw {
 
     /// The next frame's body, or `None` when the server closed or reset the connection.
     pub fn frame(&mut self) -> Option<Vec<u8>> {
-        self.frame_within(PATIENCE).expect("a frame or the end within the patience of a test")
+        self.frame_within(DEADLINE).expect("a frame or the end within the patience of a test")
     }
 
     /// As [`Raw::frame`]; an error when neither came in time.
@@ -116,7 +115,7 @@ impl Raw {
 
     /// Everything until the server closes, frames or not.
     pub fn rest(&mut self) -> Vec<u8> {
-        self.rest_within(PATIENCE).expect("the server closes the connection in time")
+        self.rest_within(DEADLINE).expect("the server closes the connection in time")
     }
 
     /// As [`Raw::rest`]; an error when the server does not close in time.

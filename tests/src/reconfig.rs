@@ -5,92 +5,75 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zk_wire::{Code, Op, Reader};
 
-use crate::ensemble::word;
+use crate::ensemble::Member;
 use crate::fixture::Conn;
+use crate::ports::free_address;
 use crate::raw::{Reply, new_session};
-use crate::server::{Kind, Options, Server, free_addresses};
-use crate::{record, words};
-
-/// How long a change may take to be seen everywhere. The machine may be busy.
-const LIMIT: Duration = Duration::from_secs(60);
+use crate::server::{Kind, Server};
+use crate::{record, wait, words};
 
 /// Servers by their ids.
 #[derive(Debug)]
 pub struct Changing {
     /// The processes.
     pub servers: BTreeMap<i64, Server>,
-    places: BTreeMap<i64, Vec<SocketAddr>>,
-    lines: Vec<String>,
+    /// Nine, whether they run or not.
+    members: BTreeMap<i64, Member>,
+    lines: Vec<&'static str>,
 }
 
 impl Changing {
-    /// Three voters of these kinds, with `reconfigEnabled` and without permissions. An error names
-    /// the missing tool.
-    pub fn start(kinds: [Kind; 3], lines: &[&str]) -> Result<Changing, String> {
-        let places = free_addresses(3 * 9);
-        let places = (1..).zip(places.chunks(3).map(<[SocketAddr]>::to_vec)).collect();
-        let mut all = vec!["reconfigEnabled=true".to_owned(), "skipACL=yes".to_owned()];
-        all.extend(["initLimit=10", "syncLimit=5"].map(str::to_owned));
-        all.extend(lines.iter().map(|line| (*line).to_owned()));
-        let mut ensemble = Changing { servers: BTreeMap::new(), places, lines: all };
-        let list: Vec<String> = (1..=3).map(|sid| ensemble.line(sid, "participant")).collect();
+    /// Three voters of these kinds, with `reconfigEnabled` and without permissions.
+    pub fn start(kinds: [Kind; 3], lines: &[&'static str]) -> Changing {
+        let member = |sid| (sid, Member::new(sid as usize, Kind::Ours).listing_client());
+        let members = (1..=9).map(member).collect();
+        let lines = [&["reconfigEnabled=true", "skipACL=yes"], lines].concat();
+        let mut ensemble = Changing { servers: BTreeMap::new(), members, lines };
         for (sid, kind) in (1..).zip(kinds) {
-            ensemble.spawn(kind, sid, &list)?;
+            ensemble.spawn(kind, sid, "participant");
         }
         ensemble.wait_until("serving", |ensemble| {
             (1..=3).all(|sid| ensemble.mode(sid).is_some()) && ensemble.leader().is_some()
         });
-        Ok(ensemble)
+        ensemble
     }
 
     /// The line of a server, as a list and a reconfig have it.
-    pub fn line(&self, sid: i64, role: &str) -> String {
-        let [client, quorum, election] = &self.places[&sid][..] else { unreachable!("three each") };
-        let (quorum, election) = (quorum.port(), election.port());
-        format!("server.{sid}=127.0.0.1:{quorum}:{election}:{role};127.0.0.1:{}", client.port())
-    }
-
-    fn spawn(&mut self, kind: Kind, sid: i64, list: &[String]) -> Result<(), String> {
-        let mut options = Options::new(kind);
-        options.config.extend(self.lines.iter().chain(list).cloned());
-        let options = options.file("myid", format!("{sid}\n").into_bytes());
-        let server = Server::spawn(options, self.address(sid))?;
-        self.servers.insert(sid, server);
-        Ok(())
+    pub fn line(&self, sid: i64, role: &'static str) -> String {
+        Member { role, ..self.members[&sid] }.line()
     }
 
     /// Starts a server that knows the first three and itself.
-    pub fn spawn_joiner(&mut self, kind: Kind, sid: i64, role: &str) {
-        let mut list: Vec<String> = (1..=3).map(|sid| self.line(sid, "participant")).collect();
-        list.push(self.line(sid, role));
-        self.spawn(kind, sid, &list).expect("the others run too");
+    pub fn spawn(&mut self, kind: Kind, sid: i64, role: &'static str) {
+        let member = Member { kind, role, ..self.members[&sid] };
+        let mut list: Vec<Member> = (1..=3).map(|sid| self.members[&sid]).collect();
+        list.extend((sid > 3).then_some(member));
+        self.servers.insert(sid, member.spawn(&list, |options| options.lines(&self.lines)));
     }
 
     /// Moves the ports of a server: clients, proposals, votes. Its line has the new ports.
     pub fn move_ports(&mut self, sid: i64, client: bool, peers: bool) {
-        let fresh = free_addresses(3);
-        let places = self.places.get_mut(&sid).expect("nine servers have places");
+        let member = self.members.get_mut(&sid).expect("one of nine");
         if client {
-            places[0] = fresh[0];
+            member.client = free_address();
         }
         if peers {
-            places[1..].clone_from_slice(&fresh[1..]);
+            (member.quorum, member.election) = (free_address(), free_address());
         }
     }
 
     /// Where the clients of a server connect.
     pub fn address(&self, sid: i64) -> SocketAddr {
-        self.places[&sid][0]
+        self.members[&sid].client
     }
 
     /// The mode of a server; `None` when it doesn't serve.
     pub fn mode(&self, sid: i64) -> Option<String> {
-        let text = word(self.address(sid), "srvr")?;
-        words::field(&text, "Mode").map(str::to_owned)
+        words::mode(self.address(sid))
     }
 
     /// The one that leads, if there is one.
@@ -112,16 +95,10 @@ impl Changing {
         Conn::with(self.address(sid), &new_session(10_000))
     }
 
-    /// Waits until this holds; a panic with the output of all servers when it doesn't.
+    /// Waits until this holds.
+    #[track_caller]
     pub fn wait_until(&mut self, what: &str, mut done: impl FnMut(&mut Changing) -> bool) {
-        let deadline = Instant::now() + LIMIT;
-        while !done(self) {
-            if Instant::now() > deadline {
-                let output: Vec<String> = self.servers.values().map(Server::output).collect();
-                panic!("{what} did not happen in {LIMIT:?}:\n{}", output.join("\n----\n"));
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        wait::until(what, || done(self));
     }
 
     /// Asks a server for another configuration.

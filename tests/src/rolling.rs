@@ -1,14 +1,11 @@
 //! An ensemble whose settings are changed server by server while clients write, without a stop and without a
 //! lost write. Each server has an address of its own on loopback.
 
-use std::net::SocketAddr;
-
 use crate::certificates::{Authority, Wish};
-use crate::ensemble::Ensemble;
 use crate::ensemble::load::{Load, Plan, Use};
+use crate::ensemble::{Ensemble, Member};
 use crate::history::Promises;
-use crate::server::{Kind, Options, Server, free_addresses};
-use crate::tools;
+use crate::server::{Kind, Options};
 
 /// Elections that are held until the wanted server leads.
 const ELECTIONS_MAX: usize = 5;
@@ -16,13 +13,15 @@ const ELECTIONS_MAX: usize = 5;
 /// A learner is touched when the leader pings, every half of a tick; two ticks for a busy machine.
 const PROMISES: Promises = Promises { linearizable_sync: false, expiry_slack_ms: Some(4_000) };
 
+/// With these settings a member that was away for long still catches up from memory.
+pub const LINES: [&str; 4] =
+    ["tickTime=1000", "initLimit=20", "syncLimit=8", "commitLogCount=100000"];
+
 /// The servers.
 pub struct Rolling {
     /// Their processes.
     pub ensemble: Ensemble,
     kinds: Vec<Kind>,
-    /// Where each takes proposals and votes.
-    pub ports: Vec<[SocketAddr; 2]>,
 }
 
 /// The address of a server, as the server list has it.
@@ -40,32 +39,13 @@ pub fn certified(ca: &Authority, at: usize, options: Options) -> Options {
 }
 
 impl Rolling {
-    /// Starts a server of each kind, with the options that `with` adds for the one at a place. `None` when a
-    /// tool is missing.
-    pub fn start(kinds: &[Kind], with: impl Fn(usize, Options) -> Options) -> Option<Rolling> {
-        let places = free_addresses(kinds.len() * 3);
-        let at_host = |at: usize, place: usize| {
-            let port = places[at * 3 + place].port();
-            SocketAddr::new(host(at).parse().expect("an address"), port)
-        };
-        let ports: Vec<_> = (0..kinds.len()).map(|at| [at_host(at, 1), at_host(at, 2)]).collect();
-        let list = ports.iter().enumerate().map(|(at, [quorum, election])| {
-            let (id, host) = (at + 1, host(at));
-            format!("server.{id}={host}:{}:{}:participant", quorum.port(), election.port())
-        });
-        let list: Vec<String> = list.collect();
-        let start = |(at, kind): (usize, &Kind)| {
-            let mut options = Options::new(*kind);
-            let usual = ["tickTime=1000", "initLimit=20", "syncLimit=8", "commitLogCount=100000"];
-            options.config.extend(usual.map(str::to_owned));
-            options.config.extend(list.iter().cloned());
-            options.heap_mb = 256;
-            let options = options.file("myid", format!("{}\n", at + 1).into_bytes());
-            Server::spawn(with(at, options), places[at * 3])
-        };
-        let servers: Result<Vec<Server>, String> = kinds.iter().enumerate().map(start).collect();
-        let ensemble = Ensemble::of(tools::need(servers)?);
-        Some(Rolling { ensemble, kinds: kinds.to_vec(), ports })
+    /// Starts a server of each kind, with the options that `with` adds for its index.
+    pub fn start(kinds: &[Kind], with: impl Fn(usize, Options) -> Options) -> Rolling {
+        let member = |(id, kind): (usize, &Kind)| Member::new(id, *kind).on_own_host();
+        let members: Vec<Member> = (1..).zip(kinds).map(member).collect();
+        let ensemble =
+            Ensemble::start_with(&members, |at, options| with(at, options.lines(&LINES)));
+        Rolling { ensemble, kinds: kinds.to_vec() }
     }
 
     /// Waits until all serve; returns the leader.

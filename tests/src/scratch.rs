@@ -1,34 +1,28 @@
-//! Directories of a test's own, gone when the test is.
+//! Directories of a test's own.
 
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::path::Path;
 
-static NEXT: AtomicU32 = AtomicU32::new(0);
+use tempfile::TempDir;
 
-/// A directory that is removed with everything in it on drop, unless `ZK_TESTS_KEEP` is set.
+/// A temporary directory. It is kept if the test fails, or if `ZK_TESTS_KEEP` is set.
 #[derive(Debug)]
-pub struct Scratch(PathBuf);
+pub struct Scratch(TempDir);
 
 impl Scratch {
     /// Makes a new one; `what` is part of its name.
     pub fn new(what: &str) -> Scratch {
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("zk-tests-{}-{number}-{what}", std::process::id());
-        let path = std::env::temp_dir().join(name);
-        std::fs::create_dir_all(&path).expect("a test can make a directory of its own");
-        Scratch(path)
+        Scratch(TempDir::with_prefix(format!("zk-tests-{what}-")).expect("a temporary directory"))
     }
 
     /// Where it is.
     pub fn path(&self) -> &Path {
-        &self.0
+        self.0.path()
     }
 }
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        if std::env::var_os("ZK_TESTS_KEEP").is_none() {
-            let _ = std::fs::remove_dir_all(&self.0);
-        }
+        let keep = std::thread::panicking() || std::env::var_os("ZK_TESTS_KEEP").is_some();
+        self.0.disable_cleanup(keep);
     }
 }

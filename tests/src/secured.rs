@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use crate::certificates::Authority;
+use crate::ports::free_address;
 use crate::scratch::Scratch;
-use crate::server::{Options, free_address};
+use crate::server::Options;
 
 /// A CA with the certificates of a server and of a client, in a folder of a test's own.
 pub struct Files {

@@ -1,18 +1,15 @@
 //! Servers as processes: ours and genuine Apache ones, on loopback, with a directory of their own.
 
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::{Command, ExitStatus};
 
+use crate::ports::free_address;
+use crate::process::{self, Process};
+use crate::program::our_binary;
 use crate::scratch::Scratch;
 use crate::tools::{self, Release};
-use crate::words;
-
-/// How long a server may take to serve. A Java server on two busy cores is slow.
-const START_LIMIT: Duration = Duration::from_secs(60);
+use crate::{wait, words};
 
 /// Which program serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +67,16 @@ impl Options {
         self
     }
 
+    /// Adds lines of zoo.cfg.
+    pub fn lines(self, lines: &[&str]) -> Options {
+        lines.iter().copied().fold(self, Options::line)
+    }
+
+    /// Adds JVM properties.
+    pub fn properties(self, all: &[(&str, &str)]) -> Options {
+        all.iter().fold(self, |options, (name, value)| options.property(name, value))
+    }
+
     /// Adds a JVM property.
     pub fn property(mut self, name: &str, value: &str) -> Options {
         self.properties.push((name.to_owned(), value.to_owned()));
@@ -100,7 +107,9 @@ impl Options {
         self
     }
 
-    fn config_text(&self, data: &Path, port: u16) -> String {
+    fn write_config(&self, home: &Path, port: u16) {
+        let data = home.join("data");
+        std::fs::create_dir_all(&data).expect("a test can make a directory");
         let mut text = format!(
             "tickTime=2000\ndataDir={}\nclientPort={port}\nclientPortAddress=127.0.0.1\n\
              maxClientCnxns=0\nadmin.enableServer=false\n4lw.commands.whitelist=*\n\
@@ -115,7 +124,12 @@ impl Options {
             text.push_str(line);
             text.push('\n');
         }
-        text
+        std::fs::write(home.join("zoo.cfg"), text).expect("a test can write its files");
+    }
+
+    /// Starts the program on the zoo.cfg in `home`, whatever that holds.
+    pub fn run_in(&self, home: &Path) -> Process {
+        Process::spawn(command(self, &home.join("zoo.cfg")).current_dir(home), &home.join("output"))
     }
 }
 
@@ -123,13 +137,29 @@ impl Options {
 #[derive(Debug)]
 pub struct Server {
     options: Options,
-    home: Scratch,
     address: SocketAddr,
-    child: Option<Child>,
+    /// Declared before `home`, so that it ends before its directory is removed.
+    process: Process,
+    home: Scratch,
 }
 
 impl Server {
-    fn new(options: Options) -> Server {
+    /// Starts one and waits until it serves.
+    pub fn start(options: Options) -> Server {
+        let mut server = Server::spawn(options, free_address());
+        assert_eq!(server.wait_started(), Ok(()), "the server did not start");
+        server
+    }
+
+    /// The exit status and the output of a server that must refuse to start.
+    pub fn refusal(options: Options) -> String {
+        let mut server = Server::spawn(options, free_address());
+        let status = server.wait_started().expect_err("the server should not have started");
+        format!("{status}\n{}", server.output())
+    }
+
+    /// Starts one that is to listen at an address, and does not wait until it serves.
+    pub fn spawn(options: Options, address: SocketAddr) -> Server {
         let home = Scratch::new(if options.kind.is_apache() { "apache" } else { "ours" });
         for (path, bytes) in &options.files {
             let path = home.path().join("data").join(path);
@@ -137,40 +167,8 @@ impl Server {
                 .and_then(|()| std::fs::write(&path, bytes))
                 .expect("a test can write its files");
         }
-        Server { options, home, address: free_address(), child: None }
-    }
-
-    /// Starts one and waits until it serves. An error names the missing tool; everything else that
-    /// goes wrong is a panic with the server's output.
-    pub fn start(options: Options) -> Result<Server, String> {
-        let mut server = Server::new(options);
-        for attempt in 0..3 {
-            match server.launch() {
-                Ok(()) => return Ok(server),
-                Err(Failed::Tool(missing)) => return Err(missing),
-                Err(Failed::Start(_)) if attempt < 2 => server.address = free_address(),
-                Err(Failed::Start(output)) => panic!("the server did not start:\n{output}"),
-            }
-        }
-        unreachable!("the last attempt returns")
-    }
-
-    /// The output of a server that refuses to start; panics when it starts.
-    pub fn refusal(options: Options) -> Result<String, String> {
-        let mut server = Server::new(options);
-        match server.launch() {
-            Ok(()) => panic!("the server should not have started:\n{}", server.output()),
-            Err(Failed::Tool(missing)) => Err(missing),
-            Err(Failed::Start(output)) => Ok(output),
-        }
-    }
-
-    /// Starts one that is to listen at an address, and does not wait until it serves.
-    pub fn spawn(options: Options, address: SocketAddr) -> Result<Server, String> {
-        let mut server = Server::new(options);
-        server.address = address;
-        server.run(true)?;
-        Ok(server)
+        options.write_config(home.path(), address.port());
+        Server { process: options.run_in(home.path()), options, address, home }
     }
 
     /// Adds a line of zoo.cfg, which counts from the next start on.
@@ -181,29 +179,25 @@ impl Server {
     /// Starts it again on the same directory and port, and does not wait until it serves.
     pub fn respawn(&mut self) {
         self.kill();
-        self.run(true).expect("what ran once runs again");
+        self.options.write_config(self.home(), self.address.port());
+        self.respawn_as_left();
     }
 
     /// As [`Server::respawn`], with the files of settings as the server left them.
     pub fn respawn_as_left(&mut self) {
         self.kill();
-        self.run(false).expect("what ran once runs again");
+        self.process = self.options.run_in(self.home());
     }
 
     /// Whether the process is there.
     pub fn runs(&mut self) -> bool {
-        self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
+        self.process.status().is_none()
     }
 
     /// Starts it again on the same directory and port.
     pub fn restart(&mut self) {
-        self.kill();
-        match self.launch() {
-            Ok(()) => {}
-            Err(Failed::Tool(text) | Failed::Start(text)) => {
-                panic!("the server did not start again:\n{text}")
-            }
-        }
+        self.respawn();
+        assert_eq!(self.wait_started(), Ok(()), "the server did not start again");
     }
 
     /// Where clients connect.
@@ -218,7 +212,7 @@ impl Server {
 
     /// Its process.
     pub fn pid(&self) -> u32 {
-        self.child.as_ref().expect("the server runs").id()
+        self.process.pid()
     }
 
     /// Which program it is.
@@ -228,99 +222,45 @@ impl Server {
 
     /// What it has printed so far.
     pub fn output(&self) -> String {
-        std::fs::read_to_string(self.home().join("output")).unwrap_or_default()
+        self.process.output()
     }
 
-    /// Waits until it has printed this text; a panic when it does not.
-    pub fn wait_line(&self, text: &str) {
-        let deadline = Instant::now() + START_LIMIT;
-        while !self.output().contains(text) {
-            assert!(Instant::now() < deadline, "no line {text:?}:\n{}", self.output());
-            std::thread::sleep(Duration::from_millis(20));
-        }
+    /// Waits for the first line of its output that contains this text.
+    #[track_caller]
+    pub fn wait_line(&self, text: &str) -> String {
+        self.process.wait_line(text)
     }
 
     /// Ends it at once, by SIGKILL.
     pub fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.process.kill();
     }
 
     /// Sends its process a signal: `STOP`, `CONT`, `TERM`.
     pub fn signal(&self, name: &str) {
-        let pid = self.pid().to_string();
-        let signalled = Command::new("kill").arg(format!("-{name}")).arg(pid).status();
-        assert!(signalled.expect("kill runs").success(), "the process can be signalled");
+        self.process.signal(name);
     }
 
-    /// Asks it to end by SIGTERM; the exit status, or a panic when it does not end in time.
-    pub fn terminate(&mut self, limit: Duration) -> std::process::ExitStatus {
+    /// Asks it to end by SIGTERM, and waits until it has.
+    pub fn terminate(&mut self) -> ExitStatus {
         self.signal("TERM");
-        let mut child = self.child.take().expect("the server runs");
-        wait_exit(&mut child, limit).unwrap_or_else(|| {
-            let _ = child.kill();
-            let _ = child.wait();
-            panic!("the server did not end within {limit:?}:\n{}", self.output())
+        self.process.wait_exit()
+    }
+
+    /// Waits until it serves; an error if it ends instead.
+    fn wait_started(&mut self) -> Result<(), ExitStatus> {
+        wait::value("the start of a server", || match self.process.status() {
+            Some(status) => Some(Err(status)),
+            None => words::mode(self.address).map(|_| Ok(())),
         })
     }
-
-    /// Starts the process; `fresh`: with settings as the options say.
-    fn run(&mut self, fresh: bool) -> Result<(), String> {
-        let config = self.home().join("zoo.cfg");
-        let data = self.home().join("data");
-        std::fs::create_dir_all(&data).expect("a test can make a directory");
-        if fresh {
-            std::fs::write(&config, self.options.config_text(&data, self.address.port()))
-                .expect("a test can write its files");
-        }
-        let mut command = command(&self.options, &config)?;
-        // The output of earlier runs is kept.
-        let mut open = std::fs::OpenOptions::new();
-        let output = open.create(true).append(true).open(self.home().join("output"));
-        let output = output.expect("a file");
-        let errors = output.try_clone().expect("a file");
-        command.current_dir(self.home()).stdin(Stdio::null()).stdout(output).stderr(errors);
-        self.child = Some(command.spawn().map_err(|error| error.to_string())?);
-        Ok(())
-    }
-
-    fn launch(&mut self) -> Result<(), Failed> {
-        self.run(true).map_err(Failed::Tool)?;
-        let deadline = Instant::now() + START_LIMIT;
-        while Instant::now() < deadline {
-            let child = self.child.as_mut().expect("it was started");
-            if let Ok(Some(status)) = child.try_wait() {
-                self.child = None;
-                return Err(Failed::Start(format!("{status}\n{}", self.output())));
-            }
-            if serves(self.address) {
-                return Ok(());
-            }
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        self.kill();
-        Err(Failed::Start(format!("not serving after {START_LIMIT:?}\n{}", self.output())))
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
-enum Failed {
-    Tool(String),
-    Start(String),
 }
 
 /// The command that runs a server on a configuration file.
-pub fn command(options: &Options, config: &Path) -> Result<Command, String> {
+fn command(options: &Options, config: &Path) -> Command {
     let mut command = match options.kind {
         Kind::Ours => {
-            let mut command = guarded(&our_binary()?);
+            let mut command = process::command(our_binary());
             command.arg("--config").arg(config);
             let flags: Vec<String> =
                 options.properties.iter().map(|(k, v)| format!("-D{k}={v}")).collect();
@@ -328,8 +268,8 @@ pub fn command(options: &Options, config: &Path) -> Result<Command, String> {
             command
         }
         Kind::Apache(release) => {
-            let class_path = tools::class_path(release)?;
-            let mut command = guarded(Path::new("java"));
+            let class_path = tools::class_path(release);
+            let mut command = process::command(tools::tool("java"));
             command.arg(format!("-Xmx{}m", options.heap_mb));
             command.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
             command.args(tools::class_archive(release));
@@ -342,7 +282,7 @@ pub fn command(options: &Options, config: &Path) -> Result<Command, String> {
         }
     };
     command.env_remove("ZK_TEST_TARGET").envs(options.environment.iter().cloned());
-    Ok(command)
+    command
 }
 
 /// Writes settings that make a genuine server log from INFO up; returns their path.
@@ -354,100 +294,4 @@ fn log_settings(config: &Path) -> String {
     let path = config.with_file_name("log4j2.xml");
     std::fs::write(&path, TEXT).expect("a test can write its files");
     path.display().to_string()
-}
-
-/// A command whose process ends when the test's thread does, however that ends.
-fn guarded(program: &Path) -> Command {
-    match tools::which("setpriv") {
-        Some(setpriv) => {
-            let mut command = Command::new(setpriv);
-            command.args(["--pdeathsig", "KILL"]).arg(program);
-            command
-        }
-        None => Command::new(program),
-    }
-}
-
-/// Our server: `$ZK_AGENT_BIN`, or what cargo builds beside this test.
-pub fn our_binary() -> Result<PathBuf, String> {
-    match std::env::var_os("ZK_AGENT_BIN") {
-        // Servers run in directories of their own.
-        Some(path) => std::path::absolute(path).map_err(|error| error.to_string()),
-        None => built("zk-agent"),
-    }
-}
-
-/// A binary of the workspace: the one beside `$ZK_AGENT_BIN`, or in the target directory that this program
-/// came from. Cargo does not build the binaries of other packages for a test, so it is asked to, once for each.
-pub fn built(name: &str) -> Result<PathBuf, String> {
-    let beside =
-        std::env::var_os("ZK_AGENT_BIN").map(|agent| Path::new(&agent).with_file_name(name));
-    if let Some(path) = beside.filter(|path| path.is_file()) {
-        return std::path::absolute(path).map_err(|error| error.to_string());
-    }
-    static BUILT: Mutex<Vec<String>> = Mutex::new(Vec::new());
-    let here = std::env::current_exe().map_err(|error| error.to_string())?;
-    let dir = here.parent().and_then(|dir| match dir.ends_with("deps") {
-        true => dir.parent(),
-        false => Some(dir),
-    });
-    let path = dir.expect("a test runs from a target directory").join(name);
-    let mut done = BUILT.lock().expect("no build has panicked");
-    if let (Some(cargo), false) = (std::env::var_os("CARGO"), done.iter().any(|n| n == name)) {
-        let mut build = Command::new(cargo);
-        build.args(["build", "--quiet", "-p", name]).current_dir(env!("CARGO_MANIFEST_DIR"));
-        if path.parent().is_some_and(|dir| dir.ends_with("release")) {
-            build.arg("--release");
-        }
-        let status = build.status().map_err(|error| error.to_string())?;
-        assert!(status.success(), "{name} does not build");
-        done.push(name.to_owned());
-    }
-    match path.is_file() {
-        true => Ok(path),
-        false => Err(format!("{} is not built; run cargo build --workspace", path.display())),
-    }
-}
-
-/// Distinct loopback addresses that are free now. They lie below the ports that the kernel gives to
-/// connections, so that none is taken before a server listens on it.
-pub fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let mut found: Vec<(SocketAddr, TcpListener)> = Vec::new();
-    while found.len() < count {
-        // Processes begin at different places, threads go on from each other.
-        let at = std::process::id().wrapping_mul(611) + NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = (10_000 + at % 22_000) as u16;
-        let address = SocketAddr::from(([127, 0, 0, 1], port));
-        if let Ok(listener) = TcpListener::bind(address) {
-            found.push((address, listener));
-        }
-    }
-    found.into_iter().map(|(address, _)| address).collect()
-}
-
-/// A loopback address that is free now.
-pub fn free_address() -> SocketAddr {
-    free_addresses(1)[0]
-}
-
-fn serves(address: SocketAddr) -> bool {
-    // A server that is still starting may take a connection and never answer on it.
-    let patience = Duration::from_millis(500);
-    if TcpStream::connect_timeout(&address, patience).is_err() {
-        return false;
-    }
-    words::ask_within(address, "srvr", patience).is_ok_and(|text| text.contains("Mode: "))
-}
-
-/// Waits until a process ends; `None` when it did not in time.
-pub fn wait_exit(child: &mut Child, limit: Duration) -> Option<std::process::ExitStatus> {
-    let deadline = Instant::now() + limit;
-    while Instant::now() < deadline {
-        if let Some(status) = child.try_wait().expect("a child can be waited for") {
-            return Some(status);
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    None
 }

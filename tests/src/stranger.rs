@@ -4,8 +4,8 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
+use crate::ports::free_address;
 use crate::rng::Rng;
-use crate::server::free_address;
 
 /// A server that answers a connection at random: nothing, garbage, a handshake and then garbage,
 /// each in pieces, now and then slowly; and hangs up at any moment.

@@ -1,9 +1,7 @@
-//! Tools that are not ours: where they are, and what it means when they are not there.
-//!
-//! On a developer's machine a missing tool skips a test, and the test says so. Where
-//! `ZK_TESTS_REQUIRE=1` is set, as CI does, it fails.
+//! Where other projects' software is. A test that needs some fails when it is missing, and is not part
+//! of a plain `cargo test`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Debian's server (package `libzookeeper-java`).
 const DEBIAN_JAR: &str = "/usr/share/java/zookeeper.jar";
@@ -25,26 +23,11 @@ pub fn peer_root() -> PathBuf {
     std::env::var_os("ZKPEER").map_or_else(|| PathBuf::from("/opt/zkpeer"), PathBuf::from)
 }
 
-/// The Java class path of a release, or what is missing.
-pub fn class_path(release: Release) -> Result<String, String> {
-    if which("java").is_none() {
-        return Err("java is not installed (package openjdk-17-jre-headless)".to_owned());
-    }
+/// The Java class path of a release.
+pub fn class_path(release: Release) -> String {
     match release {
-        Release::Debian38 if Path::new(DEBIAN_JAR).exists() => {
-            Ok(format!("{DEBIAN_JAR}:{DEBIAN_LOG_JAR}"))
-        }
-        Release::Debian38 => Err(format!("{DEBIAN_JAR} is not there (package libzookeeper-java)")),
-        Release::Apache39 => {
-            let jars = peer_root().join("zk39");
-            match jars.is_dir() {
-                true => Ok(format!("{}/*", jars.display())),
-                false => Err(format!(
-                    "{} holds no jars; set ZKPEER to the directory above zk39/",
-                    jars.display()
-                )),
-            }
-        }
+        Release::Debian38 => format!("{}:{DEBIAN_LOG_JAR}", installed(DEBIAN_JAR).display()),
+        Release::Apache39 => format!("{}/*", installed(peer_root().join("zk39")).display()),
     }
 }
 
@@ -55,28 +38,21 @@ pub fn class_archive(release: Release) -> Option<String> {
     fits.then(|| format!("-XX:SharedArchiveFile={}", archive.display()))
 }
 
-/// The first executable of that name on the path.
+/// The first executable of that name on the path, or in `/usr/sbin`, which not every user's path has.
 pub fn which(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file())
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let folders = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
+    folders.map(|folder| folder.join(name)).find(|file| file.is_file())
 }
 
-/// As [`which`], for [`need`].
-pub fn tool(name: &str) -> Result<PathBuf, String> {
-    which(name).ok_or_else(|| format!("{name} is not installed"))
+/// A program that the test cannot do without.
+pub fn tool(name: &str) -> PathBuf {
+    which(name).unwrap_or_else(|| panic!("{name} is missing; tests/setup.sh installs it"))
 }
 
-/// A tool that is needed: its value, or a skipped test (`None`), or a failed one where tools are
-/// required.
-pub fn need<T>(tool: Result<T, String>) -> Option<T> {
-    match tool {
-        Ok(value) => Some(value),
-        Err(missing) if std::env::var("ZK_TESTS_REQUIRE").as_deref() == Ok("1") => {
-            panic!("a tool is missing and ZK_TESTS_REQUIRE=1: {missing}")
-        }
-        Err(missing) => {
-            println!("skipped: {missing}");
-            None
-        }
-    }
+/// A file or folder that the test cannot do without.
+pub fn installed(path: impl Into<PathBuf>) -> PathBuf {
+    let path = path.into();
+    assert!(path.exists(), "{} is missing; tests/setup.sh installs it", path.display());
+    path
 }

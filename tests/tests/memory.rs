@@ -137,9 +137,6 @@ fn a_flood_is_stopped() {
 #[test]
 fn memory_is_bounded() {
     a_flood_is_stopped();
-    if resident_bytes().is_none() {
-        return println!("skipped: the kernel doesn't say how much memory a process has");
-    }
     let mut driver = Driver::new(Config::default(), chaos::start());
     driver.connect(0, 0);
     driver.settle();

@@ -102,7 +102,7 @@ pub fn main() -> ExitCode {
         |at: usize| std::env::args().nth(1 + at).map(|text| text.parse().expect("a number"));
     let rounds = number(1).unwrap_or(20);
     let voter = (Kind::Ours, "participant");
-    let mut ensemble = Ensemble::start(&[voter, voter, voter], &[]).expect("a server of ours");
+    let mut ensemble = Ensemble::start(&[voter, voter, voter], &[]);
     load(&mut ensemble, number(2).unwrap_or(0));
     for end in [End::Kill, End::Terminate, End::Stop] {
         let mut took: Vec<f64> = (0..rounds).map(|n| round(&mut ensemble, end, n)).collect();

@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 use zk_wire::{Code, Op};
 
 use super::storm::resident_bytes;
-use crate::ensemble::{Ensemble, word};
+use crate::ensemble::Ensemble;
 use crate::fixture::Conn;
 use crate::raw::{framed, request};
-use crate::record;
 use crate::rng::Rng;
 use crate::server::{Kind, Options, Server};
 use crate::soak::measure::processor_s;
+use crate::{record, words};
 
 const PARENTS: usize = 1000;
 
@@ -166,18 +166,15 @@ fn restart(server: &mut Server, line: &str) -> Duration {
     server.respawn();
     wait_until("a start", Duration::from_millis(1), || {
         assert!(server.runs(), "the server has ended:\n{}", server.output());
-        word(server.address(), "srvr").is_some_and(|text| text.contains("Mode: "))
+        words::try_ask(server.address(), "srvr").is_some_and(|text| text.contains("Mode: "))
     });
     begun.elapsed()
 }
 
 /// Measures a standalone server with this many znodes of 100 bytes, and `requests` of each kind.
-///
-/// # Errors
-/// When the server's program is missing.
-pub fn standalone(znodes: usize, requests: usize) -> Result<Report, String> {
+pub fn standalone(znodes: usize, requests: usize) -> Report {
     let options = Options::new(Kind::Ours).line(NO_SNAPSHOTS).line("snapSizeLimitInKb=0");
-    let mut server = Server::start(options)?;
+    let mut server = Server::start(options);
     let (address, empty_bytes) = (server.address(), resident_bytes(&server));
     fill(address, znodes);
     let online_bytes = resident_bytes(&server);
@@ -200,7 +197,7 @@ pub fn standalone(znodes: usize, requests: usize) -> Result<Report, String> {
         cost(&server, Op::SET_DATA, requests, |_| record::set_data(&any(), Some(&DATA), -1)),
         cost(&server, Op::CREATE, requests, |n| record::create(&path(znodes + n), &DATA, 0)),
     ];
-    Ok(Report {
+    Report {
         empty_bytes,
         online_bytes,
         restarted_bytes,
@@ -209,40 +206,23 @@ pub fn standalone(znodes: usize, requests: usize) -> Result<Report, String> {
         calm,
         snapshot,
         costs,
-    })
+    }
 }
 
 /// Measures the waits at the leader of three servers while a follower without data catches up.
 /// From about 200,000 znodes on, the leader sends its database and not its txns.
-///
-/// # Errors
-/// When the server's program is missing.
-pub fn new_learner(znodes: usize) -> Result<Waits, String> {
+pub fn new_learner(znodes: usize) -> Waits {
     let lines = [NO_SNAPSHOTS, "snapSizeLimitInKb=0", "initLimit=300"];
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], &lines)?;
+    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], &lines);
     let leader = ensemble.wait_serving(3);
     let learner = (leader + 1) % 3;
     ensemble.servers[learner].kill();
     ensemble.wipe(learner);
     fill(ensemble.address(leader), znodes);
-    Ok(waits_during(ensemble.address(leader), || {
+    waits_during(ensemble.address(leader), || {
         ensemble.servers[learner].respawn();
         wait_until("a catch-up", Duration::from_millis(20), || ensemble.mode(learner).is_some());
-    }))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Goal: the measurement works, with a number of znodes that fills no batch.
-    #[test]
-    fn a_small_tree_is_measured() {
-        let report = standalone(20_050, 250).unwrap();
-        assert!(report.online_bytes > report.empty_bytes + 20_050 * DATA.len(), "{report:?}");
-        assert!(report.snapshot.write > Duration::ZERO, "{report:?}");
-        assert!(new_learner(250).unwrap().took > Duration::ZERO);
-    }
+    })
 }
 
 fn print_waits(when: &str, Waits { took, read, write }: Waits) {
@@ -252,7 +232,7 @@ fn print_waits(when: &str, Waits { took, read, write }: Waits) {
 fn run() -> Result<(), String> {
     let znodes = std::env::args().nth(2).map_or(Some(1_000_000), |text| text.parse().ok());
     let znodes = znodes.filter(|znodes| *znodes > 0).ok_or("usage: zk-test size [ZNODES]")?;
-    let report = standalone(znodes, REQUESTS)?;
+    let report = standalone(znodes, REQUESTS);
     println!("{znodes} znodes; resident, empty: {:.1} MB", report.empty_bytes as f64 / 1e6);
     for (when, bytes) in [("online", report.online_bytes), ("restarted", report.restarted_bytes)] {
         let each = bytes.saturating_sub(report.empty_bytes) / znodes;
@@ -266,7 +246,7 @@ fn run() -> Result<(), String> {
     }
     print_waits("without a snapshot", report.calm);
     print_waits("during a snapshot", report.snapshot);
-    print_waits("while a new learner catches up", new_learner(znodes)?);
+    print_waits("while a new learner catches up", new_learner(znodes));
     Ok(())
 }
 

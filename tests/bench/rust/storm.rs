@@ -120,14 +120,11 @@ impl Crowd {
 }
 
 /// Starts a server, opens `clients` sessions with `timeout_ms`, and reconnects all of them at once.
-///
-/// # Errors
-/// When the server's program is missing.
-pub fn run(clients: usize, timeout_ms: i32) -> Result<Report, String> {
+pub fn run(clients: usize, timeout_ms: i32) -> Report {
     zk_agent::sys::limits::raise_open_files();
     let files = Files::new();
     let (options, address) = files.secure(Options::new(Kind::Ours));
-    let server = Server::start(options.line(&format!("maxSessionTimeout={timeout_ms}")))?;
+    let server = Server::start(options.line(&format!("maxSessionTimeout={timeout_ms}")));
     let tls = Settings { names: Names::Unchecked, ..settings(&files.ca, Some(&files.client)) };
     let mut crowd = Crowd { address, tls: Client::new(&tls).expect("good files"), dialled: 0 };
     // The first handshakes bring the server's code and threads into memory.
@@ -151,7 +148,7 @@ pub fn run(clients: usize, timeout_ms: i32) -> Result<Report, String> {
     let took = begun.elapsed();
     drop(stop);
     let back = links.iter().flat_map(|link| &link.session).zip(&sessions);
-    Ok(Report {
+    Report {
         empty_bytes,
         idle_bytes,
         after_bytes: resident_bytes(&server),
@@ -159,7 +156,7 @@ pub fn run(clients: usize, timeout_ms: i32) -> Result<Report, String> {
         expired: back.filter(|(new, old)| new.session_id != old.session_id).count(),
         retries: crowd.dialled - dialled - clients,
         reads: reading.join().expect("the other client is served all the time"),
-    })
+    }
 }
 
 /// Reads once a millisecond.
@@ -189,7 +186,7 @@ pub(crate) fn resident_bytes(server: &Server) -> usize {
 pub fn main() -> ExitCode {
     let clients = std::env::args().nth(2).map_or(Ok(10_000), |text| text.parse());
     let clients = clients.map_err(|_| "usage: zk-test storm [CLIENTS]".to_owned());
-    let report = match clients.and_then(|clients| run(clients, TIMEOUT_MS)) {
+    let report = match clients.map(|clients| run(clients, TIMEOUT_MS)) {
         Ok(report) => report,
         Err(error) => {
             eprintln!("{error}");

@@ -6,11 +6,7 @@ use std::time::{Duration, Instant};
 use super::net::Net;
 use super::node::Node;
 use crate::ensemble::certificate::{Left, Witness};
-use crate::ensemble::word;
-use crate::words;
-
-/// How long servers may take to serve once nothing is wrong any more.
-const LIMIT: Duration = Duration::from_secs(60);
+use crate::{wait, words};
 
 /// The pause between two readings of the logs. It grows with them, so that the servers keep most of the processors.
 const LOOK_MIN: Duration = Duration::from_millis(200);
@@ -64,7 +60,7 @@ impl Cluster {
 
     /// A server's mode; `None` when it doesn't serve.
     pub fn mode(&self, number: usize) -> Option<String> {
-        let text = word(self.nodes[number - 1].address(), "srvr")?;
+        let text = words::try_ask(self.nodes[number - 1].address(), "srvr")?;
         words::field(&text, "Mode").map(str::to_owned)
     }
 
@@ -136,18 +132,13 @@ impl Cluster {
     /// # Panics
     /// When they don't in time, with their output.
     pub fn wait_serving(&mut self) {
-        let deadline = Instant::now() + LIMIT;
-        loop {
+        wait::until("all servers serve", || {
             self.assert_alive();
             self.watch();
             let modes: Vec<Option<String>> = self.numbers().map(|n| self.mode(n)).collect();
             let leaders = modes.iter().filter(|mode| mode.as_deref() == Some("leader")).count();
-            if leaders == 1 && modes.iter().all(Option::is_some) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{modes:?} after {LIMIT:?}\n{}", self.output());
-            std::thread::sleep(Duration::from_millis(20));
-        }
+            leaders == 1 && modes.iter().all(Option::is_some)
+        });
     }
 
     /// The last lines of all servers.

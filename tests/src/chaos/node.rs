@@ -2,12 +2,14 @@
 
 use std::net::{SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use super::disk::Disk;
 use super::net::{self, PORTS};
 use super::tool::run;
+
+use crate::process::Process;
 
 /// The port of clients.
 const CLIENT_PORT: u16 = 2181;
@@ -17,9 +19,10 @@ const CLIENT_PORT: u16 = 2181;
 pub struct Node {
     number: usize,
     home: PathBuf,
+    /// Declared before `disk`, so that it ends before that is unmounted.
+    process: Option<Process>,
     /// Its disk.
     pub disk: Disk,
-    child: Option<Child>,
 }
 
 impl Node {
@@ -28,7 +31,7 @@ impl Node {
         let home = home.join(number.to_string());
         std::fs::create_dir_all(&home).expect("a directory of our own");
         let disk = Disk::new(&home, duration);
-        let node = Node { number, home, disk, child: None };
+        let node = Node { number, home, disk, process: None };
         node.write_id();
         let (data, address) = (node.data_dir(), net::address(number));
         let servers = (1..=count).map(|to| {
@@ -71,55 +74,42 @@ impl Node {
 
     /// Starts it, unless it runs.
     pub fn start(&mut self, binary: &Path) {
-        if self.child.is_some() {
+        if self.process.is_some() {
             return;
         }
-        let mut open = std::fs::OpenOptions::new();
-        let output = open.create(true).append(true).open(self.home.join("output"));
-        let output = output.expect("a file of our own");
-        let errors = output.try_clone().expect("a file of our own");
         let mut command = Command::new("nsenter");
         command.arg(format!("--net=/run/netns/{}", net::name(self.number)));
         command.arg(binary).arg("--config").arg(self.home.join("zoo.cfg"));
-        command.stdin(Stdio::null()).stdout(output).stderr(errors);
-        self.child = Some(command.spawn().expect("nsenter runs"));
+        self.process =
+            Some(Process::spawn(command.stdin(Stdio::null()), &self.home.join("output")));
     }
 
     /// SIGKILL.
     pub fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.process = None;
     }
 
     /// SIGSTOP or SIGCONT.
     pub fn signal(&self, name: &str) {
-        if let Some(child) = &self.child {
-            run("kill", &[&format!("-{name}"), &child.id().to_string()]);
+        if let Some(process) = &self.process {
+            process.signal(name);
         }
     }
 
     /// How it ended, when it should run and doesn't.
     pub fn ended(&mut self) -> Option<std::process::ExitStatus> {
-        self.child.as_mut()?.try_wait().expect("a child of ours")
+        self.process.as_mut()?.status()
     }
 
     /// Whether its process is there.
     pub fn runs(&mut self) -> bool {
-        self.child.is_some() && self.ended().is_none()
+        self.process.is_some() && self.ended().is_none()
     }
 
     /// Nothing is left on its disk but its id.
     pub fn wipe(&mut self) {
-        assert!(self.child.is_none(), "the disk of a running server is wiped");
+        assert!(self.process.is_none(), "the disk of a running server is wiped");
         let _ = std::fs::remove_dir_all(self.data_dir());
         self.write_id();
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.kill();
     }
 }

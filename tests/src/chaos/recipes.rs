@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use super::tool::run;
+
+use crate::wait;
 
 /// How long its final checks may take.
 const END_LIMIT: Duration = Duration::from_secs(240);
@@ -54,7 +56,7 @@ impl Recipes {
     pub fn finish(mut self) -> BTreeSet<i64> {
         self.assert_alive();
         run("kill", &["-TERM", &self.child.id().to_string()]);
-        let status = self.wait();
+        let status = wait::exit(&mut self.child, END_LIMIT);
         let said = self.said();
         assert!(status.is_some_and(|status| status.success()), "recipes: {status:?}\n{said}");
         let summary = said.lines().find(|line| line.starts_with("recipes ")).unwrap_or_default();
@@ -62,18 +64,6 @@ impl Recipes {
         let sessions = said.lines().find_map(|line| line.strip_prefix("sessions "));
         let sessions = sessions.expect("it tells them").split_whitespace();
         sessions.map(|session| session.parse().expect("a session")).collect()
-    }
-
-    fn wait(&mut self) -> Option<ExitStatus> {
-        let deadline = Instant::now() + END_LIMIT;
-        while Instant::now() < deadline {
-            let ended = self.child.try_wait().expect("a child of ours");
-            if ended.is_some() {
-                return ended;
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        None
     }
 }
 

@@ -114,13 +114,13 @@ fn state(conn: &mut Conn) -> &'static str {
     if conn.receive_or_end().is_some() { "open" } else { "closed" }
 }
 
-/// Compares both sides with the table. An error names a missing tool; the list has the deviations
+/// Compares both sides with the table. The list has the deviations
 /// from the table.
-pub fn check(genuine: Kind, ours: Kind) -> Result<Vec<String>, String> {
+pub fn check(genuine: Kind, ours: Kind) -> Vec<String> {
     let mut faults = Vec::new();
     let mode = Mode { enforce_quota: true, pipeline_max: 1 };
     for (kind, genuine) in [(genuine, true), (ours, false)] {
-        let server = Server::start(options(kind, mode))?;
+        let server = Server::start(options(kind, mode));
         for known in TABLE {
             let Some(expected) = (if genuine { known.genuine } else { Some(known.ours) }) else {
                 continue;
@@ -131,5 +131,5 @@ pub fn check(genuine: Kind, ours: Kind) -> Result<Vec<String>, String> {
             }
         }
     }
-    Ok(faults)
+    faults
 }

@@ -5,8 +5,9 @@ use zk_wire::{Op, Reader};
 
 use crate::diff::plan::{Handshake, Password, Request, Whom};
 use crate::diff::shape::Names;
-use crate::raw::{PATIENCE, Raw, Reply, framed, request};
+use crate::raw::{Raw, Reply, framed, request};
 use crate::server::Server;
+use crate::wait::DEADLINE;
 
 /// The state of a slot.
 #[derive(Debug, Default)]
@@ -140,7 +141,7 @@ impl Lane {
 
     /// The next frame; the end of the connection becomes a line.
     fn next(&mut self, slot: usize, said: &mut Said) -> Option<Reply> {
-        match self.raw(slot).frame_within(PATIENCE) {
+        match self.raw(slot).frame_within(DEADLINE) {
             Ok(Some(frame)) => Some(Reply::parse(&frame)),
             ended => {
                 let line = if ended.is_ok() { CLOSED } else { SILENT };
@@ -195,7 +196,7 @@ impl Lane {
     /// Reads the answer to a handshake, and what becomes of the slot's older connection.
     pub fn shaken(&mut self, slot: usize, how: &Handshake, mut raw: Raw) -> Said {
         let mut said = Said::default();
-        let response = match raw.frame_within(PATIENCE) {
+        let response = match raw.frame_within(DEADLINE) {
             Ok(Some(frame)) => ConnectResponse::decode(&mut Reader::new(&frame)).ok(),
             Ok(None) => None,
             Err(_) => {
@@ -209,13 +210,13 @@ impl Lane {
         };
         said.lines.push(self.names.connected(&response));
         if response.session_id == 0 {
-            let ended = raw.frame_within(PATIENCE);
+            let ended = raw.frame_within(DEADLINE);
             said.lines.push(if ended == Ok(None) { CLOSED } else { SILENT }.to_owned());
         }
         if how.whom == Whom::Own
             && let Some(mut old) = self.slots[slot].raw.take()
         {
-            let ended = old.frame_within(PATIENCE);
+            let ended = old.frame_within(DEADLINE);
             said.lines.push(format!("older connection ended: {}", ended == Ok(None)));
         }
         if response.session_id != 0 {

@@ -62,22 +62,22 @@ pub struct Outcome {
     pub coverage: BTreeMap<String, u64>,
 }
 
-/// Runs it. An error names a tool that is missing.
-pub fn run(setup: &Setup) -> Result<Outcome, String> {
+/// Runs it.
+pub fn run(setup: &Setup) -> Outcome {
     let mut outcome = Outcome::default();
     let mut episode = 0;
     while outcome.requests < setup.requests && outcome.differences.len() < setup.kinds_max {
         let seed = setup.seed.wrapping_add(episode);
         let mode = setup.mode.unwrap_or(if episode % 3 == 2 { QUOTA } else { PIPELINE });
         let budget = setup.episode.min(setup.requests - outcome.requests);
-        let mut pair = Pair::start(setup, seed, mode)?;
+        let mut pair = Pair::start(setup, seed, mode);
         if let Some((kind, transcript)) = pair.play(budget, &mut outcome) {
             let entry = outcome.differences.entry(kind).or_insert((0, transcript));
             entry.0 += 1;
         }
         episode += 1;
     }
-    Ok(outcome)
+    outcome
 }
 
 /// The options under which both sides start.
@@ -109,10 +109,10 @@ struct Pair {
 type Both = (usize, Said, Said);
 
 impl Pair {
-    fn start(setup: &Setup, seed: u64, mode: Mode) -> Result<Pair, String> {
-        let reference = Server::start(options(setup.reference, mode))?;
-        let subject = Server::start(options(setup.subject, mode))?;
-        Ok(Pair {
+    fn start(setup: &Setup, seed: u64, mode: Mode) -> Pair {
+        let reference = Server::start(options(setup.reference, mode));
+        let subject = Server::start(options(setup.subject, mode));
+        Pair {
             seed,
             rng: Rng::new(seed),
             mode,
@@ -122,7 +122,7 @@ impl Pair {
             subject: Lane::new(subject, SLOTS),
             history: VecDeque::new(),
             steps: 0,
-        })
+        }
     }
 
     /// Plays `budget` requests. Returns the kind and the transcript of a difference.

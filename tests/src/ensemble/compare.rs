@@ -6,13 +6,11 @@ use std::time::{Duration, Instant};
 
 use zk_wire::{Code, Op, Reader, Stat};
 
-use super::word;
 use crate::fixture::{Conn, sorted_strings};
 use crate::raw::{Raw, new_session};
+use crate::wait::DEADLINE;
 use crate::{record, words};
 
-/// How long members may take to converge once the writes stop.
-const LIMIT: Duration = Duration::from_secs(40);
 /// Comparisons that are made however long they take. Sessions expire and containers go during a slow one.
 const ATTEMPTS_MIN: usize = 8;
 
@@ -66,13 +64,13 @@ fn read_tree(address: SocketAddr) -> Result<Tree, String> {
 
 /// Digests of the tree by zxid, as the word `hash` reports them.
 fn digests(address: SocketAddr) -> BTreeMap<String, String> {
-    let text = word(address, "hash").unwrap_or_default();
+    let text = words::try_ask(address, "hash").unwrap_or_default();
     let pairs = text.lines().filter_map(|line| line.split_once(": "));
     pairs.map(|(zxid, digest)| (zxid.to_owned(), digest.to_owned())).collect()
 }
 
 fn zxid(address: SocketAddr) -> Option<String> {
-    let text = word(address, "srvr")?;
+    let text = words::try_ask(address, "srvr")?;
     words::field(&text, "Zxid").map(str::to_owned)
 }
 
@@ -86,7 +84,7 @@ pub fn assert_equal_trees(places: &[SocketAddr]) {
 
 /// As [`assert_equal_trees`], after `excuse` has taken known differences out of the trees.
 pub fn assert_equal_trees_after(places: &[SocketAddr], mut excuse: impl FnMut(&mut [&mut Tree])) {
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + DEADLINE;
     for attempt in 1.. {
         let mut trees: Vec<_> = places.iter().map(|place| read_tree(*place)).collect();
         if let Ok(mut all) = trees.iter_mut().map(Result::as_mut).collect::<Result<Vec<_>, _>>() {

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
 
 use super::certificate::{self, Log};
 use super::client::Client;
@@ -17,12 +16,11 @@ use super::shared::Shared;
 pub use super::shared::{Plan, Use};
 use crate::history::search::search;
 use crate::history::{self, Entry, Event, History, Kind, Promises, Request, Summary};
+use crate::wait;
+use crate::wait::DEADLINE;
 
 /// Steps of the search for an order, for each znode.
 const SEARCH_STEPS_MAX: usize = 300_000;
-
-/// How long progress may take once everything that is needed for it is there.
-const PROGRESS_LIMIT: Duration = Duration::from_secs(60);
 
 /// Running clients; they end when this is dropped.
 #[derive(Debug)]
@@ -56,17 +54,13 @@ impl Load {
     /// Waits until `count` more writes were acknowledged, and calls `meanwhile` again and again;
     /// false when that takes too long.
     pub fn progresses(&self, count: u64, mut meanwhile: impl FnMut()) -> bool {
-        let (wanted, deadline) = (self.done() + count, Instant::now() + PROGRESS_LIMIT);
-        while self.done() < wanted {
+        let wanted = self.done() + count;
+        let reached = wait::within(DEADLINE, || {
             self.assert_sane();
             meanwhile();
-            if Instant::now() > deadline {
-                // `meanwhile` may have taken all of the time by itself.
-                return self.done() >= wanted;
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        true
+            (self.done() >= wanted).then_some(())
+        });
+        reached.is_some()
     }
 
     /// A client ends before its time only by a panic.
@@ -78,10 +72,10 @@ impl Load {
     /// Sends the clients away and waits until no connection is left; sessions stay.
     pub fn pause(&self) {
         self.shared.set_paused(true);
-        while self.shared.attached() > 0 {
+        wait::until("the clients have left", || {
             self.assert_sane();
-            std::thread::sleep(Duration::from_millis(5));
-        }
+            self.shared.attached() == 0
+        });
     }
 
     /// Lets them come again.

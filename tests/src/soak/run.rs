@@ -49,15 +49,10 @@ pub fn run(options: &Options) -> Result<(), String> {
     // Several snapshots fall into a run of a minute; a large tree keeps the default.
     let snapshots = format!("snapCount={}", (options.znodes / 5).clamp(2000, 100_000));
     let members = vec![(Kind::Ours, "participant"); options.servers];
-    let mut ensemble = match options.servers {
-        1 => Ensemble::of(vec![Server::start(
-            crate::server::Options::new(Kind::Ours).line(&snapshots),
-        )?]),
-        _ => Ensemble::start(&members, &[&snapshots])?,
-    };
-    if options.servers > 1 {
-        ensemble.wait_serving(options.servers);
-    }
+    let mut ensemble = Ensemble::start(&members, &[&snapshots]);
+    ensemble.wait_until("all servers serve", |all| {
+        (0..options.servers).all(|at| all.mode(at).is_some())
+    });
     set_deadline(&ensemble, Duration::from_secs(options.seconds) + BESIDE);
     let places: Vec<SocketAddr> = ensemble.servers.iter().map(Server::address).collect();
     let mut rng = Rng::new(options.seed);

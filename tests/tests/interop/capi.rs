@@ -14,36 +14,23 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use zk_tests::fixture;
-use zk_tests::program::{root, run, target, xtask};
+use zk_tests::ports::free_address;
+use zk_tests::program::{c_library, profile_dir, root, run};
 use zk_tests::rng::Rng;
 use zk_tests::scratch::Scratch;
 use zk_tests::secured::Files;
-use zk_tests::server::{Kind, Options, Server, free_address};
+use zk_tests::server::{Kind, Options, Server};
 use zk_tests::stranger::hostile;
-use zk_tests::tools::{need, tool};
-
-/// The prefix with the library, built once.
-fn prefix() -> PathBuf {
-    static BUILT: Mutex<Option<PathBuf>> = Mutex::new(None);
-    let mut built = BUILT.lock().expect("a build that fails fails every test");
-    let make = || {
-        let out = target().join("capi-tests");
-        let text = out.to_string_lossy().into_owned();
-        let done = xtask(&["capi", "--profile", "dev", "--out", &text]);
-        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-        out
-    };
-    built.get_or_insert_with(make).clone()
-}
+use zk_tests::tools::tool;
 
 const STRICT: &[&str] = &["-pedantic", "-Wall", "-Wextra", "-Werror", "-g"];
 
 /// Compiles a program against the prefix. The compiler is C's or C++'s by the file's name.
-fn compile(scratch: &Scratch, sources: &[PathBuf], extra: &[&str]) -> Option<PathBuf> {
+fn compile(scratch: &Scratch, sources: &[PathBuf], extra: &[&str]) -> PathBuf {
     let cpp = sources.iter().any(|source| source.extension().is_some_and(|e| e == "cpp"));
     let (compiler, standard) = if cpp { ("c++", "-std=c++17") } else { ("cc", "-std=c99") };
-    let compiler = need(tool(compiler))?;
-    let (prefix, name) = (prefix(), sources[0].file_stem().expect("a source has a name"));
+    let compiler = tool(compiler);
+    let (prefix, name) = (c_library("capi"), sources[0].file_stem().expect("a source has a name"));
     let out = scratch.path().join(name);
     let lib = prefix.join("lib");
     let done = Command::new(compiler)
@@ -62,7 +49,7 @@ fn compile(scratch: &Scratch, sources: &[PathBuf], extra: &[&str]) -> Option<Pat
         .output()
         .expect("a compiler runs");
     assert!(done.status.success(), "{name:?}: {}", String::from_utf8_lossy(&done.stderr));
-    Some(out)
+    out
 }
 
 fn source(name: &str) -> Vec<PathBuf> {
@@ -83,10 +70,10 @@ fn program(name: &str, under: Under, arguments: &[String]) {
         Under::Sanitizer => &["-fsanitize=address,undefined", "-fno-sanitize-recover=all"],
         _ => &[],
     };
-    let Some(path) = compile(&scratch, &source(name), sanitize) else { return };
+    let path = compile(&scratch, &source(name), sanitize);
     let mut command = match under {
         Under::Valgrind => {
-            let Some(valgrind) = need(tool("valgrind")) else { return };
+            let valgrind = tool("valgrind");
             let mut command = Command::new(valgrind);
             command.args(["--quiet", "--error-exitcode=9", "--leak-check=full"]);
             command.args(["--errors-for-leak-kinds=definite,indirect,possible"]);
@@ -107,7 +94,7 @@ fn program(name: &str, under: Under, arguments: &[String]) {
 
 fn with_server(name: &str, under: &[Under], more: &[&str]) {
     for under in under {
-        let Some(server) = fixture::server() else { return };
+        let server = fixture::server();
         let mut arguments = vec![server.address().to_string()];
         arguments.extend(more.iter().map(|word| word.to_string()));
         program(name, *under, &arguments);
@@ -118,8 +105,7 @@ const ALL: &[Under] = &[Under::Nothing, Under::Valgrind, Under::Sanitizer];
 
 #[test]
 fn the_header_is_what_the_code_says() {
-    let done = xtask(&["header", "--check"]);
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    run(Command::new(profile_dir().join("xtask")).args(["header", "--check"]));
 }
 
 /// Two translation units that both see the header, in each language that may.
@@ -131,23 +117,23 @@ fn the_header_is_fit_for_every_compiler() {
     for (compiler, standard, end) in
         [("cc", "-std=c99", "c"), ("c++", "-std=c++11", "cpp"), ("cc", "-std=c17", "c")]
     {
-        let Some(compiler) = need(tool(compiler)) else { return };
+        let compiler = tool(compiler);
         let (one, two) = (one.with_extension(end), two.with_extension(end));
         let main = "int main(void) { return other() + (zkc_version() == 0); }\n";
         std::fs::write(&one, format!("{text}{main}")).unwrap();
         std::fs::write(&two, format!("{text}int other(void) {{ return ZKC_OK; }}\n")).unwrap();
         let mut command = Command::new(compiler);
         command.arg(standard).args(STRICT).arg("-Wshadow").arg("-I");
-        command.arg(prefix().join("include")).arg("-o").arg(scratch.path().join("both"));
-        command.arg(&one).arg(&two).arg("-L").arg(prefix().join("lib")).arg("-lzkclient");
+        command.arg(c_library("capi").join("include")).arg("-o").arg(scratch.path().join("both"));
+        command.arg(&one).arg(&two).arg("-L").arg(c_library("capi").join("lib")).arg("-lzkclient");
         run(&mut command);
     }
 }
 
 #[test]
 fn the_library_shows_its_own_names_and_no_others() {
-    let Some(nm) = need(tool("nm")) else { return };
-    let library = prefix().join("lib/libzkclient.so.1");
+    let nm = tool("nm");
+    let library = c_library("capi").join("lib/libzkclient.so.1");
     let names = run(Command::new(&nm).args(["-D", "--defined-only"]).arg(&library));
     let names: Vec<&str> =
         names.lines().filter_map(|line| line.split_whitespace().nth(2)).collect();
@@ -163,7 +149,7 @@ fn the_library_shows_its_own_names_and_no_others() {
     for name in own {
         assert!(header.contains(&format!("{name}(")), "{name} is not in the header");
     }
-    let Some(readelf) = need(tool("readelf")) else { return };
+    let readelf = tool("readelf");
     let dynamic = run(Command::new(readelf).arg("-d").arg(&library));
     assert!(dynamic.contains("Library soname: [libzkclient.so.1]"), "{dynamic}");
     for line in dynamic.lines().filter(|line| line.contains("(NEEDED)")) {
@@ -207,7 +193,7 @@ fn tls_and_sasl_are_options_of_a_handle() {
     for under in ALL {
         let files = Files::new();
         let (options, address) = files.secure(Options::new(Kind::Ours));
-        let Some(_server) = need(Server::start(options)) else { return };
+        let _server = Server::start(options);
         let (certificate, key) = files.apart();
         let paths = [&files.ca, &certificate, &key].map(|path| path.display().to_string());
         let address = format!("localhost:{}", address.port());
@@ -233,7 +219,7 @@ fn a_server_may_say_anything() {
 #[test]
 fn a_server_may_die_at_any_moment() {
     for under in [Under::Nothing, Under::Sanitizer] {
-        let Some(mut server) = fixture::server() else { return };
+        let mut server = fixture::server();
         let arguments = [server.address().to_string(), "15".to_owned()];
         std::thread::scope(|scope| {
             let program = scope.spawn(|| program("hostile", under, &arguments));
@@ -255,9 +241,9 @@ fn examples_are_what_they_show() {
         ("cpp", ["lock", "queue", "election", "config", "registry"]),
     ] {
         for name in names {
-            let Some(server) = fixture::server() else { return };
+            let server = fixture::server();
             let source = root().join("examples").join(folder).join(format!("{name}.{folder}"));
-            let Some(path) = compile(&scratch, &[source], &[]) else { return };
+            let path = compile(&scratch, &[source], &[]);
             let text = run(Command::new(path).arg(server.address().to_string()));
             let last = text.lines().last().unwrap_or_default();
             assert_eq!(last, "done", "{folder}/{name}: {text}");
@@ -269,7 +255,7 @@ fn examples_are_what_they_show() {
 #[test]
 fn the_examples_in_the_headers_run() {
     let scratch = Scratch::new("header-examples");
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     for (header, file) in [("zkclient.h", "c.c"), ("zkclient.hpp", "cpp.cpp")] {
         let text = std::fs::read_to_string(root().join("include").join(header)).unwrap();
         let lines = text.lines().skip_while(|line| *line != " * Example:").skip(1);
@@ -277,7 +263,7 @@ fn the_examples_in_the_headers_run() {
             lines.map_while(|line| line.strip_prefix(" *   ").or((line == " *").then_some("")));
         let source = scratch.path().join(file);
         std::fs::write(&source, code.collect::<Vec<_>>().join("\n")).unwrap();
-        let Some(path) = compile(&scratch, &[source], &[]) else { return };
+        let path = compile(&scratch, &[source], &[]);
         assert_eq!(run(Command::new(path).arg(server.address().to_string())), "hello\n");
     }
 }
@@ -287,7 +273,7 @@ fn the_examples_in_the_headers_run() {
 /// that greets as an SSH server does.
 #[test]
 fn a_failure_has_its_reason_as_text() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let [silent, foreign] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let addresses = [
         server.address(),
@@ -308,13 +294,13 @@ fn a_failure_has_its_reason_as_text() {
 
 #[test]
 fn pkg_config_and_cmake_find_it() {
-    let prefix = prefix();
-    let Some(pkg_config) = need(tool("pkg-config")) else { return };
+    let prefix = c_library("capi");
+    let pkg_config = tool("pkg-config");
     let flags = run(Command::new(pkg_config)
         .args(["--cflags", "--libs", "zkclient"])
         .env("PKG_CONFIG_PATH", prefix.join("lib/pkgconfig")));
     assert!(flags.contains("-lzkclient") && flags.contains("-I"), "{flags}");
-    let Some(cmake) = need(tool("cmake")) else { return };
+    let cmake = tool("cmake");
     let scratch = Scratch::new("cmake");
     let text = format!(
         "cmake_minimum_required(VERSION 3.10)\nproject(t C)\nfind_package(zkclient 0.1 REQUIRED)\n\
@@ -331,7 +317,7 @@ fn pkg_config_and_cmake_find_it() {
         .arg(&build)
         .arg(format!("-DCMAKE_PREFIX_PATH={}", prefix.display())));
     run(Command::new(&cmake).arg("--build").arg(&build));
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     for kind in ["zkclient", "static"] {
         let program = build.join(format!("t_{kind}"));
         let text = run(Command::new(program).arg(server.address().to_string()));

@@ -8,10 +8,10 @@
 use std::process::Command;
 
 use zk_tests::fixture;
-use zk_tests::program::{root, run, target, xtask};
+use zk_tests::ports::free_address;
+use zk_tests::program::{c_library, root, run};
 use zk_tests::scratch::Scratch;
-use zk_tests::server::free_address;
-use zk_tests::tools::{need, tool};
+use zk_tests::tools::tool;
 
 #[test]
 fn the_layer_wraps_every_function_of_c() {
@@ -27,12 +27,10 @@ fn the_layer_wraps_every_function_of_c() {
 
 #[test]
 fn what_fails_is_an_exception_and_frees_once() {
-    let Some(compiler) = need(tool("c++")) else { return };
-    let Some(server) = fixture::server() else { return };
+    let compiler = tool("c++");
+    let server = fixture::server();
     let scratch = Scratch::new("client-cpp");
-    let prefix = target().join("client-cpp-tests");
-    let built = xtask(&["capi", "--profile", "dev", "--out", &prefix.to_string_lossy()]);
-    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    let prefix = c_library("capi");
     let (program, lib) = (scratch.path().join("client_cpp"), prefix.join("lib"));
     run(Command::new(compiler)
         .args(["-std=c++17", "-pedantic", "-Wall", "-Wextra", "-Werror", "-g"])

@@ -7,13 +7,13 @@ use zk_wire::Code;
 use zkclient::{Client, Error, Sasl, Settings, State};
 
 /// A genuine server that knows bob, and the files that it reads.
-fn server(more: &[(&str, &str)]) -> Option<(Server, Files)> {
+fn server(more: &[(&str, &str)]) -> (Server, Files) {
     let files = Files::new();
     let mut options = files.authenticate(Options::new(Kind::Apache(Release::Apache39)));
     for (name, value) in more {
         options = options.property(name, value);
     }
-    Some((tools::need(Server::start(options))?, files))
+    (Server::start(options), files)
 }
 
 fn settings(server: &Server, password: &str) -> Settings {
@@ -28,7 +28,7 @@ fn is_bob(client: &Client) -> bool {
 
 #[test]
 fn each_connection_authenticates_before_requests() {
-    let Some((mut server, _files)) = server(&[]) else { return };
+    let (mut server, _files) = server(&[]);
     let client = Client::open(settings(&server, "bobsecret")).unwrap();
     // It waits for the connection, and for the authentication on it.
     assert!(is_bob(&client));
@@ -46,11 +46,11 @@ fn each_connection_authenticates_before_requests() {
 #[test]
 fn a_server_may_let_clients_in_without_knowing_them() {
     let lenient = [("zookeeper.allowSaslFailedClients", "true")];
-    let Some((server, _files)) = server(&lenient) else { return };
+    let (server, _files) = server(&lenient);
     let client = Client::connect(settings(&server, "wrong")).unwrap();
     assert!(!is_bob(&client));
     let without = Options::new(Kind::Apache(Release::Apache39));
-    let Some(server) = tools::need(Server::start(without)) else { return };
+    let server = Server::start(without);
     let client = Client::connect(settings(&server, "bobsecret")).unwrap();
     assert!(!is_bob(&client));
 }
@@ -58,7 +58,7 @@ fn a_server_may_let_clients_in_without_knowing_them() {
 #[test]
 fn a_session_ends_where_authentication_is_required() {
     let required = [("zookeeper.sessionRequireClientSASLAuth", "true")];
-    let Some((server, _files)) = server(&required) else { return };
+    let (server, _files) = server(&required);
     assert!(is_bob(&Client::connect(settings(&server, "bobsecret")).unwrap()));
     let client = Client::connect(Settings { sasl: None, ..settings(&server, "") }).unwrap();
     let error = client.exists("/", false).unwrap_err();

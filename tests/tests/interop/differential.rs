@@ -30,7 +30,7 @@ fn our_server_answers_as_a_genuine_one() {
     let seed = number("ZK_DIFF_SEED", 20_260_723);
     let setup = Setup { kinds_max: 5, ..Setup::new(seed, number("ZK_DIFF_REQUESTS", 10_000)) };
     println!("seed {seed}, {} requests", setup.requests);
-    let Some(outcome) = tools::need(run(&setup)) else { return };
+    let outcome = run(&setup);
     println!("{} requests, {} lines compared", outcome.requests, outcome.lines);
     assert!(outcome.differences.is_empty(), "{}", transcripts(&outcome));
     // What was never tried was never compared.
@@ -42,7 +42,7 @@ fn our_server_answers_as_a_genuine_one() {
 #[test]
 fn a_genuine_server_answers_as_itself() {
     let setup = Setup { subject: APACHE, ..Setup::new(number("ZK_DIFF_SEED", 7), 2_000) };
-    let Some(outcome) = tools::need(run(&setup)) else { return };
+    let outcome = run(&setup);
     assert!(outcome.differences.is_empty(), "{}", transcripts(&outcome));
     assert!(outcome.requests >= 2_000);
 }
@@ -53,13 +53,13 @@ fn a_genuine_server_answers_as_itself() {
 fn releases_are_told_apart() {
     let subject = Kind::Apache(Release::Debian38);
     let setup = Setup { subject, kinds_max: 2, ..Setup::new(1, 4_000) };
-    let Some(outcome) = tools::need(run(&setup)) else { return };
+    let outcome = run(&setup);
     assert_eq!(outcome.differences.len(), 2, "{}", transcripts(&outcome));
 }
 
 /// Each difference on purpose is there, on both sides, as the table says.
 #[test]
 fn deliberate_differences_are_as_described() {
-    let Some(faults) = tools::need(known::check(APACHE, Kind::Ours)) else { return };
+    let faults = known::check(APACHE, Kind::Ours);
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }

@@ -11,10 +11,9 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use zk_tests::fixture::Conn;
-use zk_tests::record;
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools;
+use zk_tests::{record, tools, wait};
 use zk_wire::{Code, Op};
 
 /// What btrfs wants at least, and space for a few segments.
@@ -29,22 +28,17 @@ impl Drop for Mounted {
     }
 }
 
-fn btrfs(scratch: &Scratch) -> Result<Mounted, String> {
-    let mkfs = tools::tool("mkfs.btrfs")?;
+fn btrfs(scratch: &Scratch) -> Mounted {
+    let mkfs = tools::tool("mkfs.btrfs");
     let (image, folder) = (scratch.path().join("image"), scratch.path().join("mounted"));
     File::create(&image).and_then(|file| file.set_len(IMAGE_BYTES)).expect("a sparse file");
     std::fs::create_dir(&folder).expect("a folder");
     let made = Command::new(mkfs).args(["--quiet", "--mixed"]).arg(&image).status();
     assert!(made.expect("mkfs.btrfs runs").success());
-    let mounted = Command::new(tools::tool("mount")?)
-        .args(["-o", "loop"])
-        .args([&image, &folder])
-        .output()
-        .map_err(|error| error.to_string())?;
-    match mounted.status.success() {
-        true => Ok(Mounted(folder)),
-        false => Err("btrfs cannot be mounted here, which takes root and a loop device".to_owned()),
-    }
+    let mounted =
+        Command::new(tools::tool("mount")).args(["-o", "loop"]).args([&image, &folder]).status();
+    assert!(mounted.expect("mount runs").success(), "mounting takes root and a loop device");
+    Mounted(folder)
 }
 
 /// Takes all space that is left.
@@ -61,12 +55,12 @@ fn fill(folder: &Path) {
 #[test]
 fn a_wait_for_room_is_no_slow_sync() {
     let scratch = Scratch::new("btrfs-wait");
-    let Some(mounted) = tools::need(btrfs(&scratch)) else { return };
+    let mounted = btrfs(&scratch);
     let data = mounted.0.join("data");
     let options = Options::new(Kind::Ours)
         .line(&format!("dataDir={}", data.display()))
         .line("fsync.warningthresholdms=3000");
-    let Some(mut server) = tools::need(Server::start(options)) else { return };
+    let mut server = Server::start(options);
     Conn::open(server.address()).create("/a", 0);
     server.kill();
     let log = data.join("zk-agent/log-0000000000000001");
@@ -78,20 +72,13 @@ fn a_wait_for_room_is_no_slow_sync() {
     fill(&mounted.0);
     let write = record::set_data("/a", Some(&[7; 100]), -1);
     conn.send(Op::SET_DATA, &write);
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !server.output().contains("disk: no room to write the log") {
-        assert!(Instant::now() < deadline, "the log finds no room: {}", server.output());
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    server.wait_line("disk: no room to write the log");
     // Longer than a sync may take without a line about it.
     std::thread::sleep(Duration::from_secs(4));
     std::fs::remove_file(mounted.0.join("fill")).expect("the file of somebody else");
     let reply = conn.receive_or_end().expect("an answer");
     assert_eq!(reply.header.code, Code::OK, "{}", server.output());
-    while !server.output().contains("disk: there is room for the log again") {
-        assert!(Instant::now() < deadline + Duration::from_secs(60), "{}", server.output());
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    server.wait_line("disk: there is room for the log again");
     // What the log has done is looked at when the loop turns, which it does for each request.
     conn.ok(Op::SET_DATA, &write);
     assert!(!server.output().contains("slow_sync"), "{}", server.output());
@@ -100,18 +87,14 @@ fn a_wait_for_room_is_no_slow_sync() {
 #[test]
 fn a_full_btrfs_is_written_in_place_and_read_after_a_start() {
     let scratch = Scratch::new("btrfs");
-    let Some(mounted) = tools::need(btrfs(&scratch)) else { return };
+    let mounted = btrfs(&scratch);
     let data = mounted.0.join("data");
     let options = Options::new(Kind::Ours).line(&format!("dataDir={}", data.display()));
-    let Some(mut server) = tools::need(Server::start(options)) else { return };
+    let mut server = Server::start(options);
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     let next = data.join("zk-agent/log-0000000000000002");
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !next.exists() {
-        assert!(Instant::now() < deadline, "the next segment is made ahead");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    wait::until("the next segment is made ahead", || next.exists());
     fill(&mounted.0);
     for number in 0..500 {
         let data = format!("{number:0200}");

@@ -10,43 +10,24 @@ use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use zk_tests::ensemble::{Ensemble, word};
+use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::fixture::{self, Conn};
-use zk_tests::program::{root, target, xtask};
+use zk_tests::process::Process;
+use zk_tests::program::{c_library, root};
 use zk_tests::scratch::Scratch;
 use zk_tests::secured::Files;
-use zk_tests::server::{Kind, Options, Server, wait_exit};
-use zk_tests::tools::{Release, need, tool};
-use zk_tests::{record, words};
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::tools::{Release, installed, tool};
+use zk_tests::wait::DEADLINE;
+use zk_tests::{record, wait, words};
 use zk_wire::Op;
 
 const APACHE_HEADERS: &str = "/usr/include/zookeeper";
 const APACHE_LIBRARIES: &str = "/usr/lib/x86_64-linux-gnu";
 
-/// How long a program may take.
-const LIMIT: Duration = Duration::from_secs(60);
-
-fn file(path: impl Into<PathBuf>, package: &str) -> Result<PathBuf, String> {
-    let path = path.into();
-    match path.is_file() {
-        true => Ok(path),
-        false => Err(format!("{} (Debian's package {package})", path.display())),
-    }
-}
-
-/// The folder with our libraries, linked once.
+/// The folder with our libraries.
 fn ours() -> PathBuf {
-    static LINKED: Mutex<Option<PathBuf>> = Mutex::new(None);
-    let mut linked = LINKED.lock().expect("a link that fails fails every test");
-    linked
-        .get_or_insert_with(|| {
-            let out = target().join("dropin-tests");
-            let text = out.to_string_lossy().into_owned();
-            let done = xtask(&["dropin", "--profile", "dev", "--out", &text]);
-            assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-            out
-        })
-        .clone()
+    c_library("dropin")
 }
 
 /// Which of the two libraries.
@@ -65,9 +46,8 @@ impl Threads {
     }
 
     /// Debian's library.
-    fn apache(self) -> Result<PathBuf, String> {
-        let package = if self == Threads::Mt { "libzookeeper-mt2" } else { "libzookeeper-st2" };
-        file(Path::new(APACHE_LIBRARIES).join(self.name()), package)
+    fn apache(self) -> PathBuf {
+        installed(Path::new(APACHE_LIBRARIES).join(self.name()))
     }
 }
 
@@ -87,7 +67,7 @@ fn compile(name: &str, threads: Threads, headers: &str, more: &[&str], to: &Scra
         cc.arg("-DTHREADED");
     }
     cc.arg(root().join(format!("tests/clients/c/dropin/{name}.c"))).arg("-o").arg(&program);
-    cc.arg(Path::new(APACHE_LIBRARIES).join(threads.name())).arg("-lpthread");
+    cc.arg(threads.apache()).arg("-lpthread");
     run(&mut cc, name);
     program
 }
@@ -102,10 +82,7 @@ fn printed(program: &Path, libraries: &Path, argument: &str) -> String {
         .stdout(Stdio::piped())
         .spawn()
         .expect("what was compiled runs");
-    let status = wait_exit(&mut child, LIMIT);
-    if status.is_none() {
-        let _ = child.kill();
-    }
+    let status = wait::exit(&mut child, DEADLINE);
     let output = child.wait_with_output().expect("a child can be waited for");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let (name, place) = (program.display(), libraries.display());
@@ -121,16 +98,8 @@ fn same(ours: &str, apache: &str) {
     assert_eq!(ours.lines().count(), apache.lines().count(), "one of them prints less");
 }
 
-/// A server, and the tools that every comparison needs.
-fn ready(threads: Threads) -> Option<Server> {
-    need(tool("cc"))?;
-    need(file(Path::new(APACHE_HEADERS).join("zookeeper.h"), "libzookeeper-mt-dev"))?;
-    need(threads.apache())?;
-    fixture::server()
-}
-
 fn compare(name: &str, threads: Threads, more: &[&str], argument: impl Fn(&Server) -> String) {
-    let Some(server) = ready(threads) else { return };
+    let server = fixture::server();
     let scratch = Scratch::new("dropin");
     let program = compile(name, threads, APACHE_HEADERS, more, &scratch);
     let apache = printed(&program, Path::new(APACHE_LIBRARIES), &argument(&server));
@@ -207,66 +176,64 @@ fn roamed(
         text.push_str(&line);
         text.push('\n');
     }
-    let status = wait_exit(&mut child, LIMIT).expect("it closed its output and ends");
+    let status = wait::exit(&mut child, DEADLINE).expect("it closed its output and ends");
     assert!(status.success(), "{what} with {}: {status}\n{text}", libraries.display());
     text
 }
 
 fn have_one_zxid(ensemble: &mut Ensemble) -> bool {
-    let zxid = |at| Some(words::field(&word(ensemble.address(at), "srvr")?, "Zxid")?.to_owned());
+    let zxid =
+        |at| Some(words::field(&words::try_ask(ensemble.address(at), "srvr")?, "Zxid")?.to_owned());
     let zxids = [0, 1, 2].map(zxid);
     zxids.iter().all(|zxid| zxid.is_some() && *zxid == zxids[0])
 }
 
-fn three(properties: &[(&str, &str)]) -> Option<Ensemble> {
+fn three(properties: &[(&str, &str)]) -> Ensemble {
     let kinds = [(Kind::Ours, "participant"); 3];
-    let mut ensemble = need(Ensemble::start_with(&kinds, &["tickTime=1000"], properties))?;
+    let mut ensemble = Ensemble::start_with(&Member::all(&kinds), |_, options| {
+        options.lines(&["tickTime=1000"]).properties(properties)
+    });
     ensemble.wait_serving(3);
-    Some(ensemble)
+    ensemble
 }
 
 /// A session moves when its list of servers changes and when its server dies.
 #[test]
 fn sessions_roam_as_apaches_do() {
-    let Some(_server) = ready(Threads::Mt) else { return };
     let scratch = Scratch::new("dropin");
     let program = compile("roam", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     let moved = |libraries: &Path| {
-        let ensemble = three(&[])?;
-        Some(roamed((&program, "moving"), libraries, ensemble, |ensemble| {
+        let ensemble = three(&[]);
+        roamed((&program, "moving"), libraries, ensemble, |ensemble| {
             ensemble.servers[2].kill();
-        }))
+        })
     };
-    let Some(apache) = moved(Path::new(APACHE_LIBRARIES)) else { return };
+    let apache = moved(Path::new(APACHE_LIBRARIES));
     assert!(apache.lines().count() > 20, "{apache}");
-    same(&moved(&ours()).expect("three servers once more"), &apache);
+    same(&moved(&ours()), &apache);
 }
 
 /// Reading from a server without a leader, and leaving it for one that writes.
 #[test]
 fn read_only_clients_do_as_apaches() {
-    let Some(_server) = ready(Threads::Mt) else { return };
     let scratch = Scratch::new("dropin");
     let program = compile("roam", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     let read = |libraries: &Path| {
-        let mut ensemble = three(&[("readonlymode.enabled", "true")])?;
+        let mut ensemble = three(&[("readonlymode.enabled", "true")]);
         let mut conn = Conn::open(ensemble.address(0));
         conn.ok(Op::CREATE, &record::create("/seen", b"text", 0));
         ensemble.servers[1].kill();
         ensemble.servers[2].kill();
         // A client that comes before the server has noticed is sent away once more.
-        let deadline = Instant::now() + LIMIT;
-        while words::ask(ensemble.address(0), "isro") != "ro" && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        Some(roamed((&program, "reading"), libraries, ensemble, |ensemble| {
+        wait::until("read-only mode", || words::ask(ensemble.address(0), "isro") == "ro");
+        roamed((&program, "reading"), libraries, ensemble, |ensemble| {
             ensemble.respawn(1);
             ensemble.respawn(2);
-        }))
+        })
     };
-    let Some(apache) = read(Path::new(APACHE_LIBRARIES)) else { return };
+    let apache = read(Path::new(APACHE_LIBRARIES));
     assert!(apache.lines().count() > 10, "{apache}");
-    same(&read(&ours()).expect("three servers once more"), &apache);
+    same(&read(&ours()), &apache);
 }
 
 #[test]
@@ -278,8 +245,7 @@ fn the_library_without_threads_does_the_same() {
 #[test]
 fn data_objects_may_be_copied_into_the_program() {
     compare("copies", Threads::Mt, &["-fno-pie", "-no-pie"], address);
-    let Some(readelf) = need(tool("readelf")) else { return };
-    let Some(_server) = ready(Threads::Mt) else { return };
+    let readelf = tool("readelf");
     let scratch = Scratch::new("dropin");
     let fixed = ["-fno-pie", "-no-pie"];
     let program = compile("copies", Threads::Mt, APACHE_HEADERS, &fixed, &scratch);
@@ -292,8 +258,8 @@ fn data_objects_may_be_copied_into_the_program() {
 /// error and nothing lost.
 #[test]
 fn misuse_is_answered() {
-    let Some(server) = ready(Threads::Mt) else { return };
-    let Some(valgrind) = need(tool("valgrind")) else { return };
+    let server = fixture::server();
+    let valgrind = tool("valgrind");
     let scratch = Scratch::new("dropin");
     let program = compile("misuse", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     for _ in 0..5 {
@@ -309,7 +275,7 @@ fn misuse_is_answered() {
 /// A process that is short of descriptors or threads gets an error, and continues when it has some.
 #[test]
 fn limits_of_the_process_are_errors() {
-    let Some(server) = ready(Threads::Mt) else { return };
+    let server = fixture::server();
     let scratch = Scratch::new("dropin");
     let program = compile("limits", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     assert_eq!(printed(&program, &ours(), &address(&server)), "0 failures\n");
@@ -317,7 +283,7 @@ fn limits_of_the_process_are_errors() {
 
 #[test]
 fn a_forked_process_leaves_its_parents_handle_alone() {
-    let Some(server) = ready(Threads::Mt) else { return };
+    let server = fixture::server();
     let scratch = Scratch::new("dropin");
     let program = compile("fork", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     assert_eq!(printed(&program, &ours(), &address(&server)), "0 failures\n");
@@ -326,7 +292,7 @@ fn a_forked_process_leaves_its_parents_handle_alone() {
 /// 16 threads on one handle, and 50 handles; callbacks put arrays of 1 MiB on their stack.
 #[test]
 fn a_crowd_is_served() {
-    let Some(server) = ready(Threads::Mt) else { return };
+    let server = fixture::server();
     let scratch = Scratch::new("dropin");
     let program = compile("crowd", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     assert_eq!(printed(&program, &ours(), &address(&server)), "0 failures\n");
@@ -336,7 +302,7 @@ fn a_crowd_is_served() {
 #[test]
 fn memory_is_handled_as_the_interface_says() {
     for name in ["misuse", "crowd"] {
-        let Some(server) = ready(Threads::Mt) else { return };
+        let server = fixture::server();
         let scratch = Scratch::new("dropin");
         let sanitize = ["-fsanitize=address,undefined", "-fno-sanitize-recover=all"];
         let program = compile(name, Threads::Mt, APACHE_HEADERS, &sanitize, &scratch);
@@ -347,20 +313,20 @@ fn memory_is_handled_as_the_interface_says() {
 /// A program that is compiled against our headers is as good with either library.
 #[test]
 fn our_headers_make_the_same_program() {
-    let Some(server) = ready(Threads::Mt) else { return };
+    let server = fixture::server();
     let scratch = Scratch::new("dropin");
     let headers = root().join("include/zookeeper");
     let headers = headers.to_str().expect("a path in UTF-8");
     let program = compile("transcript", Threads::Mt, headers, &[], &scratch);
     let apache = printed(&program, Path::new(APACHE_LIBRARIES), &address(&server));
-    let Some(server) = ready(Threads::Mt) else { return };
+    let server = fixture::server();
     same(&printed(&program, &ours(), &address(&server)), &apache);
 }
 
 /// The static library needs nothing but the system's, and does the same.
 #[test]
 fn the_static_library_links() {
-    let Some(server) = ready(Threads::Mt) else { return };
+    let server = fixture::server();
     let scratch = Scratch::new("dropin");
     let program = scratch.path().join("static");
     let mut cc = Command::new("cc");
@@ -375,7 +341,6 @@ fn the_static_library_links() {
 /// have got a field with 3.9.
 #[test]
 fn headers_have_the_same_layouts() {
-    let Some(_server) = ready(Threads::Mt) else { return };
     let scratch = Scratch::new("dropin");
     let headers = root().join("include/zookeeper");
     let headers = headers.to_str().expect("a path of text");
@@ -397,7 +362,6 @@ fn headers_have_the_same_layouts() {
 
 #[test]
 fn headers_are_clean_c99_and_cplusplus11() {
-    let Some(_cc) = need(tool("cc").and_then(|_| tool("c++"))) else { return };
     let scratch = Scratch::new("dropin");
     let text = "#include <zookeeper.h>\n#include <zookeeper_log.h>\n\
         int main(void) { if (ZOO_OPEN_ACL_UNSAFE.count) LOG_INFO(0, \"%d\", 1); return 0; }\n";
@@ -426,10 +390,9 @@ fn exported(library: &Path) -> Vec<String> {
 
 #[test]
 fn symbols_are_apaches_and_those_of_its_full_build() {
-    let Some(_nm) = need(tool("nm")) else { return };
-    let Some(abidiff) = need(tool("abidiff")) else { return };
+    let abidiff = tool("abidiff");
     for threads in [Threads::Mt, Threads::St] {
-        let Some(apache) = need(threads.apache()) else { return };
+        let apache = threads.apache();
         let ours = ours().join(threads.name());
         let mut wanted = exported(&apache);
         assert!(wanted.len() > 150, "{} names", wanted.len());
@@ -454,11 +417,10 @@ fn symbols_are_apaches_and_those_of_its_full_build() {
 /// neither, so that there is nothing to compare with.
 #[test]
 fn tls_and_sasl_are_there() {
-    let Some(_cc) = need(tool("cc")) else { return };
     let (files, scratch) = (Files::new(), Scratch::new("dropin"));
     let options = files.authenticate(Options::new(Kind::Apache(Release::Apache39)));
     let (options, sealed) = files.secure(options);
-    let Some(server) = need(Server::start(options)) else { return };
+    let server = Server::start(options);
     let program = scratch.path().join("secure");
     let mut cc = Command::new("cc");
     cc.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-g", "-DTHREADED", "-I"]);
@@ -504,7 +466,10 @@ fn cli(program: &Path, libraries: &Path, server: &Server) -> Vec<String> {
     }
     std::thread::sleep(Duration::from_millis(400));
     writeln!(words, "quit").expect("it reads");
-    assert!(wait_exit(&mut child, LIMIT).is_some_and(|status| status.success()), "it ends well");
+    assert!(
+        wait::exit(&mut child, DEADLINE).is_some_and(|status| status.success()),
+        "it ends well"
+    );
     let output = child.wait_with_output().expect("a child can be waited for");
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     let differs = ["time", "zxid", "session id", "ZOO_"];
@@ -514,9 +479,8 @@ fn cli(program: &Path, libraries: &Path, server: &Server) -> Vec<String> {
 
 #[test]
 fn debians_command_line_runs_on_ours() {
-    let Some(server) = ready(Threads::Mt) else { return };
-    let cli_mt = file("/usr/lib/zookeeper/bin/cli_mt", "zookeeper-bin");
-    let Some(program) = need(cli_mt) else { return };
+    let server = fixture::server();
+    let program = installed("/usr/lib/zookeeper/bin/cli_mt");
     let apache = cli(&program, Path::new(APACHE_LIBRARIES), &server);
     let ours = cli(&program, &ours(), &server);
     assert!(apache.iter().any(|line| line == "data"), "{apache:#?}");
@@ -526,10 +490,9 @@ fn debians_command_line_runs_on_ours() {
 /// The same command line without threads, which Debian has as source only.
 #[test]
 fn apaches_command_line_without_threads_runs_on_ours() {
-    let Some(server) = ready(Threads::St) else { return };
+    let server = fixture::server();
     let source = zk_tests::tools::peer_root().join("c-source/client/src/cli.c");
-    let source = file(source, "zookeeper, as source: tests/setup.sh brings it");
-    let Some(source) = need(source) else { return };
+    let source = installed(source);
     let scratch = Scratch::new("dropin");
     let program = scratch.path().join("cli_st");
     let mut cc = Command::new("cc");
@@ -545,30 +508,15 @@ fn apaches_command_line_without_threads_runs_on_ours() {
 /// output goes through the log of the library.
 #[test]
 fn debians_load_generator_runs_on_ours() {
-    let Some(server) = ready(Threads::Mt) else { return };
-    let load_gen = file("/usr/lib/zookeeper/bin/load_gen", "zookeeper-bin");
-    let Some(program) = need(load_gen) else { return };
+    let server = fixture::server();
+    let program = installed("/usr/lib/zookeeper/bin/load_gen");
     let scratch = Scratch::new("dropin");
-    let log = scratch.path().join("log");
-    let mut child = Command::new(&program)
-        .args([&address(&server), "/load", "50"])
-        .env("LD_LIBRARY_PATH", ours())
-        .stdout(Stdio::null())
-        .stderr(std::fs::File::create(&log).expect("a test can write its files"))
-        .spawn()
-        .expect("Debian's program runs");
-    let until = Instant::now() + LIMIT;
-    let cycles = ["write", "read", "delete", "Creating"];
-    let mut text = String::new();
-    while Instant::now() < until && !cycles.iter().all(|cycle| text.contains(cycle)) {
-        std::thread::sleep(Duration::from_millis(50));
-        text = std::fs::read_to_string(&log).expect("its log is text");
-    }
-    let _ = child.kill();
-    let _ = child.wait();
+    let mut command = Command::new(&program);
+    command.args([&address(&server), "/load", "50"]).env("LD_LIBRARY_PATH", ours());
+    let generator = Process::spawn(&mut command, &scratch.path().join("log"));
     for cycle in ["write", "read", "delete"] {
-        let line = format!("Starting the {cycle} cycle for path /load");
-        assert!(text.contains(&line), "{line} is missing:\n{text}");
+        generator.wait_line(&format!("Starting the {cycle} cycle for path /load"));
     }
+    let text = generator.output();
     assert!(!text.contains("ZOO_ERROR"), "{text}");
 }

@@ -6,7 +6,7 @@ use zk_secure::certificate::{self, der};
 use zk_tests::rng::Rng;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::{need, tool};
+use zk_tests::tools::tool;
 
 /// Prints each name of a file as Apache's server makes an id of it. Both ways a line is in hex.
 const NAMES_JAVA: &str = r#"class Names {
@@ -48,7 +48,7 @@ fn name(rng: &mut Rng) -> Vec<u8> {
 /// Goal: an ACL that Apache's server has stored matches the same certificates here, whatever their subject.
 #[test]
 fn random_subjects_are_printed_as_by_the_jdk() {
-    let Some(java) = need(tool("javac").and_then(|_| tool("java"))) else { return };
+    let java = tool("java");
     let (files, mut rng) = (Files::new(), Rng::new(1));
     let names: Vec<Vec<u8>> = (0..5_000).map(|_| name(&mut rng)).collect();
     let lines: String = names.iter().map(|name| hex(name) + "\n").collect();
@@ -65,10 +65,10 @@ fn random_subjects_are_printed_as_by_the_jdk() {
 /// Goal: a usual client is not asked for a second greeting, which would cost each handshake a round trip.
 #[test]
 fn openssl_needs_one_greeting() {
-    let Some(openssl) = need(tool("openssl")) else { return };
+    let openssl = tool("openssl");
     let files = Files::new();
     let (options, address) = files.secure(Options::new(Kind::Ours));
-    let Some(_server) = need(Server::start(options)) else { return };
+    let _server = Server::start(options);
     for version in ["-tls1_3", "-tls1_2"] {
         let mut client = Command::new(&openssl);
         client.args([

@@ -11,13 +11,8 @@ use zk_tests::realm::{self, FOLDER, Realm};
 
 #[test]
 fn kerberos_works_on_both_sides() {
-    let missing = realm::need_tools().and_then(|()| Library::load().map(|_| ())).err();
-    if let Some(text) = missing {
-        assert_ne!(std::env::var("ZK_TESTS_REQUIRE").as_deref(), Ok("1"), "{text}");
-        return println!("skipped: {text}");
-    }
-    let realm = Realm::new();
-    let alice = realm.folder.join("alice.keytab");
+    let realm = Realm::start();
+    let alice = realm.folder().join("alice.keytab");
     realm.run("kinit", &["-k", "-t", alice.to_str().unwrap(), "alice"]);
     let run = |test: &str| {
         let mut again = realm.command(std::env::current_exe().unwrap());

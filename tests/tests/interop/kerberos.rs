@@ -10,7 +10,7 @@ use zk_tests::tools::{self, Release};
 const PROVIDER: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 
 fn jaas(realm: &Realm, section: &str, keytab: &str, principal: &str) -> String {
-    let keytab = realm.folder.join(keytab);
+    let keytab = realm.folder().join(keytab);
     format!(
         "{section} {{\n com.sun.security.auth.module.Krb5LoginModule required\n useKeyTab=true \
          storeKey=true keyTab=\"{}\" principal=\"{principal}@EXAMPLE.TEST\";\n}};\n",
@@ -19,7 +19,7 @@ fn jaas(realm: &Realm, section: &str, keytab: &str, principal: &str) -> String {
 }
 
 fn krb5_conf(realm: &Realm) -> String {
-    realm.folder.join("krb5.conf").display().to_string()
+    realm.folder().join("krb5.conf").display().to_string()
 }
 
 fn with_keytab(options: Options, realm: &Realm) -> Options {
@@ -34,12 +34,12 @@ fn with_keytab(options: Options, realm: &Realm) -> Options {
 
 /// The user that Java's client is at the server, when it has the keytab of this principal.
 fn whoami(realm: &Realm, server: &Server, keytab: &str, principal: &str) -> String {
-    let file = realm.folder.join(format!("{keytab}.jaas"));
+    let file = realm.folder().join(format!("{keytab}.jaas"));
     std::fs::write(&file, jaas(realm, "Client", keytab, principal)).expect("a file");
     let mut java = Command::new("java");
     java.arg(format!("-Djava.security.auth.login.config={}", file.display()))
         .arg(format!("-Djava.security.krb5.conf={}", krb5_conf(realm)))
-        .args(["-cp", &tools::class_path(Release::Apache39).expect("it was there before")])
+        .args(["-cp", &tools::class_path(Release::Apache39)])
         .args(["org.apache.zookeeper.ZooKeeperMain", "-server"])
         .arg(format!("localhost:{}", server.address().port()))
         .arg("whoami");
@@ -53,12 +53,8 @@ fn whoami(realm: &Realm, server: &Server, keytab: &str, principal: &str) -> Stri
 /// J18: a client with a ticket has the identity of its principal, whose name follows the settings.
 #[test]
 fn tickets_prove_principals() {
-    let tools = realm::need_tools().and_then(|()| tools::class_path(Release::Apache39));
-    if tools::need(tools).is_none() {
-        return;
-    }
-    let realm = Realm::new();
-    let server = server_with(|options| with_keytab(options, &realm)).unwrap();
+    let realm = Realm::start();
+    let server = server_with(|options| with_keytab(options, &realm));
     let user = |keytab, principal| whoami(&realm, &server, keytab, principal);
     assert_eq!(user("alice.keytab", "alice"), "alice@EXAMPLE.TEST");
     assert_eq!(user("bob.keytab", "bob/host1"), "bob/host1@EXAMPLE.TEST");
@@ -68,7 +64,6 @@ fn tickets_prove_principals() {
             .property("zookeeper.kerberos.removeHostFromPrincipal", "true")
             .property("zookeeper.kerberos.removeRealmFromPrincipal", "true")
             .property("zookeeper.security.auth_to_local", rule)
-    })
-    .unwrap();
+    });
     assert_eq!(whoami(&realm, &server, "bob.keytab", "bob/host1"), "bobX");
 }

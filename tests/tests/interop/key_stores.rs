@@ -1,32 +1,28 @@
 //! Stores that openssl and keytool write here and now, in every encryption that they offer.
-//!
-//! The tools are those of the machine. Where one is missing its test is skipped, and fails with
-//! `ZK_TESTS_REQUIRE=1`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use zk_secure::certificate::subject;
 use zk_secure::store::{self, KeyError, StoreError};
+use zk_tests::scratch::Scratch;
+use zk_tests::tools::tool;
 
 const PASSWORD: &str = "secret";
 
 /// A folder that is removed when the test ends.
-struct Folder(PathBuf);
+struct Folder(Scratch);
 
 impl Folder {
     fn new(name: &str) -> Folder {
-        let path =
-            Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&path).unwrap();
-        Folder(path)
+        Folder(Scratch::new(name))
     }
 
     /// Runs a tool in the folder. Its arguments are separated by spaces.
     fn run(&self, command: &str) {
         let mut words = command.split_whitespace();
-        let tool = words.next().unwrap();
-        let output = Command::new(tool).args(words).current_dir(&self.0).output().unwrap();
+        let tool = tool(words.next().unwrap());
+        let output = Command::new(tool).args(words).current_dir(self.0.path()).output().unwrap();
         let errors = String::from_utf8_lossy(&output.stderr);
         assert!(
             output.status.success(),
@@ -36,11 +32,11 @@ impl Folder {
     }
 
     fn read(&self, name: &str) -> Vec<u8> {
-        std::fs::read(self.0.join(name)).unwrap()
+        std::fs::read(self.0.path().join(name)).unwrap()
     }
 
     fn write(&self, name: &str, text: &str) {
-        std::fs::write(self.0.join(name), text).unwrap();
+        std::fs::write(self.0.path().join(name), text).unwrap();
     }
 
     /// An authority in `ca.pem`, and a key and certificate for `CN=zk1` in `key.pem` and
@@ -74,28 +70,8 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
-/// True when the tool is there.
-fn have(tool: &str, argument: &str) -> bool {
-    if Command::new(tool).arg(argument).output().is_ok() {
-        return true;
-    }
-    let required = std::env::var("ZK_TESTS_REQUIRE").as_deref() == Ok("1");
-    assert!(!required, "{tool} is not installed and ZK_TESTS_REQUIRE=1");
-    println!("skipped: {tool} is not installed");
-    false
-}
-
 #[test]
 fn encrypted_keys_of_openssl_are_read() {
-    if !have("openssl", "version") {
-        return;
-    }
     let folder = Folder::new("encrypted-keys");
     folder.issue("-algorithm EC -pkeyopt ec_paramgen_curve:P-384");
     let check = |options: &str| {
@@ -104,7 +80,7 @@ fn encrypted_keys_of_openssl_are_read() {
         ));
         let file = [folder.read("leaf.pem"), folder.read("enc.pem")].concat();
         let wrong = store::identity(&file, "Secret").unwrap_err();
-        std::fs::write(folder.0.join("store.pem"), file).unwrap();
+        std::fs::write(folder.0.path().join("store.pem"), file).unwrap();
         (folder.chain("store.pem"), wrong)
     };
     for cipher in ["aes-128-cbc", "aes-192-cbc", "aes-256-cbc", "des3"] {
@@ -121,9 +97,6 @@ fn encrypted_keys_of_openssl_are_read() {
 
 #[test]
 fn pkcs12_stores_of_openssl_are_read() {
-    if !have("openssl", "version") {
-        return;
-    }
     let folder = Folder::new("pkcs12");
     folder.issue("-algorithm RSA -pkeyopt rsa_keygen_bits:2048");
     for options in [
@@ -146,9 +119,6 @@ fn pkcs12_stores_of_openssl_are_read() {
 
 #[test]
 fn keys_that_cannot_be_used_are_named() {
-    if !have("openssl", "version") {
-        return;
-    }
     for (key, named) in [
         ("-algorithm RSA -pkeyopt rsa_keygen_bits:1024", "an RSA key of 1024 bits"),
         ("-algorithm EC -pkeyopt ec_paramgen_curve:P-521", "P-521"),
@@ -177,9 +147,6 @@ fn keys_that_cannot_be_used_are_named() {
 
 #[test]
 fn stores_of_keytool_are_read() {
-    if !have("keytool", "-help") || !have("openssl", "version") {
-        return;
-    }
     let folder = Folder::new("keytool");
     folder.issue("-algorithm EC -pkeyopt ec_paramgen_curve:P-256");
     // The process is short, so the better of Java's compilers does not pay.

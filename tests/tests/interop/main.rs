@@ -13,3 +13,4 @@ mod key_stores;
 mod mixed;
 mod mixed_workload;
 mod races;
+mod secrets;

@@ -13,6 +13,7 @@ use zk_tests::ensemble::load::{Load, Plan, Use};
 use zk_tests::ensemble::{Ensemble, compare};
 use zk_tests::history::Promises;
 use zk_tests::rng::Rng;
+use zk_tests::rolling::LINES;
 use zk_tests::server::Kind;
 use zk_tests::tools::{self, Release};
 
@@ -38,13 +39,11 @@ struct Mixed {
 
 impl Mixed {
     /// Starts `voters` and `observers` and clients on all of them.
-    fn start(name: &str, voters: &[Kind], observers: &[Kind]) -> Option<Mixed> {
+    fn start(name: &str, voters: &[Kind], observers: &[Kind]) -> Mixed {
         let voter = voters.iter().map(|kind| (*kind, "participant"));
         let observer = observers.iter().map(|kind| (*kind, "observer"));
         let all: Vec<(Kind, &str)> = voter.chain(observer).collect();
-        // A member that was away for long still catches up from memory.
-        let lines = ["tickTime=1000", "initLimit=20", "syncLimit=8", "commitLogCount=100000"];
-        let mut ensemble = tools::need(Ensemble::start(&all, &lines))?;
+        let mut ensemble = Ensemble::start(&all, &LINES);
         ensemble.wait_serving(all.len());
         let seed = u64::from(name.bytes().fold(7u32, |sum, b| sum.wrapping_mul(31) + u32::from(b)));
         let places = all.iter().enumerate().map(|(at, (kind, _))| {
@@ -57,7 +56,7 @@ impl Mixed {
         println!("{name}: seed {seed}");
         let kinds = all.iter().map(|(kind, _)| *kind).collect();
         let rng = Rng::new(seed);
-        Some(Mixed { ensemble, load, rng, kinds, voters: voters.len() })
+        Mixed { ensemble, load, rng, kinds, voters: voters.len() }
     }
 
     fn count(&self) -> usize {
@@ -193,7 +192,7 @@ impl Mixed {
 
 /// The whole programme under each of these leaders.
 fn programme(name: &str, voters: &[Kind], observers: &[Kind], leaders: &[usize]) {
-    let Some(mut mixed) = Mixed::start(name, voters, observers) else { return };
+    let mut mixed = Mixed::start(name, voters, observers);
     mixed.progress(100);
     for leader in leaders {
         mixed.lead(*leader);

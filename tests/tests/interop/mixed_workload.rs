@@ -17,11 +17,12 @@ use std::time::{Duration, Instant};
 use zk_tests::ensemble::Ensemble;
 use zk_tests::ensemble::compare::{self, Tree};
 use zk_tests::fixture::Conn;
-use zk_tests::raw::{self, PATIENCE, Raw, new_session};
+use zk_tests::raw::{self, Raw, new_session};
 use zk_tests::record;
 use zk_tests::rng::Rng;
 use zk_tests::server::Kind;
 use zk_tests::tools::{self, Release};
+use zk_tests::wait::DEADLINE;
 use zk_wire::{Acl, Code, Op, Writer};
 
 const OURS: Kind = Kind::Ours;
@@ -172,7 +173,7 @@ impl Workload {
             let mut record = Vec::new();
             record.put_string("/cut off");
             raw.send_request(1, Op::CREATE, &record);
-            let _ = raw.frame_within(PATIENCE);
+            let _ = raw.frame_within(DEADLINE);
         }
     }
 
@@ -188,7 +189,7 @@ impl Workload {
             let (op, record) = self.request();
             let Some(conn) = &mut self.conns[at] else { continue };
             conn.send(op, &record);
-            match conn.answer_within(PATIENCE) {
+            match conn.answer_within(DEADLINE) {
                 Err(raw::Late) => panic!(
                     "no answer to {op:?} by server {}, {:?} leads:\n{}",
                     at + 1,
@@ -246,7 +247,7 @@ fn run(name: &str, kinds: [Kind; 3]) {
     let until = from_env("MIXED_S").map(|seconds| Instant::now() + Duration::from_secs(seconds));
     println!("{name}: seed {seed}");
     let members = kinds.map(|kind| (kind, "participant"));
-    let Some(ensemble) = tools::need(Ensemble::start(&members, &LINES)) else { return };
+    let ensemble = Ensemble::start(&members, &LINES);
     let (conns, codes) = (members.iter().map(|_| None).collect(), Default::default());
     let mut workload = Workload { ensemble, conns, rng: Rng::new(seed), made: 0, codes };
     workload.ensemble.wait_serving(3);

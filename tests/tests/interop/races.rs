@@ -3,28 +3,24 @@
 //! Goal: whatever threads do with a handle, and whatever a server sends, no memory is touched by two
 //! threads without an order between them.
 //! Method: both libraries and the C programs are compiled with the sanitizer and run against real
-//! servers and strange ones. The compiler's switch is one that Rust doesn't promise to keep, so this
-//! runs where every tool is required, and is skipped elsewhere.
+//! servers and strange ones. The stage `build-tsan` of `.ci/run` builds the libraries.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 
 use zk_tests::fixture;
-use zk_tests::program::{cargo, root, run, target};
+use zk_tests::program::{profile_dir, root, run};
 use zk_tests::rng::Rng;
 use zk_tests::scratch::Scratch;
 use zk_tests::stranger::hostile;
-use zk_tests::tools::{need, tool};
+use zk_tests::tools::tool;
 
 /// What the sanitizer cannot see of the standard library, which is not compiled with it: the last
 /// owner of an `Arc` frees after a fence, and a thread's own record goes the same way.
 const UNSEEN: &str = "race:alloc::sync::Arc<*>::drop_slow\nrace:<alloc::sync::Arc<std::thread::*\n";
 
-const FLAGS: &str = "--cfg tsan -Zsanitizer=thread -Cunsafe-allow-abi-mismatch=sanitizer";
-
 /// What is linked: the two archives, and the sanitizer's own code.
-#[derive(Clone)]
 struct Parts {
     archives: PathBuf,
     runtime: PathBuf,
@@ -36,31 +32,14 @@ fn rustc(words: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-fn parts() -> Result<Parts, String> {
-    if std::env::var("ZK_TESTS_REQUIRE").as_deref() != Ok("1") {
-        return Err("the sanitizer needs RUSTC_BOOTSTRAP; ZK_TESTS_REQUIRE=1 allows it".to_owned());
-    }
-    tool("cc")?;
-    let version = rustc(&["-vV"]);
-    let host = version.lines().find_map(|line| line.strip_prefix("host: "));
-    let host = host.ok_or("rustc names no host")?;
-    let sysroot = rustc(&["--print", "sysroot"]);
-    let libraries = Path::new(sysroot.trim()).join("lib/rustlib").join(host).join("lib");
-    let names = std::fs::read_dir(&libraries).map_err(|e| format!("{libraries:?}: {e}"))?;
-    let mut names = names.flatten().map(|entry| entry.path());
+fn parts() -> Parts {
+    let libraries = std::fs::read_dir(rustc(&["--print", "target-libdir"]).trim()).unwrap();
+    let mut names = libraries.flatten().map(|entry| entry.path());
     let runtime = names.find(|path| path.to_string_lossy().ends_with("_rt.tsan.a"));
-    let runtime = runtime.ok_or_else(|| format!("{} has no tsan", libraries.display()))?;
-    static BUILT: Mutex<Option<PathBuf>> = Mutex::new(None);
-    let mut built = BUILT.lock().expect("a build that fails fails every test");
-    let build = || {
-        let folder = target().join("races");
-        let mut command = cargo();
-        command.args(["build", "--quiet", "-p", "zkclient-capi", "-p", "zkclient-dropin"]);
-        command.args(["--target", host]).env("CARGO_TARGET_DIR", &folder);
-        run(command.env("RUSTC_BOOTSTRAP", "1").env("RUSTFLAGS", FLAGS));
-        folder.join(host).join("debug")
-    };
-    Ok(Parts { archives: built.get_or_insert_with(build).clone(), runtime })
+    let host = rustc(&["--print", "host-tuple"]);
+    let archives = profile_dir().with_file_name("races").join(host.trim()).join("debug");
+    assert!(archives.exists(), "{} is missing; run .ci/run build-tsan", archives.display());
+    Parts { archives, runtime: runtime.expect("the toolchain has ThreadSanitizer") }
 }
 
 /// Compiles with the sanitizer, and links with the one that came with the library.
@@ -104,7 +83,7 @@ fn watched(scratch: &Scratch, program: &Path) -> Command {
 
 #[test]
 fn the_sanitizer_sees_a_race() {
-    let Some(parts) = need(parts()) else { return };
+    let parts = parts();
     let scratch = Scratch::new("races");
     let program = own(&parts, &scratch, "planted");
     let output = watched(&scratch, &program).output().expect("what was compiled runs");
@@ -114,9 +93,9 @@ fn the_sanitizer_sees_a_race() {
 
 #[test]
 fn the_c_library_has_no_races() {
-    let Some(parts) = need(parts()) else { return };
+    let parts = parts();
     for name in ["calls", "misuse", "threads", "closing", "loop"] {
-        let Some(server) = fixture::server() else { return };
+        let server = fixture::server();
         let scratch = Scratch::new("races");
         let program = own(&parts, &scratch, name);
         let text = run(watched(&scratch, &program).arg(server.address().to_string()));
@@ -126,12 +105,12 @@ fn the_c_library_has_no_races() {
 
 #[test]
 fn strange_and_dying_servers_make_no_races() {
-    let Some(parts) = need(parts()) else { return };
+    let parts = parts();
     let scratch = Scratch::new("races");
     let program = own(&parts, &scratch, "hostile");
     let text = run(watched(&scratch, &program).arg(hostile(4).to_string()).arg("20"));
     assert!(text.starts_with("done"), "{text}");
-    let Some(mut server) = fixture::server() else { return };
+    let mut server = fixture::server();
     let address = server.address().to_string();
     std::thread::scope(|scope| {
         let calls = scope.spawn(|| run(watched(&scratch, &program).arg(&address).arg("15")));
@@ -146,9 +125,9 @@ fn strange_and_dying_servers_make_no_races() {
 
 #[test]
 fn the_drop_in_has_no_races() {
-    let Some(parts) = need(parts()) else { return };
+    let parts = parts();
     for name in ["crowd", "misuse"] {
-        let Some(server) = fixture::server() else { return };
+        let server = fixture::server();
         let scratch = Scratch::new("races");
         let source = format!("tests/clients/c/dropin/{name}.c");
         let sources = [&source, "libzkclient/dropin/shim.c", "libzkclient/dropin/jute.c"];

@@ -2,13 +2,10 @@
 //! table of differences is the one that is tested.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use zk_tests::diff::known;
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace").to_owned()
-}
+use zk_tests::program::root;
 
 fn page() -> String {
     std::fs::read_to_string(root().join("docs/COMPATIBILITY.md")).expect("the page")
@@ -17,30 +14,13 @@ fn page() -> String {
 /// The tests of the checklist and those beside them, as `module::name`.
 fn tests() -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    let list = |dir: &str| std::fs::read_dir(root().join(dir)).expect("the checklist");
-    const DIRS: [&str; 6] = [
-        "tests/tests/system/admin",
-        "tests/tests/system/protocol",
-        "tests/tests",
-        "tests/tests/sim/schedules",
-        "tests/tests/system/security",
-        "agent/tests",
-    ];
-    for entry in DIRS.into_iter().flat_map(list) {
-        let path = entry.expect("an entry").path();
-        if !path.is_file() {
-            continue;
-        }
-        let module = path.file_stem().expect("a name").to_string_lossy().into_owned();
-        let text = std::fs::read_to_string(&path).expect("a file");
-        let mut lines = text.lines().peekable();
-        while let Some(line) = lines.next() {
-            if line == "#[test]"
-                && let Some(name) = lines.peek().and_then(|line| line.strip_prefix("fn "))
-            {
-                found.insert(format!("{module}::{}", name.trim_end_matches("() {")));
-            }
-        }
+    for (path, text) in ["tests/tests", "agent/tests"].into_iter().flat_map(super::house::sources) {
+        let module = Path::new(&path).file_stem().expect("a name").display();
+        let names = text
+            .split("\n#[test]")
+            .skip(1)
+            .filter_map(|test| test.split_once("\nfn ")?.1.split('(').next());
+        found.extend(names.map(|name| format!("{module}::{name}")));
     }
     assert!(found.len() > 100, "the tests of the checklist were not found");
     found

@@ -1,8 +1,9 @@
 //! The house rules that a machine can check. Each failure gives the reason for the rule.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use zk_tests::program::root;
 
 const FILE_LINES_MAX: usize = 600;
 const FUNCTION_LINES_MAX: usize = 70;
@@ -26,13 +27,8 @@ const CRATES: &[(&str, &str, &[&str])] = &[
 const UNSAFE_ROOMS: &[&str] =
     &["secure/src/sys", "agent/src/sys", "libzkclient/src/ffi", "libzkclient/src/compat"];
 
-fn root() -> PathBuf {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
-    root.expect("the crate of the tests stands in the workspace").to_owned()
-}
-
 /// Every Rust file under a folder of the workspace, with its path from the root and its text.
-fn sources(folder: &str) -> Vec<(String, String)> {
+pub fn sources(folder: &str) -> Vec<(String, String)> {
     let root = root();
     let mut found = Vec::new();
     let mut folders = vec![root.join(folder)];

@@ -6,208 +6,68 @@ use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixDatagram;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::Mode;
-use nix::unistd::{Pid, mkfifo};
-use zk_tests::server::our_binary;
-use zk_wire::connect::{ConnectRequest, ConnectResponse};
-use zk_wire::jute::Writer as _;
-use zk_wire::request::encode_create;
-use zk_wire::{Acl, Op, Reader, frame};
+use nix::unistd::mkfifo;
+use zk_tests::fixture::Conn;
+use zk_tests::process::{self, Process};
+use zk_tests::program::our_binary;
+use zk_tests::raw::{Raw, framed, new_session, request};
+use zk_tests::scratch::Scratch;
+use zk_tests::wait::DEADLINE;
+use zk_tests::{record, wait, words};
+use zk_wire::Op;
 
-const PATIENCE: Duration = Duration::from_secs(20);
-
-/// A directory that is gone at the end of the test.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new(name: &str) -> Scratch {
-        let path = std::env::temp_dir().join(format!("zk-daemon-{}-{name}", std::process::id()));
-        let _ = fs::remove_dir_all(&path);
-        fs::create_dir_all(&path).unwrap();
-        Scratch(path)
-    }
-
-    fn config(&self, more: &str) -> PathBuf {
-        let path = self.0.join("zoo.cfg");
-        let data = self.0.join("data");
-        let text = format!(
-            "dataDir={}\nclientPort=0\nclientPortAddress=127.0.0.1\n{more}\n",
-            data.display()
-        );
-        fs::write(&path, text).unwrap();
-        path
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
-
-struct Daemon {
-    child: Child,
-    lines: Receiver<String>,
-    port: u16,
-}
-
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// Writes a zoo.cfg that leaves all but the place and these lines at the defaults.
+fn write_config(scratch: &Scratch, more: &str) -> PathBuf {
+    let (path, data) = (scratch.path().join("zoo.cfg"), scratch.path().join("data"));
+    let place = format!("dataDir={}\nclientPort=0\nclientPortAddress=127.0.0.1", data.display());
+    fs::write(&path, format!("{place}\n{more}\n")).unwrap();
+    path
 }
 
 fn command() -> Command {
-    let mut command = Command::new(our_binary().unwrap());
-    for name in ["RUST_LOG", "JOURNAL_STREAM", "NOTIFY_SOCKET", "STATE_DIRECTORY", "JVMFLAGS"] {
-        command.env_remove(name);
-    }
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-    command
+    process::command(our_binary())
 }
 
-impl Daemon {
-    /// Starts it and waits until it logs its address.
-    fn start(mut command: Command) -> Daemon {
-        let mut child = command.spawn().unwrap();
-        let stderr = BufReader::new(child.stderr.take().unwrap());
-        let (to, lines) = channel();
-        std::thread::spawn(move || {
-            for line in stderr.lines().map_while(Result::ok) {
-                let _ = to.send(line);
-            }
-        });
-        let mut daemon = Daemon { child, lines, port: 0 };
-        let line = daemon.wait_for_line("start: serving");
-        let address = line.split("address=127.0.0.1:").nth(1).unwrap();
-        daemon.port = address.split(' ').next().unwrap().parse().unwrap();
-        daemon
-    }
-
-    fn configured(config: &Path) -> Daemon {
-        let mut command = command();
-        command.arg("--config").arg(config);
-        Daemon::start(command)
-    }
-
-    fn wait_for_line(&self, wanted: &str) -> String {
-        let deadline = Instant::now() + PATIENCE;
-        let mut all = Vec::new();
-        while let Some(left) = deadline.checked_duration_since(Instant::now()) {
-            match self.lines.recv_timeout(left) {
-                Ok(line) if line.contains(wanted) => return line,
-                Ok(line) => all.push(line),
-                Err(_) => break,
-            }
-        }
-        panic!("never said {wanted:?}: {all:?}");
-    }
-
-    fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(self.child.id() as i32), signal).unwrap();
-    }
-
-    fn word(&self, word: &str) -> String {
-        let mut stream = self.connect();
-        stream.write_all(word.as_bytes()).unwrap();
-        let mut text = String::new();
-        stream.read_to_string(&mut text).unwrap();
-        text
-    }
-
-    fn connect(&self) -> TcpStream {
-        let stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream
-    }
-
-    /// A connection with a session, and the timeout in ms that was granted.
-    fn session(&self, timeout_ms: i32) -> (TcpStream, i32) {
-        let mut stream = self.connect();
-        let mut bytes = Vec::new();
-        let at = frame::begin(&mut bytes);
-        let request = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: 0,
-            timeout_ms,
-            session_id: 0,
-            password: Some(&[0; 16]),
-            read_only: Some(false),
-        };
-        request.encode(&mut bytes);
-        frame::end(&mut bytes, at);
-        stream.write_all(&bytes).unwrap();
-        let reply = receive(&mut stream).expect("a session");
-        let response = ConnectResponse::decode(&mut Reader::new(&reply)).unwrap();
-        (stream, response.timeout_ms)
-    }
+/// Starts it and waits until it logs its address.
+fn start(command: &mut Command, scratch: &Scratch) -> (Process, SocketAddr) {
+    let daemon = Process::spawn(command, &scratch.path().join("output"));
+    let address = address_in(&daemon.wait_line("start: serving"));
+    (daemon, address)
 }
 
-/// The next frame; `None` when the connection has ended.
-fn receive(stream: &mut TcpStream) -> Option<Vec<u8>> {
-    let mut length = [0; 4];
-    stream.read_exact(&mut length).ok()?;
-    let mut body = vec![0; u32::from_be_bytes(length) as usize];
-    stream.read_exact(&mut body).ok()?;
-    Some(body)
+fn configured(scratch: &Scratch, more: &str) -> (Process, SocketAddr) {
+    start(command().arg("--config").arg(write_config(scratch, more)), scratch)
 }
 
-fn send_ping(stream: &mut TcpStream) {
-    let mut bytes = Vec::new();
-    let at = frame::begin(&mut bytes);
-    bytes.put_int(-2);
-    bytes.put_int(11);
-    frame::end(&mut bytes, at);
-    stream.write_all(&bytes).unwrap();
-}
-
-fn put_request(bytes: &mut Vec<u8>, xid: i32, op: Op, record: impl FnOnce(&mut Vec<u8>)) {
-    let at = frame::begin(bytes);
-    bytes.put_int(xid);
-    bytes.put_int(op.0);
-    record(bytes);
-    frame::end(bytes, at);
-}
-
-fn wait_exit(child: &mut Child, limit: Duration) -> ExitStatus {
-    let deadline = Instant::now() + limit;
-    while Instant::now() < deadline {
-        if let Some(status) = child.try_wait().unwrap() {
-            return status;
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    panic!("still running after {limit:?}");
+fn address_in(line: &str) -> SocketAddr {
+    let port = line.split("address=127.0.0.1:").nth(1).unwrap().split(' ').next().unwrap();
+    SocketAddr::from(([127, 0, 0, 1], port.parse().unwrap()))
 }
 
 /// The exit code and stderr of a command that ends by itself.
 fn outcome(command: &mut Command) -> (i32, String) {
-    let mut child = command.spawn().unwrap();
-    let code = wait_exit(&mut child, PATIENCE).code().unwrap();
-    let mut text = String::new();
-    child.stderr.take().unwrap().read_to_string(&mut text).unwrap();
-    (code, text)
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let code = wait::exit(&mut child, DEADLINE).expect("it ends").code().unwrap();
+    (code, String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap())
 }
 
 #[test]
 fn sigterm_ends_it_in_order() {
     let scratch = Scratch::new("term");
-    let mut daemon = Daemon::configured(&scratch.config(""));
-    let (mut client, _) = daemon.session(10_000);
-    send_ping(&mut client);
-    assert!(receive(&mut client).is_some());
-    daemon.signal(Signal::SIGTERM);
-    let status = wait_exit(&mut daemon.child, Duration::from_secs(5));
+    let (mut daemon, address) = configured(&scratch, "");
+    let mut client = Conn::open(address);
+    client.send(Op::PING, &[]);
+    assert!(client.receive_or_end().is_some());
+    daemon.signal("TERM");
+    let status = daemon.wait_exit();
     assert_eq!(status.code(), Some(0));
-    assert_eq!(receive(&mut client), None);
-    daemon.wait_for_line("start: stopped");
+    assert_eq!(client.receive_or_end(), None);
+    daemon.wait_line("start: stopped");
 }
 
 /// Goal: a stopping server that still has work refuses new connections.
@@ -215,113 +75,88 @@ fn sigterm_ends_it_in_order() {
 #[test]
 fn a_stopping_server_does_not_listen() {
     let scratch = Scratch::new("listen");
-    let mut daemon = Daemon::configured(&scratch.config(""));
-    let (mut client, _) = daemon.session(10_000);
-    let mut bytes = Vec::new();
-    put_request(&mut bytes, 1, Op::CREATE, |out| {
-        encode_create(out, "/a", Some(&[1; 900_000]), &Acl::open(), 0, None);
-    });
-    client.write_all(&bytes).unwrap();
-    assert!(receive(&mut client).is_some());
-    bytes.clear();
-    for xid in 2..52 {
-        put_request(&mut bytes, xid, Op::GET_DATA, |out| {
-            out.put_string("/a");
-            out.put_boolean(false);
-        });
-    }
-    client.write_all(&bytes).unwrap();
-    assert!(receive(&mut client).is_some());
+    let (mut daemon, address) = configured(&scratch, "");
+    let mut client = Conn::open(address);
+    client.ok(Op::CREATE, &record::create("/a", &[1; 900_000], 0));
+    let read = |xid| framed(&request(xid, Op::GET_DATA, &record::path_watch("/a", false)));
+    client.raw.send(&(2..52).flat_map(read).collect::<Vec<u8>>());
+    client.receive();
     // Turns enough to fill what the kernel takes.
     for _ in 0..50 {
-        assert!(daemon.word("srvr").contains("Mode"));
+        assert!(words::ask(address, "srvr").contains("Mode"));
     }
-    daemon.signal(Signal::SIGTERM);
-    daemon.wait_for_line("server: stopping");
-    let deadline = Instant::now() + Duration::from_secs(2);
-    let address = SocketAddr::from(([127, 0, 0, 1], daemon.port));
+    daemon.signal("TERM");
+    daemon.wait_line("server: stopping");
     let refused = || {
         let error = TcpStream::connect_timeout(&address, Duration::from_millis(100)).err();
         error.is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused)
     };
-    while !refused() {
-        assert!(Instant::now() < deadline, "it still listens");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    assert_eq!(daemon.child.try_wait().unwrap(), None, "it has replies to send");
+    wait::until("it listens no more", refused);
+    assert_eq!(daemon.status(), None, "it has replies to send");
     drop(client);
-    assert_eq!(wait_exit(&mut daemon.child, Duration::from_secs(5)).code(), Some(0));
+    assert_eq!(daemon.wait_exit().code(), Some(0));
 }
 
 #[test]
 fn without_a_file_it_serves_loopback_from_the_state_directory() {
     let scratch = Scratch::new("bare");
     let mut command = command();
-    command.env("STATE_DIRECTORY", scratch.0.join("state")).arg("-DclientPort=0");
-    let daemon = Daemon::start(command);
-    assert!(daemon.word("srvr").contains("Mode: standalone\n"));
-    assert!(scratch.0.join("state").is_dir());
+    command.env("STATE_DIRECTORY", scratch.path().join("state")).arg("-DclientPort=0");
+    let (_daemon, address) = start(&mut command, &scratch);
+    assert!(words::ask(address, "srvr").contains("Mode: standalone\n"));
+    assert!(scratch.path().join("state").is_dir());
 }
 
 #[test]
 fn the_service_manager_is_told() {
     let scratch = Scratch::new("notify");
-    let path = scratch.0.join("notify");
+    let path = scratch.path().join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    let config = scratch.config("");
+    socket.set_read_timeout(Some(DEADLINE)).unwrap();
+    let config = write_config(&scratch, "");
     // WATCHDOG_PID must be the daemon's own.
-    let mut command = Command::new("sh");
+    let mut command = process::command("sh");
     command
         .args(["-c", "WATCHDOG_PID=$$ exec \"$0\" --config \"$1\""])
-        .arg(our_binary().unwrap())
+        .arg(our_binary())
         .arg(&config);
-    command.env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "100000").env_remove("RUST_LOG");
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-    let mut daemon = Daemon::start(command);
+    command.env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "100000");
+    let (mut daemon, _) = start(&mut command, &scratch);
     let wait_for = |wanted: &str| {
-        let mut bytes = [0; 4096];
-        let deadline = Instant::now() + PATIENCE;
-        while Instant::now() < deadline {
+        wait::value(wanted, || {
+            let mut bytes = [0; 4096];
             let count = socket.recv(&mut bytes).unwrap_or_else(|e| panic!("{wanted}: {e}"));
             let text = String::from_utf8_lossy(&bytes[..count]).into_owned();
-            if text.lines().any(|line| line.starts_with(wanted)) {
-                return text;
-            }
-        }
-        panic!("never told {wanted:?}");
+            text.lines().any(|line| line.starts_with(wanted)).then_some(text)
+        })
     };
     wait_for("READY=1");
     wait_for("STATUS=Standalone, zxid 0x0, 0 sessions, 5 znodes; 0 connections on 127.0.0.1:");
     wait_for("WATCHDOG=1");
     wait_for("WATCHDOG=1");
-    daemon.signal(Signal::SIGHUP);
+    daemon.signal("HUP");
     assert!(wait_for("RELOADING=1").contains("MONOTONIC_USEC="));
     wait_for("READY=1");
-    daemon.signal(Signal::SIGTERM);
+    daemon.signal("TERM");
     wait_for("STOPPING=1");
-    wait_exit(&mut daemon.child, Duration::from_secs(5));
+    daemon.wait_exit();
 }
 
 #[test]
 fn sighup_reloads_what_can_be_reloaded() {
     let scratch = Scratch::new("reload");
-    let daemon = Daemon::configured(&scratch.config("tickTime=2000"));
-    assert!(daemon.word("ruok").contains("not in the whitelist"));
-    scratch.config("tickTime=4000\n4lw.commands.whitelist=ruok\nmaxClientCnxns=7");
-    daemon.signal(Signal::SIGHUP);
-    daemon.wait_for_line("settings: needs_restart tickTime=4000");
-    daemon.wait_for_line("settings: reloaded maxClientCnxns=7");
+    let (daemon, address) = configured(&scratch, "tickTime=2000");
+    assert!(words::ask(address, "ruok").contains("not in the whitelist"));
+    write_config(&scratch, "tickTime=4000\n4lw.commands.whitelist=ruok\nmaxClientCnxns=7");
+    daemon.signal("HUP");
+    daemon.wait_line("settings: needs_restart tickTime=4000");
+    daemon.wait_line("settings: reloaded maxClientCnxns=7");
     // The loop applies the settings a moment after they were logged.
-    let deadline = std::time::Instant::now() + Duration::from_secs(5);
-    while daemon.word("ruok") != "imok" {
-        assert!(std::time::Instant::now() < deadline, "the whitelist never changed");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    scratch.config("tickTime=soon");
-    daemon.signal(Signal::SIGHUP);
-    daemon.wait_for_line("settings: reload_refused");
-    assert_eq!(daemon.word("ruok"), "imok", "a refused reload changes nothing");
+    wait::until("the new whitelist", || words::ask(address, "ruok") == "imok");
+    write_config(&scratch, "tickTime=soon");
+    daemon.signal("HUP");
+    daemon.wait_line("settings: reload_refused");
+    assert_eq!(words::ask(address, "ruok"), "imok", "a refused reload changes nothing");
 }
 
 /// Goal: clients are served while the settings are read, however long that takes.
@@ -329,35 +164,29 @@ fn sighup_reloads_what_can_be_reloaded() {
 #[test]
 fn a_slow_reload_keeps_nobody_waiting() {
     let scratch = Scratch::new("slow");
-    let config = scratch.config("4lw.commands.whitelist=*");
-    let daemon = Daemon::configured(&config);
+    let (daemon, address) = configured(&scratch, "4lw.commands.whitelist=*");
+    let config = scratch.path().join("zoo.cfg");
     let text = fs::read_to_string(&config).unwrap();
     fs::remove_file(&config).unwrap();
     mkfifo(&config, Mode::S_IRUSR | Mode::S_IWUSR).unwrap();
-    daemon.signal(Signal::SIGHUP);
+    daemon.signal("HUP");
     // A pipe can be opened for writing without waiting only while it has a reader.
-    let deadline = Instant::now() + PATIENCE;
-    let mut pipe = loop {
-        let mut options = fs::File::options();
-        match options.write(true).custom_flags(nix::libc::O_NONBLOCK).open(&config) {
-            Ok(pipe) => break pipe,
-            Err(e) => assert!(Instant::now() < deadline, "nobody reads the settings: {e}"),
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    };
-    assert_eq!(daemon.word("ruok"), "imok");
-    let (mut client, _) = daemon.session(10_000);
-    send_ping(&mut client);
-    assert!(receive(&mut client).is_some());
+    let mut pipe = wait::value("the settings are read", || {
+        fs::File::options().write(true).custom_flags(nix::libc::O_NONBLOCK).open(&config).ok()
+    });
+    assert_eq!(words::ask(address, "ruok"), "imok");
+    let mut client = Conn::open(address);
+    client.send(Op::PING, &[]);
+    assert!(client.receive_or_end().is_some());
     pipe.write_all(format!("{text}maxClientCnxns=7\n").as_bytes()).unwrap();
     drop(pipe);
-    daemon.wait_for_line("settings: reloaded maxClientCnxns=7");
+    daemon.wait_line("settings: reloaded maxClientCnxns=7");
 }
 
 #[test]
 fn exit_codes_tell_what_is_wrong() {
     let scratch = Scratch::new("codes");
-    let bad = scratch.config("tickTme=1000");
+    let bad = write_config(&scratch, "tickTme=1000");
     let (code, text) = outcome(command().arg("--config").arg(&bad));
     assert_eq!(code, 78);
     let wanted = format!("{}:4: tickTme=1000: no such key; did you mean tickTime?", bad.display());
@@ -366,19 +195,19 @@ fn exit_codes_tell_what_is_wrong() {
     assert_eq!((code, text.contains(&wanted)), (78, true), "{text}");
     let (code, text) = outcome(command().args(["-DclientPort=0", "-DdataDir=/dev/null/x"]));
     assert_eq!((code, text.contains("/dev/null/x")), (3, true), "{text}");
-    let missing = scratch.0.join("none");
+    let missing = scratch.path().join("none");
     let (code, text) = outcome(
         command()
             .args(["-DclientPort=0", "-Dzookeeper.datadir.autocreate=false"])
             .arg(format!("-DdataDir={}", missing.display())),
     );
     assert_eq!((code, missing.exists()), (3, false), "{text}");
-    let daemon = Daemon::configured(&scratch.config(""));
-    let taken = format!("-DclientPort={}", daemon.port);
-    let data = format!("-DdataDir={}", scratch.0.join("other").display());
+    let (_daemon, address) = configured(&scratch, "");
+    let taken = format!("-DclientPort={}", address.port());
+    let data = format!("-DdataDir={}", scratch.path().join("other").display());
     let (code, text) = outcome(command().args([&taken, &data]));
     assert_eq!((code, text.contains("cannot listen on 127.0.0.1")), (1, true), "{text}");
-    let data = format!("-DdataDir={}", scratch.0.join("data").display());
+    let data = format!("-DdataDir={}", scratch.path().join("data").display());
     let (code, text) = outcome(command().args(["-DclientPort=0", &data]));
     assert_eq!((code, text.contains("locked")), (1, true), "{text}");
 }
@@ -386,7 +215,7 @@ fn exit_codes_tell_what_is_wrong() {
 #[test]
 fn check_config_prints_settings_and_warnings() {
     let scratch = Scratch::new("check");
-    let config = scratch.config("serverCnxnFactory=x");
+    let config = write_config(&scratch, "serverCnxnFactory=x");
     let output = command().arg("check-config").arg(&config).stdout(Stdio::piped()).output();
     let output = output.unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
@@ -402,7 +231,7 @@ fn check_config_prints_settings_and_warnings() {
 fn nobody_has_to_read_the_log() {
     let scratch = Scratch::new("log");
     let mut command = command();
-    command.arg("--config").arg(scratch.config("agent.logLevel=trace"));
+    command.arg("--config").arg(write_config(&scratch, "agent.logLevel=trace"));
     let (mut reader, mut writer) = std::io::pipe().unwrap();
     command.stderr(writer.try_clone().unwrap());
     let mut child = command.spawn().unwrap();
@@ -414,22 +243,15 @@ fn nobody_has_to_read_the_log() {
             break line;
         }
     };
-    let port = line.split("address=127.0.0.1:").nth(1).unwrap().split(' ').next().unwrap();
-    let port: u16 = port.parse().unwrap();
+    let address = address_in(&line);
     drop(lines);
     let daemon = |round: &str| {
         for _ in 0..200 {
-            let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-            stream.set_read_timeout(Some(PATIENCE)).unwrap();
-            stream.write_all(&[0xff; 8]).unwrap();
-            let _ = stream.read(&mut [0; 1]);
+            let mut raw = Raw::open(address);
+            raw.send(&[0xff; 8]);
+            raw.rest();
         }
-        let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream.write_all(b"srvr").unwrap();
-        let mut text = String::new();
-        stream.read_to_string(&mut text).unwrap();
-        assert!(text.contains("Mode: standalone"), "{round}");
+        assert!(words::ask(address, "srvr").contains("Mode: standalone"), "{round}");
     };
     // The test fills the pipe, so that the daemon's lines do not fit.
     let fill = std::thread::spawn(move || {
@@ -445,23 +267,23 @@ fn nobody_has_to_read_the_log() {
 }
 
 /// Goal: a stall of the server expires no session.
-/// Method: the process is stopped for several session timeouts; one client speaks meanwhile and
+/// Method: the process is stopped for longer than a session timeout; one client speaks meanwhile and
 /// one after it.
 #[test]
 fn a_stopped_process_expires_nobody() {
     let scratch = Scratch::new("stall");
-    let daemon = Daemon::configured(&scratch.config("tickTime=500"));
-    let (mut speaks, timeout_ms) = daemon.session(1);
-    let (mut silent, _) = daemon.session(1);
-    assert_eq!(timeout_ms, 1000);
-    daemon.signal(Signal::SIGSTOP);
-    std::thread::sleep(Duration::from_millis(4000));
-    send_ping(&mut speaks);
-    daemon.signal(Signal::SIGCONT);
-    assert!(receive(&mut speaks).is_some(), "who spoke meanwhile was expired");
-    send_ping(&mut silent);
-    assert!(receive(&mut silent).is_some(), "the stall counted as silence");
-    assert!(receive(&mut silent).is_none(), "silence of its own does count");
+    let (daemon, address) = configured(&scratch, "tickTime=500");
+    let [mut speaks, mut silent] =
+        [(); 2].map(|()| Conn::with(address, &new_session(4000)).unwrap());
+    assert_eq!(speaks.session.timeout_ms, 4000);
+    daemon.signal("STOP");
+    std::thread::sleep(Duration::from_secs(6));
+    speaks.send(Op::PING, &[]);
+    daemon.signal("CONT");
+    assert!(speaks.receive_or_end().is_some(), "who spoke meanwhile was expired");
+    silent.send(Op::PING, &[]);
+    assert!(silent.receive_or_end().is_some(), "the stall counted as silence");
+    assert!(silent.receive_or_end().is_none(), "silence of its own does count");
 }
 
 /// Goal: a file that is shortened under a map is a disk error: exit code 74 and a line with its name.
@@ -469,21 +291,20 @@ fn a_stopped_process_expires_nobody() {
 #[test]
 fn a_file_that_is_shortened_under_a_map_is_a_disk_error() {
     let scratch = Scratch::new("shortened");
-    let daemon = Daemon::configured(&scratch.config("forceSync=no"));
-    let (mut stream, _) = daemon.session(30_000);
-    let acl = [Acl::new(31, "world", "anyone")];
-    let mut bytes = Vec::new();
-    for xid in 1..=600 {
-        let path = format!("/{xid}");
-        let create = |out: &mut _| encode_create(out, &path, Some(&[7; 1000]), &acl, 0, None);
-        put_request(&mut bytes, xid, Op::CREATE, create);
+    let (daemon, address) = configured(&scratch, "forceSync=no");
+    let mut conn = Conn::open(address);
+    for number in 1..=600 {
+        conn.ok(Op::CREATE, &record::create(&format!("/{number}"), &[7; 1000], 0));
     }
-    stream.write_all(&bytes).unwrap();
-    (0..600).for_each(|_| drop(receive(&mut stream).unwrap()));
     drop(daemon);
-    let segment = scratch.0.join("data/zk-agent/log-0000000000000001");
+    let segment = scratch.path().join("data/zk-agent/log-0000000000000001");
     let name = segment.to_str().unwrap();
-    let mut tool = command().args(["log", "--data", name]).stdout(Stdio::piped()).spawn().unwrap();
+    let mut tool = command()
+        .args(["log", "--data", name])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     tool.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
     assert!(fs::read_to_string(format!("/proc/{}/maps", tool.id())).unwrap().contains(name));
     fs::File::options().write(true).open(&segment).unwrap().set_len(8192).unwrap();

@@ -9,5 +9,6 @@ mod promises;
 mod protocol;
 mod released;
 mod security;
+mod size;
 mod systemd;
 mod zkctl;

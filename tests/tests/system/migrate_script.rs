@@ -8,9 +8,9 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use zk_tests::program::root;
+use zk_tests::ports::free_address;
+use zk_tests::program::{our_binary, root, zkctl_binary};
 use zk_tests::scratch::Scratch;
-use zk_tests::server::{built, free_address};
 
 /// A folder of settings: names and texts. `DATA` is replaced by a data directory of its own.
 fn folder(scratch: &Scratch, files: &[(&str, &str)]) {
@@ -26,7 +26,7 @@ fn folder(scratch: &Scratch, files: &[(&str, &str)]) {
 /// The exit code, the table and the remarks of a dry run.
 fn planned(scratch: &Scratch, conf: &str) -> (i32, String, String) {
     let top = scratch.path();
-    let ran = Command::new(built("zkctl").unwrap())
+    let ran = Command::new(zkctl_binary())
         .args(["migrate", "from-zookeeper", "--dry-run", "-o", "plain", "--conf"])
         .arg(top.join(conf))
         .args(["--to", "/nowhere/new.cfg", "--data-dir"])
@@ -124,8 +124,8 @@ fn script(config: &Path, options: &str) -> Output {
         .arg(config)
         .envs([("STOP", "false"), ("START", "false"), ("OPTIONS", options)])
         .env("MEMBERS", free_address().to_string())
-        .env("ZKCTL", built("zkctl").unwrap())
-        .env("ZK_AGENT", built("zk-agent").unwrap())
+        .env("ZKCTL", zkctl_binary())
+        .env("ZK_AGENT", our_binary())
         .output()
         .unwrap()
 }

@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use zk_tests::server::{Kind, Options, Server, built};
+use zk_tests::program::{our_binary, zkctl_binary};
+use zk_tests::server::{Kind, Options, Server};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace").to_owned()
@@ -142,8 +143,7 @@ fn keys_and_events_stay() {
 }
 
 /// The exit codes in a program's help.
-fn exit_codes(program: &str, heading: &str) -> BTreeSet<u32> {
-    let binary = built(program).expect("a part of the workspace");
+fn exit_codes(binary: PathBuf, heading: &str) -> BTreeSet<u32> {
     let output = Command::new(binary).arg("--help").output().expect("it runs");
     let help = String::from_utf8(output.stdout).expect("text");
     let (_, codes) = help.split_once(heading).expect("the codes are in the help");
@@ -152,19 +152,19 @@ fn exit_codes(program: &str, heading: &str) -> BTreeSet<u32> {
 
 #[test]
 fn exit_codes_stay() {
-    let zkctl = exit_codes("zkctl", "Exit codes:");
+    let zkctl = exit_codes(zkctl_binary(), "Exit codes:");
     assert!((0..=13).chain([130, 141]).all(|code| zkctl.contains(&code)), "{zkctl:?}");
-    let agent = exit_codes("zk-agent", "exit codes:");
+    let agent = exit_codes(our_binary(), "exit codes:");
     assert!([0, 1, 3, 14, 74, 78].iter().all(|code| agent.contains(code)), "{agent:?}");
 }
 
 /// `ls -l /a: name kind`: the words of a call, and fields that its JSON answer has.
 #[test]
 fn fields_of_json_answers_stay() {
-    let server = Server::start(Options::new(Kind::Ours)).expect("ours is there");
+    let server = Server::start(Options::new(Kind::Ours));
     let address = server.address().to_string();
     let call = |words: &str| {
-        let mut command = Command::new(built("zkctl").expect("a part of the workspace"));
+        let mut command = Command::new(zkctl_binary());
         command.env_remove("ZKCTL_SERVERS").env_remove("ZKCTL_AUTH");
         let output = command.args(["-s", &address, "-o", "json"]).args(words.split(' ')).output();
         String::from_utf8(output.expect("it runs").stdout).expect("text")

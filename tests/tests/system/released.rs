@@ -7,13 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use zk_tests::fixture::Conn;
-use zk_tests::record;
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools;
+use zk_tests::{record, tools};
 use zk_wire::connect::ConnectResponse;
 use zk_wire::{Acl, Op, Reader};
 
@@ -25,15 +23,14 @@ const SUPER_DIGEST: &str = "super:cP8OMbctODP5eP1+rIjiL7K+ols=";
 const BEHIND: i64 = 0x1_0000_0192;
 
 /// How long a server may take to stop.
-const STOP_LIMIT: Duration = Duration::from_secs(30);
 
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(RELEASE).join(name)
 }
 
 /// The files of a data directory, by path from it; `None` when there is no tar here.
-fn files(archive: &str, data: &str) -> Option<Vec<(String, Vec<u8>)>> {
-    let tar = tools::need(tools::tool("tar"))?;
+fn files(archive: &str, data: &str) -> Vec<(String, Vec<u8>)> {
+    let tar = tools::tool("tar");
     let scratch = Scratch::new("released");
     let archive = fixture(&format!("{archive}.tar.gz"));
     let status = Command::new(tar).arg("xzf").arg(archive).arg("-C").arg(scratch.path()).status();
@@ -50,16 +47,16 @@ fn files(archive: &str, data: &str) -> Option<Vec<(String, Vec<u8>)>> {
         }
     }
     assert!(files.len() > 3, "{files:?}");
-    Some(files)
+    files
 }
 
-fn start(files: Vec<(String, Vec<u8>)>) -> Option<Server> {
+fn start(files: Vec<(String, Vec<u8>)>) -> Server {
     let mut options = Options::new(Kind::Ours)
         .line("maxSessionTimeout=86400000")
         .line("znode.container.checkIntervalMs=86400000")
         .line(&format!("DigestAuthenticationProvider.superDigest={SUPER_DIGEST}"));
     options.files = files;
-    tools::need(Server::start(options))
+    Server::start(options)
 }
 
 fn root(server: &Server) -> Conn {
@@ -182,13 +179,13 @@ fn goes_on(server: &Server, told: &Told) {
 
 fn is_opened(name: &str) {
     let told = Told::read(name);
-    let Some(mut server) = files(name, "data").and_then(start) else { return };
+    let mut server = start(files(name, "data"));
     for life in 0..2 {
         let mut found = BTreeMap::new();
         walk(&mut root(&server), "/", &mut found);
         assert_same(&told.znodes, &found);
         if life == 0 {
-            assert!(server.terminate(STOP_LIMIT).success(), "{}", server.output());
+            assert!(server.terminate().success(), "{}", server.output());
             server.restart();
         }
     }
@@ -216,9 +213,7 @@ fn the_members_of_an_ensemble_are_opened() {
     // Its mtime is that of the server's start, and a server alone has no members to list.
     told.znodes.remove("/zookeeper/config");
     for (member, end) in [(1, i64::MAX), (2, i64::MAX), (3, BEHIND), (4, i64::MAX)] {
-        let Some(server) = files("ensemble", &format!("{member}/data")).and_then(start) else {
-            return;
-        };
+        let server = start(files("ensemble", &format!("{member}/data")));
         let mut found = BTreeMap::new();
         walk(&mut root(&server), "/", &mut found);
         found.remove("/zookeeper/config");

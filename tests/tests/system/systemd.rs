@@ -8,18 +8,19 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zk_agent::journal::events::EVENTS;
 use zk_tests::fixture::Conn;
+use zk_tests::ports::free_address;
+use zk_tests::process::{self, Process};
+use zk_tests::program::our_binary;
 use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server, free_address, our_binary, wait_exit};
-use zk_tests::tools;
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::wait::DEADLINE;
 use zk_tests::words;
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -73,19 +74,6 @@ fn events_and_catalogs_are_the_same() {
     assert!(chinese.values().all(|(subject, body)| is_chinese(subject) && is_chinese(body)));
 }
 
-/// A daemon with what systemd would give it; killed at the end.
-struct Daemon {
-    child: Child,
-    home: Scratch,
-}
-
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 fn write_config(home: &Path, lines: &str) -> PathBuf {
     let path = home.join("zoo.cfg");
     let data = home.join("data").display().to_string();
@@ -97,53 +85,27 @@ fn write_config(home: &Path, lines: &str) -> PathBuf {
 /// Starts it by a shell, which knows the process id that it will have. `passed`: descriptor 3, under
 /// this name.
 fn start(
-    home: Scratch,
+    home: &Scratch,
     lines: &str,
     passed: Option<(&str, OwnedFd)>,
     notify: Option<&Path>,
-) -> Daemon {
+) -> Process {
     let config = write_config(home.path(), lines);
-    let binary = our_binary().expect("the binary is built");
-    let mut command = Command::new("sh");
+    let binary = our_binary();
+    let mut command = process::command("sh");
     let script = match &passed {
         Some(_) => "exec 3<&0 0</dev/null; LISTEN_FDS=1 LISTEN_PID=$$ exec \"$0\" --config \"$1\"",
         None => "exec \"$0\" --config \"$1\"",
     };
     command.args(["-c", script]).arg(binary).arg(config);
-    for name in ["NOTIFY_SOCKET", "JOURNAL_STREAM", "WATCHDOG_USEC", "RUST_LOG"] {
-        command.env_remove(name);
-    }
     command.env("RUNTIME_DIRECTORY", home.path());
     if let Some(path) = notify {
         command.env("NOTIFY_SOCKET", path);
     }
-    match passed {
-        Some((name, fd)) => command.env("LISTEN_FDNAMES", name).stdin(Stdio::from(fd)),
-        None => command.stdin(Stdio::null()),
-    };
-    let output = std::fs::File::create(home.path().join("output")).expect("a test may write");
-    command.stdout(Stdio::null()).stderr(output);
-    Daemon { child: command.spawn().expect("a shell"), home }
-}
-
-impl Daemon {
-    fn output(&self) -> String {
-        std::fs::read_to_string(self.home.path().join("output")).unwrap_or_default()
+    if let Some((name, fd)) = passed {
+        command.env("LISTEN_FDNAMES", name).stdin(Stdio::from(fd));
     }
-
-    fn wait_for(&self, wanted: &str) {
-        let deadline = Instant::now() + PATIENCE;
-        while !self.output().contains(wanted) {
-            assert!(Instant::now() < deadline, "never said {wanted:?}:\n{}", self.output());
-            std::thread::sleep(Duration::from_millis(5));
-        }
-    }
-
-    fn signal(&self, name: &str) {
-        let pid = self.child.id().to_string();
-        let sent = Command::new("kill").args(["-s", name, &pid]).status().expect("kill");
-        assert!(sent.success());
-    }
+    Process::spawn(&mut command, &home.path().join("output"))
 }
 
 fn listening() -> (OwnedFd, OwnedFd, SocketAddr) {
@@ -159,18 +121,19 @@ fn listening() -> (OwnedFd, OwnedFd, SocketAddr) {
 fn a_passed_socket_outlives_the_server() {
     let (held, passed, address) = listening();
     let elsewhere = format!("clientPort={}\nclientPortAddress=127.0.0.1", free_address().port());
-    let mut first = start(Scratch::new("passed"), &elsewhere, Some(("client", passed)), None);
-    first.wait_for("start: serving");
-    first.wait_for("sockets: differs name=client");
+    let home = Scratch::new("passed");
+    let mut first = start(&home, &elsewhere, Some(("client", passed)), None);
+    first.wait_line("start: serving");
+    first.wait_line("sockets: differs name=client");
     assert!(words::ask(address, "srvr").contains("Mode: standalone"));
     first.signal("TERM");
-    wait_exit(&mut first.child, PATIENCE).expect("it stops");
+    first.wait_exit();
     let mut waiting = TcpStream::connect(address).expect("nobody is refused");
     waiting.write_all(b"ruok").expect("there is room");
     let home = Scratch::new("passed-again");
     let same = format!("clientPort={}\nclientPortAddress=127.0.0.1", address.port());
-    let second = start(home, &same, Some(("client", held)), None);
-    waiting.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    let second = start(&home, &same, Some(("client", held)), None);
+    waiting.set_read_timeout(Some(DEADLINE)).expect("a timeout");
     let mut answer = String::new();
     waiting.read_to_string(&mut answer).expect("an answer");
     assert_eq!(answer, "imok");
@@ -182,11 +145,12 @@ fn a_passed_socket_outlives_the_server() {
 fn a_passed_socket_without_a_use_is_refused() {
     let (_held, passed, _) = listening();
     let name = Some(("zk-agent.socket", passed));
-    let mut daemon = start(Scratch::new("unnamed"), "clientPort=0", name, None);
-    let status = wait_exit(&mut daemon.child, PATIENCE).expect("it ends");
+    let home = Scratch::new("unnamed");
+    let mut daemon = start(&home, "clientPort=0", name, None);
+    let status = daemon.wait_exit();
     assert_eq!(status.code(), Some(78), "{}", daemon.output());
     assert!(daemon.output().contains("FileDescriptorName="), "{}", daemon.output());
-    assert!(!daemon.home.path().join("data").exists());
+    assert!(!home.path().join("data").exists());
 }
 
 /// Goal: the service manager is asked to keep the socket that the server opened, by name, before it
@@ -197,9 +161,9 @@ fn own_sockets_are_kept_and_passed_ones_are_not() {
         let home = Scratch::new("kept");
         let path = home.path().join("notify");
         let socket = UnixDatagram::bind(&path).expect("a socket");
-        socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+        socket.set_read_timeout(Some(DEADLINE)).expect("a timeout");
         let local = "clientPort=0\nclientPortAddress=127.0.0.1";
-        let _daemon = start(home, local, passed, Some(&path));
+        let _daemon = start(&home, local, passed, Some(&path));
         let (mut all, mut bytes) = (Vec::new(), [0; 4096]);
         loop {
             let count = socket.recv(&mut bytes).expect("a message");
@@ -221,7 +185,7 @@ fn own_sockets_are_kept_and_passed_ones_are_not() {
 }
 
 fn run(arguments: &[&str], runtime: &Path) -> Output {
-    let mut command = Command::new(our_binary().expect("the binary is built"));
+    let mut command = Command::new(our_binary());
     command.args(arguments).env("RUNTIME_DIRECTORY", runtime).env_remove("RUST_LOG");
     command.output().expect("it runs")
 }
@@ -231,9 +195,10 @@ fn run(arguments: &[&str], runtime: &Path) -> Output {
 #[test]
 fn a_reload_is_waited_for() {
     let local = "clientPort=0\nclientPortAddress=127.0.0.1";
-    let daemon = start(Scratch::new("reloaded"), local, None, None);
-    daemon.wait_for("start: serving");
-    let (home, pid) = (daemon.home.path(), daemon.child.id().to_string());
+    let home = Scratch::new("reloaded");
+    let daemon = start(&home, local, None, None);
+    daemon.wait_line("start: serving");
+    let (home, pid) = (home.path(), daemon.pid().to_string());
     let reload = |lines: &str| {
         let config = write_config(home, lines).display().to_string();
         let output = run(&["reload", "--config", &config, &pid], home);
@@ -272,7 +237,7 @@ fn backups(dir: &Path) -> Vec<PathBuf> {
 fn a_server_that_runs_is_backed_up() {
     // Snapshots all the time, so that files come and go under the backup.
     let options = Options::new(Kind::Ours).line("snapCount=500");
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     let mut conn = Conn::open(server.address());
     conn.create("/before", 0);
     let (address, stop) = (server.address(), AtomicBool::new(false));
@@ -310,7 +275,7 @@ fn a_server_that_runs_is_backed_up() {
         let bytes = std::fs::read(&path).expect("a file");
         options = options.file(&format!("version-2/{name}"), bytes);
     }
-    let Some(restored) = tools::need(Server::start(options)) else { return };
+    let restored = Server::start(options);
     let mut conn = Conn::open(restored.address());
     let names = conn.children("/");
     assert!(names.contains(&"before".to_owned()), "{names:?}");
@@ -320,7 +285,7 @@ fn a_server_that_runs_is_backed_up() {
 /// Goal: two backups of one state within a second are one backup, and no failure of the disk.
 #[test]
 fn a_backup_may_follow_another_at_once() {
-    let Some(server) = tools::need(Server::start(Options::new(Kind::Ours))) else { return };
+    let server = Server::start(Options::new(Kind::Ours));
     let to = Scratch::new("backups");
     let config = server.home().join("zoo.cfg").display().to_string();
     let arguments = ["backup", "--config", &config, "--to", &to.path().display().to_string()];

@@ -87,14 +87,7 @@ pub fn main() -> ExitCode {
         eprintln!("{USAGE}");
         return ExitCode::from(2);
     };
-    match crowd::run(&plan) {
-        Ok(report) => {
-            print(&plan, &report);
-            ExitCode::from(u8::from(report.lost != [0; 3]))
-        }
-        Err(error) => {
-            eprintln!("{error}");
-            ExitCode::FAILURE
-        }
-    }
+    let report = crowd::run(&plan);
+    print(&plan, &report);
+    ExitCode::from(u8::from(report.lost != [0; 3]))
 }

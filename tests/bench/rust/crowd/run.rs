@@ -211,12 +211,9 @@ impl Storm {
 
 /// Runs a storm on servers of its own.
 ///
-/// # Errors
-/// When the server's program is missing.
-///
 /// # Panics
 /// When the crowd does not get done in time.
-pub fn run(plan: &Plan) -> Result<Report, String> {
+pub fn run(plan: &Plan) -> Report {
     let files = zk_agent::sys::limits::raise_open_files() as usize;
     let per_process = plan.per_process.unwrap_or(files - (files / SPARE_ONE_IN).max(128));
     let processes = plan.sessions.div_ceil(per_process);
@@ -224,7 +221,7 @@ pub fn run(plan: &Plan) -> Result<Report, String> {
     let mut kinds = vec![(Kind::Ours, "participant"); 3];
     kinds.resize(3 + observers, (Kind::Ours, "observer"));
     let timeout = format!("maxSessionTimeout={}", plan.timeout_ms.max(30_000));
-    let mut ensemble = Ensemble::start(&kinds, &[&timeout])?;
+    let mut ensemble = Ensemble::start(&kinds, &[&timeout]);
     let contact = usize::from(ensemble.wait_serving(kinds.len()) == 0);
     let mut storm = Storm { ensemble, contact, stretches: Vec::new() };
     let mut conn = storm.conn();
@@ -251,14 +248,14 @@ pub fn run(plan: &Plan) -> Result<Report, String> {
         }
     }
     let next_write = writes.iter().find(|(sent, _)| *sent > killed.end);
-    Ok(Report {
+    Report {
         observers,
         processes,
         lost: [expired, plan.sessions - ephemerals, 3 * plan.sessions - events],
         outage: next_write.map(|(sent, took)| *sent + *took - killed.start),
         stretches,
         memory,
-    })
+    }
 }
 
 /// The times of the requests that were sent in this stretch, ascending.

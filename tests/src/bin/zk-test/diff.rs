@@ -3,7 +3,7 @@
 //! `zk-test diff [--seed N] [--requests N] [--episode N] [--mode pipeline|quota] [--kinds N]
 //! [--reference KIND] [--subject KIND] [--coverage]` with KIND one of `ours`, `apache39`, `apache38`.
 //! A transcript names seed and mode: with both it is played again. Exit 0 when both sides agree, 1
-//! when not, 2 when a tool is missing or the call is wrong.
+//! when not, 2 when the call is wrong.
 
 use std::process::ExitCode;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
@@ -64,13 +64,7 @@ pub fn main() -> ExitCode {
     };
     println!("seed {} requests {}", setup.seed, setup.requests);
     let started = Instant::now();
-    let outcome = match run(&setup) {
-        Ok(outcome) => outcome,
-        Err(error) => {
-            eprintln!("zk-test diff: {error}");
-            return ExitCode::from(2);
-        }
-    };
+    let outcome = run(&setup);
     for (kind, (count, transcript)) in &outcome.differences {
         println!("--- {kind} ({count} times)\n{transcript}");
     }

@@ -149,6 +149,7 @@ fn hunt(options: &Options) -> Result<bool, String> {
             let failure = trial::run_with(*bug, seed, options.verbose).result.err()?;
             Some((seed, failure))
         });
+        all &= found.is_some();
         match found {
             Some((seed, failure)) => {
                 println!("{name}\t{seed}\t{}\t{text}", failure.invariant);
@@ -159,7 +160,6 @@ fn hunt(options: &Options) -> Result<bool, String> {
             }
             None => println!("{name}\tnot found in {seeds:?}\t\t{text}"),
         }
-        all &= wanted.len() == 1 || all;
     }
     Ok(all)
 }

@@ -127,7 +127,7 @@ fn the_tree_is_closed_to_those_whom_the_client_port_would_not_serve() {
 fn https_takes_certificates_as_identities() {
     let files = Files::new();
     let lines = ["admin.portUnification=true", "admin.needClientAuth=true", NO_LIMIT];
-    let server = Server::start(files.secure(options(&lines)).0).unwrap();
+    let server = Server::start(files.secure(options(&lines)).0);
     let (plain, mut conn) = (Admin::of(&server), Conn::open(server.address()));
     let tunnel = Tunnel::new(plain.0, &tunnel::settings(&files.ca, Some(&files.client)));
     let secure = Admin(tunnel.address());
@@ -156,9 +156,9 @@ fn https_takes_certificates_as_identities() {
     let nameless = Tunnel::new(plain.0, &tunnel::settings(&files.ca, None));
     let _link = Admin(nameless.address()).connect();
     server.wait_line("the client shows no certificate");
-    let only_tls = Server::start(files.secure(options(&["admin.forceHttps=true"])).0).unwrap();
+    let only_tls = Server::start(files.secure(options(&["admin.forceHttps=true"])).0);
     assert_eq!(Admin::of(&only_tls).get("/commands/ruok").status, 400);
-    let refusal = Server::refusal(options(&["admin.forceHttps=true"])).unwrap();
+    let refusal = Server::refusal(options(&["admin.forceHttps=true"]));
     assert!(refusal.contains("keyStore.location: not given, and HTTPS"), "{refusal}");
 }
 
@@ -168,7 +168,7 @@ fn the_unix_socket_is_private_and_its_callers_may_do_everything() {
     let (path, mut options) =
         (home.path().join("admin.sock"), options(&["admin.enableServer=false"]));
     options.environment.push(("RUNTIME_DIRECTORY".to_owned(), home.path().display().to_string()));
-    let mut server = Server::start(options).unwrap();
+    let mut server = Server::start(options);
     give_to_alice(&mut Conn::open(server.address()), "/", perms::ALL);
     // The killed process leaves its socket.
     server.restart();
@@ -188,7 +188,7 @@ fn the_unix_socket_is_private_and_its_callers_may_do_everything() {
         let status = if page.starts_with("health") { 200 } else { 404 };
         assert_eq!(Answer::read(&mut link, true).status, status, "{page}");
     }
-    assert!(server.terminate(super::http::PATIENCE).success() && !path.exists() && !open.exists());
+    assert!(server.terminate().success() && !path.exists() && !open.exists());
 }
 
 /// Every page that a GET reaches, with each command that the port lists.
@@ -223,7 +223,7 @@ fn no_answer_holds_a_secret() {
     ];
     let options = files.authenticate(files.secure(options(&lines)).0);
     let options = options.property("zookeeper.ssl.trustStore.password", "hunter8");
-    let server = Server::start(options).unwrap();
+    let server = Server::start(options);
     let (admin, mut conn) = (Admin::of(&server), Conn::open(server.address()));
     conn.ok(Op::AUTH, &record::auth("digest", b"alice:secret"));
     conn.create("/a", 0);

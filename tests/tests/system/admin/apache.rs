@@ -7,13 +7,13 @@ use std::net::SocketAddr;
 
 use serde_json::Value;
 use zk_tests::fixture::Conn;
-use zk_tests::record;
 use zk_tests::secured::Files;
 use zk_tests::server::Server;
 use zk_tests::tunnel::{self, Tunnel};
+use zk_tests::{record, wait};
 use zk_wire::{Code, Op};
 
-use super::http::{Admin, create_many, ensemble, options, standalone, wait_for};
+use super::http::{Admin, create_many, ensemble, options, standalone};
 
 const COMMANDS: &str = include_str!("../../../fixtures/admin/commands.txt");
 const METRICS_3_9: &str = include_str!("../../../fixtures/admin/prometheus-3.9.tsv");
@@ -150,7 +150,7 @@ fn assert_like_3_9(admin: Admin, role: &str) {
 fn a_standalone_server_has_apaches_fields_and_metrics() {
     let files = Files::new();
     let (options, secure) = files.secure(options(&[]));
-    let server = Server::start(options).unwrap();
+    let server = Server::start(options);
     let tunnel = Tunnel::new(secure, &tunnel::settings(&files.ca, Some(&files.client)));
     let _conns = (use_server(server.address(), "a"), Conn::open(tunnel.address()));
     assert_like_3_9(Admin::of(&server), "standalone");
@@ -168,7 +168,7 @@ fn each_role_of_an_ensemble_has_apaches_fields_and_metrics() {
     }
     for sid in (1..=4).filter(|sid| *sid != leader + 1) {
         let sample = format!("learner_handler_qp_size_sum{{key=\"{sid}\"}}");
-        wait_for(&sample, || admins[leader].metric(&sample).filter(|packets| *packets > 384.0));
+        wait::value(&sample, || admins[leader].metric(&sample).filter(|packets| *packets > 384.0));
     }
 }
 

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 use zk_tests::fixture::Conn;
-use zk_tests::record;
+use zk_tests::{record, wait};
 use zk_wire::{Op, perms};
 
 use super::http::{
-    AS_ALICE, Admin, Answer, BY_ADDRESS, create_many, ensemble, give_to_alice, standalone, wait_for,
+    AS_ALICE, Admin, Answer, BY_ADDRESS, create_many, ensemble, give_to_alice, standalone,
 };
 
 const BY_SCRIPT: &str = "X-Requested-With: test";
@@ -57,7 +57,7 @@ fn what_an_acl_hides_is_in_no_answer() {
     conn.create("/closed/hidden", 1);
     conn.ok(Op::GET_DATA, &record::path_watch("/closed/hidden", true));
     let as_alice = |target: &str| admin.call(&format!("GET /api/{target}"), &[AS_ALICE], b"");
-    wait_for("a slow write", || {
+    wait::value("a slow write", || {
         (0..200).for_each(|_| {
             _ = conn
                 .send(Op::SET_ACL, &record::set_acl("/closed/hidden", &zk_wire::Acl::open(), -1))
@@ -147,7 +147,7 @@ fn a_write_that_waits_for_the_quorum_is_logged_with_that_stage() {
     let signal =
         |name| (0..3).filter(|at| *at != leader).for_each(|at| ensemble.servers[at].signal(name));
     // A leader soon gives up on silent followers, so the wait is short, and tried again if the disk was slower.
-    let request = wait_for("a write that has waited for the quorum", || {
+    let request = wait::value("a write that has waited for the quorum", || {
         signal("STOP");
         conn.send(Op::SET_DATA, &record::set_data("/", Some(b"x"), -1));
         std::thread::sleep(std::time::Duration::from_millis(300));
@@ -169,7 +169,7 @@ fn the_log_level_changes_while_the_server_runs() {
     assert_eq!((set("debug", "A: b").status, set("loud", BY_ADDRESS).status), (401, 400));
     assert_eq!(set("debug", BY_ADDRESS).json(), json!({"level": "debug", "before": "info"}));
     zk_tests::raw::Raw::open(server.address()).send_frame(b"no connect request");
-    wait_for("a line of the level debug", || {
+    wait::value("a line of the level debug", || {
         admin.call("GET /api/log", &[BY_ADDRESS], b"").text().contains(" debug ").then_some(())
     });
     assert_eq!(admin.get("/api/log").status, 401);
@@ -187,7 +187,7 @@ fn each_member_shows_who_is_missing() {
     assert_eq!(state(follower, leader)["state"], "leader");
     ensemble.servers[lost].kill();
     for from in [leader, follower] {
-        let row = wait_for("a missing member", || {
+        let row = wait::value("a missing member", || {
             Some(state(from, lost)).filter(|row| row["state"] == "missing")
         });
         assert!(row["reason"].is_string(), "{row}");

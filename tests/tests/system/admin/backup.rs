@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use zk_tests::fixture::{Conn, server_with};
 use zk_tests::record;
 use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::{Release, need};
+use zk_tests::tools::Release;
 use zk_wire::{Code, Op, perms};
 
 use super::http::{
@@ -133,13 +133,14 @@ fn a_member_gives_snapshots_and_refuses_a_restore() {
 
 /// Goal: backups go both ways between the programs, also onto a server that was started on Apache's newer files.
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn apaches_server_reads_our_snapshot_and_we_restore_its_own() {
     let (_server, admin, mut conn) = standalone(&[]);
     conn.ok(Op::CREATE, &record::create("/a", b"ours", 0));
     let (bytes, zxid) = take(admin);
     let name = format!("version-2/snapshot.{zxid:x}");
     let genuine = Options::new(Kind::Apache(Release::Apache39)).file(&name, bytes.clone());
-    let Some(mut apache) = need(Server::start(genuine)) else { return };
+    let mut apache = Server::start(genuine);
     let mut conn = Conn::open(apache.address());
     assert_eq!(conn.data("/a").0.unwrap(), b"ours");
     conn.create("/later", 0);
@@ -147,7 +148,7 @@ fn apaches_server_reads_our_snapshot_and_we_restore_its_own() {
     // It has written the file again at its start.
     let theirs = std::fs::read(apache.home().join("data").join(&name)).unwrap();
     apache.kill();
-    let Some(mut ours) = server_with(|_| options(&[]).data_of(&apache)) else { return };
+    let mut ours = server_with(|_| options(&[]).data_of(&apache));
     Conn::open(ours.address()).stat("/later");
     assert_eq!(restore(Admin::of(&ours), &theirs).json()["last_zxid"], zxid);
     ours.restart();

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 use zk_tests::fixture::Conn;
-use zk_tests::record;
+use zk_tests::{record, wait};
 use zk_wire::Op;
 
-use super::http::{BY_ADDRESS, create_many, ensemble, standalone, wait_for};
+use super::http::{BY_ADDRESS, create_many, ensemble, standalone};
 
 fn keys(object: &Value) -> String {
     object.as_object().unwrap().keys().cloned().collect::<Vec<_>>().join(" ")
@@ -188,7 +188,7 @@ fn members_report_their_roles() {
         (&"leading - broadcast".into(), &1.into())
     );
     let counted = |at: usize, name: &str| {
-        wait_for(name, || admins[at].metric(name).filter(|count| *count >= 2.0))
+        wait::value(name, || admins[at].metric(name).filter(|count| *count >= 2.0))
     };
     assert_eq!(
         (counted(leader, "commit_count"), counted(follower, "learner_commit_received_count")),

@@ -2,16 +2,15 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
-use zk_tests::record;
 use zk_tests::server::{Kind, Options, Server};
+use zk_tests::wait::DEADLINE;
+use zk_tests::{record, wait};
 use zk_wire::{Acl, Op};
 
-pub const PATIENCE: Duration = Duration::from_secs(60);
 /// The digest id of `alice:secret`.
 pub const ALICE: &str = "alice:aYXlLOpEooaV1cRAvUL1fp9Qt7E=";
 pub const AS_ALICE: &str = "Authorization: digest alice:secret";
@@ -61,7 +60,7 @@ pub struct Admin(pub SocketAddr);
 impl Admin {
     /// The port that a server has logged last with this page.
     pub fn logged(server: &Server, page: &str) -> Admin {
-        wait_for("the server to log its port", || {
+        wait::value("the server to log its port", || {
             let output = server.output();
             let line = output
                 .lines()
@@ -76,7 +75,7 @@ impl Admin {
 
     pub fn connect(self) -> BufReader<TcpStream> {
         let socket = TcpStream::connect(self.0).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(DEADLINE)).unwrap();
         BufReader::new(socket)
     }
 
@@ -126,32 +125,21 @@ pub fn is_closed(link: &mut impl Read) -> bool {
     matches!(link.read(&mut [0]), Ok(0))
 }
 
-pub fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(value) = found() {
-            return value;
-        }
-        assert!(began.elapsed() < PATIENCE, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
 pub fn options(lines: &[&str]) -> Options {
-    PORT_ON.iter().chain(lines).fold(Options::new(Kind::Ours), |options, line| options.line(line))
+    Options::new(Kind::Ours).lines(&PORT_ON).lines(lines)
 }
 
 /// A standalone server with further lines of zoo.cfg, and a session on it.
 pub fn standalone(lines: &[&str]) -> (Server, Admin, Conn) {
-    let server = Server::start(options(lines)).unwrap();
+    let server = Server::start(options(lines));
     let (admin, conn) = (Admin::of(&server), Conn::open(server.address()));
     (server, admin, conn)
 }
 
 /// An ensemble of these roles that serves, its admin ports, and the index of its leader.
-pub fn ensemble(roles: &[&str]) -> (Ensemble, Vec<Admin>, usize) {
+pub fn ensemble(roles: &[&'static str]) -> (Ensemble, Vec<Admin>, usize) {
     let kinds: Vec<_> = roles.iter().map(|role| (Kind::Ours, *role)).collect();
-    let mut ensemble = Ensemble::start(&kinds, &PORT_ON).unwrap();
+    let mut ensemble = Ensemble::start(&kinds, &PORT_ON);
     let leader = ensemble.wait_serving(roles.len());
     let admins = ensemble.servers.iter().map(Admin::of).collect();
     (ensemble, admins, leader)

@@ -1,9 +1,8 @@
 //! `/metrics`. `tests/hosts/monitoring` reads it with a real Prometheus.
 
-use zk_tests::ensemble::word;
-use zk_tests::record;
 use zk_tests::secured::Files;
 use zk_tests::tunnel::{self, Tunnel};
+use zk_tests::{record, words};
 use zk_wire::{Code, Op};
 
 use super::http::{Admin, create_many, standalone};
@@ -121,7 +120,8 @@ fn mntr_has_the_names_of_monitor_with_either_provider() {
     for lines in [&[][..], &[PROVIDER[0], PROVIDER[1], "metricsProvider.httpPort=0"]] {
         let (server, admin, mut conn) = standalone(lines);
         conn.create("/app", 0);
-        let (text, monitor) = (word(server.address(), "mntr").unwrap(), admin.command("monitor"));
+        let (text, monitor) =
+            (words::try_ask(server.address(), "mntr").unwrap(), admin.command("monitor"));
         let names = monitor
             .as_object()
             .unwrap()

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use zk_tests::ensemble::Ensemble;
 use zk_tests::server::{Kind, Options, Server};
+use zk_tests::wait;
 
-use super::http::{Admin, Answer, ensemble, is_closed, options, request, standalone, wait_for};
+use super::http::{Admin, Answer, ensemble, is_closed, options, request, standalone};
 
 #[test]
 fn malformed_requests_get_their_code_and_lose_the_connection() {
@@ -131,7 +132,7 @@ fn the_connection_after_64_gets_503_and_clients_are_served() {
     assert_eq!(Answer::read(&mut admin.connect(), true).status, 503);
     conn.create("/served", 0);
     drop(held);
-    wait_for("a free connection", || {
+    wait::value("a free connection", || {
         let mut link = admin.connect();
         link.get_mut().write_all(&request("GET /health/live", &[], b"")).ok()?;
         (Answer::read(&mut link, true).status == 200).then_some(())
@@ -187,7 +188,7 @@ fn a_member_without_a_quorum_is_live_and_not_ready() {
         (200, "ok\n".into())
     );
     (0..3).filter(|at| *at != leader).for_each(|at| ensemble.servers[at].kill());
-    let text = wait_for("the reason", || {
+    let text = wait::value("the reason", || {
         Some(admin.get("/health/ready?verbose").text()).filter(|it| it.contains("(refused)"))
     });
     assert!(
@@ -208,13 +209,13 @@ fn a_member_without_a_quorum_is_live_and_not_ready() {
 fn a_port_in_use_ends_a_standalone_server_and_a_member_waits_for_it() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let line = format!("admin.serverPort={}", taken.local_addr().unwrap().port());
-    let output = Server::refusal(options(&[&line])).unwrap();
+    let output = Server::refusal(options(&[&line]));
     assert!(
         output.contains("for HTTP") && output.contains("set another admin.serverPort"),
         "{output}"
     );
     let lines = ["admin.enableServer=true", &line, "standaloneEnabled=false"];
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant")], &lines).unwrap();
+    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant")], &lines);
     ensemble.wait_serving(1);
     ensemble.servers[0].wait_line("admin: not_listening");
     drop(taken);
@@ -223,6 +224,6 @@ fn a_port_in_use_ends_a_standalone_server_and_a_member_waits_for_it() {
 
 #[test]
 fn nothing_listens_unless_it_is_asked_for() {
-    let server = Server::start(Options::new(Kind::Ours).line("admin.serverPort=0")).unwrap();
+    let server = Server::start(Options::new(Kind::Ours).line("admin.serverPort=0"));
     assert!(!server.output().contains("admin:"), "{}", server.output());
 }

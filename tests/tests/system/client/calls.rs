@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use zk_tests::fixture::{self, Conn};
 use zk_tests::server::Server;
+use zk_tests::wait::DEADLINE;
 use zk_wire::connect::ConnectResponse;
 use zk_wire::{Acl, Code, Op};
 use zkclient::calls::{AddWatchMode, Mode, WatcherType};
 use zkclient::driver::Driver;
 use zkclient::multi::{Outcome, Read, Write};
 use zkclient::{Client, Error, Settings, State, WatchEvent, Watcher};
-
-const LIMIT: Duration = Duration::from_secs(20);
 
 fn settings(server: &Server) -> Settings {
     Settings { servers: server.address().to_string(), ..Settings::default() }
@@ -32,7 +31,7 @@ fn watcher() -> (Watcher, Receiver<WatchEvent>) {
 /// The next event of a znode; those of the session are left out.
 fn node(events: &Receiver<WatchEvent>) -> (i32, String) {
     loop {
-        match events.recv_timeout(LIMIT).expect("an event") {
+        match events.recv_timeout(DEADLINE).expect("an event") {
             WatchEvent::Node { kind, path, .. } => return (kind, path),
             WatchEvent::Session(_) => {}
         }
@@ -41,7 +40,7 @@ fn node(events: &Receiver<WatchEvent>) -> (i32, String) {
 
 /// Waits for a state of the session.
 fn until(events: &Receiver<WatchEvent>, state: State) {
-    while events.recv_timeout(LIMIT).expect("an event") != WatchEvent::Session(state) {}
+    while events.recv_timeout(DEADLINE).expect("an event") != WatchEvent::Session(state) {}
 }
 
 fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> Code {
@@ -50,7 +49,7 @@ fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> Code {
 
 #[test]
 fn every_kind_of_create() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     assert_eq!(client.create1("/old", b"x", Mode::Persistent).unwrap(), "/old");
     for (mode, path, owner) in [
@@ -77,7 +76,7 @@ fn every_kind_of_create() {
 
 #[test]
 fn data_acls_and_children() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     client.create_with("/a", None, &Acl::open(), Mode::Persistent).unwrap();
     assert_eq!(client.get("/a", false).unwrap().0, None);
@@ -102,7 +101,7 @@ fn data_acls_and_children() {
 
 #[test]
 fn several_in_one() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     let acl = Acl::open();
     let create = |path| Write::Create { path, data: Some(b"x"), acl: &acl, mode: Mode::Persistent };
@@ -121,7 +120,7 @@ fn several_in_one() {
 
 #[test]
 fn watches_are_told() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let (client, writer) = (connect(&server), connect(&server));
     let (once, told_once) = watcher();
     let (subtree, told_all) = watcher();
@@ -147,7 +146,7 @@ fn watches_are_told() {
 
 #[test]
 fn paths_stand_below_the_chroot() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let plain = connect(&server);
     plain.create("/root", b"", Mode::Persistent).unwrap();
     let servers = format!("{}/root", server.address());
@@ -171,7 +170,7 @@ fn paths_stand_below_the_chroot() {
 
 #[test]
 fn what_is_wrong_is_told_without_a_server() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     let sent = client.counters().requests;
     for path in ["", "a", "/a/", "//", "/a/../b", "/a\u{1}"] {
@@ -188,7 +187,7 @@ fn what_is_wrong_is_told_without_a_server() {
 
 #[test]
 fn a_session_and_its_watches_go_on_after_the_server() {
-    let Some(mut server) = fixture::server() else { return };
+    let mut server = fixture::server();
     let (own, states) = watcher();
     let client = Client::connect(Settings { watcher: Some(own), ..settings(&server) }).unwrap();
     client.create("/e", b"", Mode::Ephemeral).unwrap();
@@ -216,7 +215,7 @@ fn a_session_and_its_watches_go_on_after_the_server() {
 
 #[test]
 fn an_idle_session_lives() {
-    let Some(server) = fixture::server_with(|o| o.line("tickTime=200")) else { return };
+    let server = fixture::server_with(|o| o.line("tickTime=200"));
     let client =
         Client::connect(Settings { session_timeout_ms: 1000, ..settings(&server) }).unwrap();
     client.create("/e", b"", Mode::Ephemeral).unwrap();
@@ -227,7 +226,7 @@ fn an_idle_session_lives() {
 
 #[test]
 fn an_expired_session_is_made_anew_with_its_watches() {
-    let Some(server) = fixture::server_with(|o| o.line("tickTime=200")) else { return };
+    let server = fixture::server_with(|o| o.line("tickTime=200"));
     let (own, states) = watcher();
     let client = Client::connect(Settings {
         session_timeout_ms: 1000,
@@ -264,7 +263,7 @@ fn an_expired_session_is_made_anew_with_its_watches() {
 
 #[test]
 fn a_server_that_says_nothing_costs_the_call_its_time() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = Client::connect(Settings { call_timeout_ms: 300, ..settings(&server) }).unwrap();
     let (send, answers) = std::sync::mpsc::channel();
     server.signal("STOP");
@@ -281,7 +280,7 @@ fn a_server_that_says_nothing_costs_the_call_its_time() {
 
 #[test]
 fn callbacks_may_call_and_close_but_not_wait() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     let (send, seen) = std::sync::mpsc::channel();
     let inside = client.clone();
@@ -301,7 +300,7 @@ fn callbacks_may_call_and_close_but_not_wait() {
                 .unwrap();
         })
         .unwrap();
-    seen.recv_timeout(LIMIT).unwrap();
+    seen.recv_timeout(DEADLINE).unwrap();
     while client.state() != State::Closed {
         std::thread::sleep(Duration::from_millis(1));
     }
@@ -310,7 +309,7 @@ fn callbacks_may_call_and_close_but_not_wait() {
 /// Goal: each of many calls of many threads is answered once, to its own caller.
 #[test]
 fn many_threads_share_a_session() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     client.create("/t", b"", Mode::Persistent).unwrap();
     std::thread::scope(|scope| {
@@ -340,7 +339,7 @@ fn many_threads_share_a_session() {
 
 #[test]
 fn names_that_fail_are_passed_over() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let port = server.address().port();
     let servers = format!("no-such-host.invalid:1,localhost:{port}");
     let client = Client::connect(Settings { servers, ..Settings::default() }).unwrap();
@@ -354,7 +353,7 @@ fn names_that_fail_are_passed_over() {
 
 #[test]
 fn a_loop_of_the_callers_own_drives_a_session() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let mut driver = Driver::open(settings(&server)).unwrap();
     let (send, seen) = std::sync::mpsc::channel();
     let acl = Acl::open();
@@ -363,7 +362,7 @@ fn a_loop_of_the_callers_own_drives_a_session() {
     assert_eq!(driver.client().sync("/"), Err(Error::InCallback), "nobody would turn the loop");
     let started = std::time::Instant::now();
     let made = loop {
-        assert!(started.elapsed() < LIMIT);
+        assert!(started.elapsed() < DEADLINE);
         driver.process(50).unwrap();
         match seen.try_recv() {
             Ok(done) => break done.unwrap().0,

@@ -20,7 +20,7 @@ use zkclient::Client;
 
 #[test]
 fn each_example_runs_twice() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let servers = server.address().to_string();
     for run in [lock::run, queue::run, election::run, config::run, registry::run] {
         assert_eq!([run(&servers), run(&servers)], [Ok(()), Ok(())]);

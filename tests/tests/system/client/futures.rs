@@ -10,19 +10,18 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::task::{Context, Poll, Wake, Waker};
-use std::time::{Duration, Instant};
 
-use zk_tests::fixture;
+use zk_tests::ports::free_address;
 use zk_tests::raw::framed;
-use zk_tests::server::{Server, free_address};
+use zk_tests::server::Server;
+use zk_tests::wait::DEADLINE;
+use zk_tests::{fixture, wait};
 use zkclient::multi::{Outcome, Read, Write};
 use zkclient::recipes::{FOREVER, Lock};
 use zkclient::{
     ANY_VERSION, Acl, AddWatchMode, AsyncClient, Client, Code, Error, EventKind, Events, Mode,
     Settings, State, WatcherType, calls, perms,
 };
-
-const LIMIT: Duration = Duration::from_secs(60);
 
 struct Bell(Sender<()>);
 
@@ -42,21 +41,13 @@ fn wait<T>(future: impl Future<Output = T> + Send) -> T {
         if let Poll::Ready(value) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
             return value;
         }
-        rung.recv_timeout(LIMIT).expect("a wake-up");
+        rung.recv_timeout(DEADLINE).expect("a wake-up");
     }
 }
 
 /// Polls once, as a task that is then given up.
 fn is_pending(future: impl Future) -> bool {
     pin!(future).poll(&mut Context::from_waker(Waker::noop())).is_pending()
-}
-
-fn until(what: &str, mut happened: impl FnMut() -> bool) {
-    let started = Instant::now();
-    while !happened() {
-        assert!(started.elapsed() < LIMIT, "{what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }
 
 fn connect(server: &Server) -> AsyncClient {
@@ -80,7 +71,7 @@ fn end(events: &mut Events) -> Error {
 
 #[test]
 fn each_call_returns_its_answer() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     let calls = async {
         client.auth("digest", b"ann:secret").await?;
@@ -117,7 +108,7 @@ fn each_call_returns_its_answer() {
 
 #[test]
 fn a_stream_has_the_events_in_order_and_ends_with_the_session() {
-    let Some(mut server) = fixture::server() else { return };
+    let mut server = fixture::server();
     let client = connect(&server);
     let mut events = wait(client.watch("/a", AddWatchMode::Persistent)).unwrap();
     let mut states = client.states();
@@ -144,7 +135,7 @@ fn a_stream_has_the_events_in_order_and_ends_with_the_session() {
 
 #[test]
 fn a_stream_ends_when_an_identity_is_refused() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     let mut states = client.states();
     assert_eq!(wait(client.auth("no-such-scheme", b"x")), Err(Error::AuthFailed));
@@ -153,12 +144,12 @@ fn a_stream_ends_when_an_identity_is_refused() {
 
 #[test]
 fn what_is_dropped_harms_nothing_else() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let (client, mode) = (connect(&server), AddWatchMode::Persistent);
     let old = wait(client.watch("/a", mode)).unwrap();
     server.signal("STOP");
     let stat = format!("/proc/{}/task", server.pid());
-    until("all threads of the server are stopped", || {
+    wait::until("all threads of the server are stopped", || {
         let tasks = std::fs::read_dir(&stat).unwrap().flatten();
         let mut texts = tasks.flat_map(|task| std::fs::read_to_string(task.path().join("stat")));
         texts.all(|text| text.contains(") T "))
@@ -178,17 +169,17 @@ fn what_is_dropped_harms_nothing_else() {
     wait(client.create("/a", b"", Mode::Persistent)).unwrap();
     assert_eq!(next(&mut new), (EventKind::Created, "/a".to_owned()));
     drop(new);
-    until("both watches are removed", || !is_watched("/a") && !is_watched("/dropped"));
+    wait::until("both watches are removed", || !is_watched("/a") && !is_watched("/dropped"));
 }
 
 #[test]
 fn a_lock_whose_future_was_dropped_is_released() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     let lock = || client.unblock(|client| Lock::new(client, "/lock").acquire(FOREVER));
     let held = wait(lock()).unwrap().unwrap();
     assert!(is_pending(lock()));
-    until("it stands in line", || wait(client.list("/lock")).unwrap().len() == 2);
+    wait::until("it stands in line", || wait(client.list("/lock")).unwrap().len() == 2);
     drop(held);
     assert!(wait(lock()).unwrap().is_some());
     let panicked = wait(client.unblock::<()>(|_| panic!("a failure of the caller's code")));
@@ -204,8 +195,8 @@ fn a_failure_to_connect_has_its_reason() {
         error.to_string().contains(&format!("{nobody}: connection refused"))
     };
     // On a busy machine the time may be over before the first attempt.
-    until("async", || is_refused(wait(AsyncClient::connect(settings())).unwrap_err()));
-    until("blocking", || is_refused(settings().connect().unwrap_err()));
+    wait::until("async", || is_refused(wait(AsyncClient::connect(settings())).unwrap_err()));
+    wait::until("blocking", || is_refused(settings().connect().unwrap_err()));
     assert!(matches!(Client::connect(settings()), Err(Error::Timeout { .. })));
 }
 

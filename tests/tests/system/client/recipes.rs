@@ -3,10 +3,12 @@
 
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zk_tests::fixture::{self, Conn};
 use zk_tests::server::Server;
+use zk_tests::wait;
+use zk_tests::wait::DEADLINE;
 use zk_wire::connect::ConnectResponse;
 use zk_wire::{Code, Op};
 use zkclient::calls::Mode;
@@ -16,8 +18,7 @@ use zkclient::recipes::{
 };
 use zkclient::{Client, Error, Settings};
 
-const LIMIT: Duration = Duration::from_secs(20);
-const WAIT: Option<Duration> = Some(LIMIT);
+const WAIT: Option<Duration> = Some(DEADLINE);
 const NOW: Option<Duration> = Some(Duration::ZERO);
 
 fn connect(server: &Server) -> Client {
@@ -42,7 +43,7 @@ fn expire(server: &Server, client: &Client) {
         read_only: Some(false),
     };
     // The client may take its session back before the close arrives.
-    until("the session is replaced", || {
+    wait::until("the session is replaced", || {
         if let Some(mut second) = Conn::reattach(server.address(), &old, 30_000) {
             second.send(Op::CLOSE_SESSION, &[]);
             while second.receive_or_end().is_some() {}
@@ -51,19 +52,10 @@ fn expire(server: &Server, client: &Client) {
     });
 }
 
-/// Waits for the thing itself.
-fn until(what: &str, mut happened: impl FnMut() -> bool) {
-    let started = Instant::now();
-    while !happened() {
-        assert!(started.elapsed() < LIMIT, "{what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
-}
-
 /// Goal: at most one of many holds the lock, tokens only grow, and every client gets it.
 #[test]
 fn one_holds_the_lock() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let (inside, newest, rounds) = (AtomicUsize::new(0), AtomicI64::new(0), AtomicUsize::new(0));
     std::thread::scope(|scope| {
         for _ in 0..4 {
@@ -88,7 +80,7 @@ fn one_holds_the_lock() {
 
 #[test]
 fn a_lock_is_lost_with_its_znode_and_passed_on_with_its_session() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let (one, other) = (connect(&server), connect(&server));
     let held = Lock::new(&one, "/l").acquire(WAIT).unwrap().unwrap();
     let lock = Lock::new(&other, "/l");
@@ -97,13 +89,13 @@ fn a_lock_is_lost_with_its_znode_and_passed_on_with_its_session() {
     other.set(held.path(), Some(b"x"), -1).unwrap();
     assert_eq!(held.holding(), Holding::Held);
     other.delete(held.path(), -1).unwrap();
-    until("the loss is noticed", || held.holding() == Holding::Lost);
+    wait::until("the loss is noticed", || held.holding() == Holding::Lost);
     let next = lock.acquire(NOW).unwrap().expect("it is free");
     assert!(next.token() > held.token());
     let waiting = Lock::new(&one, "/l");
     std::thread::scope(|scope| {
         let waiter = scope.spawn(move || waiting.acquire(WAIT).unwrap().is_some());
-        until("two stand in line", || other.children("/l", false).unwrap().len() == 2);
+        wait::until("two stand in line", || other.children("/l", false).unwrap().len() == 2);
         other.close().unwrap();
         assert!(waiter.join().unwrap());
     });
@@ -112,14 +104,14 @@ fn a_lock_is_lost_with_its_znode_and_passed_on_with_its_session() {
 
 #[test]
 fn a_lock_outlives_a_restart_of_the_server() {
-    let Some(mut server) = fixture::server() else { return };
+    let mut server = fixture::server();
     let client = connect(&server);
     let held = Lock::new(&client, "/l").acquire(WAIT).unwrap().unwrap();
     let token = held.token();
     server.kill();
-    until("the loss of the connection is noticed", || held.holding() == Holding::Suspect);
+    wait::until("the loss of the connection is noticed", || held.holding() == Holding::Suspect);
     server.restart();
-    until("it is held again", || held.holding() == Holding::Held);
+    wait::until("it is held again", || held.holding() == Holding::Held);
     assert_eq!(client.exists(held.path(), false).unwrap().czxid, token);
     held.release().unwrap();
     assert_eq!(client.children("/l", false).unwrap().len(), 0);
@@ -127,14 +119,14 @@ fn a_lock_outlives_a_restart_of_the_server() {
 
 #[test]
 fn readers_share_and_writers_do_not() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     let lock = RwLock::new(&client, "/rw");
     let readers = [lock.read(NOW).unwrap().unwrap(), lock.read(NOW).unwrap().unwrap()];
     assert!(lock.write(NOW).unwrap().is_none());
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| lock.write(WAIT).unwrap().unwrap());
-        until("the writer waits", || client.children("/rw", false).unwrap().len() == 3);
+        wait::until("the writer waits", || client.children("/rw", false).unwrap().len() == 3);
         assert!(lock.read(NOW).unwrap().is_none(), "a reader does not pass a writer that waits");
         readers.into_iter().for_each(|reader| reader.release().unwrap());
         let writer = writer.join().unwrap();
@@ -146,7 +138,7 @@ fn readers_share_and_writers_do_not() {
 
 #[test]
 fn a_semaphore_has_so_many_permits() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     assert!(matches!(Semaphore::new(&client, "/s", 0), Err(Error::BadArgument { .. })));
     let semaphore = Semaphore::new(&client, "/s", 2).unwrap();
@@ -155,7 +147,7 @@ fn a_semaphore_has_so_many_permits() {
     assert!(semaphore.acquire(NOW).unwrap().is_none());
     std::thread::scope(|scope| {
         let waiter = scope.spawn(|| semaphore.acquire(WAIT).unwrap().is_some());
-        until("three stand in line", || client.children("/s", false).unwrap().len() == 3);
+        wait::until("three stand in line", || client.children("/s", false).unwrap().len() == 3);
         one.release().unwrap();
         assert!(waiter.join().unwrap());
     });
@@ -163,7 +155,7 @@ fn a_semaphore_has_so_many_permits() {
 
 #[test]
 fn a_leader_is_followed_by_the_next_candidate() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let (one, other) = (connect(&server), connect(&server));
     let election = Election::new(&one, "/e");
     assert_eq!(election.leader().unwrap(), None);
@@ -172,7 +164,7 @@ fn a_leader_is_followed_by_the_next_candidate() {
     let second = Election::new(&other, "/e");
     std::thread::scope(|scope| {
         let candidate = scope.spawn(move || second.campaign(b"other", WAIT).unwrap().unwrap());
-        until("both stand", || election.candidates(9).unwrap().len() == 2);
+        wait::until("both stand", || election.candidates(9).unwrap().len() == 2);
         let term = first.term();
         first.resign().unwrap();
         let leader = candidate.join().unwrap();
@@ -183,7 +175,7 @@ fn a_leader_is_followed_by_the_next_candidate() {
 
 #[test]
 fn items_leave_a_queue_in_order_and_once() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     let queue = Queue::new(&client, "/jobs/queue");
     assert!(queue.take(NOW).unwrap().is_none() && queue.is_empty().unwrap());
@@ -221,7 +213,7 @@ fn items_leave_a_queue_in_order_and_once() {
 
 #[test]
 fn a_claim_ends_with_its_session_and_the_item_stays() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let (one, other) = (connect(&server), connect(&server));
     let (first, second) = (Queue::new(&one, "/q"), Queue::new(&other, "/q"));
     first.put(b"x").unwrap();
@@ -245,7 +237,7 @@ fn a_claim_ends_with_its_session_and_the_item_stays() {
 /// Method: the claims go with the session, or are deleted as an operator would delete them.
 #[test]
 fn a_lost_claim_leaves_the_next_claim_alone() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let (one, other) = (recreating(&server), connect(&server));
     let (first, second) = (Queue::new(&one, "/q"), Queue::new(&other, "/q"));
     for by_expiry in [true, false] {
@@ -272,7 +264,7 @@ fn a_lost_claim_leaves_the_next_claim_alone() {
 
 #[test]
 fn barriers_hold_until_they_are_removed_or_enough_have_come() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     let barrier = Barrier::new(&client, "/gates/one");
     assert!(barrier.wait(NOW).unwrap());
@@ -302,7 +294,7 @@ fn barriers_hold_until_they_are_removed_or_enough_have_come() {
 
 #[test]
 fn a_counter_loses_nothing() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = connect(&server);
     let counter = Counter::new(&client, "/counters/c");
     assert_eq!(counter.get().unwrap(), 0);
@@ -328,7 +320,7 @@ fn a_counter_loses_nothing() {
 /// Goal: the copy is the subtree, before and after a lost connection, whatever changed meanwhile.
 #[test]
 fn a_cache_follows_its_subtree() {
-    let Some(mut server) = fixture::server() else { return };
+    let mut server = fixture::server();
     let (client, writer) = (connect(&server), connect(&server));
     writer.create("/c", b"root", Mode::Persistent).unwrap();
     writer.create("/c/a", b"1", Mode::Persistent).unwrap();
@@ -338,47 +330,49 @@ fn a_cache_follows_its_subtree() {
         let _ = send.send(event.clone());
     })
     .unwrap();
-    assert!(cache.wait_ready(LIMIT).unwrap());
+    assert!(cache.wait_ready(DEADLINE).unwrap());
     assert_eq!(cache.paths(), ["/c", "/c/a"]);
     writer.set("/c/a", Some(b"2"), -1).unwrap();
     writer.create("/c/b", b"", Mode::Persistent).unwrap();
     writer.create("/c/b/deep", b"x", Mode::Persistent).unwrap();
     let data = |path: &str| cache.get(path).and_then(|cached| cached.data).map(|d| d.to_vec());
-    until("changes arrive", || data("/c/b/deep").is_some() && data("/c/a") == Some(b"2".into()));
+    wait::until("changes arrive", || {
+        data("/c/b/deep").is_some() && data("/c/a") == Some(b"2".into())
+    });
     assert_eq!(cache.children("/c"), ["a", "b"]);
     server.kill();
-    until("the loss is noticed", || !cache.is_current());
+    wait::until("the loss is noticed", || !cache.is_current());
     server.restart();
     // Either client may reconnect first, so the change may come before the cache is back.
-    until("the writer is back", || writer.delete("/c/a", -1).is_ok());
-    assert!(cache.wait_ready(LIMIT).unwrap());
-    until("what went is gone", || cache.get("/c/a").is_none());
+    wait::until("the writer is back", || writer.delete("/c/a", -1).is_ok());
+    assert!(cache.wait_ready(DEADLINE).unwrap());
+    wait::until("what went is gone", || cache.get("/c/a").is_none());
     assert_eq!(cache.paths(), ["/c", "/c/b", "/c/b/deep"]);
     // The listener is called after the change itself, which may come before or after the second
     // reading.
     let mut events = Vec::new();
-    until("both readings and the removal are told", || {
+    wait::until("both readings and the removal are told", || {
         events.extend(told.try_iter());
         events.iter().filter(|event| **event == CacheEvent::Ready).count() >= 2
             && events.contains(&CacheEvent::Removed("/c/a".to_owned()))
     });
     drop(cache);
     let watch = zkclient::calls::WatcherType::PersistentRecursive;
-    until("the watch is removed", || {
+    wait::until("the watch is removed", || {
         client.check_watches("/c", watch).is_err_and(|error| error.code() == Code::NO_WATCHER)
     });
 }
 
 #[test]
 fn a_cache_is_ready_again_on_a_new_session() {
-    let Some(server) = fixture::server() else { return };
+    let server = fixture::server();
     let client = recreating(&server);
     let (send, told) = channel();
     let cache = Cache::with_listener(&client, "/c", move |event| drop(send.send(event.clone())));
     let cache = cache.unwrap();
-    assert_eq!(told.recv_timeout(LIMIT), Ok(CacheEvent::Ready));
+    assert_eq!(told.recv_timeout(DEADLINE), Ok(CacheEvent::Ready));
     expire(&server, &client);
     client.create("/c", b"new", Mode::Persistent).unwrap();
-    until("it follows the new session", || cache.get("/c").is_some() && cache.is_current());
-    assert_eq!(cache.wait_ready(LIMIT), Ok(true));
+    wait::until("it follows the new session", || cache.get("/c").is_some() && cache.is_current());
+    assert_eq!(cache.wait_ready(DEADLINE), Ok(true));
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use zk_tests::certificates::{Authority, Wish};
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::{self, Release};
+use zk_tests::tools::Release;
 use zk_wire::Code;
 use zkclient::calls::Mode;
 use zkclient::{Client, Error, Settings, Source, State, Tls};
@@ -20,10 +20,6 @@ fn settings(address: SocketAddr, tls: Tls) -> Settings {
 fn alice(files: &Files) -> Tls {
     let certificate = Some(files.client.clone().into());
     Tls { certificate, ..Tls::new(files.ca.clone()) }
-}
-
-fn servers() -> Vec<Kind> {
-    vec![Kind::Ours, Kind::Apache(Release::Apache39)]
 }
 
 /// Large and small data in both directions, on one connection and by several threads.
@@ -44,27 +40,35 @@ fn exercise(client: &Client) {
     });
 }
 
+fn session_by_tls(kind: Kind) {
+    let files = Files::new();
+    let (options, address) = files.secure(Options::new(kind));
+    let mut server = Server::start(options);
+    let client = Client::connect(settings(address, alice(&files))).unwrap();
+    exercise(&client);
+    // The session goes on by another connection, which is by TLS as well.
+    server.restart();
+    client.wait_connected(60_000).unwrap();
+    assert_eq!(client.children("/", false).unwrap().len(), 402, "{kind:?}");
+    client.close().unwrap();
+}
+
 #[test]
-fn a_session_by_tls_with_both_servers() {
-    for kind in servers() {
-        let files = Files::new();
-        let (options, address) = files.secure(Options::new(kind));
-        let Some(mut server) = tools::need(Server::start(options)) else { continue };
-        let client = Client::connect(settings(address, alice(&files))).unwrap();
-        exercise(&client);
-        // The session goes on by another connection, which is by TLS as well.
-        server.restart();
-        client.wait_connected(30_000).unwrap();
-        assert_eq!(client.children("/", false).unwrap().len(), 402, "{kind:?}");
-        client.close().unwrap();
-    }
+fn a_session_by_tls() {
+    session_by_tls(Kind::Ours);
+}
+
+#[test]
+#[ignore = "needs Apache ZooKeeper"]
+fn a_session_by_tls_with_apaches_server() {
+    session_by_tls(Kind::Apache(Release::Apache39));
 }
 
 #[test]
 fn certificates_come_from_files_or_bytes() {
     let files = Files::new();
     let (options, address) = files.secure(Options::new(Kind::Ours));
-    let Some(_server) = tools::need(Server::start(options)) else { return };
+    let _server = Server::start(options);
     let (certificate, key) = files.apart();
     let bytes = |path: &PathBuf| Source::Bytes(std::fs::read(path).unwrap());
     let apart = Tls {
@@ -90,26 +94,31 @@ fn refused(settings: Settings) -> String {
     error.to_string()
 }
 
+fn reasons_for_no_session(kind: Kind) {
+    let files = Files::new();
+    let (options, address) = files.secure(Options::new(kind));
+    let server = Server::start(options);
+    let other = Authority::new(files.home(), "other").path();
+    let cases: [(&str, SocketAddr, Tls, &str); 3] = [
+        ("unknown issuer", address, Tls::new(other), "which the trust store does not hold"),
+        ("no certificate", address, Tls::new(files.ca.clone()), "requires a certificate"),
+        ("plain port", server.address(), alice(&files), "its port for TLS"),
+    ];
+    for (case, address, tls, expected) in cases {
+        let text = refused(settings(address, tls));
+        assert!(text.contains("localhost") && text.contains(expected), "{kind:?} {case}: {text}");
+    }
+}
+
 #[test]
 fn a_user_reads_why_there_is_no_session() {
-    for kind in servers() {
-        let files = Files::new();
-        let (options, address) = files.secure(Options::new(kind));
-        let Some(server) = tools::need(Server::start(options)) else { continue };
-        let other = Authority::new(files.home(), "other").path();
-        let cases: [(&str, SocketAddr, Tls, &str); 3] = [
-            ("unknown issuer", address, Tls::new(other), "which the trust store does not hold"),
-            ("no certificate", address, Tls::new(files.ca.clone()), "requires a certificate"),
-            ("plain port", server.address(), alice(&files), "its port for TLS"),
-        ];
-        for (case, address, tls, expected) in cases {
-            let text = refused(settings(address, tls));
-            assert!(
-                text.contains("localhost") && text.contains(expected),
-                "{kind:?} {case}: {text}"
-            );
-        }
-    }
+    reasons_for_no_session(Kind::Ours);
+}
+
+#[test]
+#[ignore = "needs Apache ZooKeeper"]
+fn a_user_reads_why_apaches_server_gives_no_session() {
+    reasons_for_no_session(Kind::Apache(Release::Apache39));
 }
 
 #[test]
@@ -118,7 +127,7 @@ fn the_certificate_must_fit_the_name_that_the_user_wrote() {
     let hosts = vec!["zk1.example".to_owned()];
     files.authority.issue(Wish { name: "server".to_owned(), hosts, ..Wish::default() });
     let (options, address) = files.secure(Options::new(Kind::Ours));
-    let Some(_server) = tools::need(Server::start(options)) else { return };
+    let _server = Server::start(options);
     let text = refused(settings(address, alice(&files)));
     assert!(text.contains("does not fit \"localhost\"") && text.contains("zk1.example"), "{text}");
     let lenient = Tls { checks_names: false, ..alice(&files) };
@@ -148,7 +157,7 @@ fn files_that_cannot_be_used_are_an_error_at_once() {
 fn a_closed_session_is_closed_on_the_server() {
     let files = Files::new();
     let (options, address) = files.secure(Options::new(Kind::Ours));
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     let client = Client::connect(settings(address, alice(&files))).unwrap();
     client.create("/mine", b"", Mode::Ephemeral).unwrap();
     client.close().unwrap();

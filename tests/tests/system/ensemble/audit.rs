@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use zk_tests::ensemble::Ensemble;
+use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::fixture::Conn;
+use zk_tests::record;
 use zk_tests::server::Kind;
 use zk_tests::tools::Release;
-use zk_tests::{record, tools};
 use zk_wire::Op;
 use zk_wire::request::flags;
 
@@ -47,35 +47,43 @@ fn lines(name: &str) -> [String; 6] {
 /// Goal: changes that a follower or an observer hands to the leader are logged once, by that server
 /// only; the ephemerals of a session that ends by every server. Genuine servers do the same in this
 /// test.
+fn changes_are_logged(kind: Kind) {
+    let servers = [(kind, "participant"), (kind, "participant"), (kind, "observer")];
+    let mut properties = vec![("zookeeper.audit.enable", "true")];
+    if kind.is_apache() {
+        properties.push(("org.apache.logging.log4j.level", "INFO"));
+    }
+    let mut ensemble =
+        Ensemble::start_with(&Member::all(&servers), |_, options| options.properties(&properties));
+    ensemble.wait_serving(3);
+    for at in 0..3 {
+        let mut conn = Conn::open(ensemble.address(at));
+        change(&mut conn, &format!("/n{at}"));
+        conn.ok(Op::CLOSE_SESSION, &[]);
+    }
+    let gone = |at: usize| {
+        let operation = "ephemeralZNodeDeletionOnSessionCloseOrExpire";
+        format!("{operation}\tznode=/n{at}-e\tresult=success")
+    };
+    let expected = |at: usize| -> BTreeMap<String, u64> {
+        let own = lines(&format!("/n{at}"));
+        own.into_iter().chain((0..3).map(gone)).map(|line| (line, 1)).collect()
+    };
+    let all = [0, 1, 2].map(expected);
+    let whole = |all: &mut Ensemble, count: usize| {
+        told(all).iter().all(|lines| lines.values().sum::<u64>() as usize >= count)
+    };
+    ensemble.wait_until("all lines", |ensemble| whole(ensemble, 9));
+    assert_eq!(told(&ensemble), all, "{kind:?}");
+}
+
 #[test]
 fn each_server_tells_the_changes_of_its_own_clients() {
-    for kind in [Kind::Ours, Kind::Apache(Release::Apache39)] {
-        let servers = [(kind, "participant"), (kind, "participant"), (kind, "observer")];
-        let mut properties = vec![("zookeeper.audit.enable", "true")];
-        if kind.is_apache() {
-            properties.push(("org.apache.logging.log4j.level", "INFO"));
-        }
-        let started = Ensemble::start_with(&servers, &[], &properties);
-        let Some(mut ensemble) = tools::need(started) else { return };
-        ensemble.wait_serving(3);
-        for at in 0..3 {
-            let mut conn = Conn::open(ensemble.address(at));
-            change(&mut conn, &format!("/n{at}"));
-            conn.ok(Op::CLOSE_SESSION, &[]);
-        }
-        let gone = |at: usize| {
-            let operation = "ephemeralZNodeDeletionOnSessionCloseOrExpire";
-            format!("{operation}\tznode=/n{at}-e\tresult=success")
-        };
-        let expected = |at: usize| -> BTreeMap<String, u64> {
-            let own = lines(&format!("/n{at}"));
-            own.into_iter().chain((0..3).map(gone)).map(|line| (line, 1)).collect()
-        };
-        let all = [0, 1, 2].map(expected);
-        let whole = |all: &mut Ensemble, count: usize| {
-            told(all).iter().all(|lines| lines.values().sum::<u64>() as usize >= count)
-        };
-        ensemble.wait_until("all lines", |ensemble| whole(ensemble, 9));
-        assert_eq!(told(&ensemble), all, "{kind:?}");
-    }
+    changes_are_logged(Kind::Ours);
+}
+
+#[test]
+#[ignore = "needs Apache ZooKeeper"]
+fn apaches_servers_log_the_same() {
+    changes_are_logged(Kind::Apache(Release::Apache39));
 }

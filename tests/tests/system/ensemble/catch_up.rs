@@ -8,7 +8,7 @@ use zk_tests::ensemble::{Ensemble, compare};
 use zk_tests::fixture::Conn;
 use zk_tests::record;
 use zk_tests::server::Kind;
-use zk_tests::tools::{self, Release};
+use zk_tests::tools::Release;
 use zk_wire::{Code, Op};
 
 /// Bytes and number of the writes: twice what is kept in memory.
@@ -35,9 +35,9 @@ fn write_much(conn: &mut Conn) {
 }
 
 /// Members of these kinds; the last is away for long. Returns the leader's log of its return.
-fn away_and_back(kinds: [Kind; 3], lines: &[&str]) -> Option<String> {
+fn away_and_back(kinds: [Kind; 3], lines: &[&str]) -> String {
     let voters = kinds.map(|kind| (kind, "participant"));
-    let mut ensemble = tools::need(Ensemble::start(&voters, lines))?;
+    let mut ensemble = Ensemble::start(&voters, lines);
     ensemble.wait_serving(3);
     // It knows a txn of the others, so that its log is a part of theirs.
     Conn::open(ensemble.address(2)).create("/before", 0);
@@ -53,13 +53,13 @@ fn away_and_back(kinds: [Kind; 3], lines: &[&str]) -> Option<String> {
     Conn::open(ensemble.address(2)).create("/behind", 0);
     let said = ensemble.printed(leader, from);
     let about = said.lines().filter(|line| line.contains("syncing server=3 "));
-    Some(about.collect::<Vec<_>>().join("\n"))
+    about.collect::<Vec<_>>().join("\n")
 }
 
 #[test]
 fn who_was_away_for_long_is_sent_the_log() {
     let ours = [Kind::Ours; 3];
-    let Some(said) = away_and_back(ours, &["snapshotSizeFactor=0"]) else { return };
+    let said = away_and_back(ours, &["snapshotSizeFactor=0"]);
     assert!(said.contains("by=DIFF") && said.contains("log=disk"), "{said}");
     assert!(!said.contains("by=SNAP"), "{said}");
 }
@@ -67,15 +67,16 @@ fn who_was_away_for_long_is_sent_the_log() {
 /// The log is sixty times as large as the database.
 #[test]
 fn a_long_log_is_not_sent_for_a_small_database() {
-    let Some(said) = away_and_back([Kind::Ours; 3], &[]) else { return };
+    let said = away_and_back([Kind::Ours; 3], &[]);
     assert!(said.contains("by=SNAP") && !said.contains("log=disk"), "{said}");
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn learners_of_apache_take_the_log() {
     for release in [Release::Debian38, Release::Apache39] {
         let kinds = [Kind::Ours, Kind::Ours, Kind::Apache(release)];
-        let Some(said) = away_and_back(kinds, &["snapshotSizeFactor=0"]) else { return };
+        let said = away_and_back(kinds, &["snapshotSizeFactor=0"]);
         assert!(said.contains("by=DIFF") && said.contains("log=disk"), "{said}");
         assert!(!said.contains("by=SNAP"), "{said}");
     }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use zk_tests::bench::crowd::{self, Plan};
-use zk_tests::tools::need;
 
 /// Goal: no session, ephemeral or watch is lost, at voters or at an observer.
 /// Method: a process takes so few connections that the crowd needs three, and an observer.
@@ -18,7 +17,7 @@ fn a_crowd_outlives_its_leader() {
         vanishes: false,
         rest: Duration::ZERO,
     };
-    let Some(report) = need(crowd::run(&plan)) else { return };
+    let report = crowd::run(&plan);
     assert_eq!((report.processes, report.observers, report.memory.len()), (3, 1, 3));
     assert_eq!(report.lost, [0; 3], "sessions, ephemerals, watches");
 }

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
+use zk_tests::record;
 use zk_tests::server::Kind;
-use zk_tests::{record, tools};
 use zk_wire::Op;
 
 /// Znodes that all servers have acknowledged.
@@ -23,9 +23,9 @@ fn place(bytes: &[u8], text: &str) -> Option<usize> {
 
 /// Runs it; what the server printed at last, and its log file before and after. `at` finds the byte
 /// that changes.
-fn damaged(at: impl Fn(&[u8]) -> usize) -> Option<(String, Vec<u8>, Vec<u8>)> {
+fn damaged(at: impl Fn(&[u8]) -> usize) -> (String, Vec<u8>, Vec<u8>) {
     let voters = [(Kind::Ours, "participant"); 3];
-    let mut ensemble = tools::need(Ensemble::start(&voters, &[]))?;
+    let mut ensemble = Ensemble::start(&voters, &[]);
     let old = ensemble.wait_serving(3);
     let log: PathBuf = ensemble.data_dir(old).join("zk-agent/log-0000000000000001");
     let read = || fs::read(&log).expect("the first segment");
@@ -55,7 +55,7 @@ fn damaged(at: impl Fn(&[u8]) -> usize) -> Option<(String, Vec<u8>, Vec<u8>)> {
     std::os::unix::fs::FileExt::write_all_at(&file, &bytes[at..=at], at as u64).expect("a write");
     ensemble.servers[old].signal("CONT");
     ensemble.wait_until("the end of the server", |ensemble| !ensemble.servers[old].runs());
-    Some((ensemble.printed(old, from), bytes, read()))
+    (ensemble.printed(old, from), bytes, read())
 }
 
 fn assert_named(output: &str) {
@@ -67,7 +67,7 @@ fn assert_named(output: &str) {
 
 #[test]
 fn a_header_that_cannot_be_read_again_is_named() {
-    let Some((output, before, after)) = damaged(|_| 20) else { return };
+    let (output, before, after) = damaged(|_| 20);
     assert_named(&output);
     assert!(before == after, "the file was changed");
 }
@@ -75,7 +75,7 @@ fn a_header_that_cannot_be_read_again_is_named() {
 #[test]
 fn damage_before_the_cut_is_named_and_nothing_acknowledged_is_wiped() {
     let in_the_middle = |bytes: &[u8]| place(bytes, "/kept05").expect("it was written") + 3;
-    let Some((output, before, after)) = damaged(in_the_middle) else { return };
+    let (output, before, after) = damaged(in_the_middle);
     assert_named(&output);
     assert!(before == after, "the file was changed");
     let last = format!("/kept{:02}", KEPT - 1);

@@ -11,19 +11,19 @@ use std::time::{Duration, Instant};
 
 use zk_tests::ensemble::{Ensemble, compare};
 use zk_tests::fixture::Conn;
+use zk_tests::record;
 use zk_tests::server::{Kind, Server};
-use zk_tests::{record, tools};
+use zk_tests::wait::DEADLINE;
 use zk_wire::{Code, Op};
 
 /// How many epochs are gone through.
 const EPOCHS: i64 = 12;
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// Writes until it is stopped. The newest epoch that it saw, and the longest wait for a reply.
 fn write_on(address: SocketAddr, path: &str, ends: &AtomicBool) -> (i64, Duration) {
     let mut conn = Conn::open(address);
     conn.create(path, 0);
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + DEADLINE;
     let (mut first, mut newest, mut longest) = (None, 0, Duration::ZERO);
     while !ends.load(Ordering::Relaxed) && Instant::now() < deadline {
         let began = Instant::now();
@@ -44,7 +44,7 @@ fn epochs_change_under_clients_that_write() {
     let voter = (Kind::Ours, "participant");
     let all = [voter, voter, voter, (Kind::Ours, "observer")];
     let lines = ["agent.epochTxnsMax=300"];
-    let Some(mut ensemble) = tools::need(Ensemble::start(&all, &lines)) else { return };
+    let mut ensemble = Ensemble::start(&all, &lines);
     ensemble.wait_serving(4);
     let from: Vec<usize> = ensemble.servers.iter().map(|server| server.output().len()).collect();
     let ends = AtomicBool::new(false);

@@ -1,16 +1,16 @@
 //! Three real processes: elections, reads after a sync, and the cost of a killed leader.
 
-use zk_tests::ensemble::{Ensemble, try_create, word};
+use zk_tests::ensemble::{Ensemble, try_create};
 use zk_tests::fixture::{Conn, sorted_strings, stat_of};
 use zk_tests::server::Kind;
-use zk_tests::{record, tools};
+use zk_tests::{record, words};
 use zk_wire::{Code, Op};
 
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
-fn three() -> Option<Ensemble> {
+fn three() -> Ensemble {
     let voter = (Kind::Ours, "participant");
-    tools::need(Ensemble::start(&[voter, voter, voter], &[]))
+    Ensemble::start(&[voter, voter, voter], &[])
 }
 
 /// Every znode below `/w` with its data and its zxids, after a sync.
@@ -29,7 +29,7 @@ fn content(conn: &mut Conn) -> Vec<(String, Option<Vec<u8>>, i64, i64)> {
 /// when it is back.
 #[test]
 fn a_killed_leader_is_followed_by_another_and_catches_up() {
-    let Some(mut ensemble) = three() else { return };
+    let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let others: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
     let mut through = Conn::open(ensemble.address(others[0]));
@@ -72,16 +72,16 @@ fn a_killed_leader_is_followed_by_another_and_catches_up() {
 
 #[test]
 fn without_a_quorum_nobody_is_served_and_operators_are_told() {
-    let Some(mut ensemble) = three() else { return };
+    let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
-    let text = word(ensemble.address(leader), "mntr").expect("an answer");
+    let text = words::try_ask(ensemble.address(leader), "mntr").expect("an answer");
     for line in ["zk_server_state\tleader", "zk_peer_state\tleading - broadcast"] {
         assert!(text.lines().any(|other| other == line), "{line} is missing in {text}");
     }
     assert!(text.contains("zk_synced_followers\t2\n"), "{text}");
-    let srvr = word(ensemble.address(leader), "srvr").expect("an answer");
+    let srvr = words::try_ask(ensemble.address(leader), "srvr").expect("an answer");
     assert!(srvr.contains("Proposal sizes last/min/max: "), "{srvr}");
-    let conf = word(ensemble.address(leader), "conf").expect("an answer");
+    let conf = words::try_ask(ensemble.address(leader), "conf").expect("an answer");
     assert!(conf.contains(&format!("serverId={}\ninitLimit=10\n", leader + 1)), "{conf}");
     assert!(conf.ends_with(":participant\nversion=0"), "{conf}");
 
@@ -93,9 +93,9 @@ fn without_a_quorum_nobody_is_served_and_operators_are_told() {
     conn.send(Op::PING, &[]);
     assert!(conn.receive_or_end().is_none_or(|_| conn.receive_or_end().is_none()));
     let address = ensemble.address(leader);
-    assert_eq!(word(address, "stat").as_deref(), Some(NOT_SERVING));
-    assert_eq!(word(address, "ruok").as_deref(), Some("imok"));
-    assert_eq!(word(address, "isro").as_deref(), Some("null"));
+    assert_eq!(words::try_ask(address, "stat").as_deref(), Some(NOT_SERVING));
+    assert_eq!(words::try_ask(address, "ruok").as_deref(), Some("imok"));
+    assert_eq!(words::try_ask(address, "isro").as_deref(), Some("null"));
     assert_eq!(try_create(address, "/x", b""), None);
     assert!(ensemble.servers[leader].runs());
     for at in (0..3).filter(|at| *at != leader) {
@@ -108,7 +108,7 @@ fn without_a_quorum_nobody_is_served_and_operators_are_told() {
 /// order all the same, and a read between the two doesn't show the write.
 #[test]
 fn writes_behind_syncs_are_answered_in_order() {
-    let Some(mut ensemble) = three() else { return };
+    let mut ensemble = three();
     ensemble.wait_serving(3);
     // Many at once, so that syncs come while others are being confirmed.
     let mut conns: Vec<Conn> = (0..12).map(|at| Conn::open(ensemble.address(at % 3))).collect();
@@ -150,8 +150,7 @@ fn writes_behind_syncs_are_answered_in_order() {
 #[test]
 fn a_leader_that_shall_not_serves_nobody() {
     let voter = (Kind::Ours, "participant");
-    let started = Ensemble::start(&[voter; 3], &["leaderServes=no"]);
-    let Some(mut ensemble) = tools::need(started) else { return };
+    let mut ensemble = Ensemble::start(&[voter; 3], &["leaderServes=no"]);
     let mut through = Vec::new();
     for round in 0..2 {
         let leader = ensemble.wait_serving(3 - round);

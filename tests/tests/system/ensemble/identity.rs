@@ -3,10 +3,11 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-use zk_tests::ensemble::{Ensemble, compare};
+use zk_tests::ensemble::{Ensemble, Member, compare};
 use zk_tests::fixture::Conn;
-use zk_tests::server::{Kind, Options, Server, free_addresses};
-use zk_tests::tools;
+use zk_tests::ports::free_address;
+use zk_tests::server::{Kind, Server};
+use zk_tests::words;
 
 const VOTER: (Kind, &str) = (Kind::Ours, "participant");
 
@@ -34,8 +35,8 @@ fn copy(from: &Path, to: &Path) {
 /// two ids and the remedy, the others go on; once its directory is empty it joins.
 #[test]
 fn data_of_another_ensemble_is_refused() {
-    let start = || tools::need(Ensemble::start(&[VOTER; 3], &[]));
-    let (Some(mut ours), Some(mut theirs)) = (start(), start()) else { return };
+    let start = || Ensemble::start(&[VOTER; 3], &[]);
+    let (mut ours, mut theirs) = (start(), start());
     ours.wait_serving(3);
     theirs.wait_serving(3);
     let (our_id, their_id) = (agreed(&mut ours), agreed(&mut theirs));
@@ -72,7 +73,7 @@ fn data_of_another_ensemble_is_refused() {
 /// names both ids.
 #[test]
 fn another_myid_is_refused() {
-    let Some(mut ensemble) = tools::need(Ensemble::start(&[VOTER; 3], &[])) else { return };
+    let mut ensemble = Ensemble::start(&[VOTER; 3], &[]);
     ensemble.wait_serving(3);
     // The other process's ports are free, so that its server line is not the cause.
     ensemble.servers[1].kill();
@@ -86,21 +87,14 @@ fn another_myid_is_refused() {
 }
 
 /// Members with several addresses in each line; `place` makes them from a server's ports.
-fn with_places(lines: &[&str], place: impl Fn(&[SocketAddr]) -> String) -> Option<Vec<Server>> {
-    let places = free_addresses(15);
-    let list: Vec<String> = places
-        .chunks(5)
-        .enumerate()
-        .map(|(at, ports)| format!("server.{}={}", at + 1, place(&ports[1..])))
-        .collect();
-    let servers = (0..3).map(|at| {
-        let mut options = Options::new(Kind::Ours).line("initLimit=10").line("syncLimit=5");
-        options.config.extend(list.iter().cloned());
-        options.config.extend(lines.iter().map(|line| (*line).to_owned()));
-        let options = options.file("myid", format!("{}\n", at + 1).into_bytes());
-        Server::spawn(options, places[at * 5])
-    });
-    tools::need(servers.collect())
+fn with_places(lines: &[&str], place: impl Fn(&[SocketAddr]) -> String) -> Ensemble {
+    let list =
+        [1, 2, 3].map(|id| format!("server.{id}={}", place(&[(); 4].map(|()| free_address()))));
+    Ensemble::start_with(&Member::all(&[VOTER; 3]), |_, mut options| {
+        options.config.retain(|line| !line.starts_with("server."));
+        options.config.extend(list.clone());
+        options.lines(lines)
+    })
 }
 
 /// Goal: members find each other over whichever address of a line works, when the first is a name that
@@ -116,9 +110,7 @@ fn any_address_of_a_line_will_do() {
         let ports: Vec<u16> = ports.iter().map(SocketAddr::port).collect();
         format!("127.0.0.2:{}:{}|127.0.0.1:{}:{}", ports[0], ports[1], ports[2], ports[3])
     });
-    for servers in [named, several] {
-        let Some(servers) = servers else { return };
-        let mut ensemble = Ensemble::of(servers);
+    for mut ensemble in [named, several] {
         ensemble.wait_serving(3);
         Conn::open(ensemble.address(0)).create("/a", 0);
         compare::assert_equal_trees(&[0, 1, 2].map(|at| ensemble.address(at)));
@@ -130,7 +122,7 @@ fn any_address_of_a_line_will_do() {
 /// being taken for one; when the member has gone, the other may have its place.
 #[test]
 fn a_second_process_with_one_id_is_refused() {
-    let Some(mut ensemble) = tools::need(Ensemble::start(&[VOTER; 3], &[])) else { return };
+    let mut ensemble = Ensemble::start(&[VOTER; 3], &[]);
     ensemble.wait_serving(3);
     let leader = ensemble.leader().expect("somebody leads");
     let member = (leader + 1) % 3;
@@ -140,19 +132,9 @@ fn a_second_process_with_one_id_is_refused() {
     let text = format!("two servers have the id {}", member + 1);
     assert!(!ensemble.output().contains(&text), "{}", ensemble.output());
     let mut conn = Conn::open(ensemble.address(member));
-    let places = free_addresses(3);
-    let mut options = Options::new(Kind::Ours).line("initLimit=10").line("syncLimit=5");
-    let own = format!("server.{}=", member + 1);
-    let config = std::fs::read_to_string(ensemble.servers[member].home().join("zoo.cfg"));
-    for line in config.expect("its settings").lines().filter(|line| line.starts_with("server.")) {
-        let (quorum, election) = (places[1].port(), places[2].port());
-        options.config.push(match line.starts_with(&own) {
-            true => format!("{own}127.0.0.1:{quorum}:{election}:participant"),
-            false => line.to_owned(),
-        });
-    }
-    let options = options.file("myid", format!("{}\n", member + 1).into_bytes());
-    let twin = Server::spawn(options, places[0]).expect("ours is built");
+    let mut list = ensemble.members.clone();
+    list[member] = Member::new(member + 1, Kind::Ours);
+    let twin = list[member].spawn(&list, |options| options);
     let says =
         |output: &str| output.lines().any(|line| line.contains(&text) && line.contains("myid"));
     ensemble.wait_until("the refusal", |all| {
@@ -165,7 +147,6 @@ fn a_second_process_with_one_id_is_refused() {
     assert!(!ensemble.printed(member, 0).contains("looking for a leader reason=\"the leader"));
     ensemble.servers[member].kill();
     ensemble.wait_until("the other in its place", |_| {
-        zk_tests::ensemble::word(twin.address(), "srvr")
-            .is_some_and(|said| said.contains("Mode: f"))
+        words::mode(twin.address()).as_deref() == Some("follower")
     });
 }

@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
+use zk_tests::record;
 use zk_tests::server::Kind;
-use zk_tests::{record, tools};
 use zk_wire::{Code, Op};
 
 const VOTER: (Kind, &str) = (Kind::Ours, "participant");
 /// Longer than any election takes.
 const ELECTION: Duration = Duration::from_secs(3);
 
-fn three() -> Option<Ensemble> {
-    tools::need(Ensemble::start(&[VOTER, VOTER, VOTER], &[]))
+fn three() -> Ensemble {
+    Ensemble::start(&[VOTER, VOTER, VOTER], &[])
 }
 
 fn nobody_serves(ensemble: &Ensemble) {
@@ -31,7 +31,7 @@ fn nobody_serves(ensemble: &Ensemble) {
 /// Goal: a server whose disk was replaced does not help one that lacks acknowledged writes to lead.
 #[test]
 fn a_replaced_disk_elects_nobody() {
-    let Some(mut ensemble) = three() else { return };
+    let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let (lagging, replaced) = ((leader + 1) % 3, (leader + 2) % 3);
     Conn::open(ensemble.address(leader)).create("/before", 0);
@@ -60,7 +60,7 @@ fn a_replaced_disk_elects_nobody() {
 /// declaration counts once.
 #[test]
 fn a_new_ensemble_begins_with_all_of_its_servers_or_a_word_of_the_operator() {
-    let Some(mut ensemble) = three() else { return };
+    let mut ensemble = three();
     ensemble.servers[2].kill();
     for at in 0..2 {
         ensemble.servers[at].kill();
@@ -81,7 +81,7 @@ fn a_new_ensemble_begins_with_all_of_its_servers_or_a_word_of_the_operator() {
 /// goes on, and nothing that was acknowledged is missing.
 #[test]
 fn a_hung_leader_is_left_soon_and_follows_when_it_goes_on() {
-    let Some(mut ensemble) = three() else { return };
+    let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let others = [(leader + 1) % 3, (leader + 2) % 3];
     Conn::open(ensemble.address(leader)).create("/before", 0);
@@ -108,7 +108,7 @@ fn a_hung_leader_is_left_soon_and_follows_when_it_goes_on() {
 /// and the sessions of the others stay connected.
 #[test]
 fn who_comes_back_disturbs_nobody() {
-    let Some(mut ensemble) = three() else { return };
+    let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let away = (leader + 1) % 3;
     let mut conn = Conn::open(ensemble.address(leader));
@@ -134,7 +134,7 @@ fn who_comes_back_disturbs_nobody() {
 /// and ends by itself.
 #[test]
 fn a_stopped_leader_answers_and_hands_over() {
-    let Some(mut ensemble) = three() else { return };
+    let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let others = [(leader + 1) % 3, (leader + 2) % 3];
     let mut conns: Vec<Conn> = (0..3).map(|at| Conn::open(ensemble.address(at))).collect();
@@ -176,7 +176,7 @@ fn cpu_ticks(pid: u32) -> u64 {
 /// Goal: servers that have nothing to do, with sessions of clients and without, do nothing.
 #[test]
 fn idle_servers_do_nothing() {
-    let Some(mut ensemble) = three() else { return };
+    let mut ensemble = three();
     ensemble.wait_serving(3);
     let _conns: Vec<Conn> = (0..3).map(|at| Conn::open(ensemble.address(at))).collect();
     let used = |ensemble: &Ensemble| -> Vec<u64> {

@@ -5,12 +5,12 @@
 
 use std::time::{Duration, Instant};
 
-use zk_tests::ensemble::{Ensemble, word};
+use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::fixture::{Conn, multi_results};
 use zk_tests::raw::{Raw, Reply, new_session};
 use zk_tests::server::Kind;
 use zk_tests::tools::Release;
-use zk_tests::{record, tools, words};
+use zk_tests::{record, wait, words};
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::{Code, Op, Reader};
 
@@ -23,21 +23,19 @@ const UPGRADING: &str = "localSessionsUpgradingEnabled=true";
 const A39: Kind = Kind::Apache(Release::Apache39);
 
 /// Three servers that serve, and their leader.
-fn three(lines: &[&str]) -> Option<(Ensemble, usize)> {
+fn three(lines: &[&str]) -> (Ensemble, usize) {
     started(&[Kind::from_env(); 3], lines, &[])
 }
 
-fn started(
-    kinds: &[Kind],
-    lines: &[&str],
-    properties: &[(&str, &str)],
-) -> Option<(Ensemble, usize)> {
+fn started(kinds: &[Kind], lines: &[&str], properties: &[(&str, &str)]) -> (Ensemble, usize) {
     let kinds: Vec<(Kind, &str)> = kinds.iter().map(|kind| (*kind, "participant")).collect();
     let mut lines = lines.to_vec();
     lines.push(TICK);
-    let mut ensemble = tools::need(Ensemble::start_with(&kinds, &lines, properties))?;
+    let mut ensemble = Ensemble::start_with(&Member::all(&kinds), |_, options| {
+        options.lines(&lines).properties(properties)
+    });
     let leader = ensemble.wait_serving(kinds.len());
-    Some((ensemble, leader))
+    (ensemble, leader)
 }
 
 /// A new session.
@@ -67,15 +65,11 @@ fn zxid(conn: &mut Conn) -> i64 {
 
 /// Waits until a server has applied a txn.
 fn wait_zxid(conn: &mut Conn, at_least: i64) {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while zxid(conn) < at_least {
-        assert!(Instant::now() < deadline, "{at_least:#x} doesn't come");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    wait::until(&format!("zxid {at_least:#x}"), || zxid(conn) >= at_least);
 }
 
 fn figure(ensemble: &Ensemble, at: usize, name: &str) -> i64 {
-    let text = word(ensemble.address(at), "mntr").expect("an answer");
+    let text = words::try_ask(ensemble.address(at), "mntr").expect("an answer");
     words::field(&text, name).unwrap_or_else(|| panic!("{name} in {text}")).parse().unwrap()
 }
 
@@ -93,7 +87,7 @@ fn pipelined(conn: &mut Conn, requests: &[(Op, Vec<u8>)]) -> Vec<Reply> {
 /// Row B21.
 #[test]
 fn a_local_session_costs_no_txn() {
-    let Some((ensemble, leader)) = three(&[LOCAL]) else { return };
+    let (ensemble, leader) = three(&[LOCAL]);
     // Every server has applied something.
     let mut first = open(&ensemble, leader);
     first.create("/first", 0);
@@ -107,7 +101,7 @@ fn a_local_session_costs_no_txn() {
         assert_eq!(zxid(&mut conn), before, "a session has opened");
         assert!(figure(&ensemble, at, "zk_local_sessions") >= 2);
         assert_eq!(figure(&ensemble, at, "zk_global_sessions"), 0);
-        let dump = word(ensemble.address(at), "dump").expect("an answer");
+        let dump = words::try_ask(ensemble.address(at), "dump").expect("an answer");
         assert!(dump.starts_with("SessionTracker dump:\nLocal Session Sets ("), "{dump}");
         let global =
             if at == leader { "Global Session Sets (0)/(0):" } else { "Global Sessions(0):" };
@@ -141,7 +135,7 @@ fn a_local_session_costs_no_txn() {
 /// multi: a learner hands it to the leader, which takes the session for one that has ended.
 #[test]
 fn an_ephemeral_on_a_local_session_is_refused() {
-    let Some((ensemble, leader)) = three(&[LOCAL]) else { return };
+    let (ensemble, leader) = three(&[LOCAL]);
     for at in [leader, (leader + 1) % 3] {
         let mut conn = open(&ensemble, at);
         conn.create(&format!("/p{at}"), 0);
@@ -222,7 +216,7 @@ fn upgrade(ensemble: &Ensemble, at: usize, elsewhere: usize) {
 /// Row B23.
 #[test]
 fn an_ephemeral_upgrades_a_session() {
-    let Some((ensemble, leader)) = three(&[LOCAL, UPGRADING]) else { return };
+    let (ensemble, leader) = three(&[LOCAL, UPGRADING]);
     let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);
     upgrade(&ensemble, leader, first);
     upgrade(&ensemble, first, second);
@@ -231,9 +225,10 @@ fn an_ephemeral_upgrades_a_session() {
 
 /// Goal: our servers and Apache's agree on what each other's sessions may do.
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn mixed_ensembles_agree_on_local_sessions() {
     for kinds in [[Kind::Ours, A39, A39], [A39, Kind::Ours, Kind::Ours]] {
-        let Some((ensemble, leader)) = started(&kinds, &[LOCAL, UPGRADING], &[]) else { return };
+        let (ensemble, leader) = started(&kinds, &[LOCAL, UPGRADING], &[]);
         let learner = (0..3).find(|at| kinds[*at] != kinds[leader]).expect("one of each");
         println!("{:?} leads", kinds[leader]);
         let third = 3 - leader - learner;
@@ -244,7 +239,7 @@ fn mixed_ensembles_agree_on_local_sessions() {
         lost_elsewhere(&ensemble, leader, learner);
     }
     for kinds in [[Kind::Ours, A39, A39], [A39, Kind::Ours, Kind::Ours]] {
-        let Some((ensemble, leader)) = started(&kinds, &[LOCAL], &[]) else { return };
+        let (ensemble, leader) = started(&kinds, &[LOCAL], &[]);
         let learner = (0..3).find(|at| kinds[*at] != kinds[leader]).expect("one of each");
         let mut conn = open(&ensemble, learner);
         conn.create("/a", 0);
@@ -267,7 +262,7 @@ fn lost_elsewhere(ensemble: &Ensemble, at: usize, elsewhere: usize) {
 /// Row B24.
 #[test]
 fn a_local_session_is_lost_on_another_server() {
-    let Some((mut ensemble, leader)) = three(&[LOCAL]) else { return };
+    let (mut ensemble, leader) = three(&[LOCAL]);
     let learner = (leader + 1) % 3;
     lost_elsewhere(&ensemble, learner, leader);
     lost_elsewhere(&ensemble, leader, learner);
@@ -305,7 +300,7 @@ fn reader(session: Option<&ConnectResponse>) -> ConnectRequest<'_> {
 
 /// Checks the four-letter words of a server without a leader.
 fn words_of_a_reader(ensemble: &Ensemble, at: usize) {
-    let ask = |name: &str| word(ensemble.address(at), name).expect("an answer");
+    let ask = |name: &str| words::try_ask(ensemble.address(at), name).expect("an answer");
     assert_eq!(ask("isro"), "ro");
     let srvr = ask("srvr");
     let mut lines = srvr.lines();
@@ -356,9 +351,9 @@ fn a_server_without_a_leader_serves_readers() {
     let kinds = [Kind::from_env(); 3];
     let property = [("readonlymode.enabled", "true")];
     let lines = [LOCAL, UPGRADING, "4lw.commands.whitelist=srvr,stat,mntr,conf,dump"];
-    let Some((mut ensemble, leader)) = started(&kinds, &lines, &property) else { return };
+    let (mut ensemble, leader) = started(&kinds, &lines, &property);
     let at = (leader + 1) % 3;
-    assert_eq!(word(ensemble.address(at), "isro").as_deref(), Some("rw"));
+    assert_eq!(words::try_ask(ensemble.address(at), "isro").as_deref(), Some("rw"));
     let mut global = open(&ensemble, at);
     global.create("/a", 0);
     global.create("/e", 1);
@@ -409,42 +404,49 @@ fn a_server_without_a_leader_serves_readers() {
     ensemble.wait_until("serving again", |ensemble| {
         ensemble.mode(at).is_some_and(|mode| mode != "read-only")
     });
-    assert_eq!(word(ensemble.address(at), "isro").as_deref(), Some("rw"));
+    assert_eq!(words::try_ask(ensemble.address(at), "isro").as_deref(), Some("rw"));
     assert!(reattach(&ensemble, at, &again.session).is_none(), "it was of that time");
 }
 
 /// Goal: ours serves readers whatever the kind of the ensemble's sessions; an Apache server without
 /// local ones answers a handshake with a malformed refusal.
+fn read_only_without_local_sessions(kind: Kind) {
+    let property = [("readonlymode.enabled", "true")];
+    let (mut ensemble, _) = started(&[kind; 3], &[], &property);
+    for at in 1..3 {
+        ensemble.servers[at].kill();
+    }
+    ensemble
+        .wait_until("read-only mode", |ensemble| ensemble.mode(0).as_deref() == Some("read-only"));
+    let mut raw = Raw::open(ensemble.address(0));
+    let mut body = Vec::new();
+    reader(None).encode(&mut body);
+    raw.send_frame(&body);
+    let answer = raw.frame().expect("an answer");
+    if kind.is_apache() {
+        assert_eq!(answer.len(), 16);
+        assert_eq!(Reply::parse(&answer).header.code, Code::NOT_READ_ONLY);
+        return;
+    }
+    let session = ConnectResponse::decode(&mut Reader::new(&answer)).expect("a session");
+    assert_eq!((session.session_id >> 56, session.read_only), (1, Some(true)));
+}
+
 #[test]
 fn read_only_mode_needs_no_local_sessions() {
-    let property = [("readonlymode.enabled", "true")];
-    for kind in [Kind::Ours, A39] {
-        let Some((mut ensemble, _)) = started(&[kind; 3], &[], &property) else { return };
-        for at in 1..3 {
-            ensemble.servers[at].kill();
-        }
-        ensemble.wait_until("read-only mode", |ensemble| {
-            ensemble.mode(0).as_deref() == Some("read-only")
-        });
-        let mut raw = Raw::open(ensemble.address(0));
-        let mut body = Vec::new();
-        reader(None).encode(&mut body);
-        raw.send_frame(&body);
-        let answer = raw.frame().expect("an answer");
-        if kind.is_apache() {
-            assert_eq!(answer.len(), 16);
-            assert_eq!(Reply::parse(&answer).header.code, Code::NOT_READ_ONLY);
-            continue;
-        }
-        let session = ConnectResponse::decode(&mut Reader::new(&answer)).expect("a session");
-        assert_eq!((session.session_id >> 56, session.read_only), (1, Some(true)));
-    }
+    read_only_without_local_sessions(Kind::Ours);
+}
+
+#[test]
+#[ignore = "needs Apache ZooKeeper"]
+fn apaches_read_only_mode_needs_local_sessions() {
+    read_only_without_local_sessions(Kind::Apache(Release::Apache39));
 }
 
 /// Row B9. The leader's clock of sessions is not that of the one before it.
 #[test]
 fn another_leader_gives_every_session_its_full_time() {
-    let Some((mut ensemble, leader)) = three(&[]) else { return };
+    let (mut ensemble, leader) = three(&[]);
     let (at, elsewhere) = ((leader + 1) % 3, (leader + 2) % 3);
     let mut silent = Conn::with(ensemble.address(at), &new_session(6_000)).expect("a session");
     silent.create("/e", 1);
@@ -472,7 +474,7 @@ fn another_leader_gives_every_session_its_full_time() {
 /// Row B10. Where it was it may read on, until it writes: learners don't ask the leader for reads.
 #[test]
 fn a_session_that_moved_writes_no_more_where_it_was() {
-    let Some((ensemble, leader)) = three(&[]) else { return };
+    let (ensemble, leader) = three(&[]);
     let (at, elsewhere) = ((leader + 1) % 3, (leader + 2) % 3);
     let subs = [(Op::CREATE, record::create("/b", b"", 0)), (Op::CHECK, record::path_int("/", -1))];
     for (number, (op, body)) in (0..).zip([

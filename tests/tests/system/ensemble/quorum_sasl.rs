@@ -8,11 +8,12 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use zk_tests::certificates::Authority;
-use zk_tests::realm::{self, Realm};
+use zk_tests::realm::Realm;
 use zk_tests::rolling::{Rolling, certified, host};
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options};
-use zk_tests::tools::{self, Release};
+use zk_tests::tools::Release;
+use zk_tests::wait::DEADLINE;
 
 const OURS: Kind = Kind::Ours;
 const A39: Kind = Kind::Apache(Release::Apache39);
@@ -52,7 +53,7 @@ fn introduce(name: &str, kinds: &[Kind], has_tls: bool) {
         let options = options.line("fips-mode=false").property("zookeeper.fips-mode", "false");
         options.property(JAAS, &file.display().to_string())
     };
-    let Some(mut servers) = Rolling::start(kinds, with) else { return };
+    let mut servers = Rolling::start(kinds, with);
     servers.wait_serving();
     let load = servers.load();
     for switch in SWITCHES {
@@ -68,6 +69,7 @@ fn three_of_ours_with_tls_get_sasl_without_a_stop() {
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn one_of_ours_and_two_apache_members_get_sasl_without_a_stop() {
     introduce("sasl-two-39", &[A39, A39, OURS], false);
 }
@@ -84,7 +86,7 @@ fn a_server_needs_the_password() {
         let options = options.property(JAAS, &file(at).display().to_string());
         SWITCHES.iter().fold(options, |options, switch| options.line(switch))
     };
-    let Some(mut servers) = Rolling::start(&[OURS; 3], with) else { return };
+    let mut servers = Rolling::start(&[OURS; 3], with);
     servers.ensemble.wait_serving(2);
     let refused = "wrong password: zk";
     servers.wait_line(2, refused);
@@ -95,12 +97,13 @@ fn a_server_needs_the_password() {
     assert!(output.matches(refused).count() <= 6, "{output}");
     assert!(!output.contains("hidden") && !output.contains("quorumsecret"), "{output}");
     std::fs::write(file(0), jaas("quorumsecret")).unwrap();
-    let silent = servers.ports[2].map(|port| TcpStream::connect(port).unwrap());
+    let member = servers.ensemble.members[2];
+    let silent = [member.quorum, member.election].map(|port| TcpStream::connect(port).unwrap());
     servers.ensemble.servers[0].signal("HUP");
     servers.wait_serving();
     servers.wait_line(0, "reloaded passwords between servers");
     for mut stream in silent {
-        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        stream.set_read_timeout(Some(DEADLINE)).unwrap();
         assert_eq!(stream.read(&mut [0; 8]).unwrap(), 0, "a silent connection is closed");
     }
 }
@@ -108,7 +111,7 @@ fn a_server_needs_the_password() {
 /// The JAAS file of a server that has this keytab for the servers that it dials.
 fn tickets(realm: &Realm, keytab: &str, principal: &str) -> String {
     let section = |name: &str, keytab: &str, principal: &str| {
-        let keytab = realm.folder.join(format!("{keytab}.keytab"));
+        let keytab = realm.folder().join(format!("{keytab}.keytab"));
         format!(
             "{name} {{\n com.sun.security.auth.module.Krb5LoginModule required\n useKeyTab=true \
              storeKey=true useTicketCache=false keyTab=\"{}\" principal=\"{principal}@EXAMPLE.TEST\";\n}};\n",
@@ -122,15 +125,12 @@ fn tickets(realm: &Realm, keytab: &str, principal: &str) -> String {
 /// Goal: by Kerberos ours and Apache's servers join each other. Others with a ticket of the realm do not: a
 /// user (CVE-2023-44981), and the service of a host that is no member.
 #[test]
+#[ignore = "needs Apache ZooKeeper and Kerberos"]
 fn a_ticket_must_name_a_member() {
-    let tools = realm::need_tools().and_then(|()| tools::class_path(Release::Apache39));
-    if tools::need(tools).is_none() {
-        return;
-    }
-    let realm = Realm::new();
+    let realm = Realm::start();
     realm.run("kadmin.local", &["-q", "addprinc -randkey zkquorum/localhost"]);
     realm.add_keys("zkquorum/localhost", "zkquorum");
-    let file = |at: usize| realm.folder.join(format!("jaas{at}.conf"));
+    let file = |at: usize| realm.folder().join(format!("jaas{at}.conf"));
     let with = |at: usize, mut options: Options| {
         std::fs::write(file(at), tickets(&realm, "zkquorum", "zkquorum/localhost")).unwrap();
         let environment = realm.environment().into_iter();
@@ -140,12 +140,13 @@ fn a_ticket_must_name_a_member() {
             let lines = options.config.iter_mut();
             lines.for_each(|line| *line = line.replace(&format!("={host}:"), "=localhost:"));
         }
-        let options = options
-            .property(JAAS, &file(at).display().to_string())
-            .property("java.security.krb5.conf", &realm.folder.join("krb5.conf").to_string_lossy());
+        let options = options.property(JAAS, &file(at).display().to_string()).property(
+            "java.security.krb5.conf",
+            &realm.folder().join("krb5.conf").to_string_lossy(),
+        );
         SWITCHES.iter().fold(options, |options, switch| options.line(switch))
     };
-    let Some(mut servers) = Rolling::start(&[OURS, OURS, A39], with) else { return };
+    let mut servers = Rolling::start(&[OURS, OURS, A39], with);
     servers.wait_serving();
     for (keytab, principal, reason) in [
         ("alice", "alice", "the principal alice@EXAMPLE.TEST names no host"),

@@ -10,12 +10,13 @@ use std::time::Duration;
 
 use zk_secure::tls::{Names, Settings};
 use zk_tests::certificates::Authority;
-use zk_tests::raw::PATIENCE;
+use zk_tests::ensemble::Member;
 use zk_tests::rolling::{Rolling, certified};
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options};
 use zk_tests::tools::Release;
 use zk_tests::tunnel::{Tunnel, settings};
+use zk_tests::wait::DEADLINE;
 use zk_wire::Writer;
 
 const OURS: Kind = Kind::Ours;
@@ -36,15 +37,15 @@ fn lines((dials, both): (bool, bool)) -> [String; 2] {
 }
 
 impl Secured {
-    fn start(name: &str, kinds: &[Kind], row: (bool, bool)) -> Option<Secured> {
+    fn start(name: &str, kinds: &[Kind], row: (bool, bool)) -> Secured {
         let folder = Scratch::new(name);
         let ca = Authority::new(folder.path(), "ca");
         let with = |at: usize, mut options: Options| {
             options.config.extend(lines(row));
             certified(&ca, at, options)
         };
-        let servers = Rolling::start(kinds, with)?;
-        Some(Secured { servers, folder, ca })
+        let servers = Rolling::start(kinds, with);
+        Secured { servers, folder, ca }
     }
 
     /// A way into a port by TLS, with this certificate.
@@ -58,7 +59,7 @@ impl Secured {
 /// each kind of server leads and follows. Method: each row of the table on all servers before the
 /// next; at the end the clients' records are compared with the logs.
 fn introduce(name: &str, kinds: &[Kind]) {
-    let Some(mut secured) = Secured::start(name, kinds, ROWS[0]) else { return };
+    let mut secured = Secured::start(name, kinds, ROWS[0]);
     let servers = &mut secured.servers;
     servers.wait_serving();
     let load = servers.load();
@@ -78,11 +79,13 @@ fn three_of_ours_get_tls_without_a_stop() {
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn two_of_ours_and_an_apache_member_get_tls_without_a_stop() {
     introduce("tls-one-39", &[OURS, OURS, A39]);
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn one_of_ours_and_two_apache_members_get_tls_without_a_stop() {
     introduce("tls-two-39", &[A39, A39, OURS]);
 }
@@ -103,21 +106,14 @@ fn learner_info(id: i64) -> Vec<u8> {
     packet
 }
 
-/// What a port answers to these bytes before it closes the connection, or in a second.
-fn answer(port: SocketAddr, bytes: &[u8]) -> (Vec<u8>, bool) {
+/// Whether a port answers these bytes; false if it closes the connection instead.
+fn answers(port: SocketAddr, bytes: &[u8]) -> bool {
     let mut stream = TcpStream::connect(port).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
     let _ = stream.write_all(bytes);
-    let (mut answer, mut chunk) = (Vec::new(), [0; 1024]);
-    loop {
-        match stream.read(&mut chunk) {
-            Ok(0) => return (answer, true),
-            Ok(count) => answer.extend_from_slice(&chunk[..count]),
-            Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => {
-                return (answer, true);
-            }
-            Err(_) => return (answer, false),
-        }
+    match stream.read(&mut [0]) {
+        Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => false,
+        read => read.expect("an answer or the end") > 0,
     }
 }
 
@@ -125,28 +121,27 @@ fn answer(port: SocketAddr, bytes: &[u8]) -> (Vec<u8>, bool) {
 /// A connection that stops in the middle of its handshake is closed, and delays no other.
 #[test]
 fn strangers_are_kept_out() {
-    let Some(mut secured) = Secured::start("tls-strangers", &[OURS; 3], ROWS[3]) else { return };
+    let mut secured = Secured::start("tls-strangers", &[OURS; 3], ROWS[3]);
     let leader = secured.servers.wait_serving();
     let (alice, member) = (secured.ca.client("alice"), secured.folder.path().join("zk1.pem"));
-    let [quorum, election] = secured.servers.ports[leader];
+    let Member { quorum, election, .. } = secured.servers.ensemble.members[leader];
     let info = learner_info(9);
     let silent = [&b""[..], b"\x16", b"\x16\x03\x01\x02\x00\x01"].map(|first| {
         let mut stream = TcpStream::connect(quorum).unwrap();
         stream.write_all(first).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(DEADLINE)).unwrap();
         stream
     });
     for port in [quorum, election] {
-        assert_eq!(answer(port, &info), (Vec::new(), true), "plain text");
+        assert!(!answers(port, &info), "plain text");
         let tunnel = secured.tunnel(port, &alice);
-        assert_eq!(answer(tunnel.address(), &info), (Vec::new(), true), "a client's certificate");
+        assert!(!answers(tunnel.address(), &info), "a client's certificate");
     }
     secured.servers.wait_line(leader, "it connects without TLS; set sslQuorum=true there");
     secured
         .servers
         .wait_line(leader, "the certificate of CN=alice,O=Example from 127.0.0.1 names alice, and");
-    let (answered, _) = answer(secured.tunnel(quorum, &member).address(), &info);
-    assert!(!answered.is_empty(), "a member is answered:\n{}", secured.servers.ensemble.output());
+    assert!(answers(secured.tunnel(quorum, &member).address(), &info), "a member");
     assert_eq!(secured.servers.wait_serving(), leader, "nobody is disturbed");
     for mut stream in silent {
         let ended = stream.read(&mut [0; 8]);
@@ -159,7 +154,7 @@ fn strangers_are_kept_out() {
 /// comes in when its own certificate is in the file, without another start.
 #[test]
 fn a_server_needs_the_certificate_of_its_own_host() {
-    let Some(mut secured) = Secured::start("tls-hosts", &[OURS; 3], ROWS[3]) else { return };
+    let mut secured = Secured::start("tls-hosts", &[OURS; 3], ROWS[3]);
     secured.servers.wait_serving();
     let file = |name: &str| secured.folder.path().join(name);
     let (own, kept) = (file("zk1.pem"), file("kept.pem"));

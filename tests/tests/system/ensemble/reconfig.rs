@@ -1,9 +1,10 @@
 //! Real processes of an ensemble that is changed while clients write.
 
 use zk_tests::fixture::Conn;
+use zk_tests::ports::free_address;
 use zk_tests::reconfig::{Changing, Load};
-use zk_tests::server::{Kind, Options, Server, free_addresses};
-use zk_tests::tools::{self, Release};
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::tools::Release;
 use zk_tests::{record, words};
 use zk_wire::{Code, Op, Stat};
 
@@ -14,12 +15,12 @@ const CONFIG: &str = "/zookeeper/config";
 /// back into the same ensemble.
 #[test]
 fn an_ensemble_is_changed_under_load() {
-    let Some(mut ensemble) = tools::need(Changing::start([Kind::Ours; 3], &[])) else { return };
+    let mut ensemble = Changing::start([Kind::Ours; 3], &[]);
     Conn::open(ensemble.address(1)).create("/load", 0);
     let load = Load::start((1..=3).map(|sid| ensemble.address(sid)).collect());
 
-    ensemble.spawn_joiner(Kind::Ours, 4, "participant");
-    ensemble.spawn_joiner(Kind::Ours, 5, "observer");
+    ensemble.spawn(Kind::Ours, 4, "participant");
+    ensemble.spawn(Kind::Ours, 5, "observer");
     ensemble.wait_until("following without a vote", |ensemble| {
         [4, 5].iter().all(|sid| ensemble.mode(*sid).as_deref() == Some("follower"))
     });
@@ -125,8 +126,8 @@ fn table(ensemble: &Changing) -> Vec<(&'static str, Vec<u8>, Code)> {
     ]
 }
 
-fn answers(kind: Kind) -> Option<()> {
-    let ensemble = tools::need(Changing::start([kind; 3], &[]))?;
+fn answers(kind: Kind) {
+    let ensemble = Changing::start([kind; 3], &[]);
     for sid in 1..=3 {
         for (name, body, expected) in table(&ensemble) {
             let code = ensemble.ask(sid, &body).map(|reply| reply.header.code);
@@ -144,7 +145,6 @@ fn answers(kind: Kind) -> Option<()> {
     assert_eq!(text.rsplit_once('=').unwrap().1, format!("{:x}", reply.header.zxid.0));
     assert_eq!((stat.version, stat.mzxid), (-1, reply.header.zxid.0));
     assert_eq!(stat.data_length as usize, text.len());
-    Some(())
 }
 
 /// Goal: each fault has its error, whichever server is asked, and a change shows what it made.
@@ -154,6 +154,7 @@ fn faults_have_their_errors() {
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn faults_have_the_errors_of_apaches_servers() {
     answers(Kind::Apache(Release::Apache39));
 }
@@ -161,7 +162,7 @@ fn faults_have_the_errors_of_apaches_servers() {
 #[test]
 fn reconfig_needs_its_switch_and_permission() {
     let lines = ["skipACL=no"];
-    let Some(ensemble) = tools::need(Changing::start([Kind::Ours; 3], &lines)) else { return };
+    let ensemble = Changing::start([Kind::Ours; 3], &lines);
     let asked = record::reconfigure(None, None, None, -1);
     let code = |ensemble: &Changing, sid, body: &[u8]| {
         ensemble.ask(sid, body).map(|reply| reply.header.code)
@@ -174,7 +175,7 @@ fn reconfig_needs_its_switch_and_permission() {
     }
     drop(ensemble);
     let lines = ["reconfigEnabled=false"];
-    let Some(ensemble) = tools::need(Changing::start([Kind::Ours; 3], &lines)) else { return };
+    let ensemble = Changing::start([Kind::Ours; 3], &lines);
     assert_eq!(code(&ensemble, 1, &asked), Some(Code::RECONFIG_DISABLED));
     let text = ensemble.config(1).expect("it serves");
     assert!(text.ends_with("\nversion=0") && text.starts_with("server.1="), "{text}");
@@ -184,7 +185,7 @@ fn reconfig_needs_its_switch_and_permission() {
 /// each server keeps the files that Apache's servers keep.
 #[test]
 fn a_whole_list_is_seen_by_watchers_and_in_the_files() {
-    let Some(mut ensemble) = tools::need(Changing::start([Kind::Ours; 3], &[])) else { return };
+    let mut ensemble = Changing::start([Kind::Ours; 3], &[]);
     let leader = ensemble.leader().expect("it led a moment ago");
     let other = if leader == 1 { 2 } else { 1 };
     let mut watcher = Conn::open(ensemble.address(other));
@@ -226,10 +227,10 @@ fn a_whole_list_is_seen_by_watchers_and_in_the_files() {
 fn one_server_may_be_an_ensemble() {
     let options = Options::new(Kind::Ours).line("standaloneEnabled=false").line("initLimit=5");
     let options = options.line("syncLimit=5").line("reconfigEnabled=true").line("skipACL=yes");
-    let places = free_addresses(2);
+    let places = [free_address(), free_address()];
     let line = format!("127.0.0.1:{}:{}", places[0].port(), places[1].port());
     let options = options.line(&format!("server.1={line}")).file("myid", b"1".to_vec());
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     let mut conn = Conn::open(server.address());
     let (data, _) = conn.data(CONFIG);
     let text = format!("server.1={line}:participant\nversion=100000000");
@@ -243,13 +244,12 @@ fn one_server_may_be_an_ensemble() {
 /// Two of the one kind and a leader of the other: servers of both join, a voter becomes an observer,
 /// and the leader leaves.
 fn mixed(followers: Kind, leader: Kind) {
-    let started = Changing::start([followers, followers, leader], &[]);
-    let Some(mut ensemble) = tools::need(started) else { return };
+    let mut ensemble = Changing::start([followers, followers, leader], &[]);
     assert_eq!(ensemble.leader(), Some(3), "of empty servers the last one leads");
     Conn::open(ensemble.address(1)).create("/load", 0);
     let load = Load::start((1..=3).map(|sid| ensemble.address(sid)).collect());
-    ensemble.spawn_joiner(leader, 4, "participant");
-    ensemble.spawn_joiner(followers, 5, "participant");
+    ensemble.spawn(leader, 4, "participant");
+    ensemble.spawn(followers, 5, "participant");
     ensemble.wait_until("following without a vote", |ensemble| {
         [4, 5].iter().all(|sid| ensemble.mode(*sid).as_deref() == Some("follower"))
     });
@@ -277,11 +277,13 @@ fn mixed(followers: Kind, leader: Kind) {
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn our_leader_changes_apaches_servers() {
     mixed(Kind::Apache(Release::Apache39), Kind::Ours);
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn apaches_leader_changes_our_servers() {
     mixed(Kind::Ours, Kind::Apache(Release::Apache39));
 }

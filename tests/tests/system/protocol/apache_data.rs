@@ -1,15 +1,12 @@
 //! Group O: data directories of other servers, and states that take years to reach.
 
-use std::time::Duration;
-
 use zk_agent::disk::apache::export::ApacheSnapshotWriter;
 use zk_tests::fixture::{Conn, created, stat_of};
-use zk_tests::record;
-use zk_tests::server::{Kind, Options, Server, our_binary};
-use zk_tests::tools::{self, Release};
+use zk_tests::program::our_binary;
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::tools::Release;
+use zk_tests::{fixture, record};
 use zk_wire::{Acl, Code, Op, StatPersisted, Zxid};
-
-use super::server;
 
 /// A znode of a crafted snapshot: path and what is unusual about it.
 type Crafted<'a> = (&'a str, StatPersisted);
@@ -41,7 +38,7 @@ fn with(options: Options, znodes: &[Crafted<'_>]) -> Options {
 #[test]
 fn sequential_numbers_end() {
     let stat = StatPersisted { cversion: i32::MAX - 1, ..StatPersisted::default() };
-    let server = server!(|options| with(options, &[("/q", stat)]));
+    let server = fixture::server_with(|options| with(options, &[("/q", stat)]));
     let mut conn = Conn::open(server.address());
     assert_eq!(conn.create("/q/n", 2), "/q/n2147483646");
     assert_eq!(conn.create("/q/n", 2), "/q/n2147483647");
@@ -53,7 +50,8 @@ fn sequential_numbers_end() {
 #[test]
 fn versions_leave_out_minus_one() {
     let at = |version| StatPersisted { version, aversion: version, ..StatPersisted::default() };
-    let server = server!(|options| with(options, &[("/a", at(-2)), ("/b", at(i32::MAX))]));
+    let server =
+        fixture::server_with(|options| with(options, &[("/a", at(-2)), ("/b", at(i32::MAX))]));
     let mut conn = Conn::open(server.address());
     let after = if server.kind().is_apache() { -1 } else { 0 };
     let mut set = |path: &str, version| {
@@ -71,7 +69,7 @@ fn old_ttl_znodes_are_known() {
     let check = "znode.container.checkIntervalMs";
     let owner = (0x8000_0000_0000_0000u64 | 300) as i64;
     let stat = StatPersisted { ephemeral_owner: owner, ..StatPersisted::default() };
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         with(options, &[("/old", stat)])
             .line("emulate353TTLNodes=true")
             .line(&format!("{check}=600000"))
@@ -84,12 +82,12 @@ fn old_ttl_znodes_are_known() {
 
 /// A genuine server that has written something of everything, ended; and the session that owns its
 /// ephemeral.
-fn written(lines: &[&str]) -> Option<(Server, zk_wire::connect::ConnectResponse)> {
+fn written(lines: &[&str]) -> (Server, zk_wire::connect::ConnectResponse) {
     let mut options = Options::new(Kind::Apache(Release::Apache39));
     for line in lines {
         options = options.line(line);
     }
-    let mut server = tools::need(Server::start(options))?;
+    let mut server = Server::start(options);
     let mut conn = Conn::open(server.address());
     conn.create("/q", 0);
     for _ in 0..40 {
@@ -104,8 +102,8 @@ fn written(lines: &[&str]) -> Option<(Server, zk_wire::connect::ConnectResponse)
     conn.ok(Op::CREATE_TTL, &record::create_ttl("/t", 5, 86_400_000));
     conn.create("/e", 1);
     let session = conn.session;
-    server.terminate(Duration::from_secs(20));
-    Some((server, session))
+    server.terminate();
+    (server, session)
 }
 
 fn holds_everything(server: &Server, session: &zk_wire::connect::ConnectResponse) {
@@ -126,6 +124,7 @@ fn holds_everything(server: &Server, session: &zk_wire::connect::ConnectResponse
 /// O18, O19: a directory of a genuine server is read in place, whatever its snapshots are packed
 /// with, and its files are left as they are.
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn directories_of_genuine_servers_are_read() {
     for lines in [
         &[][..],
@@ -133,10 +132,10 @@ fn directories_of_genuine_servers_are_read() {
         &["snapCount=12", "snapshot.compression.method=gz"],
         &["snapCount=12", "snapshot.compression.method=snappy"],
     ] {
-        let Some((theirs, session)) = written(lines) else { return };
+        let (theirs, session) = written(lines);
         let options = Options::new(Kind::Ours).data_of(&theirs);
         let before = options.files.clone();
-        let Some(mut ours) = tools::need(Server::start(options)) else { return };
+        let mut ours = Server::start(options);
         holds_everything(&ours, &session);
         for (path, bytes) in before.iter().filter(|(path, _)| path.starts_with("version-2/")) {
             let now = std::fs::read(ours.home().join("data").join(path)).expect("still there");
@@ -150,18 +149,16 @@ fn directories_of_genuine_servers_are_read() {
 
 /// O19: a genuine server starts from what ours exports.
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn genuine_servers_read_what_is_exported() {
-    let Some((theirs, session)) = written(&[]) else { return };
-    let Some(mut ours) = tools::need(Server::start(Options::new(Kind::Ours).data_of(&theirs)))
-    else {
-        return;
-    };
+    let (theirs, session) = written(&[]);
+    let mut ours = Server::start(Options::new(Kind::Ours).data_of(&theirs));
     let mut conn = Conn::open(ours.address());
     conn.create("/q/extra", 0);
     conn.ok(Op::DELETE, &record::path_int("/q/extra", -1));
-    ours.terminate(Duration::from_secs(10));
+    ours.terminate();
     let out = ours.home().join("exported");
-    let export = std::process::Command::new(our_binary().expect("built before"))
+    let export = std::process::Command::new(our_binary())
         .args(["export", "--extended-types"])
         .arg(&out)
         .arg("--config")
@@ -184,7 +181,7 @@ fn genuine_servers_read_what_is_exported() {
             options = options.file(&name, std::fs::read(&path).expect("a file"));
         }
     }
-    let Some(back) = tools::need(Server::start(options)) else { return };
+    let back = Server::start(options);
     let mut conn = Conn::reattach(back.address(), &session, 30_000).expect("an answer");
     assert_eq!(conn.session.session_id, session.session_id);
     assert_eq!(conn.children("/"), ["c", "e", "mine", "q", "t", "zookeeper"]);
@@ -194,12 +191,13 @@ fn genuine_servers_read_what_is_exported() {
 
 /// O17: logs among the snapshots are a mix-up when there is another directory for logs, and refused.
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn logs_among_the_snapshots_are_a_mix_up() {
-    let Some((theirs, _)) = written(&[]) else { return };
+    let (theirs, _) = written(&[]);
     let logs = theirs.home().join("elsewhere");
     let options = Options::new(Kind::from_env())
         .data_of(&theirs)
         .line(&format!("dataLogDir={}", logs.display()));
-    let Some(output) = tools::need(Server::refusal(options)) else { return };
+    let output = Server::refusal(options);
     assert!(output.contains("log"), "{output}");
 }

@@ -1,16 +1,13 @@
 //! J27: one line for each change, in the words of a genuine server.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use zk_tests::fixture::Conn;
-use zk_tests::record;
 use zk_tests::server::{Options, Server};
+use zk_tests::{fixture, record, wait};
 use zk_wire::acl::perms;
 use zk_wire::request::flags;
 use zk_wire::{Acl, Op};
-
-use super::server;
 
 /// What genuine servers of 3.9 write. `S`: the session, `A`: the address, `U`: the user that runs
 /// the server.
@@ -74,14 +71,7 @@ fn lines(server: &Server, session: i64) -> Vec<String> {
 }
 
 fn wait_lines(server: &Server, session: i64, count: usize) -> Vec<String> {
-    let deadline = Instant::now() + Duration::from_secs(10);
-    loop {
-        let found = lines(server, session);
-        if found.len() >= count || Instant::now() > deadline {
-            return found;
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait::value("all lines", || Some(lines(server, session)).filter(|found| found.len() >= count))
 }
 
 fn change(conn: &mut Conn) {
@@ -125,12 +115,12 @@ fn change(conn: &mut Conn) {
 /// J27: the lines are those that a genuine server wrote in this test.
 #[test]
 fn changes_are_told_to_the_audit_log() {
-    let mut server = server!(audited);
+    let mut server = fixture::server_with(audited);
     let mut conn = Conn::open(server.address());
     change(&mut conn);
     let session = conn.session.session_id;
     wait_lines(&server, session, LINES.len() - 1);
-    server.terminate(Duration::from_secs(20));
+    server.terminate();
     let user = Command::new("id").arg("-un").output().expect("id is there").stdout;
     let user = String::from_utf8(user).expect("a name");
     let close = "ephemeralZNodeDeletionOnSessionCloseOrExpire";
@@ -149,10 +139,10 @@ fn changes_are_told_to_the_audit_log() {
 /// J27: nothing is written unless it is asked for.
 #[test]
 fn the_audit_log_is_off_by_default() {
-    let mut server = server!();
+    let mut server = fixture::server();
     let mut conn = Conn::open(server.address());
     change(&mut conn);
     let session = conn.session.session_id;
-    server.terminate(Duration::from_secs(20));
+    server.terminate();
     assert_eq!(lines(&server, session), [""; 0]);
 }

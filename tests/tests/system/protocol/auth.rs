@@ -2,11 +2,9 @@
 
 use zk_tests::diff::value::SUPER_DIGEST;
 use zk_tests::fixture::Conn;
-use zk_tests::record;
+use zk_tests::{fixture, record};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader, Writer, Zxid};
-
-use super::server;
 
 const ANN: &str = "ann:RYbu6l5aZwqon8VWmkcGvezdzfc=";
 const BOB: &str = "bob:ikIaKsbtGweaHnb/jKn7OHqbunM=";
@@ -35,7 +33,7 @@ fn readable(conn: &mut Conn, path: &str) -> bool {
 /// J1: world:anyone matches every client.
 #[test]
 fn world_is_everybody() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let world = [Acl::new(perms::READ, "world", "anyone")];
     assert_eq!(create(&mut conn, "/a", &world), Code::OK);
@@ -47,7 +45,7 @@ fn world_is_everybody() {
 /// writes them.
 #[test]
 fn digest_identities_are_interoperable() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let acl = [Acl::new(perms::ALL, "digest", ANN)];
     assert_eq!(create(&mut conn, "/a", &acl), Code::OK);
@@ -61,7 +59,9 @@ fn digest_identities_are_interoperable() {
 /// J3: other hashes by setting.
 #[test]
 fn the_hash_is_a_setting() {
-    let server = server!(|options| options.line("DigestAuthenticationProvider.digestAlg=SHA-256"));
+    let server = fixture::server_with(|options| {
+        options.line("DigestAuthenticationProvider.digestAlg=SHA-256")
+    });
     let mut conn = Conn::open(server.address());
     auth(&mut conn, "ann:pw");
     assert_eq!(create(&mut conn, "/a", &[Acl::new(perms::ALL, "auth", "")]), Code::OK);
@@ -73,7 +73,7 @@ fn the_hash_is_a_setting() {
 #[test]
 fn the_super_user_passes() {
     let line = format!("DigestAuthenticationProvider.superDigest={SUPER_DIGEST}");
-    let server = server!(|options| options.line(&line));
+    let server = fixture::server_with(|options| options.line(&line));
     let mut conn = Conn::open(server.address());
     let acl = [Acl::new(perms::READ, "digest", ANN)];
     assert_eq!(create(&mut conn, "/a", &acl), Code::OK);
@@ -91,7 +91,8 @@ fn the_super_user_passes() {
 /// J5: without the digest scheme no client has such an identity.
 #[test]
 fn digest_can_be_switched_off() {
-    let server = server!(|options| options.line("DigestAuthenticationProvider.enabled=false"));
+    let server =
+        fixture::server_with(|options| options.line("DigestAuthenticationProvider.enabled=false"));
     let mut conn = Conn::open(server.address());
     assert_eq!(create(&mut conn, "/a", &[Acl::new(31, "digest", ANN)]), Code::INVALID_ACL);
     let reply = conn.call(Op::AUTH, &record::auth("digest", b"ann:pw"));
@@ -102,7 +103,7 @@ fn digest_can_be_switched_off() {
 /// J6: identities add up.
 #[test]
 fn identities_add_up() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     for (path, id) in [("/ann", ANN), ("/bob", BOB)] {
         assert_eq!(create(&mut conn, path, &[Acl::new(perms::ALL, "digest", id)]), Code::OK);
@@ -116,7 +117,7 @@ fn identities_add_up() {
 /// J7: an unknown scheme ends the connection, after the answer.
 #[test]
 fn unknown_schemes_end_the_connection() {
-    let server = server!();
+    let server = fixture::server();
     for scheme in ["unknown", "world", "auth", "super", "sasl", "x509", "ensemble", ""] {
         let mut conn = Conn::open(server.address());
         let reply = conn.call(Op::AUTH, &record::auth(scheme, b"x"));
@@ -137,7 +138,7 @@ fn unknown_schemes_end_the_connection() {
 /// J7: an auth packet that does not decode ends the connection.
 #[test]
 fn malformed_auth_packets_end_the_connection() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.send(Op::AUTH, &[0, 0]);
     conn.raw.assert_closed();
@@ -147,7 +148,7 @@ fn malformed_auth_packets_end_the_connection() {
 /// same entry twice is once.
 #[test]
 fn auth_stands_for_ones_identities() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let acl = [Acl::new(perms::ALL, "auth", "whatever")];
     assert_eq!(create(&mut conn, "/none", &acl), Code::INVALID_ACL);
@@ -169,7 +170,7 @@ fn auth_stands_for_ones_identities() {
 /// J10: a list that is null, empty or malformed is an invalid ACL.
 #[test]
 fn malformed_acls_are_refused() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     assert_eq!(create(&mut conn, "/a", &[]), Code::INVALID_ACL);
     assert_eq!(conn.code(Op::CREATE, &record::create_null_acl("/a", 0)), Code::INVALID_ACL);
@@ -203,7 +204,7 @@ fn malformed_acls_are_refused() {
 /// J12, J13: addresses with and without a mask, of both families.
 #[test]
 fn addresses_match_under_their_mask() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     for (at, (id, may)) in [
         ("127.0.0.1", true),
@@ -235,7 +236,7 @@ fn addresses_match_under_their_mask() {
 /// J21: without SASL a token is answered with a null token, and the client goes on.
 #[test]
 fn sasl_without_sasl() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let mut token = Vec::new();
     token.put_buffer(Some(b"token"));
@@ -249,7 +250,7 @@ fn sasl_without_sasl() {
 /// J22: the name of the ensemble, where one is asked for.
 #[test]
 fn the_ensemble_has_a_name() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         options
             .line("authProvider.1=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider")
             .line("ensembleAuthName=ours, other")
@@ -268,7 +269,7 @@ fn the_ensemble_has_a_name() {
 /// J23: with skipACL nothing is asked, but lists must still be lists.
 #[test]
 fn acls_can_be_skipped() {
-    let server = server!(|options| options.line("skipACL=yes"));
+    let server = fixture::server_with(|options| options.line("skipACL=yes"));
     let mut conn = Conn::open(server.address());
     let nobody = [Acl::new(perms::READ, "digest", ANN)];
     assert_eq!(create(&mut conn, "/a", &nobody), Code::OK);
@@ -280,7 +281,7 @@ fn acls_can_be_skipped() {
 /// J25: identities stay with the connection.
 #[test]
 fn identities_do_not_follow_the_session() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     auth(&mut conn, "ann:pw");
     assert_eq!(create(&mut conn, "/a", &[Acl::new(perms::ALL, "auth", "")]), Code::OK);

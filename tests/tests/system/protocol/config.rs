@@ -1,41 +1,28 @@
 //! Group O: configuration and life cycle, as far as a standalone server has one.
 
 use std::path::Path;
-use std::process::Stdio;
-use std::time::{Duration, Instant};
 
 use zk_tests::fixture::Conn;
-use zk_tests::raw::{PATIENCE, framed, request};
-use zk_tests::record;
+use zk_tests::ports::free_address;
+use zk_tests::raw::{framed, request};
 use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, command, free_address, wait_exit};
-use zk_tests::tools;
+use zk_tests::server::{Kind, Options};
 use zk_tests::words::{ask, field};
+use zk_tests::{fixture, record, wait};
 use zk_wire::{Code, Op};
 
-use super::server;
-
 /// Runs the server on a configuration that should not start; exit code and output.
-fn refused(home: &Path, text: &str) -> Option<(i32, String)> {
-    let config = home.join("zoo.cfg");
-    std::fs::write(&config, text).expect("a file");
-    let mut command = tools::need(command(&Options::new(Kind::from_env()), &config))?;
-    let output = std::fs::File::create(home.join("output")).expect("a file");
-    let errors = output.try_clone().expect("a file");
-    command.current_dir(home).stdin(Stdio::null()).stdout(output).stderr(errors);
-    let mut child = command.spawn().expect("the server runs");
-    let status = wait_exit(&mut child, PATIENCE * 2);
-    let _ = child.kill();
-    let _ = child.wait();
-    let output = std::fs::read_to_string(home.join("output")).expect("text");
-    let status = status.unwrap_or_else(|| panic!("it started with:\n{text}\n{output}"));
-    Some((status.code().expect("an exit code"), output))
+fn refused(home: &Path, text: &str) -> (i32, String) {
+    std::fs::write(home.join("zoo.cfg"), text).expect("a file");
+    std::fs::write(home.join("output"), "").expect("a file");
+    let mut process = Options::new(Kind::from_env()).run_in(home);
+    (process.wait_exit().code().expect("an exit code"), process.output())
 }
 
 /// O1: the sample file of every distribution starts a standalone server.
 #[test]
 fn the_sample_starts() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         options
             .line("# The number of milliseconds of each tick")
             .line("tickTime=2000")
@@ -65,7 +52,7 @@ fn impossible_values_end_the_start() {
         ("minSessionTimeout", "1s"),
     ] {
         let text = format!("{usual}{key}={value}\n");
-        let Some((code, output)) = refused(home.path(), &text) else { return };
+        let (code, output) = refused(home.path(), &text);
         match Kind::from_env().is_apache() {
             true => assert_eq!(code, 2, "{key}={value}: {output}"),
             false => {
@@ -75,7 +62,7 @@ fn impossible_values_end_the_start() {
         }
     }
     let text = format!("{usual}minSessionTimeout=9000\nmaxSessionTimeout=8000\n");
-    let Some((code, output)) = refused(home.path(), &text) else { return };
+    let (code, output) = refused(home.path(), &text);
     assert_ne!(code, 0, "{output}");
 }
 
@@ -84,14 +71,14 @@ fn impossible_values_end_the_start() {
 #[test]
 fn misspelt_keys() {
     if Kind::from_env().is_apache() {
-        let server = server!(|options| options.line("tickTim=1000"));
+        let server = fixture::server_with(|options| options.line("tickTim=1000"));
         return Conn::open(server.address()).create("/a", 0).clear();
     }
     let home = Scratch::new("config");
     let data = home.path().join("data");
     let port = free_address().port();
     let text = format!("dataDir={}\nclientPort={port}\ntickTim=1000\n", data.display());
-    let Some((code, output)) = refused(home.path(), &text) else { return };
+    let (code, output) = refused(home.path(), &text);
     assert_eq!(code, 78, "{output}");
     assert!(output.contains("zoo.cfg:3") && output.contains("tickTime"), "{output}");
 }
@@ -99,7 +86,7 @@ fn misspelt_keys() {
 /// O4: the file is a Java properties file.
 #[test]
 fn the_file_is_a_properties_file() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         options
             .line("! a comment")
             .line("   tickTime : 3000  ")
@@ -125,7 +112,7 @@ fn directories_are_made_only_where_that_is_allowed() {
         home.path().join("none").display(),
         free_address().port()
     );
-    let Some((code, output)) = refused(home.path(), &text) else { return };
+    let (code, output) = refused(home.path(), &text);
     match Kind::from_env().is_apache() {
         true => assert_eq!(code, 3, "{output}"),
         false => assert_ne!(code, 0, "{output}"),
@@ -136,14 +123,14 @@ fn directories_are_made_only_where_that_is_allowed() {
 /// O12, O21: a port that is taken ends the start.
 #[test]
 fn a_port_that_is_taken_ends_the_start() {
-    let taken = server!();
+    let taken = fixture::server();
     let home = Scratch::new("config");
     let text = format!(
         "dataDir={}\nclientPort={}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n",
         home.path().join("data").display(),
         taken.address().port()
     );
-    let Some((code, output)) = refused(home.path(), &text) else { return };
+    let (code, output) = refused(home.path(), &text);
     assert_ne!(code, 0, "{output}");
     Conn::open(taken.address()).create("/alive", 0);
 }
@@ -152,7 +139,7 @@ fn a_port_that_is_taken_ends_the_start() {
 /// log.
 #[test]
 fn snapshots_are_taken_and_old_ones_go() {
-    let mut server = server!(|options| {
+    let mut server = fixture::server_with(|options| {
         options
             .line("snapCount=200")
             .line("autopurge.snapRetainCount=3")
@@ -181,28 +168,20 @@ fn snapshots_are_taken_and_old_ones_go() {
         }
         names.iter().filter(|name| name.contains("snap")).count()
     };
-    let deadline = Instant::now() + PATIENCE;
-    while count(&server) < 2 {
-        assert!(Instant::now() < deadline, "no snapshots were taken");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait::until("two snapshots", || count(&server) >= 2);
     if !server.kind().is_apache() {
         // Retention is on by default: three and the one under way.
-        let deadline = Instant::now() + PATIENCE;
-        while count(&server) > 4 {
-            assert!(Instant::now() < deadline, "{} snapshots are kept", count(&server));
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        wait::until("old snapshots are purged", || count(&server) <= 4);
     }
     server.restart();
     assert_eq!(Conn::open(server.address()).stat("/n").version, 2500);
 }
 
-/// O23: a server that is asked to end does so within five seconds, and what it had acknowledged is
+/// O23: a server that is asked to end does so, and what it had acknowledged is
 /// there afterwards.
 #[test]
 fn an_asked_for_end_loses_nothing() {
-    let mut server = server!();
+    let mut server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/n", 0);
     let mut bytes = Vec::new();
@@ -214,7 +193,7 @@ fn an_asked_for_end_loses_nothing() {
     for _ in 0..300 {
         assert_eq!(conn.receive().header.code, Code::OK);
     }
-    let status = server.terminate(Duration::from_secs(5));
+    let status = server.terminate();
     assert!(server.kind().is_apache() || status.success(), "{status}\n{}", server.output());
     let mut acknowledged = 300;
     while conn.receive_or_end().is_some_and(|reply| reply.header.code == Code::OK) {

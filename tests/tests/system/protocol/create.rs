@@ -3,17 +3,15 @@
 use std::time::{Duration, Instant};
 
 use zk_tests::fixture::{Conn, created, multi_results};
-use zk_tests::raw::PATIENCE;
-use zk_tests::record;
+use zk_tests::wait::DEADLINE;
+use zk_tests::{fixture, record};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader};
-
-use super::server;
 
 /// D1: create answers with the path, its kin with path and stat.
 #[test]
 fn create_answers_with_the_path_and_its_kin_with_the_stat_too() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let body = conn.ok(Op::CREATE, &record::create("/one", b"data", 0));
     assert_eq!(body, b"\0\0\0\x04/one");
@@ -32,7 +30,7 @@ fn create_answers_with_the_path_and_its_kin_with_the_stat_too() {
 /// D2, D8: each flag on each operation, and whose the znode is.
 #[test]
 fn every_flag_has_its_meaning() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let session = conn.session.session_id;
     for (flags, sequential, owner) in
@@ -60,7 +58,7 @@ fn every_flag_has_its_meaning() {
 /// D3: flags that are none.
 #[test]
 fn other_flags_are_refused() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     for flags in [7, 8, -1, i32::MAX] {
         for op in [Op::CREATE, Op::CREATE2, Op::CREATE_CONTAINER] {
@@ -76,7 +74,7 @@ fn other_flags_are_refused() {
 /// was deleted since, and a name may be nothing but the number.
 #[test]
 fn sequential_names_count_creations() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/q", 0);
     assert_eq!(conn.create("/q/n-", 2), "/q/n-0000000000");
@@ -95,7 +93,7 @@ fn sequential_names_count_creations() {
 /// D9, D10, D11: what the parent decides, and in which order.
 #[test]
 fn parents_must_exist_and_live_longer() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/e", 1);
     let code = |conn: &mut Conn, path: &str| conn.code(Op::CREATE, &record::create(path, b"", 0));
@@ -117,7 +115,7 @@ fn parents_must_exist_and_live_longer() {
 /// D12, D13: every class of path that may not be, and some that may.
 #[test]
 fn paths_have_rules() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let mut code = |path: &str| conn.code(Op::CREATE, &record::create(path, b"", 0));
     assert_eq!(code("/"), Code::NODE_EXISTS);
@@ -168,7 +166,7 @@ fn quick(options: zk_tests::server::Options, never_used_ms: u32) -> zk_tests::se
 fn wait_gone(conn: &mut Conn, path: &str) -> Duration {
     let started = Instant::now();
     while conn.code(Op::EXISTS, &record::path_watch(path, false)) == Code::OK {
-        assert!(started.elapsed() < PATIENCE, "{path} should have gone");
+        assert!(started.elapsed() < DEADLINE, "{path} should have gone");
         std::thread::sleep(Duration::from_millis(20));
     }
     started.elapsed()
@@ -177,7 +175,7 @@ fn wait_gone(conn: &mut Conn, path: &str) -> Duration {
 /// D14: a container goes after its last child; one that never had a child stays for its time.
 #[test]
 fn containers_go_when_they_are_empty_again() {
-    let server = server!(|options| quick(options, 0));
+    let server = fixture::server_with(|options| quick(options, 0));
     let mut conn = Conn::open(server.address());
     conn.ok(Op::CREATE_CONTAINER, &record::create("/used", b"", 4));
     conn.ok(Op::CREATE_CONTAINER, &record::create("/unused", b"", 4));
@@ -194,7 +192,7 @@ fn containers_go_when_they_are_empty_again() {
 /// D15: a container that was never used goes after its time.
 #[test]
 fn containers_go_when_nobody_uses_them() {
-    let server = server!(|options| quick(options, 600));
+    let server = fixture::server_with(|options| quick(options, 600));
     let mut conn = Conn::open(server.address());
     conn.ok(Op::CREATE_CONTAINER, &record::create("/unused", b"", 4));
     let took = wait_gone(&mut conn, "/unused");
@@ -204,7 +202,7 @@ fn containers_go_when_nobody_uses_them() {
 /// D17, D19: the bounds of a TTL, and TTL on a sequential name.
 #[test]
 fn ttls_have_bounds() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     for (ttl_ms, code) in [
         (1, Code::OK),
@@ -234,7 +232,7 @@ fn ttls_have_bounds() {
 /// server lets them pass and then fails while it applies them, so it is not asked.
 #[test]
 fn a_ttl_create_without_any_ttl_is_refused() {
-    let server = server!();
+    let server = fixture::server();
     if server.kind().is_apache() {
         return;
     }
@@ -250,7 +248,7 @@ fn a_ttl_create_without_any_ttl_is_refused() {
 /// it.
 #[test]
 fn ttl_znodes_go_in_time() {
-    let server = server!(|options| quick(options, 0));
+    let server = fixture::server_with(|options| quick(options, 0));
     let mut conn = Conn::open(server.address());
     for path in ["/gone", "/set", "/parent"] {
         conn.ok(Op::CREATE_TTL, &record::create_ttl(path, 5, 700));
@@ -270,7 +268,7 @@ fn ttl_znodes_go_in_time() {
 /// D16: without its switch a TTL is refused, and the connection stays.
 #[test]
 fn ttl_needs_the_switch() {
-    let server = server!(|options| options.line("extendedTypesEnabled=false"));
+    let server = fixture::server_with(|options| options.line("extendedTypesEnabled=false"));
     let mut conn = Conn::open(server.address());
     let code = conn.code(Op::CREATE_TTL, &record::create_ttl("/t", 5, 60_000));
     assert_eq!(code, Code::UNIMPLEMENTED);
@@ -280,7 +278,7 @@ fn ttl_needs_the_switch() {
 /// D22: the ACL is looked at before the name, and the parent before both.
 #[test]
 fn acls_are_checked_before_names() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let read_only = [Acl::new(perms::READ, "world", "anyone")];
     conn.ok(Op::CREATE, &record::create_acl("/ro", Some(b""), &read_only, 0));
@@ -298,7 +296,7 @@ fn acls_are_checked_before_names() {
 /// D4 in a multi: the numbers go on within it, and a failed one gives its numbers back.
 #[test]
 fn sequential_names_in_a_multi() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/q", 0);
     let two = [

@@ -1,21 +1,19 @@
 //! Group C: the envelope of requests and replies.
 
 use zk_tests::fixture::Conn;
-use zk_tests::record;
+use zk_tests::{fixture, record};
 use zk_wire::{Code, Op, Writer, Zxid};
-
-use super::server;
 
 /// C1: a ping is answered with xid -2, whatever it carried.
 #[test]
 fn pings_are_answered_as_pings() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     for xid in [-2, 77, 0] {
         conn.raw.send_request(xid, Op::PING, &[]);
         let reply = conn.receive();
         assert_eq!((reply.header.xid, reply.header.code), (-2, Code::OK));
-        assert_eq!(reply.record, []);
+        assert_eq!(reply.record, b"");
     }
 }
 
@@ -23,7 +21,7 @@ fn pings_are_answered_as_pings() {
 /// one up.
 #[test]
 fn xids_are_echoed_in_order_and_zxids_count() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let start = conn.call(Op::PING, &[]).header.zxid.0;
     conn.raw.send_request(9, Op::CREATE, &record::create("/a", b"", 0));
@@ -47,7 +45,7 @@ fn xids_are_echoed_in_order_and_zxids_count() {
 /// C5: auth and sasl are answered with zxid 0.
 #[test]
 fn auth_answers_carry_no_zxid() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     let reply = conn.call(Op::AUTH, &record::auth("digest", b"u:p"));
@@ -59,7 +57,7 @@ fn auth_answers_carry_no_zxid() {
 /// C6, C7: an unknown operation and a check outside a multi are refused, and the connection ends.
 #[test]
 fn unknown_operations_end_the_connection() {
-    let server = server!();
+    let server = fixture::server();
     for op in [999, 0, -1, 10, 13, 23, 99, 108, i32::MIN, i32::MAX] {
         let mut conn = Conn::open(server.address());
         conn.raw.send_request(4, Op(op), &record::path_int("/", -1));
@@ -70,7 +68,7 @@ fn unknown_operations_end_the_connection() {
             (4, Zxid::NONE, Code::UNIMPLEMENTED),
             "{op}"
         );
-        assert_eq!(reply.record, []);
+        assert_eq!(reply.record, b"");
         conn.raw.assert_closed();
     }
 }
@@ -79,7 +77,7 @@ fn unknown_operations_end_the_connection() {
 /// zxid.
 #[test]
 fn undecodable_records_are_refused() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let start = conn.call(Op::PING, &[]).header.zxid.0;
     let ops = [
@@ -119,7 +117,7 @@ fn undecodable_records_are_refused() {
 /// C8: a null path is invalid.
 #[test]
 fn null_paths_are_refused() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let mut record = Vec::new();
     record.put_int(-1);
@@ -132,7 +130,7 @@ fn null_paths_are_refused() {
 /// C9: bytes after a record are ignored.
 #[test]
 fn trailing_bytes_are_ignored() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let longer = |mut record: Vec<u8>| {
         record.extend_from_slice(b"and more");
@@ -148,7 +146,7 @@ fn trailing_bytes_are_ignored() {
 /// operation. A genuine server lets any client delete any empty znode this way.
 #[test]
 fn a_client_cannot_ask_what_only_a_server_may() {
-    let server = server!();
+    let server = fixture::server();
     if server.kind().is_apache() {
         let mut conn = Conn::open(server.address());
         conn.create("/victim", 0);
@@ -172,7 +170,7 @@ fn a_client_cannot_ask_what_only_a_server_may() {
 /// C11: null data and empty data are two things and both come back.
 #[test]
 fn null_is_not_empty() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let acl = zk_wire::Acl::open();
     conn.ok(Op::CREATE, &record::create_acl("/null", None, &acl, 0));

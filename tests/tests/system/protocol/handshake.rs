@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use zk_tests::fixture::Conn;
 use zk_tests::raw::{Raw, framed, new_session, request};
-use zk_tests::record;
+use zk_tests::{fixture, record};
 use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::{Code, Op};
-
-use super::server;
 
 fn body(request: &ConnectRequest<'_>) -> Vec<u8> {
     let mut body = Vec::new();
@@ -19,7 +17,7 @@ fn body(request: &ConnectRequest<'_>) -> Vec<u8> {
 /// A1, A2: frames of a length and a body, however the bytes are cut or joined.
 #[test]
 fn frames_may_come_in_pieces_and_in_one_piece() {
-    let server = server!();
+    let server = fixture::server();
     let mut raw = Raw::open(server.address());
     for byte in framed(&body(&new_session(30_000))) {
         raw.send(&[byte]);
@@ -40,7 +38,7 @@ fn frames_may_come_in_pieces_and_in_one_piece() {
 #[test]
 fn the_largest_frame_is_accepted_and_one_byte_more_is_not() {
     const MAX: usize = 0xf_ffff;
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let fixed = 8 + record::create("/big", b"", 0).len();
     let data = vec![7; MAX - fixed];
@@ -64,7 +62,7 @@ fn the_largest_frame_is_accepted_and_one_byte_more_is_not() {
 /// A4: a negative length closes, before and after the handshake.
 #[test]
 fn a_negative_length_closes() {
-    let server = server!();
+    let server = fixture::server();
     let mut raw = Raw::open(server.address());
     raw.send(&(-5i32).to_be_bytes());
     raw.assert_closed();
@@ -76,7 +74,7 @@ fn a_negative_length_closes() {
 /// A5, A6: with the read-only byte 45 bytes are answered with 37, without it 44 with 36.
 #[test]
 fn the_read_only_byte_is_echoed_only_when_it_was_sent() {
-    let server = server!();
+    let server = fixture::server();
     for (read_only, sent, answered) in [(Some(false), 45, 37), (Some(true), 45, 37), (None, 44, 36)]
     {
         let mut raw = Raw::open(server.address());
@@ -94,7 +92,7 @@ fn the_read_only_byte_is_echoed_only_when_it_was_sent() {
 /// A7, A8: a new session needs no password, and the protocol version is not looked at.
 #[test]
 fn a_null_password_and_any_version_will_do_for_a_new_session() {
-    let server = server!();
+    let server = fixture::server();
     for version in [0, 7, -1] {
         let request =
             ConnectRequest { protocol_version: version, password: None, ..new_session(30_000) };
@@ -107,14 +105,15 @@ fn a_null_password_and_any_version_will_do_for_a_new_session() {
 /// A9, A10: the timeout is clamped to 2 and 20 ticks; the settings win over the ticks.
 #[test]
 fn timeouts_are_clamped() {
-    let server = server!();
+    let server = fixture::server();
     let granted = |address, wanted| {
         Conn::with(address, &new_session(wanted)).expect("an answer").session.timeout_ms
     };
     for (wanted, got) in [(1, 4000), (0, 4000), (-9, 4000), (5001, 5001), (600_000, 40_000)] {
         assert_eq!(granted(server.address(), wanted), got, "{wanted}");
     }
-    let narrow = server!(|o| o.line("minSessionTimeout=1500").line("maxSessionTimeout=2500"));
+    let narrow =
+        fixture::server_with(|o| o.line("minSessionTimeout=1500").line("maxSessionTimeout=2500"));
     for (wanted, got) in [(1, 1500), (2000, 2000), (i32::MAX, 2500)] {
         assert_eq!(granted(narrow.address(), wanted), got, "{wanted}");
     }
@@ -123,7 +122,7 @@ fn timeouts_are_clamped() {
 /// A11: a client that has seen more than this server is closed without an answer.
 #[test]
 fn a_client_from_the_future_is_turned_away() {
-    let server = server!();
+    let server = fixture::server();
     let zxid = Conn::open(server.address()).call(Op::PING, &[]).header.zxid.0;
     let with = |last_zxid_seen| ConnectRequest { last_zxid_seen, ..new_session(30_000) };
     assert!(Conn::with(server.address(), &with(zxid)).is_some());
@@ -134,7 +133,7 @@ fn a_client_from_the_future_is_turned_away() {
 /// A12: the password is a function of the id, the one that Java's servers use.
 #[test]
 fn the_password_is_derived_from_the_id() {
-    let server = server!();
+    let server = fixture::server();
     let conn = Conn::open(server.address());
     assert_eq!(conn.session.password, session_password(conn.session.session_id));
 }
@@ -142,7 +141,7 @@ fn the_password_is_derived_from_the_id() {
 /// A13, A17: a reattach keeps the id and negotiates the timeout again.
 #[test]
 fn a_reattach_keeps_the_session() {
-    let server = server!();
+    let server = fixture::server();
     let mut first = Conn::open(server.address());
     let ephemeral = first.create("/e", 1);
     let mut second = Conn::reattach(server.address(), &first.session, 6000).expect("an answer");
@@ -160,7 +159,7 @@ fn refused(response: &ConnectResponse) -> bool {
 /// the read-only question is echoed here too.
 #[test]
 fn what_cannot_be_reattached_is_refused() {
-    let server = server!();
+    let server = fixture::server();
     let conn = Conn::open(server.address());
     let own = conn.session.session_id;
     let unknown = 0x0123_4567_89ab;
@@ -184,7 +183,7 @@ fn what_cannot_be_reattached_is_refused() {
 /// A15: a session that was closed is refused.
 #[test]
 fn a_closed_session_is_refused() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.ok(Op::CLOSE_SESSION, &[]);
     let again = Conn::reattach(server.address(), &conn.session, 30_000).expect("an answer");
@@ -195,7 +194,7 @@ fn a_closed_session_is_refused() {
 /// too.
 #[test]
 fn a_reattach_closes_the_older_connection() {
-    let server = server!();
+    let server = fixture::server();
     let mut first = Conn::open(server.address());
     let mut second = Conn::reattach(server.address(), &first.session, 30_000).expect("an answer");
     first.raw.assert_closed();
@@ -214,7 +213,7 @@ fn a_reattach_closes_the_older_connection() {
 /// A18: requests that came with the handshake are answered after it.
 #[test]
 fn requests_may_stand_right_behind_the_handshake() {
-    let server = server!();
+    let server = fixture::server();
     let mut raw = Raw::open(server.address());
     let mut bytes = framed(&body(&new_session(30_000)));
     bytes.extend_from_slice(&framed(&request(1, Op::CREATE, &record::create("/p", b"", 0))));
@@ -228,7 +227,7 @@ fn requests_may_stand_right_behind_the_handshake() {
 /// A20: a handshake that does not decode closes, whatever is missing.
 #[test]
 fn a_malformed_handshake_closes() {
-    let server = server!();
+    let server = fixture::server();
     let whole = body(&ConnectRequest { read_only: None, ..new_session(30_000) });
     for kept in [0, 3, 11, 27, 29, 43] {
         let mut raw = Raw::open(server.address());
@@ -240,7 +239,7 @@ fn a_malformed_handshake_closes() {
 /// A1: what a server sends is framed too: there are no bytes between or after the frames.
 #[test]
 fn nothing_comes_unasked() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.ok(Op::SYNC, &record::path("/"));
     assert!(conn.raw.frame_within(Duration::from_millis(200)).is_err(), "silence");

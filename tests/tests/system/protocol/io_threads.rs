@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
-use zk_tests::fixture::{Conn, server_with};
-use zk_tests::raw::{PATIENCE, new_session};
+use zk_tests::fixture::Conn;
+use zk_tests::raw::new_session;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tunnel::{Tunnel, settings};
-use zk_tests::{record, words};
+use zk_tests::{record, wait, words};
 use zk_wire::{Code, Op};
 
-/// Our server with three network threads; `None` when the tests run against Apache's.
-fn threaded(change: impl FnOnce(Options) -> Options) -> Option<Server> {
-    let is_ours = Kind::from_env() == Kind::Ours;
-    is_ours.then(|| server_with(|options| change(options.line("ioThreads=3"))))?
+/// Our server with three network threads.
+fn threaded(change: impl FnOnce(Options) -> Options) -> Server {
+    Server::start(change(Options::new(Kind::Ours).line("ioThreads=3")))
 }
 
 /// Pipelines writes and reads of many sizes, and checks that each read shows the write before it.
@@ -38,13 +37,11 @@ fn write_and_read(conn: &mut Conn, path: &str) {
 #[test]
 fn clients_with_and_without_tls_keep_their_order_on_all_threads() {
     let (files, mut secure) = (Files::new(), None);
-    let Some(server) = threaded(|options| {
+    let server = threaded(|options| {
         let (options, address) = files.secure(options);
         secure = Some(address);
         options
-    }) else {
-        return;
-    };
+    });
     let tunnel = Tunnel::new(secure.unwrap(), &settings(&files.ca, Some(&files.client)));
     let addresses = [server.address(), tunnel.address()];
     let mut conns: Vec<Conn> = (0..8).map(|at| Conn::open(addresses[at % 2])).collect();
@@ -66,29 +63,24 @@ fn clients_with_and_without_tls_keep_their_order_on_all_threads() {
 /// Method: the client asks for more than the kernel buffers, and reads only after the signal.
 #[test]
 fn a_stopping_server_waits_for_the_output_of_its_threads() {
-    let Some(mut server) = threaded(|options| options.line("jute.maxbuffer=20000000")) else {
-        return;
-    };
+    let mut server = threaded(|options| options.line("jute.maxbuffer=20000000"));
     let (mut conn, value) = (Conn::open(server.address()), vec![7; 12_000_000]);
     conn.ok(Op::CREATE, &record::create("/a", &value, 0));
     conn.send(Op::GET_DATA, &record::path_watch("/a", false));
-    let deadline = std::time::Instant::now() + PATIENCE;
     // `[4]` means that output waits and the client is not read.
-    while !words::ask(server.address(), "cons").contains("[4]") {
-        assert!(std::time::Instant::now() < deadline, "the reply is never queued");
-    }
+    wait::until("the reply is queued", || words::ask(server.address(), "cons").contains("[4]"));
     let reader = std::thread::spawn(move || {
         std::thread::sleep(Duration::from_millis(200));
         conn.receive().record
     });
-    assert!(server.terminate(PATIENCE).success());
+    assert!(server.terminate().success());
     assert!(reader.join().unwrap()[4..].starts_with(&value));
 }
 
 /// Goal: a stall of the process expires no session whose client has sent something meanwhile.
 #[test]
 fn the_threads_read_their_sockets_after_a_stall() {
-    let Some(server) = threaded(|options| options.line("tickTime=500")) else { return };
+    let server = threaded(|options| options.line("tickTime=500"));
     let open = |_| Conn::with(server.address(), &new_session(4000)).unwrap();
     let mut conns: Vec<Conn> = (0..6).map(open).collect();
     server.signal("STOP");

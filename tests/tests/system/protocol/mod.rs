@@ -25,17 +25,3 @@ mod apache_data;
 mod old_data;
 mod tls;
 mod io_threads;
-
-/// A started server, or the end of the test where its tools are missing.
-macro_rules! server {
-    () => {
-        server!(|options| options)
-    };
-    ($options:expr) => {
-        match zk_tests::fixture::server_with($options) {
-            Some(server) => server,
-            None => return,
-        }
-    };
-}
-pub(crate) use server;

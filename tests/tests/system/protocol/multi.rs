@@ -1,15 +1,11 @@
 //! Group H: multi and multiRead.
 
-use std::time::{Duration, Instant};
-
 use zk_tests::fixture::{Conn, multi_results};
-use zk_tests::raw::PATIENCE;
 use zk_tests::record::{self, multi};
+use zk_tests::{fixture, wait};
 use zk_wire::acl::perms;
 use zk_wire::multi::encode_header;
 use zk_wire::{Acl, Code, Op, Reader, Writer};
-
-use super::server;
 
 fn run(conn: &mut Conn, subs: &[(Op, Vec<u8>)]) -> Vec<(i32, i32)> {
     multi_results(&conn.ok(Op::MULTI, &multi(subs)))
@@ -18,7 +14,7 @@ fn run(conn: &mut Conn, subs: &[(Op, Vec<u8>)]) -> Vec<(i32, i32)> {
 /// H1, H2, H5: every operation, its type in the answer, and one zxid for all of them.
 #[test]
 fn all_operations_in_one() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/old", 0);
     let subs = [
@@ -45,7 +41,7 @@ fn all_operations_in_one() {
 #[test]
 fn flags_decide_what_a_create_is() {
     let check = "znode.container.checkIntervalMs";
-    let server = server!(|o| o.line(&format!("{check}=100")).property(check, "100"));
+    let server = fixture::server_with(|o| o.line(&format!("{check}=100")).property(check, "100"));
     let mut conn = Conn::open(server.address());
     let subs = [
         (Op::CREATE, record::create("/a", b"", 4)),
@@ -58,11 +54,7 @@ fn flags_decide_what_a_create_is() {
         conn.create(path, 0);
         conn.ok(Op::DELETE, &record::path_int(path, -1));
     }
-    let deadline = Instant::now() + PATIENCE;
-    while conn.children("/").len() > 2 {
-        assert!(Instant::now() < deadline, "the containers should have gone");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait::until("the containers should have gone", || conn.children("/").len() <= 2);
     assert_eq!(conn.children("/"), ["d", "zookeeper"]);
 }
 
@@ -70,7 +62,7 @@ fn flags_decide_what_a_create_is() {
 /// was done, and a zxid is gone.
 #[test]
 fn all_or_nothing() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let before = conn.call(Op::PING, &[]).header.zxid.0;
     let subs = [
@@ -91,7 +83,7 @@ fn all_or_nothing() {
 /// H6: later operations see earlier ones.
 #[test]
 fn operations_see_each_other() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let subs = [
         (Op::CREATE, record::create("/a", b"", 0)),
@@ -111,7 +103,7 @@ fn operations_see_each_other() {
 /// H7: what a failed multi counted is taken back.
 #[test]
 fn a_failed_multi_gives_its_numbers_back() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/q", 0);
     let subs =
@@ -124,7 +116,7 @@ fn a_failed_multi_gives_its_numbers_back() {
 /// H8: check asks for READ.
 #[test]
 fn check_asks_for_read() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let no_read = [Acl::new(perms::WRITE, "world", "anyone")];
     conn.ok(Op::CREATE, &record::create_acl("/a", Some(b""), &no_read, 0));
@@ -142,7 +134,7 @@ fn check_asks_for_read() {
 /// H9: an empty multi is answered with an empty result.
 #[test]
 fn an_empty_multi() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     assert_eq!(run(&mut conn, &[]), []);
     assert_eq!(multi_results(&conn.ok(Op::MULTI_READ, &multi(&[]))), []);
@@ -151,7 +143,7 @@ fn an_empty_multi() {
 /// H10: what does not decode as a multi is refused whole.
 #[test]
 fn malformed_multis_are_refused() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let create = (Op::CREATE, record::create("/a", b"", 0));
     let read = (Op::GET_DATA, record::path_watch("/", false));
@@ -185,7 +177,7 @@ fn malformed_multis_are_refused() {
 /// H11: in a multiRead each read is independent.
 #[test]
 fn reads_fail_one_by_one() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.ok(Op::CREATE, &record::create("/a", b"data", 0));
     let no_read = [Acl::new(perms::WRITE, "world", "anyone")];
@@ -206,7 +198,7 @@ fn reads_fail_one_by_one() {
 /// H12: a multiRead leaves no watches.
 #[test]
 fn multi_reads_leave_no_watches() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     let subs = [

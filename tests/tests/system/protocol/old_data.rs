@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use zk_tests::fixture::Conn;
 use zk_tests::record;
 use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools;
 use zk_wire::connect::ConnectResponse;
 use zk_wire::{Acl, Code, Op, Reader, Stat};
 
@@ -181,7 +180,7 @@ fn is_read_in_place(name: &str) {
     let files = old.files();
     let mut options = Options::new(Kind::from_env());
     options.files.clone_from(&files);
-    let Some(mut server) = tools::need(Server::start(options)) else { return };
+    let mut server = Server::start(options);
     holds(&server, old);
     if server.kind().is_apache() {
         return;

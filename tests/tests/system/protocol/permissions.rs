@@ -1,11 +1,10 @@
 //! Group J: which operation asks for which permission, and of which znode.
 
+use zk_tests::fixture;
 use zk_tests::fixture::{Conn, multi_results};
 use zk_tests::record::{self, multi};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op};
-
-use super::server;
 
 /// An operation on `/p/c`, the permission that it asks for, and whether of the parent.
 type Row = (Op, Vec<u8>, i32, bool);
@@ -63,7 +62,7 @@ fn super_user(options: zk_tests::server::Options) -> zk_tests::server::Options {
 /// J26: each operation with each single permission.
 #[test]
 fn each_operation_asks_for_one_permission() {
-    let server = server!(super_user);
+    let server = fixture::server_with(super_user);
     let mut admin = admin(&server);
     let mut conn = Conn::open(server.address());
     for (op, request, wanted, of_parent) in rows() {
@@ -79,7 +78,7 @@ fn each_operation_asks_for_one_permission() {
 /// J26: the same inside a multi, where check asks for READ.
 #[test]
 fn operations_of_a_multi_ask_too() {
-    let server = server!(super_user);
+    let server = fixture::server_with(super_user);
     let mut admin = admin(&server);
     let mut conn = Conn::open(server.address());
     let writes =
@@ -101,7 +100,7 @@ fn operations_of_a_multi_ask_too() {
 /// J26: getACL takes READ or ADMIN.
 #[test]
 fn get_acl_takes_either_of_two() {
-    let server = server!(super_user);
+    let server = fixture::server_with(super_user);
     let mut admin = admin(&server);
     let mut conn = Conn::open(server.address());
     for granted in EACH {

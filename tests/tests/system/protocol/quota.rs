@@ -1,11 +1,10 @@
 //! Group K: quotas and the reserved tree.
 
+use zk_tests::fixture;
 use zk_tests::fixture::{Conn, multi_results};
 use zk_tests::record::{self, multi};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader};
-
-use super::server;
 
 /// Lays a quota on a path and returns nothing; the parents of the limits are made on the way.
 fn set_quota(conn: &mut Conn, path: &str, limits: &str) {
@@ -30,7 +29,7 @@ fn usage(conn: &mut Conn, path: &str) -> String {
 /// in the stat or a watch.
 #[test]
 fn usage_is_kept_in_silence() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.ok(Op::CREATE, &record::create("/a", b"12345", 0));
     conn.ok(Op::CREATE, &record::create("/a/b", b"123", 0));
@@ -55,7 +54,7 @@ fn usage_is_kept_in_silence() {
 /// K3: the usage is counted again when the server starts.
 #[test]
 fn usage_is_counted_at_the_start() {
-    let mut server = server!();
+    let mut server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.ok(Op::CREATE, &record::create("/a", b"12", 0));
     set_quota(&mut conn, "/a", "count=10,bytes=100");
@@ -70,7 +69,7 @@ fn usage_is_counted_at_the_start() {
 /// K4: without enforcement every limit is only a warning.
 #[test]
 fn limits_warn_unless_enforced() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     set_quota(&mut conn, "/a", "count=1,bytes=1=;byteHardLimit=1;countHardLimit=1");
@@ -82,7 +81,7 @@ fn limits_warn_unless_enforced() {
 /// ones still only warn.
 #[test]
 fn hard_limits_hold_when_enforced() {
-    let server = server!(|options| options.line("enforceQuota=true"));
+    let server = fixture::server_with(|options| options.line("enforceQuota=true"));
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     conn.create("/soft", 0);
@@ -107,7 +106,7 @@ fn hard_limits_hold_when_enforced() {
 /// K5: the deepest quota above a znode is the one that counts.
 #[test]
 fn the_deepest_quota_counts() {
-    let server = server!(|options| options.line("enforceQuota=true"));
+    let server = fixture::server_with(|options| options.line("enforceQuota=true"));
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     conn.create("/a/b", 0);
@@ -121,7 +120,7 @@ fn the_deepest_quota_counts() {
 /// K5: limits alone enforce nothing: the usage must be counted too.
 #[test]
 fn limits_need_a_znode_that_counts() {
-    let server = server!(|options| options.line("enforceQuota=true"));
+    let server = fixture::server_with(|options| options.line("enforceQuota=true"));
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     conn.create("/zookeeper/quota/a", 0);
@@ -140,7 +139,7 @@ fn limits_need_a_znode_that_counts() {
 /// K6: taking the limits away ends the quota.
 #[test]
 fn a_quota_ends_with_its_limits() {
-    let server = server!(|options| options.line("enforceQuota=true"));
+    let server = fixture::server_with(|options| options.line("enforceQuota=true"));
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     set_quota(&mut conn, "/a", "count=-1,bytes=-1=;countHardLimit=1");
@@ -155,7 +154,7 @@ fn a_quota_ends_with_its_limits() {
 /// K7: the configuration of a standalone server is empty and read-only.
 #[test]
 fn the_configuration_is_read_only() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     assert_eq!(conn.data("/zookeeper/config").0, Some(Vec::new()));
     let body = conn.ok(Op::GET_ACL, &record::path("/zookeeper/config"));

@@ -1,11 +1,9 @@
 //! Group G: reads.
 
 use zk_tests::fixture::{Conn, sorted_strings, stat_of};
-use zk_tests::record;
+use zk_tests::{fixture, record};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader, Stat};
-
-use super::server;
 
 /// The ACL of an answer to getACL.
 fn acl_of(record: &[u8]) -> Vec<Acl> {
@@ -15,7 +13,7 @@ fn acl_of(record: &[u8]) -> Vec<Acl> {
 /// G1: the four reads, on what is there and what is not.
 #[test]
 fn the_plain_reads() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.ok(Op::CREATE, &record::create("/a", b"data", 0));
     conn.create("/a/x", 0);
@@ -38,7 +36,7 @@ fn the_plain_reads() {
 /// G2: exists leaves its watch on what is missing, the others do not.
 #[test]
 fn only_exists_watches_what_is_missing() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.code(Op::EXISTS, &record::path_watch("/a", true));
     conn.code(Op::GET_DATA, &record::path_watch("/b", true));
@@ -52,7 +50,7 @@ fn only_exists_watches_what_is_missing() {
 /// G3: every read of a znode needs READ, exists too; none reports that for a missing znode.
 #[test]
 fn reads_ask_for_read() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let no_read = [Acl::new(perms::ALL & !perms::READ & !perms::ADMIN, "world", "anyone")];
     conn.ok(Op::CREATE, &record::create_acl("/a", Some(b""), &no_read, 0));
@@ -70,7 +68,7 @@ fn reads_ask_for_read() {
 /// G4: the empty path is the root.
 #[test]
 fn the_empty_path_is_the_root() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     assert_eq!(conn.stat(""), conn.stat("/"));
     assert_eq!(conn.children(""), ["zookeeper"]);
@@ -79,7 +77,7 @@ fn the_empty_path_is_the_root() {
 /// G5, G6: getACL shows hashes only to clients that may change the ACL.
 #[test]
 fn get_acl_hides_hashes() {
-    let server = server!();
+    let server = fixture::server();
     let mut owner = Conn::open(server.address());
     owner.ok(Op::AUTH, &record::auth("digest", b"ann:pw"));
     let acl = [
@@ -100,7 +98,7 @@ fn get_acl_hides_hashes() {
 /// G7: all descendants are counted, regardless of their ACLs.
 #[test]
 fn all_children_are_counted() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let hidden = [Acl::new(perms::CREATE, "world", "anyone")];
     conn.create("/a", 0);
@@ -120,7 +118,7 @@ fn all_children_are_counted() {
 /// G8: one's own ephemerals, all or by the beginning of the path.
 #[test]
 fn ephemerals_are_listed_by_their_beginning() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let mut other = Conn::open(server.address());
     conn.create("/a", 0);
@@ -140,7 +138,7 @@ fn ephemerals_are_listed_by_their_beginning() {
 /// G9: sync on a standalone server echoes the path, whatever it is.
 #[test]
 fn sync_echoes() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     for path in ["/", "/none", "", "no//path\u{1}"] {
         let body = conn.ok(Op::SYNC, &record::path(path));
@@ -151,7 +149,7 @@ fn sync_echoes() {
 /// G10: whoAmI names the identities of the connection, without hashes.
 #[test]
 fn who_am_i() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let who = |conn: &mut Conn| {
         let body = conn.ok(Op::WHO_AM_I, &[]);
@@ -178,7 +176,7 @@ fn who_am_i() {
 /// G11: a session's reads see its writes, however they were sent.
 #[test]
 fn a_session_reads_what_it_wrote() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/n", 0);
     for round in 0..200 {

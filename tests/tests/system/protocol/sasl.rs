@@ -3,18 +3,13 @@
 //! The responses are computed here and not by the library, so that each field of one can be wrong while its
 //! hash is right.
 
-use std::time::{Duration, Instant};
-
 use zk_agent::settings::digest::by_name;
 use zk_tests::fixture::Conn;
-use zk_tests::raw::{PATIENCE, Reply};
-use zk_tests::record;
+use zk_tests::raw::Reply;
 use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools;
+use zk_tests::{fixture, record, wait};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader, Writer};
-
-use super::server;
 
 const REALM: &str = "zk-sasl-md5";
 const URI: &str = "zookeeper/zk-sasl-md5";
@@ -160,7 +155,7 @@ fn readable(conn: &mut Conn, path: &str) -> bool {
 /// J16: a client that has proven a password has the identity of its user, in ACLs too.
 #[test]
 fn a_password_proves_a_user() {
-    let server = server!(with_users);
+    let server = fixture::server_with(with_users);
     let mut conn = Conn::open(server.address());
     let (_, challenge) = token(&mut conn, b"");
     let challenge = challenge.expect("a challenge");
@@ -181,7 +176,7 @@ fn a_password_proves_a_user() {
 /// J16: what differs from one client to the other and does not matter.
 #[test]
 fn responses_may_differ() {
-    let server = server!(with_users);
+    let server = fixture::server_with(with_users);
     for response in [
         Response { more: ("", ""), ..BOB },
         Response { more: ("charset=utf-8,maxbuf=65536,", ",colour=\"blue\""), ..BOB },
@@ -202,7 +197,7 @@ fn responses_may_differ() {
 /// J16: each field that is wrong, while the hash fits it, ends the connection.
 #[test]
 fn wrong_responses_are_refused() {
-    let server = server!(with_users);
+    let server = fixture::server_with(with_users);
     for (what, response) in [
         ("password", Response { password: "annsecret", ..BOB }),
         ("user", Response { user: "eve", ..BOB }),
@@ -227,7 +222,7 @@ fn wrong_responses_are_refused() {
 /// J16: a connection authenticates once.
 #[test]
 fn a_second_authentication_is_refused() {
-    let server = server!(with_users);
+    let server = fixture::server_with(with_users);
     let mut conn = client(&server, &BOB);
     assert_eq!(token(&mut conn, b""), (Code::AUTH_FAILED, None));
     conn.raw.assert_closed();
@@ -236,7 +231,7 @@ fn a_second_authentication_is_refused() {
 /// J20: a client that has failed may stay, by setting, without an identity; further tokens fail as well.
 #[test]
 fn failed_clients_may_stay() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         with_users(options).property("zookeeper.allowSaslFailedClients", "true")
     });
     let mut conn = Conn::open(server.address());
@@ -258,7 +253,7 @@ fn an_identity_can_be_enforced() {
         with_users(options).property("zookeeper.sessionRequireClientSASLAuth", "true")
     };
     for options in [&enforced as &dyn Fn(Options) -> Options, &required] {
-        let server = server!(options);
+        let server = fixture::server_with(options);
         let code = Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
         for op in [Op::PING, Op::CLOSE_SESSION, Op::WHO_AM_I] {
             let mut conn = Conn::open(server.address());
@@ -275,7 +270,7 @@ fn an_identity_can_be_enforced() {
 /// J19: users that may do everything, by their names.
 #[test]
 fn users_can_be_super_users() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         let options = with_users(options).property("zookeeper.superUser", "ann");
         options.property("zookeeper.superUser.2", "bob")
     });
@@ -292,7 +287,7 @@ fn users_can_be_super_users() {
 /// lets every user in.
 #[test]
 fn super_and_anyone_are_let_in_by_acls() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         let options = with_users(options)
             .property("zookeeper.SASLAuthenticationProvider.superPassword", "s3");
         options.property("zookeeper.letAnySaslUserDoX", "anyone")
@@ -315,7 +310,7 @@ fn super_and_anyone_are_let_in_by_acls() {
 #[test]
 fn md5_can_be_forbidden() {
     let options = with_users(Options::new(Kind::Ours)).property("zookeeper.fips-mode", "true");
-    let Some(output) = tools::need(Server::refusal(options)) else { return };
+    let output = Server::refusal(options);
     assert!(output.contains("fips-mode=true: clients authenticate by DIGEST-MD5"), "{output}");
 }
 
@@ -323,19 +318,13 @@ fn md5_can_be_forbidden() {
 #[test]
 fn a_reload_takes_new_users() {
     let options = Options::new(Kind::Ours).file("users", b"bob:bobsecret\n".to_vec());
-    let Some(server) = tools::need(Server::start(options.line("sasl.users=data/users"))) else {
-        return;
-    };
+    let server = Server::start(options.line("sasl.users=data/users"));
     let mut bob = client(&server, &BOB);
     let mut late = Conn::open(server.address());
     let (_, challenge) = token(&mut late, b"");
     std::fs::write(server.home().join("data/users"), "ann:annsecret\n").expect("a file");
     server.signal("HUP");
-    let deadline = Instant::now() + PATIENCE;
-    while !server.output().contains("reloaded users of SASL") {
-        assert!(Instant::now() < deadline, "no reload:\n{}", server.output());
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait::until("the reload", || server.output().contains("reloaded users of SASL"));
     client(&server, &ANN);
     assert_eq!(respond(&mut Conn::open(server.address()), &BOB), (Code::AUTH_FAILED, None));
     // A client that had begun before is judged by the users of that time.
@@ -348,7 +337,7 @@ fn a_reload_takes_new_users() {
 /// J18: the settings for principals of Kerberos leave users with passwords as they are.
 #[test]
 fn users_keep_their_names() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         let rules = "RULE:[1:$1@$0](.*)s/@.*/Y/";
         with_users(options)
             .property("zookeeper.kerberos.removeHostFromPrincipal", "true")
@@ -361,7 +350,7 @@ fn users_keep_their_names() {
 /// J21: a JAAS file for others alone. Tokens are answered as without SASL, and ACLs may name users.
 #[test]
 fn without_users_the_scheme_is_known() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         with_jaas(options, &format!("Client {{\n {MODULE} username=\"a\" password=\"b\";\n}};\n"))
     });
     let mut conn = Conn::open(server.address());

@@ -3,17 +3,14 @@
 use std::time::{Duration, Instant};
 
 use zk_tests::fixture::Conn;
-use zk_tests::raw::{PATIENCE, Raw, framed, new_session, request};
-use zk_tests::record;
+use zk_tests::raw::{Raw, framed, new_session, request};
+use zk_tests::server::Server;
+use zk_tests::{fixture, record, wait};
 use zk_wire::{Code, Op};
 
-use super::server;
-
 /// Ticks of 200 ms, so that sessions end while the test waits.
-macro_rules! quick {
-    () => {
-        server!(|options| options.line("tickTime=200"))
-    };
+fn quick() -> Server {
+    fixture::server_with(|options| options.line("tickTime=200"))
 }
 
 fn short(address: std::net::SocketAddr) -> Conn {
@@ -23,7 +20,7 @@ fn short(address: std::net::SocketAddr) -> Conn {
 /// B1, B2: pings and requests keep a session alive beyond its timeout.
 #[test]
 fn whoever_speaks_stays() {
-    let server = quick!();
+    let server = quick();
     let mut pings = short(server.address());
     let mut reads = short(server.address());
     assert_eq!(pings.session.timeout_ms, 1000);
@@ -42,7 +39,7 @@ fn whoever_speaks_stays() {
 /// closed without a reply, and all ephemerals go under one zxid.
 #[test]
 fn whoever_falls_silent_is_expired() {
-    let server = quick!();
+    let server = quick();
     let mut watcher = Conn::with(server.address(), &new_session(4000)).expect("an answer");
     let mut silent = short(server.address());
     silent.create("/e1", 1);
@@ -65,7 +62,7 @@ fn whoever_falls_silent_is_expired() {
 /// B5, B6: closeSession is answered, then the connection ends; the ephemerals go under its zxid.
 #[test]
 fn a_close_takes_the_ephemerals_along() {
-    let server = server!();
+    let server = fixture::server();
     let mut watcher = Conn::open(server.address());
     let mut leaver = Conn::open(server.address());
     for path in ["/e1", "/e2", "/e3"] {
@@ -75,7 +72,7 @@ fn a_close_takes_the_ephemerals_along() {
     let xid = leaver.send(Op::CLOSE_SESSION, &[]);
     let reply = leaver.receive();
     assert_eq!((reply.header.xid, reply.header.code), (xid, Code::OK));
-    assert_eq!(reply.record, []);
+    assert_eq!(reply.record, b"");
     leaver.raw.assert_closed();
     let mut events = watcher.events();
     events.sort();
@@ -87,7 +84,7 @@ fn a_close_takes_the_ephemerals_along() {
 /// B7: sessions, ephemerals and everything else survive the sudden end of the server.
 #[test]
 fn a_session_survives_the_server() {
-    let mut server = server!();
+    let mut server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/keep", 0);
     conn.create("/e", 1);
@@ -105,7 +102,7 @@ fn a_session_survives_the_server() {
 /// B11: ids carry the server's number in the top byte, 1 for a standalone server, and count up.
 #[test]
 fn ids_count_up_below_the_server_number() {
-    let server = server!();
+    let server = fixture::server();
     let first = Conn::open(server.address()).session.session_id;
     let second = Conn::open(server.address()).session.session_id;
     assert_eq!((first >> 56, second), (1, first + 1));
@@ -114,35 +111,29 @@ fn ids_count_up_below_the_server_number() {
 /// B12: connections per address.
 #[test]
 fn one_address_gets_so_many_connections() {
-    let server = server!(|options| options.line("maxClientCnxns=3"));
+    let server = fixture::server_with(|options| options.line("maxClientCnxns=3"));
     let held: Vec<Conn> = (0..3).map(|_| Conn::open(server.address())).collect();
     assert!(Conn::with(server.address(), &new_session(30_000)).is_none());
     drop(held);
-    let deadline = Instant::now() + PATIENCE;
-    while Conn::with(server.address(), &new_session(30_000)).is_none() {
-        assert!(Instant::now() < deadline, "room again when others have gone");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait::until("room again when others have gone", || {
+        Conn::with(server.address(), &new_session(30_000)).is_some()
+    });
 }
 
 /// B13: connections in all.
 #[test]
 fn a_listener_takes_so_many_connections() {
-    let server = server!(|options| options.line("maxCnxns=2"));
+    let server = fixture::server_with(|options| options.line("maxCnxns=2"));
     // The probes of the start may not have been counted down yet.
-    let deadline = Instant::now() + PATIENCE;
-    let mut held = Vec::new();
-    while held.len() < 2 {
-        assert!(Instant::now() < deadline, "two connections fit");
-        held.extend(Conn::with(server.address(), &new_session(30_000)));
-    }
+    let open = || Conn::with(server.address(), &new_session(30_000));
+    let _held = [(); 2].map(|()| wait::value("two connections fit", open));
     assert!(Conn::with(server.address(), &new_session(30_000)).is_none());
 }
 
 /// B14: a socket that never sends a handshake gets closed.
 #[test]
 fn a_socket_without_a_session_is_closed() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         options
             .line("nio.sessionlessCnxnTimeout=1000")
             .property("zookeeper.nio.sessionlessCnxnTimeout", "1000")
@@ -158,7 +149,7 @@ fn a_socket_without_a_session_is_closed() {
 #[test]
 fn a_flood_is_answered_in_order() {
     const COUNT: i32 = 5000;
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/n", 0);
     let mut bytes = Vec::new();
@@ -182,7 +173,7 @@ fn a_flood_is_answered_in_order() {
 /// B29, B30: where authentication is enforced, everything but auth is refused until then.
 #[test]
 fn enforced_authentication() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         options.line("enforce.auth.enabled=true").line("enforce.auth.schemes=digest")
     });
     for op in [Op::PING, Op::EXISTS, Op::CLOSE_SESSION] {
@@ -201,7 +192,7 @@ fn enforced_authentication() {
 /// B15: a bucket of tokens in front of the handshakes.
 #[test]
 fn a_burst_of_handshakes_is_throttled() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         options
             .line("connection_throttle_tokens=3")
             .line("connection_throttle_fill_time=600000")
@@ -214,7 +205,7 @@ fn a_burst_of_handshakes_is_throttled() {
 /// B16: with weights a new session costs three tokens and a renewed one two.
 #[test]
 fn handshakes_have_weights() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         options
             .line("connection_throttle_tokens=3")
             .line("connection_throttle_fill_time=600000")
@@ -232,7 +223,7 @@ fn handshakes_have_weights() {
 /// B20: large requests in flight are bounded; one that goes beyond ends its connection.
 #[test]
 fn large_requests_are_bounded() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         options.line("largeRequestThreshold=2000").line("largeRequestMaxBytes=5000")
     });
     let mut conn = Conn::open(server.address());

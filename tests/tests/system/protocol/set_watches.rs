@@ -1,15 +1,13 @@
 //! Group I: the events that setWatches delivers to a client that was away.
 
 use zk_tests::fixture::Conn;
-use zk_tests::record;
+use zk_tests::{fixture, record};
 use zk_wire::{Code, Op, Writer};
-
-use super::server;
 
 /// I15, I16: the matrix of the three lists, sent before the answer and with zxid -1.
 #[test]
 fn what_was_missed_is_told() {
-    let server = server!();
+    let server = fixture::server();
     let mut c = Conn::open(server.address());
     for path in ["/same", "/set", "/grown", "/gone", "/born"] {
         c.create(path, 0);
@@ -48,7 +46,7 @@ fn what_was_missed_is_told() {
 /// I17: setWatches2 sets persistent watches again and sends no event that they missed.
 #[test]
 fn persistent_watches_are_laid_again() {
-    let server = server!();
+    let server = fixture::server();
     let mut c = Conn::open(server.address());
     c.create("/p", 0);
     c.create("/r", 0);
@@ -71,7 +69,7 @@ fn persistent_watches_are_laid_again() {
 /// I15: null lists are no lists.
 #[test]
 fn null_lists_are_refused() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     for (op, count) in [(Op::SET_WATCHES, 3), (Op::SET_WATCHES2, 5)] {
         for null in 0..count {

@@ -3,15 +3,13 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use zk_tests::fixture::{Conn, multi_results};
-use zk_tests::record;
+use zk_tests::{fixture, record};
 use zk_wire::{Acl, Op, Stat};
-
-use super::server;
 
 /// F1, F6: the fields of a new znode.
 #[test]
 fn a_new_znode() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let zxid = conn.call(Op::CREATE, &record::create("/a", b"12345", 0)).header.zxid.0;
     let stat = conn.stat("/a");
@@ -27,7 +25,7 @@ fn a_new_znode() {
 /// pzxid moves, nothing else does.
 #[test]
 fn children_change_cversion_and_pzxid_only() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/p", 0);
     let before = conn.stat("/p");
@@ -54,7 +52,7 @@ fn children_change_cversion_and_pzxid_only() {
 /// F5: setACL moves aversion and nothing else; setData moves version, mzxid, mtime and the length.
 #[test]
 fn each_write_moves_its_own_fields() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     let before = conn.stat("/a");
@@ -75,7 +73,7 @@ fn each_write_moves_its_own_fields() {
 /// F7: the znodes of a fresh database.
 #[test]
 fn a_fresh_tree() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     for (path, cversion, children, aversion) in [
         ("/", -1, 1, 0),

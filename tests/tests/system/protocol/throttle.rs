@@ -2,10 +2,8 @@
 
 use zk_tests::fixture::Conn;
 use zk_tests::raw::{framed, request};
-use zk_tests::record;
+use zk_tests::{fixture, record};
 use zk_wire::{Code, Op};
-
-use super::server;
 
 const REQUESTS: i32 = 600;
 
@@ -39,7 +37,7 @@ fn flood(conns: &mut [Conn]) -> (i32, i32) {
 /// B17: with one request under way at a time the others wait, and all of them are carried out.
 #[test]
 fn requests_wait_for_their_turn() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         options
             .property("zookeeper.request_throttle_max_requests", "1")
             .property("zookeeper.request_throttle_stall_time", "5")
@@ -53,8 +51,9 @@ fn requests_wait_for_their_turn() {
 /// B17: what a closed connection left waiting is dropped.
 #[test]
 fn what_waits_goes_with_its_connection() {
-    let server =
-        server!(|options| { options.property("zookeeper.request_throttle_max_requests", "1") });
+    let server = fixture::server_with(|options| {
+        options.property("zookeeper.request_throttle_max_requests", "1")
+    });
     let mut conn = Conn::open(server.address());
     conn.create("/n", 0);
     let mut gone = Conn::open(server.address());
@@ -71,7 +70,7 @@ fn what_waits_goes_with_its_connection() {
 /// B18: a request that has waited for longer than the limit is refused, without a txn.
 #[test]
 fn requests_that_waited_too_long_are_refused() {
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         options
             .property("zookeeper.request_throttle_max_requests", "1")
             .property("zookeeper.throttled_op_wait_time", "1")

@@ -3,20 +3,20 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use zk_secure::tls::{Protocols, Settings};
 use zk_tests::certificates::{Authority, Wish};
 use zk_tests::fixture::Conn;
-use zk_tests::raw::{PATIENCE, new_session};
+use zk_tests::ports::free_address;
+use zk_tests::raw::new_session;
 use zk_tests::scratch::Scratch;
-use zk_tests::server::{Options, free_address};
+use zk_tests::server::Options;
 use zk_tests::tunnel::{Tunnel, settings};
-use zk_tests::{record, words};
+use zk_tests::wait::DEADLINE;
+use zk_tests::{fixture, record, wait, words};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader};
-
-use super::server;
 
 /// A CA, and where a server with a certificate of it takes TLS.
 struct Secured {
@@ -52,10 +52,7 @@ impl Secured {
 
     /// Waits for the port: a genuine server opens it after the other one.
     fn wait(&self) {
-        let deadline = Instant::now() + PATIENCE;
-        while TcpStream::connect(self.address).is_err() && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        wait::until("the port for TLS", || TcpStream::connect(self.address).is_ok());
     }
 
     fn settings(&self, own: Option<&Path>) -> Settings {
@@ -92,7 +89,7 @@ fn pair(scheme: &str, id: &str) -> (String, String) {
 #[test]
 fn a_session_over_tls_is_like_any_other() {
     let secured = Secured::new("tls-session");
-    let server = server!(|options| secured.options(options));
+    let server = fixture::server_with(|options| secured.options(options));
     let ann = secured.ca.client("ann");
     for protocols in ["TLSv1.2", "TLSv1.3"] {
         let protocols = Protocols::parse(protocols).unwrap().0;
@@ -136,7 +133,8 @@ fn certificates_of_clients_are_asked_for_as_set() {
         ("want", [true, true, false, false, false]),
         ("need", [false, true, false, false, false]),
     ] {
-        let _server = server!(|o| secured.options(o).line(&format!("ssl.clientAuth={asked}")));
+        let _server =
+            fixture::server_with(|o| secured.options(o).line(&format!("ssl.clientAuth={asked}")));
         for ((own, what), admitted) in clients.iter().zip(admitted) {
             let connected = secured.connects(&secured.settings(own.as_deref()));
             assert_eq!(connected.is_ok(), admitted, "{asked}, {what}: {connected:?}");
@@ -151,7 +149,7 @@ fn certificates_of_clients_are_asked_for_as_set() {
 #[test]
 fn a_certificate_is_an_identity() {
     let secured = Secured::new("tls-x509");
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         let options = secured.options(options);
         options.line("X509AuthenticationProvider.superUser=CN=root,O=Example")
     });
@@ -190,7 +188,7 @@ fn a_certificate_is_an_identity() {
 #[test]
 fn an_alternative_name_is_an_identity() {
     let secured = Secured::new("tls-san");
-    let server = server!(|options| {
+    let server = fixture::server_with(|options| {
         let options = secured.options(options).line("ssl.x509.clientCertIdType=SAN");
         let options = options.line("ssl.x509.clientCertIdSanMatchType=6");
         options.line("ssl.x509.clientCertIdSanMatchRegex=^spiffe:")
@@ -218,7 +216,7 @@ fn an_alternative_name_is_an_identity() {
 #[test]
 fn the_two_ports_are_not_confused() {
     let secured = Secured::new("tls-ports");
-    let server = server!(|options| secured.options(options));
+    let server = fixture::server_with(|options| secured.options(options));
     secured.wait();
     assert!(Conn::with(secured.address, &new_session(30_000)).is_none());
     let settings = secured.settings(Some(&secured.ca.client("ann")));
@@ -241,7 +239,7 @@ fn the_two_ports_are_not_confused() {
 #[test]
 fn one_port_takes_both() {
     let secured = Secured::new("tls-either");
-    let server = server!(|o| secured.stores(o).line("client.portUnification=true"));
+    let server = fixture::server_with(|o| secured.stores(o).line("client.portUnification=true"));
     let settings = secured.settings(Some(&secured.ca.client("ann")));
     let tunnel = Tunnel::new(server.address(), &settings);
     for _ in 0..3 {
@@ -259,15 +257,16 @@ fn one_port_takes_both() {
 #[test]
 fn a_silent_client_is_closed() {
     let secured = Secured::new("tls-silent");
-    let _server = server!(|o| secured.options(o).line("nio.sessionlessCnxnTimeout=1000"));
+    let _server =
+        fixture::server_with(|o| secured.options(o).line("nio.sessionlessCnxnTimeout=1000"));
     for first in [&b""[..], b"\x16", b"\x16\x03\x01\x02\x00\x01"] {
         secured.wait();
         let mut stream = TcpStream::connect(secured.address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(DEADLINE)).unwrap();
         stream.write_all(first).unwrap();
         let began = Instant::now();
         let _ = stream.read(&mut [0; 16]);
-        assert!(began.elapsed() < PATIENCE, "{first:?}");
+        assert!(began.elapsed() < DEADLINE, "{first:?}");
     }
 }
 
@@ -275,7 +274,7 @@ fn a_silent_client_is_closed() {
 #[test]
 fn new_certificates_are_taken_while_it_runs() {
     let secured = Secured::new("tls-reload");
-    let server = server!(|options| secured.options(options));
+    let server = fixture::server_with(|options| secured.options(options));
     if server.kind().is_apache() {
         return;
     }
@@ -306,7 +305,8 @@ fn new_certificates_are_taken_while_it_runs() {
 #[test]
 fn a_client_connects_from_the_host_of_its_certificate() {
     let secured = Secured::new("tls-origin");
-    let server = server!(|o| secured.options(o).line("ssl.clientHostnameVerification=true"));
+    let server =
+        fixture::server_with(|o| secured.options(o).line("ssl.clientHostnameVerification=true"));
     if server.kind().is_apache() {
         return;
     }

@@ -1,11 +1,10 @@
 //! Group I: watches, as they are set, fire and are removed.
 
+use zk_tests::fixture;
 use zk_tests::fixture::{Conn, Event};
 use zk_tests::record::{self, multi};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op};
-
-use super::server;
 
 const CREATED: i32 = 1;
 const DELETED: i32 = 2;
@@ -32,7 +31,7 @@ fn set(conn: &mut Conn, path: &str) {
 /// I1, I2: what each one-shot watch sees of each change, and that it fires once.
 #[test]
 fn one_shot_watches_fire_once_and_for_their_own() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     let mut c = Conn::open(server.address());
     // exists on what is missing: created, then nothing.
@@ -74,7 +73,7 @@ fn one_shot_watches_fire_once_and_for_their_own() {
 /// I3: one deletion, one event, though both kinds of watch were set.
 #[test]
 fn a_deletion_is_told_once() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     w.create("/a", 0);
     watch(&mut w, Op::GET_DATA, "/a");
@@ -86,7 +85,7 @@ fn a_deletion_is_told_once() {
 /// I4: the parent of a top node is the root.
 #[test]
 fn the_root_is_a_parent() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     watch(&mut w, Op::GET_CHILDREN, "/");
     w.create("/a", 0);
@@ -101,7 +100,7 @@ fn add(conn: &mut Conn, path: &str, mode: i32) {
 /// I5: a persistent watch stays and sees all four kinds of events.
 #[test]
 fn persistent_watches_stay() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     add(&mut w, "/a", 0);
     for _ in 0..2 {
@@ -120,7 +119,7 @@ fn persistent_watches_stay() {
 /// I6: a recursive watch sees everything below, by its own path, and no changes of children.
 #[test]
 fn recursive_watches_see_everything_below() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     add(&mut w, "/a", 1);
     for path in ["/a", "/a/b", "/a/b/c", "/ab"] {
@@ -145,7 +144,7 @@ fn recursive_watches_see_everything_below() {
 /// stay.
 #[test]
 fn kinds_of_watches_live_side_by_side() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     w.create("/a", 0);
     watch(&mut w, Op::GET_DATA, "/a");
@@ -165,7 +164,7 @@ fn kinds_of_watches_live_side_by_side() {
 /// I9, I11, I12: one's own event comes before the answer, with the zxid of the change.
 #[test]
 fn the_event_comes_before_the_answer() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     w.create("/a", 0);
     watch(&mut w, Op::GET_DATA, "/a");
@@ -177,7 +176,7 @@ fn the_event_comes_before_the_answer() {
 /// I10: no reply shows a change before its event.
 #[test]
 fn the_event_comes_before_the_news() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     let mut c = Conn::open(server.address());
     c.create("/a", 0);
@@ -199,7 +198,7 @@ fn the_event_comes_before_the_news() {
 /// I13, I14: a client without read permission gets no event, and the watch is spent.
 #[test]
 fn who_may_not_read_is_not_told() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     let mut c = Conn::open(server.address());
     c.ok(Op::AUTH, &record::auth("digest", b"ann:pw"));
@@ -227,7 +226,7 @@ fn who_may_not_read_is_not_told() {
 /// I13: identities count as they are when the event comes.
 #[test]
 fn identities_count_when_the_event_comes() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     let mut c = Conn::open(server.address());
     c.ok(Op::AUTH, &record::auth("digest", b"ann:pw"));
@@ -241,7 +240,7 @@ fn identities_count_when_the_event_comes() {
 /// I18: removeWatches, type by type.
 #[test]
 fn watches_are_removed_by_type() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     w.create("/a", 0);
     let remove = |w: &mut Conn, kind| w.code(Op::REMOVE_WATCHES, &record::path_int("/a", kind));
@@ -274,7 +273,7 @@ fn watches_are_removed_by_type() {
 /// I19: checkWatches, type by type, and only for one's own.
 #[test]
 fn watches_are_checked_by_type() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     let mut other = Conn::open(server.address());
     w.create("/a", 0);
@@ -283,7 +282,7 @@ fn watches_are_checked_by_type() {
             .filter(|kind| w.code(Op::CHECK_WATCHES, &record::path_int("/a", *kind)) == Code::OK)
             .collect()
     };
-    assert_eq!(found(&mut w), []);
+    assert_eq!(found(&mut w), [0; 0]);
     watch(&mut w, Op::GET_CHILDREN, "/a");
     assert_eq!(found(&mut w), [1, 3]);
     watch(&mut w, Op::GET_DATA, "/a");
@@ -292,13 +291,13 @@ fn watches_are_checked_by_type() {
     assert_eq!(found(&mut w), [1, 2, 3, 4]);
     add(&mut w, "/a", 1);
     assert_eq!(found(&mut w), [1, 2, 3, 4, 5]);
-    assert_eq!(found(&mut other), []);
+    assert_eq!(found(&mut other), [0; 0]);
 }
 
 /// I20: types and modes that are none.
 #[test]
 fn other_types_and_modes_are_refused() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     for kind in [0, 6, -1, i32::MAX] {
         for op in [Op::CHECK_WATCHES, Op::REMOVE_WATCHES] {
@@ -315,7 +314,7 @@ fn other_types_and_modes_are_refused() {
 /// I21: watches end with their connection, not with the session.
 #[test]
 fn watches_end_with_the_connection() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     w.create("/a", 0);
     watch(&mut w, Op::GET_DATA, "/a");
@@ -328,7 +327,7 @@ fn watches_end_with_the_connection() {
 /// I22: setACL, sync and check fire nothing.
 #[test]
 fn what_changes_no_data_fires_nothing() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     w.create("/a", 0);
     add(&mut w, "/a", 0);
@@ -342,7 +341,7 @@ fn what_changes_no_data_fires_nothing() {
 /// I23: the events of a multi come in the order of its operations, under one zxid.
 #[test]
 fn a_multi_tells_in_order() {
-    let server = server!();
+    let server = fixture::server();
     let mut w = Conn::open(server.address());
     add(&mut w, "/", 1);
     add(&mut w, "/a", 0);

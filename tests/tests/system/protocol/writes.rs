@@ -2,16 +2,14 @@
 
 use zk_tests::fixture::{Conn, stat_of};
 use zk_tests::raw::{framed, request};
-use zk_tests::record;
+use zk_tests::{fixture, record};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op};
-
-use super::server;
 
 /// E1, E2: the version must be the znode's or -1, and children are in the way.
 #[test]
 fn deletes_check_version_then_children() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     conn.create("/a/b", 0);
@@ -28,7 +26,7 @@ fn deletes_check_version_then_children() {
 /// E3, E4: DELETE is asked of the parent, before it is known whether the znode is there.
 #[test]
 fn deletes_ask_the_parent() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let all_but_delete = [Acl::new(perms::ALL & !perms::DELETE, "world", "anyone")];
     conn.ok(Op::CREATE, &record::create_acl("/p", Some(b""), &all_but_delete, 0));
@@ -43,7 +41,7 @@ fn deletes_ask_the_parent() {
 /// E5: what is always there cannot be deleted.
 #[test]
 fn reserved_znodes_stay() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     for path in ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config", "", "a", "/a\0"] {
         assert_eq!(
@@ -59,7 +57,7 @@ fn reserved_znodes_stay() {
 /// E6: setData counts the version and answers with the new stat.
 #[test]
 fn set_data_counts_the_version() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     for version in 0..3 {
@@ -81,7 +79,7 @@ fn set_data_counts_the_version() {
 /// looked up.
 #[test]
 fn set_acl_has_a_version_of_its_own() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     conn.create("/a", 0);
     conn.ok(Op::SET_DATA, &record::set_data("/a", Some(b"x"), -1));
@@ -101,7 +99,7 @@ fn set_acl_has_a_version_of_its_own() {
 /// E10: writes in flight see each other.
 #[test]
 fn pipelined_writes_see_each_other() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let mut bytes = Vec::new();
     let writes = [
@@ -130,7 +128,7 @@ fn pipelined_writes_see_each_other() {
 /// E11: reconfig is switched off unless the settings switch it on.
 #[test]
 fn reconfig_is_off() {
-    let server = server!();
+    let server = fixture::server();
     let mut conn = Conn::open(server.address());
     let request = record::reconfig(Some("server.2=127.0.0.1:1:2;3"));
     assert_eq!(conn.code(Op::RECONFIG, &request), Code::RECONFIG_DISABLED);
@@ -139,7 +137,7 @@ fn reconfig_is_off() {
 /// E12: a standalone server has no members to change.
 #[test]
 fn reconfig_of_a_standalone_server() {
-    let server = server!(|options| options.line("reconfigEnabled=true"));
+    let server = fixture::server_with(|options| options.line("reconfigEnabled=true"));
     let mut conn = Conn::open(server.address());
     let request = record::reconfig(Some("server.2=127.0.0.1:1:2;3"));
     assert_eq!(conn.code(Op::RECONFIG, &request), Code::UNIMPLEMENTED);

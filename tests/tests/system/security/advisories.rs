@@ -4,7 +4,6 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use zk_agent::net::throttle::Throttle;
 use zk_agent::settings::{Source, ThrottleSettings, Word, load};
@@ -14,38 +13,22 @@ use zk_tests::certificates::{Authority, Wish};
 use zk_tests::drive::{Driver, Stimulus};
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
-use zk_tests::program;
+use zk_tests::ports::free_address;
+use zk_tests::program::zkctl_binary;
 use zk_tests::raw::{new_session, request};
-use zk_tests::record;
 use zk_tests::rng::Rng;
 use zk_tests::secured::Files;
-use zk_tests::server::{Kind, Options, Server, built, free_address};
-use zk_tests::tools;
+use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tunnel::{Tunnel, settings};
 use zk_tests::words::{ask, field};
+use zk_tests::{program, record, wait};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Op};
 
-/// How long anything may take on a busy machine.
-const LIMIT: Duration = Duration::from_secs(60);
-
 fn zkctl() -> Command {
-    let mut command = Command::new(built("zkctl").expect("zkctl is part of the workspace"));
+    let mut command = Command::new(zkctl_binary());
     command.env_remove("ZKCTL_SERVERS").env_remove("ZKCTL_AUTH");
     command
-}
-
-/// Waits until a server has printed this.
-fn wait_line(server: &Server, text: &str) -> String {
-    let begun = Instant::now();
-    loop {
-        let output = server.output();
-        if let Some(line) = output.lines().find(|line| line.contains(text)) {
-            return line.to_owned();
-        }
-        assert!(begun.elapsed() < LIMIT, "no line {text:?}:\n{output}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 /// Whether a client with these settings gets a session at a port with TLS.
@@ -56,7 +39,7 @@ fn connects(address: SocketAddr, settings: &Settings) -> bool {
 /// A line that is longer than any buffer was the end of Apache's C shell, or more than that.
 #[test]
 fn cve_2016_5017_a_long_command_is_only_long() {
-    let Some(server) = tools::need(Server::start(Options::new(Kind::Ours))) else { return };
+    let server = Server::start(Options::new(Kind::Ours));
     let script = format!("create /{} x\npwd\n", "a".repeat(1 << 20));
     let mut command = zkctl();
     command.args(["-s", &server.address().to_string(), "shell"]);
@@ -96,14 +79,14 @@ fn cve_2026_24281_no_name_is_looked_up_for_an_address() {
     ];
     let lines = lines.each_ref().map(String::as_str);
     let members = [(Kind::Ours, "participant"); 2];
-    let Some(ensemble) = tools::need(Ensemble::start(&members, &lines)) else { return };
+    let ensemble = Ensemble::start(&members, &lines);
     let refused = "names localhost, and server 1 is 127.0.0.1 in the server list";
-    wait_line(&ensemble.servers[1], refused);
+    ensemble.servers[1].wait_line(refused);
     assert_eq!((ensemble.mode(0), ensemble.mode(1)), (None, None), "{}", ensemble.output());
     drop(ensemble);
 
     let (options, secure) = files.secure(Options::new(Kind::Ours));
-    let Some(_server) = tools::need(Server::start(options)) else { return };
+    let _server = Server::start(options);
     let ask = |host: &str| {
         let mut command = zkctl();
         command.args(["-s", &format!("{host}:{}", secure.port()), "--ca"]).arg(&files.ca);
@@ -141,8 +124,7 @@ fn ghsa_3wh4_j44w_pg92_revocation_counts_on_every_port() {
         lines.push(format!("{family}crlFile={list}"));
     }
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-    let started = Ensemble::start(&[(Kind::Ours, "participant")], &lines);
-    let Some(mut ensemble) = tools::need(started) else { return };
+    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant")], &lines);
     ensemble.wait_serving(1);
     let with = |own| Settings { names: Names::Unchecked, ..settings(&files.ca, Some(own)) };
     for port in [ensemble.address(0), secure] {
@@ -163,11 +145,7 @@ fn ghsa_3wh4_j44w_pg92_revocation_counts_on_every_port() {
             let expected = [before[0] + more[0], before[1] + more[1]];
             let mut stream =
                 TcpStream::connect(Tunnel::new(address, &with(own)).address()).unwrap();
-            let begun = Instant::now();
-            while names.map(failed) != expected {
-                assert!(begun.elapsed() < LIMIT, "{name}:\n{}", ensemble.output());
-                std::thread::sleep(Duration::from_millis(20));
-            }
+            wait::until(name, || names.map(failed) == expected);
             stream.shutdown(std::net::Shutdown::Both).ok();
             let _ = stream.read(&mut [0]);
         }
@@ -203,8 +181,7 @@ fn zookeeper_2141_acls_go_with_their_znodes() {
 #[test]
 fn zookeeper_2186_noise_does_not_close_the_ports_between_servers() {
     let lines = ["standaloneEnabled=false"];
-    let started = Ensemble::start(&[(Kind::Ours, "participant")], &lines);
-    let Some(mut ensemble) = tools::need(started) else { return };
+    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant")], &lines);
     ensemble.wait_serving(1);
     let conf = ask(ensemble.address(0), "conf");
     let mut rng = Rng::new(2186);
@@ -228,7 +205,7 @@ fn zookeeper_2186_noise_does_not_close_the_ports_between_servers() {
 fn zookeeper_4839_an_unknown_user_is_not_the_last_one() {
     let files = Files::new();
     let options = files.authenticate(Options::new(Kind::Ours));
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     let word = files.write("password", "bobsecret\n");
     let whoami = |user: &str| {
         let mut command = zkctl();
@@ -251,7 +228,7 @@ fn zookeeper_4992_two_authorities_may_have_one_name() {
     let both = files.write("both.pem", &(read(&files.ca) + &read(&other.path())));
     let (options, secure) = files.secure(Options::new(Kind::Ours));
     let options = options.line(&format!("ssl.trustStore.location={}", both.display()));
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     for own in [&files.client, &other.client("alice")] {
         assert!(connects(secure, &settings(&files.ca, Some(own))), "{}", server.output());
     }
@@ -265,9 +242,9 @@ fn zookeeper_5058_names_from_strangers_stay_in_their_line() {
     let stranger = Authority::new(files.home(), "stranger");
     let own = stranger.client("eve\n2026-01-01T00:00:00Z info server: forged\r\u{1b}[2J");
     let (options, secure) = files.secure(Options::new(Kind::Ours));
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     assert!(!connects(secure, &settings(&files.ca, Some(&own))));
-    let line = wait_line(&server, "client_refused");
+    let line = server.wait_line("client_refused");
     assert!(line.contains("eve") && line.contains("forged"), "{line}");
     let output = server.output();
     assert_eq!(output.matches("forged").count(), 1, "{output}");

@@ -3,20 +3,18 @@
 
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use zk_tests::certificates::Wish;
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
+use zk_tests::program::zkctl_binary;
 use zk_tests::raw::new_session;
 use zk_tests::secured::Files;
-use zk_tests::server::{Kind, Options, Server, built};
-use zk_tests::tools;
+use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tunnel::{Tunnel, settings};
+use zk_tests::wait::DEADLINE;
 use zk_tests::words::{ask, field};
-
-/// How long anything may take on a busy machine.
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// The files of a server whose certificate is good for this many days, or has expired.
 fn files(days: Option<u32>) -> Files {
@@ -40,9 +38,9 @@ fn figure(text: &str, name: &str) -> i64 {
 
 /// Reads the notifications to the service manager until a line holds this text.
 fn wait_told(socket: &UnixDatagram, text: &str) -> String {
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    socket.set_read_timeout(Some(DEADLINE)).unwrap();
     let (begun, mut message) = (Instant::now(), [0; 4096]);
-    while begun.elapsed() < LIMIT {
+    while begun.elapsed() < DEADLINE {
         let length = socket.recv(&mut message).expect("the server tells the manager something");
         let told = String::from_utf8_lossy(&message[..length]).into_owned();
         if told.contains(text) {
@@ -54,7 +52,7 @@ fn wait_told(socket: &UnixDatagram, text: &str) -> String {
 
 /// What `zkctl health` prints as JSON, and whether it finds the server well.
 fn health(server: &Server) -> (String, bool) {
-    let mut command = Command::new(built("zkctl").expect("zkctl is part of the workspace"));
+    let mut command = Command::new(zkctl_binary());
     command.env_remove("ZKCTL_SERVERS").env_remove("ZKCTL_AUTH");
     command.args(["-s", &server.address().to_string(), "-o", "json", "health"]);
     let output = command.output().expect("zkctl runs");
@@ -69,7 +67,7 @@ fn a_certificate_that_ends_soon_is_shown() {
     let manager = UnixDatagram::bind(&path).unwrap();
     let (mut options, secure) = files.secure(Options::new(Kind::Ours));
     options.environment.push(("NOTIFY_SOCKET".to_owned(), path.display().to_string()));
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     wait_told(&manager, "STATUS=CERTIFICATE for clients expires on ");
 
     let known = Tunnel::new(secure, &settings(&files.ca, Some(&files.client)));
@@ -98,7 +96,7 @@ fn an_expired_certificate_does_not_change_readiness() {
     let manager = UnixDatagram::bind(&path).unwrap();
     let (mut options, secure) = files.secure(Options::new(Kind::Ours));
     options.environment.push(("NOTIFY_SOCKET".to_owned(), path.display().to_string()));
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     wait_told(&manager, "READY=1");
     wait_told(&manager, "STATUS=CERTIFICATE for clients expired on ");
     let (text, is_well) = health(&server);
@@ -126,9 +124,8 @@ fn the_certificate_between_servers_is_shown() {
         format!("ssl.quorum.keyStore.location={}", files.server.display()),
         format!("ssl.quorum.trustStore.location={}", files.ca.display()),
     ];
-    let started =
+    let mut ensemble =
         Ensemble::start(&[(Kind::Ours, "participant"); 3], &lines.each_ref().map(String::as_str));
-    let Some(mut ensemble) = tools::need(started) else { return };
     let leader = ensemble.wait_serving(3);
     let text = ask(ensemble.address(leader), "mntr");
     assert_eq!(figure(&text, "zk_quorum_tls_certificate_days"), 20, "{text}");
@@ -140,7 +137,7 @@ fn the_certificate_between_servers_is_shown() {
     }
     let text = ask(ensemble.address(leader), "srvr");
     assert!(text.ends_with("\nCertificate days left: servers 20\n"), "{text}");
-    let mut zkctl = Command::new(built("zkctl").expect("zkctl is part of the workspace"));
+    let mut zkctl = Command::new(zkctl_binary());
     zkctl.args(["-s", &ensemble.address(leader).to_string(), "cluster", "status"]);
     let text = String::from_utf8(zkctl.output().expect("zkctl runs").stdout).expect("text");
     assert!(text.contains("its certificate for servers expires in 20 days"), "{text}");
@@ -155,7 +152,7 @@ fn refused_files_and_revoked_certificates_are_shown() {
     let eve = files.authority.client("eve");
     let list = format!("ssl.crlFile={}", files.authority.revoke(&eve).display());
     let (options, secure) = files.secure(Options::new(Kind::Ours).line(&list));
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     let connects = |own| {
         let tunnel = Tunnel::new(secure, &settings(&files.ca, Some(own)));
         Conn::with(tunnel.address(), &new_session(30_000)).is_some()
@@ -182,7 +179,7 @@ fn a_link_that_changes_brings_a_new_certificate() {
     std::os::unix::fs::symlink(new.home(), &next).unwrap();
     let store = format!("ssl.keyStore.location={}/server.pem", link.display());
     let options = old.secure(Options::new(Kind::Ours)).0.line(&store);
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     std::fs::rename(next, link).unwrap();
     server.wait_line("certificates: renewed");
     assert_eq!(figure(&ask(server.address(), "mntr"), "zk_tls_certificate_days"), 60);

@@ -3,21 +3,19 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use zk_secure::{certificate, store};
 use zk_tests::certificates::{Authority, Wish};
-use zk_tests::ensemble::Ensemble;
+use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::fixture::Conn;
+use zk_tests::ports::free_address;
 use zk_tests::raw::new_session;
 use zk_tests::secured::Files;
-use zk_tests::server::{Kind, Options, Server, free_address, free_addresses};
-use zk_tests::tools;
+use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tunnel::{Tunnel, settings};
+use zk_tests::wait;
+use zk_tests::wait::DEADLINE;
 use zkclient::{Client, Sasl, Settings};
-
-/// How long anything may take on a busy machine.
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// Settings with an admin port, and its address.
 fn with_admin() -> (Options, SocketAddr) {
@@ -29,10 +27,10 @@ fn with_admin() -> (Options, SocketAddr) {
 /// Waits until the samples of `zk_agent_FAMILY` that are not 0 are exactly these, as labels and value.
 #[track_caller]
 fn expect(admin: SocketAddr, family: &str, expected: &[(&str, i64)]) {
-    let (begun, prefix) = (Instant::now(), format!("zk_agent_{family}{{"));
-    loop {
+    let (prefix, mut last) = (format!("zk_agent_{family}{{"), String::new());
+    let reached = wait::within(DEADLINE, || {
         let (mut stream, mut text) = (TcpStream::connect(admin).unwrap(), String::new());
-        stream.set_read_timeout(Some(LIMIT)).unwrap();
+        stream.set_read_timeout(Some(DEADLINE)).unwrap();
         let request = "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
         stream.write_all(request.as_bytes()).unwrap();
         stream.read_to_string(&mut text).unwrap();
@@ -42,12 +40,10 @@ fn expect(admin: SocketAddr, family: &str, expected: &[(&str, i64)]) {
             .map(|(labels, value)| (labels, value.parse::<f64>().unwrap() as i64))
             .filter(|(_, value)| *value != 0)
             .collect();
-        if found == expected {
-            return;
-        }
-        assert!(begun.elapsed() < LIMIT, "{family}: expected {expected:?}, found {found:?}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        last = format!("{found:?}");
+        (found == expected).then_some(())
+    });
+    assert!(reached.is_some(), "{family}: expected {expected:?}, found {last}");
 }
 
 /// When the first certificate in a file expires.
@@ -66,7 +62,7 @@ fn handshakes_are_counted_by_their_result() {
     let (files, (options, admin)) = (Files::new(), with_admin());
     let options = options.line("ssl.clientHostnameVerification=true");
     let (options, secure) = files.secure(options.line("nio.sessionlessCnxnTimeout=5000"));
-    let Some(_server) = tools::need(Server::start(options)) else { return };
+    let _server = Server::start(options);
     let mut silent = TcpStream::connect(secure).unwrap();
     silent.write_all(&[0x16, 3, 1]).unwrap();
     let mut plain = TcpStream::connect(secure).unwrap();
@@ -103,7 +99,7 @@ fn handshakes_are_counted_by_their_result() {
 #[test]
 fn dates_follow_the_reloads_that_are_taken() {
     let (files, (options, admin)) = (Files::new(), with_admin());
-    let Some(server) = tools::need(Server::start(files.secure(options).0)) else { return };
+    let server = Server::start(files.secure(options).0);
     let (leaf, trust) = (r#"use="client",role="leaf""#, r#"use="client",role="trust""#);
     let dates = [(leaf, expiry_s(&files.server)), (trust, expiry_s(&files.ca))];
     expect(admin, "tls_certificate_expiry_seconds", &dates);
@@ -131,7 +127,7 @@ fn dates_follow_the_reloads_that_are_taken() {
 #[test]
 fn sasl_exchanges_are_counted_by_their_result() {
     let (files, (options, admin)) = (Files::new(), with_admin());
-    let Some(server) = tools::need(Server::start(files.authenticate(options))) else { return };
+    let server = Server::start(files.authenticate(options));
     for password in ["bobsecret", "wrong", "bobsecret"] {
         let sasl = Some(Sasl::Digest { user: "bob".to_owned(), password: password.to_owned() });
         let servers = server.address().to_string();
@@ -145,29 +141,20 @@ fn sasl_exchanges_are_counted_by_their_result() {
 /// Goal: each member shows the date of the other one's certificate, whichever of them has dialed.
 #[test]
 fn the_certificate_of_another_member_is_shown() {
-    let (files, ports) = (Files::new(), free_addresses(6));
-    let hosts = ["127.0.0.1", "127.0.0.2"];
-    let (mut servers, mut admins, mut dates) = (Vec::new(), Vec::new(), Vec::new());
-    for (at, host) in hosts.into_iter().enumerate() {
-        let own = files.authority.issue(Wish { days: Some(40 + at as u32), ..wish(host, host) });
-        let (mut options, admin) = with_admin();
-        options.config.extend(hosts.iter().zip(ports.chunks(2)).zip(1..).map(
-            |((host, ports), sid)| {
-                format!("server.{sid}={host}:{}:{}", ports[0].port(), ports[1].port())
-            },
-        ));
-        let options = ["initLimit=10", "syncLimit=5", "sslQuorum=true"]
-            .into_iter()
-            .fold(options, Options::line)
-            .line(&format!("ssl.quorum.keyStore.location={}", own.display()))
-            .line(&format!("ssl.quorum.trustStore.location={}", files.ca.display()))
-            .file("myid", format!("{}\n", at + 1).into_bytes());
-        let Some(server) = tools::need(Server::spawn(options, ports[4 + at])) else { return };
-        servers.push(server);
+    let (files, mut admins, mut dates) = (Files::new(), Vec::new(), Vec::new());
+    let members = [1, 2].map(|id| Member::new(id, Kind::Ours).on_own_host());
+    let mut ensemble = Ensemble::start_with(&members, |at, mut options| {
+        let host = members[at].quorum.ip().to_string();
+        let own = files.authority.issue(Wish { days: Some(40 + at as u32), ..wish(&host, &host) });
+        let (admin_options, admin) = with_admin();
+        options.config.extend(admin_options.config);
         admins.push(admin);
         dates.push(expiry_s(&own));
-    }
-    let mut ensemble = Ensemble::of(servers);
+        options
+            .line("sslQuorum=true")
+            .line(&format!("ssl.quorum.keyStore.location={}", own.display()))
+            .line(&format!("ssl.quorum.trustStore.location={}", files.ca.display()))
+    });
     ensemble.wait_serving(2);
     expect(admins[0], "tls_peer_certificate_expiry_seconds", &[(r#"sid="2""#, dates[1])]);
     expect(admins[1], "tls_peer_certificate_expiry_seconds", &[(r#"sid="1""#, dates[0])]);

@@ -1,9 +1,8 @@
-//! What operators rely on where security is concerned: the mistakes of others are not repeated, certificates that
-//! end are seen, and passwords stay where they were put.
+//! What operators rely on where security is concerned: the mistakes of others are not repeated, and
+//! certificates that end are seen.
 
 mod advisories;
 mod expiry;
 mod metrics;
-mod secrets;
 mod storm;
 mod stores;

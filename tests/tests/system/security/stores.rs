@@ -4,13 +4,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use zk_tests::certificates::Wish;
+use zk_tests::program::our_binary;
 use zk_tests::secured::Files;
-use zk_tests::server::our_binary;
-use zk_tests::tools;
 
 #[test]
 fn stores_between_servers_are_tried() {
-    let Some(agent) = tools::need(our_binary()) else { return };
+    let agent = our_binary();
     let files = Files::new();
     let check = |line: &str| {
         let (home, own, ca) = (files.home().display(), files.server.display(), files.ca.display());

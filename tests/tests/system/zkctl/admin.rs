@@ -10,11 +10,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
 use zk_tests::ensemble::Ensemble;
+use zk_tests::ports::free_address;
 use zk_tests::scratch::Scratch;
 use zk_tests::secured::Files;
-use zk_tests::server::{Kind, Options, Server, free_address};
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::wait;
 
-use super::{Ran, bad, command, ended, fed, finish, good, spawn, until, zkctl};
+use super::{Ran, bad, command, ended, fed, finish, good, spawn, zkctl};
 
 /// A server of ours with an admin port and a socket.
 pub struct Watched {
@@ -32,14 +34,14 @@ impl Watched {
             .line("admin.enableServer=true")
             .line(&format!("admin.serverPort={}", address.port()))
             .line(&format!("agent.adminSocket={socket}"));
-        let server = Server::start(options).expect("our server is built");
+        let server = Server::start(options);
         Watched { server, port: address.to_string(), socket, scratch }
     }
 }
 
 /// Three members, of which the first has a socket. Returns its path too.
 pub fn ensemble(scratch: &Scratch, lines: &[&str]) -> (Ensemble, String) {
-    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], lines).unwrap();
+    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], lines);
     let socket = scratch.path().join("admin.sock").display().to_string();
     ensemble.servers[0].configure(&format!("agent.adminSocket={socket}"));
     ensemble.servers[0].respawn();
@@ -128,9 +130,9 @@ fn a_server_without_a_quorum_is_alive_and_not_ready() {
     let scratch = Scratch::new("admin");
     let (mut ensemble, socket) = ensemble(&scratch, &[]);
     let address = ensemble.address(0);
-    until("ready", || zkctl(address, &["health", "--admin", &socket]).exit == 0);
+    wait::until("ready", || zkctl(address, &["health", "--admin", &socket]).exit == 0);
     ensemble.servers[1..].iter_mut().for_each(Server::kill);
-    until("no quorum", || zkctl(address, &["health", "--admin", &socket]).exit == 12);
+    wait::until("no quorum", || zkctl(address, &["health", "--admin", &socket]).exit == 12);
     assert!(zkctl(address, &["health", "--admin", &socket]).out.contains("\tquorum\tsick\t"));
     good(&ensemble.servers[0], &["health", "--alive", "--admin", &socket]);
 }
@@ -158,7 +160,7 @@ fn top_names_busy_paths_and_clients() {
     let Watched { server, port, scratch: _kept, .. } = Watched::start(Options::new(Kind::Ours));
     good(&server, &["create", "/hot"]);
     let top = |words: &[&str]| good(&server, &[&["--admin", &port, "top"], words].concat());
-    until("the hot path", || {
+    wait::until("the hot path", || {
         fed(server.address(), &["shell"], &"get /hot\n".repeat(50));
         top(&["paths"]).starts_with(&format!("{port}\t/hot\t"))
     });
@@ -174,7 +176,7 @@ fn top_shows_slow_requests_with_their_stages() {
     let (server, data) = (&watched.server, "x".repeat(1_000_000));
     let slow = |output| good(server, &["top", "slow", "--admin", &watched.socket, "-o", output]);
     good(server, &["create", "/big"]);
-    until("a slow write", || {
+    wait::until("a slow write", || {
         fed(server.address(), &["shell"], &format!("set /big {data}\n"));
         slow("plain").contains("\t/big\t0x")
     });

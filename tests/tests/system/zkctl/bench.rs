@@ -1,8 +1,9 @@
 //! The load generator: it measures, and cleans up.
 
 use zk_tests::server::{Kind, Server};
+use zk_tests::wait;
 
-use super::{bad, ended, good, server, signal, spawn, until, zkctl};
+use super::{bad, ended, good, server, signal, spawn, zkctl};
 
 pub fn check(server: &Server) {
     let before = good(server, &["ls", "-R", "/"]);
@@ -33,10 +34,10 @@ pub fn check(server: &Server) {
 
 #[test]
 fn an_interrupted_run_cleans_up() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let child =
         spawn(&server.address().to_string(), &["bench", "create", "-t", "600", "--warmup", "0"]);
-    until("it creates", || {
+    wait::until("it creates", || {
         let names = zkctl(server.address(), &["ls", "/"]).out;
         let own = names.lines().find(|name| name.starts_with("zkctl-bench-"));
         own.is_some_and(|name| {
@@ -54,7 +55,7 @@ fn an_interrupted_run_cleans_up() {
 
 #[test]
 fn what_cannot_be_measured_is_refused() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     for words in [
         &["bench", "fly"][..],
         &["bench", "read", "-n", "0"],
@@ -68,7 +69,7 @@ fn what_cannot_be_measured_is_refused() {
 
 #[test]
 fn a_rate_above_what_goes_is_told() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let words = ["bench", "read", "-r", "5000000", "-n", "1", "-d", "1", "-t", "0.3", "-z", "10"];
     let ran = zkctl(server.address(), &words);
     assert_eq!(ran.exit, 0, "{ran:?}");

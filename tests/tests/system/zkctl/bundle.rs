@@ -8,14 +8,17 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use zk_tests::ensemble::Member;
+use zk_tests::ports::free_address;
 use zk_tests::program::run;
 use zk_tests::scratch::Scratch;
 use zk_tests::secured::Files;
-use zk_tests::server::{Kind, Options, Server, free_address};
-use zk_tests::tools::{self, Release};
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::tools::Release;
+use zk_tests::wait;
 
 use super::admin::{Watched, ensemble};
-use super::{bad, command, good, until, zkctl};
+use super::{bad, command, good, zkctl};
 
 /// The value of `superDigest` for `super:test`.
 const SUPER_HASH: &str = "D/InIHSb7yEEbrWz8b9l71RjZJU=";
@@ -123,7 +126,7 @@ fn a_bundle_is_made_with_a_member_down_and_without_a_quorum() {
     assert!(bundle.missing().contains(&format!("{}: everything: not reached", all[2])));
 
     ensemble.servers[1].kill();
-    until("no quorum", || zkctl(first, &["health"]).exit == 12);
+    wait::until("no quorum", || zkctl(first, &["health"]).exit == 12);
     let bundle = Bundle::make(first, &socket, file("lost"), &[]);
     assert!(bundle.read("health.txt").contains("[-]quorum failed"));
     assert!(bundle.read("members.json").contains("missing"));
@@ -135,34 +138,24 @@ fn a_bundle_is_made_with_a_member_down_and_without_a_quorum() {
 fn the_other_members_are_found_with_and_without_a_quorum() {
     let scratch = Scratch::new("bundle");
     let socket = scratch.path().join("admin.sock").display().to_string();
-    let clients = [(); 3].map(|()| free_address());
-    let line = |at: usize| {
-        let (quorum, election) = (free_address().port(), free_address().port());
-        format!("server.{}=127.0.0.1:{quorum}:{election};{}", at + 1, clients[at])
-    };
-    let lines = [0, 1, 2].map(line);
-    let start = |at: usize| {
-        let mut options = Options::new(Kind::Ours).line("initLimit=10").line("syncLimit=5");
-        options.config.extend(lines.clone());
-        options.config.extend((at == 0).then(|| format!("agent.adminSocket={socket}")));
-        let options = options.file("myid", format!("{}\n", at + 1).into_bytes());
-        Server::spawn(options, clients[at]).unwrap()
-    };
+    let members = [1, 2, 3].map(|id| Member::new(id, Kind::Ours).listing_client());
+    let clients = members.map(|member| member.client);
     let make = |name| Bundle::make(clients[0], &socket, scratch.path().join(name), &[]);
-    let _first = start(0);
-    until("it looks", || zkctl(clients[0], &["health", "--admin", &socket]).exit == 12);
+    let _first = members[0].spawn(&members, |o| o.line(&format!("agent.adminSocket={socket}")));
+    wait::until("it looks", || zkctl(clients[0], &["health", "--admin", &socket]).exit == 12);
     assert!(make("alone").missing().contains(&format!("{}: everything", clients[2])));
-    let _others = [1, 2].map(start);
-    until("all serve", || clients.iter().all(|client| zkctl(*client, &["health"]).exit == 0));
+    let _others = [1, 2].map(|at| members[at].spawn(&members, |options| options));
+    wait::until("all serve", || clients.iter().all(|client| zkctl(*client, &["health"]).exit == 0));
     assert_eq!(make("whole").count("/srvr.txt"), 3);
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn a_bundle_of_apaches_server_has_its_words() {
     let files = Files::new();
     let options = with_secrets(&files, Kind::Apache(Release::Apache39));
     let options = options.line("4lw.commands.whitelist=srvr,conf");
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     let nobody = free_address().to_string();
     let bundle = Bundle::make(server.address(), &nobody, files.home().join("b.tgz"), &[]);
     assert!(bundle.read("index.txt").contains("3.9."));
@@ -173,6 +166,7 @@ fn a_bundle_of_apaches_server_has_its_words() {
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn a_bundle_of_apaches_admin_server_has_its_commands() {
     let (files, admin) = (Files::new(), free_address());
     let mut options = with_secrets(&files, Kind::Apache(Release::Debian38))
@@ -183,7 +177,7 @@ fn a_bundle_of_apaches_admin_server_has_its_commands() {
     // Debian installs this jar with the server, but leaves it out of the server's class path.
     let servlets = "-Xbootclasspath/a:/usr/share/java/servlet-api.jar";
     options.environment.push(("JAVA_TOOL_OPTIONS".to_owned(), servlets.to_owned()));
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     let bundle = Bundle::make(server.address(), &admin.to_string(), files.home().join("b"), &[]);
     assert!(bundle.read("monitor.json").contains("\"server_state\": \"standalone\""));
     assert!(bundle.missing().contains("only zk-agent's admin port"));

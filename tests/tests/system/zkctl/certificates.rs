@@ -4,11 +4,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use zk_tests::certificates::{Authority, Wish};
+use zk_tests::ports::free_address;
 use zk_tests::rolling::{Rolling, certified};
 use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server, free_address};
+use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tunnel::{Tunnel, settings};
-use zk_tests::{tools, words};
+use zk_tests::words;
 
 use super::{Ran, finish, spawn};
 
@@ -36,7 +37,7 @@ fn one_command_makes_certificates_that_work() {
         .line(&format!("secureClientPort={}", address.port()))
         .line(&format!("ssl.keyStore.location={}", file("localhost.pem").display()))
         .line(&format!("ssl.trustStore.location={}", file("ca.pem").display()));
-    let Some(_server) = tools::need(Server::start(options)) else { return };
+    let _server = Server::start(options);
     let tunnel = Tunnel::new(address, &settings(&file("ca.pem"), Some(&file("client.pem"))));
     assert_eq!(words::ask(tunnel.address(), "ruok"), "imok");
 
@@ -107,7 +108,7 @@ fn settings_are_checked_up_to_the_other_members() {
     let scratch = Scratch::new("tls-check-settings");
     let ca = Authority::new(scratch.path(), "ca");
     let with = |at, options: Options| certified(&ca, at, options.line("sslQuorum=true"));
-    let Some(mut servers) = Rolling::start(&[Kind::Ours; 3], with) else { return };
+    let mut servers = Rolling::start(&[Kind::Ours; 3], with);
     servers.wait_serving();
     let text = std::fs::read_to_string(servers.ensemble.servers[0].home().join("zoo.cfg")).unwrap();
     let check = |own: &str| {

@@ -4,8 +4,9 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
 
 use zk_tests::ensemble::Ensemble;
-use zk_tests::server::{Kind, Options, Server, free_address};
-use zk_tests::tools;
+use zk_tests::ports::free_address;
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::wait;
 
 use super::safe::three;
 use super::{bad, finish, good, server, spawn, zkctl};
@@ -60,7 +61,7 @@ fn a_server_that_is_not_well_is_named() {
     assert!(ran.out.starts_with(&format!("{gone}\tsick\t-\t")), "{ran:?}");
     assert!(ran.out.contains("not reached") && ran.error.contains("not well"), "{ran:?}");
     // One of a list.
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let ran = finish(spawn(&format!("{},{gone}", server.address()), &["health"]));
     assert_eq!((ran.exit, ran.out.lines().count()), (7, 2), "{ran:?}");
 }
@@ -94,7 +95,7 @@ fn a_full_disk_is_named() {
 #[test]
 fn a_word_that_is_forbidden_is_remarked() {
     let options = Options::new(Kind::Ours).line("4lw.commands.whitelist=srvr");
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     assert!(good(&server, &["health"]).contains("\twell\tstandalone\t"));
     assert!(good(&server, &["top", "-c", "1"]).contains("\tstandalone\t"));
     let ran = zkctl(server.address(), &["sessions"]);
@@ -105,9 +106,7 @@ fn a_word_that_is_forbidden_is_remarked() {
 
 #[test]
 fn an_ensemble_is_seen_from_any_of_its_servers() {
-    let Some(mut ensemble) = three(Kind::Ours, &["reconfigEnabled=true", "skipACL=yes"]) else {
-        return;
-    };
+    let mut ensemble = three(Kind::Ours, &["reconfigEnabled=true", "skipACL=yes"]);
     ensemble.wait_serving(3);
     let (one, two) = (&ensemble.servers[0], &ensemble.servers[1]);
     let members = good(one, &["members"]);
@@ -134,7 +133,7 @@ fn an_ensemble_is_seen_from_any_of_its_servers() {
     // What is left of two is no quorum.
     ensemble.servers[2].kill();
     let two = &ensemble.servers[1];
-    super::until("it has seen that", || zkctl(two.address(), &["health"]).exit == 12);
+    wait::until("it has seen that", || zkctl(two.address(), &["health"]).exit == 12);
     let ran = zkctl(two.address(), &["health"]);
     assert!(ran.out.contains("no quorum"), "{ran:?}");
     without_a_quorum(&ensemble);

@@ -5,9 +5,9 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::os::unix::ffi::OsStrExt;
 
+use zk_tests::ports::free_address;
 use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server, free_address};
-use zk_tests::tools;
+use zk_tests::server::{Kind, Options, Server};
 
 use super::{bad, fed, good, good_fed, zkctl};
 
@@ -241,7 +241,7 @@ fn nobody_there_is_told_at_once() {
 
 #[test]
 fn the_first_server_that_serves_is_taken_and_a_chroot_stands_before_every_path() {
-    let Some(server) = tools::need(Server::start(Options::new(Kind::Ours))) else { return };
+    let server = Server::start(Options::new(Kind::Ours));
     good(&server, &["create", "/base", "r"]);
     let list = format!("{},{}/base", free_address(), server.address());
     let run = |words: &[&str]| {

@@ -8,17 +8,20 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
-use std::time::{Duration, Instant};
 
-use zk_tests::ensemble::Ensemble;
 use zk_tests::ensemble::load::{Load, Plan, Use};
+use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::history::Promises;
+use zk_tests::ports::free_address;
+use zk_tests::program::our_binary;
+use zk_tests::rolling::{LINES, host};
 use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server, built, free_address, free_addresses};
-use zk_tests::tools;
+use zk_tests::server::Kind;
+use zk_tests::wait;
+use zk_tests::wait::DEADLINE;
 use zkclient::{Client, Settings};
 
-use super::{LIMIT, Ran, command, finish, until};
+use super::{Ran, command, finish};
 
 /// As in the tests of TLS between servers.
 const PROMISES: Promises = Promises { linearizable_sync: false, expiry_slack_ms: Some(4_000) };
@@ -57,19 +60,13 @@ struct Hosts {
     ensemble: Ensemble,
     folder: Scratch,
     secure_port: u16,
-    /// The quorum address of each server.
-    quorum: Vec<SocketAddr>,
-}
-
-fn host(at: usize) -> String {
-    format!("127.0.0.{}", at + 1)
 }
 
 impl Hosts {
-    fn start(count: usize) -> Option<Hosts> {
+    fn start(count: usize) -> Hosts {
         let folder = Scratch::new("tls-enable");
         let top = folder.path().display().to_string();
-        let bin = tools::need(built("zk-agent"))?;
+        let bin = our_binary();
         let bin = bin.parent().expect("it lies in a folder").display().to_string();
         for (name, text) in [("ssh", SSH), ("systemctl", SYSTEMCTL)] {
             let path = folder.path().join(name);
@@ -80,33 +77,21 @@ impl Hosts {
         for name in ["asked", "hosts"] {
             std::fs::create_dir(folder.path().join(name)).expect("a folder");
         }
-        let places = free_addresses(count * 3);
-        let place = |at: usize, which: usize| {
-            SocketAddr::new(host(at).parse().expect("an address"), places[at * 3 + which].port())
+        let member = |id| {
+            let mut member = Member::new(id, Kind::Ours).on_own_host().listing_client();
+            member.client.set_ip(member.quorum.ip());
+            member
         };
-        let list: Vec<String> = (0..count)
-            .map(|at| {
-                let (quorum, election) = (place(at, 1), place(at, 2).port());
-                format!("server.{}={quorum}:{election}:participant;{}", at + 1, place(at, 0))
-            })
-            .collect();
-        let start = |at: usize| {
-            let mut options = Options::new(Kind::Ours);
-            let usual = ["tickTime=1000", "initLimit=20", "syncLimit=8", "commitLogCount=100000"];
-            options.config.extend(usual.map(str::to_owned));
-            // A standalone server has no list.
-            options.config.extend(list.iter().filter(|_| count > 1).cloned());
+        let members: Vec<Member> = (1..=count).map(member).collect();
+        let ensemble = Ensemble::start_with(&members, |at, mut options| {
             let own = ["clientPortAddress", "secureClientPortAddress"];
             options.config.extend(own.map(|key| format!("{key}={}", host(at))));
-            let options = options.file("myid", format!("{}\n", at + 1).into_bytes());
-            let server = Server::spawn(options, place(at, 0));
-            let server = server.expect("our binary is built");
+            options.lines(&LINES)
+        });
+        for (at, server) in ensemble.servers.iter().enumerate() {
             symlink(server.home(), folder.path().join("hosts").join(host(at))).expect("a link");
-            server
-        };
-        let ensemble = Ensemble::of((0..count).map(start).collect());
-        let quorum = (0..count).map(|at| place(at, 1)).collect();
-        Some(Hosts { ensemble, folder, secure_port: free_address().port(), quorum })
+        }
+        Hosts { ensemble, folder, secure_port: free_address().port() }
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -139,32 +124,29 @@ impl Hosts {
     /// Runs `tls enable` to its end, and restarts the servers that it wants restarted. Returns which.
     fn enable(&mut self, more: &[&str], fate: impl Fn(usize) -> Fate) -> (Ran, Vec<usize>) {
         let mut child = self.spawn(more);
-        let (mut restarted, mut deadline) = (Vec::new(), Instant::now() + LIMIT * 3);
-        while !matches!(child.try_wait(), Ok(Some(_))) {
+        let mut restarted = Vec::new();
+        loop {
             let asked = |at: &usize| self.file("asked").join(host(*at)).exists();
-            let Some(at) = (0..self.ensemble.servers.len()).find(asked) else {
-                if Instant::now() > deadline {
-                    child.kill().expect("it can be ended");
-                    panic!(
-                        "it does not end: {:?}\n{}",
-                        child.wait_with_output(),
-                        self.ensemble.output()
-                    );
-                }
-                std::thread::sleep(Duration::from_millis(10));
-                continue;
+            // Longer than zkctl itself waits for a member.
+            let next = wait::within(DEADLINE * 3, || match child.try_wait() {
+                Ok(Some(_)) => Some(None),
+                _ => (0..self.ensemble.servers.len()).find(asked).map(Some),
+            });
+            let Some(next) = next else {
+                child.kill().expect("it can be ended");
+                panic!("it does not end: {:?}", child.wait_with_output());
             };
+            let Some(at) = next else { break };
             match fate(restarted.len()) {
                 Fate::Done => self.ensemble.restart_as_left(at),
                 Fate::Killed => child.kill().expect("it runs"),
                 Fate::Failed => {
-                    self.ensemble.servers[at].terminate(LIMIT);
+                    self.ensemble.servers[at].terminate();
                     std::fs::write(self.file("fails"), "").expect("a file");
                 }
             }
             restarted.push(at);
             std::fs::remove_file(self.file("asked").join(host(at))).expect("it is there");
-            deadline = Instant::now() + LIMIT * 3;
         }
         let output = child.wait_with_output().expect("it has ended");
         let text = |bytes| String::from_utf8(bytes).expect("text");
@@ -198,7 +180,7 @@ fn load(ensemble: &Ensemble) -> Load {
 /// ahead of it. At the end the notes of the clients are held against the logs.
 #[test]
 fn an_ensemble_gets_tls_and_nobody_notices() {
-    let Some(mut hosts) = Hosts::start(3) else { return };
+    let mut hosts = Hosts::start(3);
     hosts.certify(&[host(0), host(1), host(2)]);
     hosts.ensemble.wait_serving(3);
     let places: Vec<SocketAddr> = (0..3).map(|at| hosts.ensemble.address(at)).collect();
@@ -225,10 +207,10 @@ fn an_ensemble_gets_tls_and_nobody_notices() {
     assert!(restarted.len() > 3 && ran.out.contains("TLS is on."), "{ran:?}");
     for at in 0..3 {
         assert!(!hosts.settings(at).contains(MARK), "{}", hosts.settings(at));
-        let mut plain = TcpStream::connect(hosts.quorum[at]).expect("it listens");
+        let mut plain = TcpStream::connect(hosts.ensemble.members[at].quorum).expect("it listens");
         plain.write_all(&[0; 40]).expect("it has been accepted");
         let output = || hosts.ensemble.servers[at].output();
-        until("plain text is refused", || output().contains("it connects without TLS"));
+        wait::until("plain text is refused", || output().contains("it connects without TLS"));
     }
     println!("{}", ran.out);
     let (ran, restarted) = hosts.enable(&[], |_| unreachable!("all is done"));
@@ -262,7 +244,7 @@ fn by_tls_from_any(hosts: &Hosts) {
 /// the ensemble works.
 #[test]
 fn a_server_that_stays_away_stops_it() {
-    let Some(mut hosts) = Hosts::start(3) else { return };
+    let mut hosts = Hosts::start(3);
     hosts.ensemble.wait_serving(3);
     let before: Vec<String> = (0..3).map(|at| hosts.settings(at)).collect();
     let unchanged = |hosts: &Hosts| (0..3).filter(|at| hosts.settings(*at) == before[*at]).count();
@@ -289,7 +271,7 @@ fn a_server_that_stays_away_stops_it() {
     std::fs::remove_file(hosts.file("fails")).expect("it is there");
     let away = hosts.spawn(&["--wait", "5"]);
     let asked = hosts.file("asked").join(&name);
-    until("the same server is wanted", || asked.exists());
+    wait::until("the same server is wanted", || asked.exists());
     std::fs::remove_file(&asked).expect("it is there");
     let ran = finish(away);
     assert!(ran.exit == 10 && ran.error.contains("does not come back"), "{ran:?}");
@@ -300,8 +282,8 @@ fn a_server_that_stays_away_stops_it() {
 /// refused, because a restart of one stops the other.
 #[test]
 fn few_servers_are_not_stopped_unasked() {
-    let Some(mut alone) = Hosts::start(1) else { return };
-    until("it serves", || alone.ensemble.mode(0).is_some());
+    let mut alone = Hosts::start(1);
+    wait::until("it serves", || alone.ensemble.mode(0).is_some());
     alone.certify(&[host(0)]);
     let settings = alone.ensemble.servers[0].home().join("zoo.cfg");
     std::fs::set_permissions(&settings, PermissionsExt::from_mode(0o604)).expect("its own");
@@ -313,7 +295,7 @@ fn few_servers_are_not_stopped_unasked() {
     let key = alone.ensemble.servers[0].home().join("127.0.0.1.pem");
     assert_eq!((mode(&key), mode(&settings)), (0o600, 0o604));
 
-    let Some(mut two) = Hosts::start(2) else { return };
+    let mut two = Hosts::start(2);
     two.ensemble.wait_serving(2);
     let (ran, restarted) = two.enable(&["--yes"], |_| Fate::Done);
     assert!(ran.exit == 10 && restarted.is_empty(), "{ran:?}");

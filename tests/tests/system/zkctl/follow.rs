@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader};
 
 use zk_tests::server::{Kind, Server};
+use zk_tests::wait::DEADLINE;
 
 use super::terminal::{Terminal, zkctl_at};
 use super::{bad, ended, good, server, signal, spawn};
@@ -68,7 +69,7 @@ fn waits(server: &Server) {
 
 #[test]
 fn an_interrupt_ends_in_order() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     good(&server, &["create", "/w"]);
     let words = ["watch", "/w", "--exec", "echo $ZKCTL_EVENT $ZKCTL_PATH"];
     let mut child = spawn(&server.address().to_string(), &words);
@@ -93,15 +94,15 @@ fn an_interrupt_ends_in_order() {
     assert!(creating.0.starts_with("created\t/w/"), "{:?}", (&creating.0, &creating.1));
     assert!(creating.1.starts_with("created /w/"), "{:?}", (&creating.0, &creating.1));
     signal(&child, "INT");
-    let status = zk_tests::server::wait_exit(&mut child, super::LIMIT).expect("it ends");
+    let status = zk_tests::wait::exit(&mut child, DEADLINE).expect("it ends");
     assert_eq!(status.code(), Some(130));
 }
 
 #[test]
 fn watch_reports_its_start_and_a_server_that_is_away() {
-    let Some(mut server) = super::patient_server() else { return };
+    let mut server = super::patient_server();
     let line = format!("exec {} --session-timeout 10m watch /w", zkctl_at(&server));
-    let Some(mut watch) = Terminal::run(&line) else { return };
+    let mut watch = Terminal::run(&line);
     watch.expect("watching /w");
     server.kill();
     watch.expect("is lost; reconnecting");

@@ -39,7 +39,7 @@ fn mode(path: &Path) -> u32 {
 
 #[test]
 fn synonyms_and_options_after_the_command() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let (home, address) = (Scratch::new("habits"), server.address());
     let run = |line: &str| at(home.path(), &[], &format!("{line} --servers {address}"));
     for line in ["mkdir /a", "touch /a/b", "put /a/b x", "exists /a/b", "ping", "status"] {
@@ -63,13 +63,15 @@ fn synonyms_and_options_after_the_command() {
     assert!(good(&server, &["help", "put"]).contains("Set the data of a znode"));
 }
 
-fn named(name: &str) -> Option<Server> {
-    server(Kind::Ours).inspect(|server| drop(good(server, &["create", "/who", name])))
+fn named(name: &str) -> Server {
+    let server = server(Kind::Ours);
+    good(&server, &["create", "/who", name]);
+    server
 }
 
 #[test]
 fn contexts_choose_servers_and_credentials() {
-    let (Some(prod), Some(test)) = (named("prod"), named("test")) else { return };
+    let (prod, test) = (named("prod"), named("test"));
     let (prod, test) = (prod.address().to_string(), test.address().to_string());
     let home = Scratch::new("contexts");
     let with = |variables: &[(&str, &str)], line: &str| at(home.path(), variables, line);
@@ -122,7 +124,7 @@ fn contexts_choose_servers_and_credentials() {
 
 #[test]
 fn edit_writes_back_or_keeps_the_edit() {
-    let Some(server) = named("old") else { return };
+    let server = named("old");
     let home = Scratch::new("edit");
     let zkctl = super::terminal::zkctl_at(&server);
     let edit = |script: &str| {

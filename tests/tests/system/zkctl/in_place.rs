@@ -8,9 +8,9 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use zk_tests::program::root;
+use zk_tests::ports::free_address;
+use zk_tests::program::{our_binary, root};
 use zk_tests::scratch::Scratch;
-use zk_tests::server::{free_address, our_binary};
 
 use super::{Ran, binary, finish};
 
@@ -41,7 +41,7 @@ impl Member {
     fn migrate(&self, direction: &str, variables: &[(&str, &str)]) -> Ran {
         let mut command = Command::new(root().join("packaging/migrate.sh"));
         command.args([direction, "zoo.cfg"]).current_dir(self.scratch.path());
-        command.env("ZKCTL", binary()).env("ZK_AGENT", our_binary().unwrap());
+        command.env("ZKCTL", binary()).env("ZK_AGENT", our_binary());
         command.envs([("STOP", "touch stopped"), ("START", "true"), ("MEMBERS", &self.address)]);
         command.envs(variables.iter().copied());
         finish(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())

@@ -5,9 +5,10 @@
 
 use std::process::{Command, Stdio};
 
+use zk_tests::ports::free_address;
+use zk_tests::program::our_binary;
 use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, built, free_address};
-use zk_tests::tools;
+use zk_tests::server::Kind;
 
 use super::{Ran, fed, finish, good, good_fed, server, spawn, zkctl};
 
@@ -24,7 +25,7 @@ fn names(ran: &Ran, exit: i32, words: &[&str]) {
 
 #[test]
 fn mistakes_with_znodes() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let script = "create /a\ncreate /a/b\ncreate /ro x world:anyone:r\n\
         addauth digest ann:secret\ncreate /own x auth::cdrwa\n";
     good_fed(&server, &["shell"], script);
@@ -67,7 +68,7 @@ fn mistakes_with_znodes() {
 
 #[test]
 fn mistakes_with_servers() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let (up, down) = (server.address(), free_address());
     for (servers, exit, words) in [
         (format!("{down}"), 7, &["nothing listens on", "systemctl status zk-agent", "-s"][..]),
@@ -89,7 +90,7 @@ fn mistakes_with_servers() {
 
 #[test]
 fn mistakes_in_files() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     for (line, words) in [
         (r#"{"path":"/b","value":"1"}"#, &["unknown field \"value\"", "did you mean data?"][..]),
         (r#"{"path":"/b","Data":"1"}"#, &["did you mean data?"]),
@@ -122,9 +123,7 @@ fn mistakes_in_files() {
 
 #[test]
 fn mistakes_with_the_server() {
-    let (Some(agent), Some(running)) = (tools::need(built("zk-agent")), server(Kind::Ours)) else {
-        return;
-    };
+    let (agent, running) = (our_binary(), server(Kind::Ours));
     let home = Scratch::new("zkctl-messages");
     let run = |words: &[&str]| {
         let mut command = Command::new(&agent);

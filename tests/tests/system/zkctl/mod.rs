@@ -15,7 +15,6 @@ mod enable;
 mod follow;
 mod habits;
 mod in_place;
-mod manual;
 mod messages;
 mod recipes;
 mod safe;
@@ -29,15 +28,14 @@ mod zkcli;
 
 use std::io::Write;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
-use zk_tests::server::{Kind, Options, Server, built, wait_exit};
-use zk_tests::tools::{self, Release};
-
-/// How long anything may take on a busy machine.
-const LIMIT: Duration = Duration::from_secs(60);
+use zk_tests::process::signal;
+use zk_tests::program::zkctl_binary as binary;
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::tools::Release;
+use zk_tests::wait;
+use zk_tests::wait::DEADLINE;
 
 /// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,10 +43,6 @@ struct Ran {
     exit: i32,
     out: String,
     error: String,
-}
-
-fn binary() -> PathBuf {
-    built("zkctl").expect("zkctl is part of the workspace")
 }
 
 /// Removes the `ZKCTL_` variables that the command would inherit.
@@ -116,40 +110,24 @@ fn bad(server: &Server, exit: i32, words: &[&str]) -> String {
     ran.error
 }
 
-fn signal(child: &Child, name: &str) {
-    let pid = child.id().to_string();
-    let sent = Command::new("kill").arg(format!("-{name}")).arg(pid).status().expect("kill runs");
-    assert!(sent.success());
-}
-
-/// Waits for something, with a deadline.
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + LIMIT;
-    while !holds() {
-        assert!(Instant::now() < deadline, "not in time: {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-}
-
 fn ended(mut child: Child) -> Ran {
-    if wait_exit(&mut child, LIMIT).is_none() {
-        child.kill().expect("it can be ended");
+    if wait::exit(&mut child, DEADLINE).is_none() {
         panic!("it does not end: {:?}", finish(child));
     }
     finish(child)
 }
 
-fn server(kind: Kind) -> Option<Server> {
-    tools::need(Server::start(Options::new(kind)))
+fn server(kind: Kind) -> Server {
+    Server::start(Options::new(kind))
 }
 
 /// Ours, with sessions that outlast any outage that a test causes.
-fn patient_server() -> Option<Server> {
-    tools::need(Server::start(Options::new(Kind::Ours).line("maxSessionTimeout=600000")))
+fn patient_server() -> Server {
+    Server::start(Options::new(Kind::Ours).line("maxSessionTimeout=600000"))
 }
 
 fn everything(kind: Kind) {
-    let Some(server) = server(kind) else { return };
+    let server = server(kind);
     data::check(&server);
     trees::check(&server);
     follow::check(&server);
@@ -165,11 +143,13 @@ fn every_command_on_ours() {
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn every_command_on_apache_3_9() {
     everything(Kind::Apache(Release::Apache39));
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn every_command_on_apache_3_8() {
     everything(Kind::Apache(Release::Debian38));
 }

@@ -1,8 +1,9 @@
 //! lock and elect.
 
 use zk_tests::server::{Kind, Server};
+use zk_tests::wait;
 
-use super::{bad, ended, good, server, signal, spawn, until, zkctl};
+use super::{bad, ended, good, server, signal, spawn, zkctl};
 
 pub fn check(server: &Server) {
     let address = server.address().to_string();
@@ -18,11 +19,11 @@ pub fn check(server: &Server) {
     // While one session holds the lock, another one waits and times out.
     let holder = spawn(&address, &["lock", "/l", "--", "sleep", "60"]);
     let standing = || zkctl(server.address(), &["ls", "/l"]).out.lines().count();
-    until("it is held", || standing() == 1);
+    wait::until("it is held", || standing() == 1);
     bad(server, 8, &["lock", "/l", "--try-once", "--", "true"]);
     bad(server, 8, &["--timeout", "0.3", "lock", "/l", "--", "true"]);
     let waiting = spawn(&address, &["lock", "/l", "--", "echo", "mine"]);
-    until("another waits", || standing() == 2);
+    wait::until("another waits", || standing() == 2);
     signal(&holder, "TERM");
     assert_eq!(ended(holder).exit, 143, "the command was ended by SIGTERM");
     let ran = ended(waiting);
@@ -32,7 +33,7 @@ pub fn check(server: &Server) {
     assert!(left.out.is_empty() && [0, 3].contains(&left.exit), "nobody holds it: {left:?}");
 
     let leader = spawn(&address, &["elect", "/e", "--value", "me", "--", "sleep", "60"]);
-    until("somebody leads", || zkctl(server.address(), &["elect", "/e", "--who"]).exit == 0);
+    wait::until("somebody leads", || zkctl(server.address(), &["elect", "/e", "--who"]).exit == 0);
     assert_eq!(good(server, &["elect", "/e", "--who"]), "me\n");
     let json = good(server, &["elect", "/e", "--who", "-o", "json"]);
     assert!(json.starts_with("{\"leader\":\"me\",\"token\":"), "{json}");
@@ -45,9 +46,9 @@ pub fn check(server: &Server) {
 
 #[test]
 fn a_lock_that_is_taken_away_ends_its_command() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let holder = spawn(&server.address().to_string(), &["lock", "/l", "--", "sleep", "60"]);
-    until("it is held", || zkctl(server.address(), &["ls", "/l"]).out.lines().count() == 1);
+    wait::until("it is held", || zkctl(server.address(), &["ls", "/l"]).out.lines().count() == 1);
     let name = good(&server, &["ls", "/l"]);
     good(&server, &["delete", &format!("/l/{}", name.trim())]);
     let ran = ended(holder);
@@ -57,7 +58,7 @@ fn a_lock_that_is_taken_away_ends_its_command() {
 
 #[test]
 fn only_one_holds_a_lock_at_a_time() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let home = zk_tests::scratch::Scratch::new("lock");
     let place = home.path().join("held").display().to_string();
     // If the folder exists already, two commands ran at once.

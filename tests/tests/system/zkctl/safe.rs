@@ -1,30 +1,17 @@
 //! safe-to-stop: of each member, in the states that an ensemble can be in.
 
-use zk_tests::ensemble::Ensemble;
-use zk_tests::server::{Kind, Options, Server, free_address, free_addresses};
-use zk_tests::tools::{self, Release};
+use zk_tests::ensemble::{Ensemble, Member};
+use zk_tests::ports::free_address;
+use zk_tests::server::{Kind, Server};
+use zk_tests::tools::Release;
+use zk_tests::wait;
 
-use super::{Ran, finish, server, spawn, until, zkctl};
+use super::{Ran, finish, server, spawn, zkctl};
 
 /// Three servers whose configuration names where clients connect.
-pub fn three(kind: Kind, lines: &[&str]) -> Option<Ensemble> {
-    let places = free_addresses(9);
-    let list: Vec<String> = places
-        .chunks(3)
-        .enumerate()
-        .map(|(at, ports)| {
-            let (client, quorum, election) = (ports[0], ports[1].port(), ports[2].port());
-            format!("server.{}=127.0.0.1:{quorum}:{election}:participant;{client}", at + 1)
-        })
-        .collect();
-    let start = |at: usize| {
-        let mut options = Options::new(kind).line("initLimit=10").line("syncLimit=5");
-        options.config.extend(list.iter().cloned());
-        options.config.extend(lines.iter().map(|line| (*line).to_owned()));
-        Server::spawn(options.file("myid", format!("{}\n", at + 1).into_bytes()), places[at * 3])
-    };
-    let servers: Result<Vec<Server>, String> = (0..3).map(start).collect();
-    Some(Ensemble::of(tools::need(servers)?))
+pub fn three(kind: Kind, lines: &[&str]) -> Ensemble {
+    let members = [1, 2, 3].map(|id| Member::new(id, kind).listing_client());
+    Ensemble::start_with(&members, |_, options| options.lines(lines))
 }
 
 fn asked(server: &Server) -> Ran {
@@ -34,11 +21,11 @@ fn asked(server: &Server) -> Ran {
 /// Goal: the answer is yes exactly while the others can do without the server, and no number of
 /// followers that are down, stopped or frozen makes it a wrong yes.
 fn one_after_the_other(kind: Kind) {
-    let Some(mut ensemble) = three(kind, &[]) else { return };
+    let mut ensemble = three(kind, &[]);
     let leader = ensemble.wait_serving(3);
     for at in 0..3 {
         let server = &ensemble.servers[at];
-        until("all of them are there", || asked(server).exit == 0);
+        wait::until("all of them are there", || asked(server).exit == 0);
         let ran = asked(server);
         assert!(ran.out.contains(&format!("\"safe\":true,\"id\":{},", at + 1)), "{ran:?}");
         assert!(ran.out.contains("2 of 3 voters stay\""), "{ran:?}");
@@ -72,7 +59,7 @@ fn one_after_the_other(kind: Kind) {
     // Without a quorum the answer must not be yes.
     ensemble.servers[followers[1]].kill();
     let left = ensemble.address(leader);
-    until("the last one has seen it", || zkctl(left, &["health"]).exit != 0);
+    wait::until("the last one has seen it", || zkctl(left, &["health"]).exit != 0);
     let ran = zkctl(left, &["safe-to-stop"]);
     assert_eq!(ran.exit, 10, "{ran:?}");
     assert!(ran.error.contains("it has no quorum"), "{ran:?}");
@@ -84,18 +71,20 @@ fn members_of_ours() {
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn members_of_apache_3_9() {
     one_after_the_other(Kind::Apache(Release::Apache39));
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn members_of_apache_3_8() {
     one_after_the_other(Kind::Apache(Release::Debian38));
 }
 
 #[test]
 fn a_standalone_server_keeps_nobody() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let ran = zkctl(server.address(), &["safe-to-stop"]);
     assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{ran:?}");
     assert!(ran.out.contains("safe\ttrue\n") && ran.out.contains("standalone"), "{ran:?}");

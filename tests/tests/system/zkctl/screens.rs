@@ -20,7 +20,7 @@ const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 
 #[test]
 fn a_terminal_gets_colours_and_no_other_control_sequences() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     good(&server, &["create", "-p", "/parent/leaf", HOSTILE]);
     assert!(good(&server, &["get", "/parent/leaf"]).starts_with(HOSTILE), "a pipe gets the data");
     let zkctl = zkctl_at(&server);
@@ -28,7 +28,7 @@ fn a_terminal_gets_colours_and_no_other_control_sequences() {
     let data = ["get", "get --as raw", "-o json get", "--format zkcli get", "export"];
     let data = data.map(|words| format!("{zkctl} {words} /parent/leaf; ")).concat();
     let line = format!("{all}; {data} echo end; export NO_COLOR=1; {all}");
-    let Some(mut terminal) = Terminal::run(&line) else { return };
+    let mut terminal = Terminal::run(&line);
     let coloured = terminal.expect("end\r\n");
     let version = format!(" {} ", env!("CARGO_PKG_VERSION"));
     for text in [
@@ -49,14 +49,14 @@ fn a_terminal_gets_colours_and_no_other_control_sequences() {
 
 #[test]
 fn top_fits_sorts_and_shows_a_server_that_hangs() {
-    let (Some(one), Some(other)) = (server(Kind::Ours), server(Kind::Ours)) else { return };
+    let (one, other) = (server(Kind::Ours), server(Kind::Ours));
     let mut servers = [one, other];
     servers.sort_by_key(|server| server.address().to_string());
     let [first, second] = servers.each_ref().map(|server| server.address().to_string());
     good(&servers[1], &["create", "/more"]);
     let zkctl = format!("{},{second}", zkctl_at(&servers[0]));
     let line = format!("{zkctl} --timeout 10m top -i 100ms; echo code=$?");
-    let Some(mut top) = Terminal::run(&line) else { return };
+    let mut top = Terminal::run(&line);
     top.shows(&["AVG_MS", "ZNODES", "q quit", &first, &second]);
     top.resize(40, 24);
     let fits = |screen: &str| screen.lines().all(|line| line.chars().count() <= 40);
@@ -82,13 +82,13 @@ fn top_fits_sorts_and_shows_a_server_that_hangs() {
 
 #[test]
 fn ui_shows_tree_sessions_and_ensemble() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     good(&server, &["create", "-p", "/app/日本語", HOSTILE]);
     good(&server, &["create", "/app/binary", "-b", "AAEC/w=="]);
     good(&server, &["create", "/private", "x", "digest:ann:x:cdrwa"]);
     let long: String = (1..=50).map(|number| format!("line {number}\n")).collect();
     good(&server, &["create", "/app/long", &long]);
-    let Some(mut ui) = Terminal::run(&format!("exec {} ui", zkctl_at(&server))) else { return };
+    let mut ui = Terminal::run(&format!("exec {} ui", zkctl_at(&server)));
     ui.shows(&["3 children", "3 ▸", "world:anyone:cdrwa", "q quit"]);
     // The last key is pressed before the children have arrived.
     ui.press("j\rG");
@@ -123,11 +123,11 @@ fn ui_shows_tree_sessions_and_ensemble() {
 
 #[test]
 fn ui_restores_the_terminal_however_it_ends() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let ui = format!("sh -c 'echo pid=$$.; exec {} ui'", zkctl_at(&server));
     let line =
         format!("ulimit -c 0; for i in 1 2 3 4 5; do stty -g; {ui}; echo code=$?.; done; stty -g");
-    let Some(mut terminal) = Terminal::run(&line) else { return };
+    let mut terminal = Terminal::run(&line);
     let modes = terminal.expect("\r\n");
     for (how, code) in
         [("q", "0"), ("\x03", "0"), ("-TERM", "130"), ("-HUP", "129"), ("-QUIT", "131")]

@@ -2,14 +2,15 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
+use zk_tests::ports::{free_address, free_ports};
+use zk_tests::program::our_binary;
 use zk_tests::scratch::Scratch;
-use zk_tests::server::{Kind, Options, Server, built, free_address, free_addresses};
-use zk_tests::tools;
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::{tools, wait};
 
 use super::safe::three;
-use super::{Ran, binary, finish, good, server, spawn, until, zkctl};
+use super::{Ran, binary, finish, good, server, spawn, zkctl};
 
 /// A call without servers.
 fn alone(words: &[&str]) -> Ran {
@@ -39,13 +40,10 @@ impl Drop for Demo {
 /// was written; another line ends them, and nothing is left of them.
 #[test]
 fn a_demo_goes_up_and_down() {
-    if tools::need(built("zk-agent")).is_none() {
-        return;
-    }
     let scratch = Scratch::new("zkctl-demo");
     let demo = Demo(scratch.path().join("demo"));
     assert_eq!(demo.call(&["status"]).exit, 10);
-    let port = free_address().port().to_string();
+    let port = free_ports(3).start.to_string();
     let ran = demo.call(&["up", "--port", &port, "-o", "plain"]);
     assert_eq!(ran.exit, 0, "{ran:?}");
     let nodes: Vec<Vec<&str>> = ran.out.lines().map(|line| line.split('\t').collect()).collect();
@@ -73,10 +71,10 @@ fn a_demo_goes_up_and_down() {
 /// what the leader has.
 #[test]
 fn states_have_exit_codes_of_their_own() {
-    let Some(alone) = server(Kind::Ours) else { return };
+    let alone = server(Kind::Ours);
     assert!(good(&alone, &["wait", "--quorum"]).is_empty());
     assert!(good(&alone, &["health", "--synced"]).contains("\twell\t"));
-    let Some(mut ensemble) = three(Kind::Ours, &[]) else { return };
+    let mut ensemble = three(Kind::Ours, &[]);
     let waits = spawn(&ensemble.address(1).to_string(), &["wait", "--quorum", "--timeout", "60"]);
     assert_eq!(finish(waits).exit, 0);
     let leader = ensemble.wait_serving(3);
@@ -94,7 +92,7 @@ fn states_have_exit_codes_of_their_own() {
         ensemble.servers[at].kill();
     }
     let address = ensemble.address(leader);
-    until("it has seen that", || zkctl(address, &["health"]).exit == 12);
+    wait::until("it has seen that", || zkctl(address, &["health"]).exit == 12);
     assert_eq!(zkctl(address, &["health", "--alive"]).exit, 0);
     let ran = zkctl(address, &["wait", "--quorum", "--timeout", "0.3"]);
     assert_eq!(ran.exit, 8, "{ran:?}");
@@ -114,7 +112,7 @@ struct Host {
 
 impl Host {
     fn new(top: &Path, at: usize) -> Host {
-        let places = free_addresses(3);
+        let places = [(); 3].map(|()| free_address());
         let folder = top.join(at.to_string());
         std::fs::create_dir_all(&folder).expect("a folder");
         let ports = format!("{}:{}", places[1].port(), places[2].port());
@@ -147,15 +145,13 @@ impl Host {
 /// server joins a running ensemble, is shown, and leaves it.
 #[test]
 fn members_come_and_go() {
-    let Some(mut ensemble) = three(Kind::Ours, &["reconfigEnabled=true", "skipACL=yes"]) else {
-        return;
-    };
+    let mut ensemble = three(Kind::Ours, &["reconfigEnabled=true", "skipACL=yes"]);
     ensemble.wait_serving(3);
     let (one, two) = (ensemble.address(0), ensemble.address(1));
     let scratch = Scratch::new("zkctl-cluster");
     let host = Host::new(scratch.path(), 4);
     std::fs::write(host.conf(), "# mine\nskipACL=yes\nsnapCount=5000\nclientPort=1\n").unwrap();
-    let agent = built("zk-agent").expect("built").display().to_string();
+    let agent = our_binary().display().to_string();
     let pid = host.folder.join("pid").display().to_string();
     let start = format!(
         "{agent} --config {} > {}/log 2>&1 & echo $! > {pid}",
@@ -194,7 +190,7 @@ fn members_come_and_go() {
 /// Goal: the same `cluster init` does not restart a member, which could cost the quorum.
 #[test]
 fn a_running_member_is_not_started_again() {
-    let Some(agent) = tools::need(built("zk-agent")) else { return };
+    let agent = our_binary();
     let scratch = Scratch::new("zkctl-again");
     let host = Host::new(scratch.path(), 1);
     std::fs::write(host.conf(), "admin.enableServer=false\n").unwrap();
@@ -209,7 +205,7 @@ fn a_running_member_is_not_started_again() {
     let mut command = Command::new(agent);
     let mut member =
         command.args(["--config", &host.conf()]).stderr(Stdio::null()).spawn().unwrap();
-    until("it runs", || zkctl(host.client, &["health", "--alive"]).exit == 0);
+    wait::until("it runs", || zkctl(host.client, &["health", "--alive"]).exit == 0);
     let again = call("false");
     member.kill().and_then(|()| member.wait()).unwrap();
     assert!(again.exit == 0 && again.error.contains("nothing was changed"), "{again:?}");
@@ -217,9 +213,6 @@ fn a_running_member_is_not_started_again() {
 
 #[test]
 fn an_ensemble_is_set_up_by_the_same_line_on_each_host() {
-    if tools::need(built("zk-agent")).is_none() {
-        return;
-    }
     let scratch = Scratch::new("zkctl-init");
     let host = Host::new(scratch.path(), 1);
     let place = host.words();
@@ -250,16 +243,17 @@ fn an_ensemble_is_set_up_by_the_same_line_on_each_host() {
 /// was written since; what is not supported stops it before anything is changed.
 /// Method: without systemd: the commands that stop and start are the test's.
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn apaches_server_is_taken_over_and_given_back() {
     let apache = Options::new(Kind::Apache(tools::Release::Debian38));
-    let Some(mut theirs) = tools::need(Server::start(apache)) else { return };
+    let mut theirs = Server::start(apache);
     assert_eq!(good(&theirs, &["create", "/before", "x"]), "/before\n");
     let scratch = Scratch::new("zkctl-migrate");
     let (top, address) = (scratch.path(), theirs.address());
     let conf = theirs.home().join("zoo.cfg").display().to_string();
     let to = top.join("etc/zoo.cfg").display().to_string();
     let data = top.join("data").display().to_string();
-    let agent = built("zk-agent").expect("built").display().to_string();
+    let agent = our_binary().display().to_string();
     let (pid, given) = (theirs.pid(), top.join("given"));
     let pid_file = top.join("pid").display().to_string();
     // A zombie has closed its files.
@@ -303,17 +297,17 @@ fn apaches_server_is_taken_over_and_given_back() {
     let give = format!("touch {}", given.display());
     let back =
         words("back-to-zookeeper", &format!("pid=$(cat {pid_file}); kill $pid; {ended}"), &give);
-    until("Apache's process has gone", || !theirs.runs());
+    wait::until("Apache's process has gone", || !theirs.runs());
     // The test starts the other program itself; the command waits for it.
     let waits = std::thread::spawn(move || {
         let words: Vec<&str> = back.iter().map(String::as_str).chain(["--yes"]).collect();
         alone(&words)
     });
-    until("its data are there again", || given.exists() || waits.is_finished());
+    wait::until("its data are there again", || given.exists() || waits.is_finished());
     theirs.respawn_as_left();
     let ran = waits.join().expect("it ends");
     assert_eq!(ran.exit, 0, "{ran:?}");
     assert!(!zkctl(address, &["srvr"]).out.contains("zk-agent"));
     assert_eq!(zkctl(address, &["get", "/since"]).out.trim_end(), "y");
-    assert!(theirs.terminate(Duration::from_secs(30)).code().is_some());
+    assert!(theirs.terminate().code().is_some());
 }

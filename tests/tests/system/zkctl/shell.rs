@@ -1,6 +1,7 @@
 //! The interactive shell.
 
 use zk_tests::server::{Kind, Server};
+use zk_tests::wait::DEADLINE;
 use zk_wire::Acl;
 use zkclient::calls::Mode;
 use zkclient::multi::Write;
@@ -42,7 +43,7 @@ pub fn check(server: &Server) {
 
 #[test]
 fn source_runs_a_file_up_to_its_first_failure() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let home = zk_tests::scratch::Scratch::new("source");
     let run = |script: &str| {
         let file = home.path().join("script");
@@ -59,13 +60,10 @@ fn source_runs_a_file_up_to_its_first_failure() {
 
 #[test]
 fn paths_are_completed_and_lines_remembered() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     good(&server, &["create", "/completed", "found"]);
     good(&server, &["create", "/completed/below", "deeper"]);
-    let Some(mut shell) = Terminal::run(&format!("exec {} --timeout 10m", zkctl_at(&server)))
-    else {
-        return;
-    };
+    let mut shell = Terminal::run(&format!("exec {} --timeout 10m", zkctl_at(&server)));
     shell.expect("help lists the commands");
     for (line, text) in [("?\r", "Subtrees:"), ("help ls\r", "--long"), ("ls -h\r", "--long")] {
         shell.expect("/> ");
@@ -99,7 +97,7 @@ fn paths_are_completed_and_lines_remembered() {
     shell.expect("\nother\r\n");
     shell.expect("/completed> ");
     shell.press("quit\r");
-    let status = zk_tests::server::wait_exit(&mut shell.child, super::LIMIT).expect("it ends");
+    let status = zk_tests::wait::exit(&mut shell.child, DEADLINE).expect("it ends");
     assert!(status.success());
     let file = shell.home().join(".zkctl_history");
     let history = std::fs::read_to_string(&file).expect("a history");
@@ -113,10 +111,10 @@ fn paths_are_completed_and_lines_remembered() {
 
 #[test]
 fn ctrl_c_ends_a_call_to_a_server_that_hangs_and_keeps_the_session() {
-    let Some(server) = super::patient_server() else { return };
+    let server = super::patient_server();
     // No call ends by its time limit while the test runs.
     let line = format!("exec {} --timeout 10m --session-timeout 10m", zkctl_at(&server));
-    let Some(mut shell) = Terminal::run(&line) else { return };
+    let mut shell = Terminal::run(&line);
     shell.expect("/> ");
     shell.press("create -e /mine alive\r");
     shell.expect("\n/mine\r\n");
@@ -144,10 +142,10 @@ fn create_big(server: &Server) {
 
 #[test]
 fn the_shell_and_ui_handle_100_000_children() {
-    let Some(server) = super::patient_server() else { return };
+    let server = super::patient_server();
     create_big(&server);
     let line = format!("exec {} --timeout 10m", zkctl_at(&server));
-    let Some(mut shell) = Terminal::run(&line) else { return };
+    let mut shell = Terminal::run(&line);
     shell.expect("/> ");
     shell.press("ls /big\r");
     shell.expect("node-000000");
@@ -174,10 +172,10 @@ fn the_shell_and_ui_handle_100_000_children() {
 
 #[test]
 fn zkcli_has_its_prompt_on_a_terminal() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     good(&server, &["create", "/completed", "found"]);
     let line = format!("exec {} --timeout 10m --format zkcli", zkctl_at(&server));
-    let Some(mut shell) = Terminal::run(&line) else { return };
+    let mut shell = Terminal::run(&line);
     let prompt = |number: u32| format!("[zk: {}(CONNECTED) {number}] ", server.address());
     shell.expect("JLine support is enabled");
     shell.expect(&prompt(0));

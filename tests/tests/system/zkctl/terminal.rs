@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use zk_tests::scratch::Scratch;
 use zk_tests::server::Server;
 use zk_tests::tools;
+use zk_tests::wait::DEADLINE;
 
-use super::{LIMIT, binary, isolate};
+use super::{binary, isolate};
 
 /// Pause before [`Terminal::insist`] presses again.
 const AGAIN: Duration = Duration::from_millis(300);
@@ -34,14 +35,12 @@ pub fn zkctl_at(server: &Server) -> String {
 }
 
 impl Terminal {
-    /// Runs a line of `sh`; `None` without `script`.
-    pub fn run(line: &str) -> Option<Terminal> {
-        let missing = || "script is not installed (package bsdutils)".to_owned();
-        let script = tools::need(tools::which("script").ok_or_else(missing))?;
+    /// Runs a line of `sh`.
+    pub fn run(line: &str) -> Terminal {
         let home = Scratch::new("terminal");
         // Without noflsh a Ctrl-C would discard output that the test waits for.
         let line = format!("stty cols 100 rows 24 noflsh; tty; {line}");
-        let mut command = Command::new(script);
+        let mut command = Command::new(tools::tool("script"));
         isolate(&mut command).args(["-qec", &line, "/dev/null"]).env("HOME", home.path());
         command.env("TERM", "xterm").env("SHELL", "/bin/sh").env_remove("NO_COLOR");
         let mut child =
@@ -58,7 +57,7 @@ impl Terminal {
         let (device, bytes) = (String::new(), Vec::new());
         let mut terminal = Terminal { child, home, device, keys, output, bytes, passed: 0 };
         terminal.device = terminal.expect("\r\n");
-        Some(terminal)
+        terminal
     }
 
     /// The home directory of the command.
@@ -107,12 +106,12 @@ impl Terminal {
 
     /// Waits for a text. Returns the output between the previous one and it.
     pub fn expect(&mut self, wanted: &str) -> String {
-        self.find(wanted, Instant::now() + LIMIT).unwrap_or_else(|| self.missing(wanted))
+        self.find(wanted, Instant::now() + DEADLINE).unwrap_or_else(|| self.missing(wanted))
     }
 
     /// Like `expect`, and presses keys again and again: nothing shows when they begin to count.
     pub fn insist(&mut self, keys: &str, wanted: &str) -> String {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + DEADLINE;
         while Instant::now() < deadline {
             self.press(keys);
             if let Some(before) = self.find(wanted, Instant::now() + AGAIN) {
@@ -124,7 +123,7 @@ impl Terminal {
 
     /// Waits until the text of a full screen meets a condition, and returns it.
     pub fn until_screen(&mut self, what: &str, holds: impl Fn(&str) -> bool) -> String {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + DEADLINE;
         loop {
             let screen = screen_of(&String::from_utf8_lossy(&self.bytes));
             if holds(&screen) {

@@ -2,7 +2,7 @@
 
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::{self, Release};
+use zk_tests::tools::Release;
 
 use super::{Ran, command, finish};
 
@@ -15,7 +15,7 @@ fn run(servers: &str, words: &[&str]) -> Ran {
 fn by_tls(kind: Kind) {
     let files = Files::new();
     let (options, address) = files.secure(Options::new(kind));
-    let Some(_server) = tools::need(Server::start(options)) else { return };
+    let _server = Server::start(options);
     let servers = format!("localhost:{}", address.port());
     let (ca, client) = (files.ca.display().to_string(), files.client.display().to_string());
     let secured =
@@ -42,15 +42,17 @@ fn everything_goes_by_tls_with_ours() {
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn everything_goes_by_tls_with_apache_3_9() {
     by_tls(Kind::Apache(Release::Apache39));
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn a_user_authenticates_with_a_password_from_a_file() {
     let files = Files::new();
     let options = files.authenticate(Options::new(Kind::Apache(Release::Apache39)));
-    let Some(server) = tools::need(Server::start(options)) else { return };
+    let server = Server::start(options);
     let servers = server.address().to_string();
     let file = files.write("password", "bobsecret\n").display().to_string();
     let as_bob = ["--user", "bob", "--password-file", &file];

@@ -126,11 +126,9 @@ fn copies(server: &Server) {
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn subtrees_go_from_one_ensemble_to_another() {
-    let (Some(ours), Some(apache)) = (server(Kind::Ours), server(Kind::Apache(Release::Apache39)))
-    else {
-        return;
-    };
+    let (ours, apache) = (server(Kind::Ours), server(Kind::Apache(Release::Apache39)));
     let there = apache.address().to_string();
     good(&ours, &["create", "/a", "x"]);
     for at in 0..10 {
@@ -173,9 +171,8 @@ fn varied_tree() -> String {
 }
 
 /// Goal: `export /` and `import` carry a whole tree to a new server, and over an older copy.
-#[test]
-fn a_whole_tree_comes_back_from_its_export() {
-    let (Some(first), Some(second)) = (server(Kind::Ours), server(Kind::Ours)) else { return };
+fn export_and_copy_to(kind: Kind) {
+    let (first, second) = (server(Kind::Ours), server(Kind::Ours));
     let as_ann = |words: &[&'static str]| [&["--auth", "digest:ann:secret"], words].concat();
     good_fed(&first, &as_ann(&["import"]), &varied_tree());
     let export = good(&first, &as_ann(&["export", "/", "-f", "-"]));
@@ -205,16 +202,27 @@ fn a_whole_tree_comes_back_from_its_export() {
     assert_eq!(good_fed(&second, &as_ann(&["import", "--overwrite"]), &export), written);
     is_copied(&second);
 
-    let Some(apache) = server(Kind::Apache(Release::Apache39)) else { return };
-    let there = apache.address().to_string();
+    let third = server(kind);
+    let there = third.address().to_string();
     good(&first, &[&as_ann(&["cp", "/", "/", "--to-servers"])[..], &[&there]].concat());
-    is_copied(&apache);
+    is_copied(&third);
+}
+
+#[test]
+fn a_whole_tree_comes_back_from_its_export() {
+    export_and_copy_to(Kind::Ours);
+}
+
+#[test]
+#[ignore = "needs Apache ZooKeeper"]
+fn a_whole_tree_is_copied_to_apaches_server() {
+    export_and_copy_to(Kind::Apache(Release::Apache39));
 }
 
 /// Goal: an import over existing znodes needs as few txns as the first one, not one per znode.
 #[test]
 fn existing_znodes_are_imported_in_batches() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let mut lines = "{\"path\":\"/ro\",\"acl\":[\"world:anyone:r\"]}\n".to_owned();
     lines += "{\"path\":\"/ro/made-without-identity\"}\n";
     good_fed(&server, &["import"], &lines);
@@ -234,7 +242,7 @@ fn existing_znodes_are_imported_in_batches() {
 
 #[test]
 fn a_large_subtree_is_deleted_only_when_confirmed() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     good(&server, &["create", "/big"]);
     let lines: String = (0..450).map(|at| format!("create /big/n{at}\n")).collect();
     good_fed(&server, &["multi", "-"], &lines);

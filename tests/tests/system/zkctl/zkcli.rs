@@ -48,8 +48,8 @@ const READS: &str = "get -s /read\nget -x /read\nget -b /read\nls -s /read\nls -
 stat /read/a\ngetAcl -s /read\ngetAllChildrenNumber /read\nlistquota /read\nquit\n";
 
 /// The genuine one, as its script starts it, but without its log.
-fn genuine(home: &std::path::Path) -> Option<Command> {
-    let class_path = tools::need(tools::class_path(Release::Apache39))?;
+fn genuine(home: &std::path::Path) -> Command {
+    let class_path = tools::class_path(Release::Apache39);
     let log = home.join("silent.xml");
     let text =
         "<Configuration status=\"OFF\"><Loggers><Root level=\"OFF\"/></Loggers></Configuration>";
@@ -58,7 +58,7 @@ fn genuine(home: &std::path::Path) -> Option<Command> {
     command.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
     command.arg(format!("-Dlog4j2.configurationFile={}", log.display()));
     command.args(["-cp", &class_path, "org.apache.zookeeper.ZooKeeperMain", "-server"]);
-    Some(command)
+    command
 }
 
 fn ours() -> Command {
@@ -141,7 +141,7 @@ fn differs(what: &str, left: &str, right: &str) {
 }
 
 fn compare(server: &Server) {
-    let Some(java) = genuine(server.home()) else { return };
+    let java = genuine(server.home());
     let theirs = run(java, server, &[], &LINES.replace('@', "/theirs"));
     let our = run(ours(), server, &[], &LINES.replace('@', "/oursss"));
     let ((out, events_of), (our_out, our_events)) = (events(&theirs.out), events(&our.out));
@@ -158,14 +158,14 @@ fn compare(server: &Server) {
     good(server, &["create", "/read", "0123456789abcdefghi"]);
     good(server, &["create", "-p", "/read/a/b", "x"]);
     good(server, &["quota", "set", "-n", "100", "/read"]);
-    let java = genuine(server.home()).expect("it was there before");
+    let java = genuine(server.home());
     let theirs = run(java, server, &[], READS);
     let our = run(ours(), server, &[], READS);
     differs("what is read", &events(&theirs.out).0, &events(&our.out).0);
     assert_eq!((theirs.error, theirs.exit), (our.error, our.exit));
 
     for words in [&["get", "-s", "/read"][..], &["ls", "/none"], &["fly"], &["create"]] {
-        let java = genuine(server.home()).expect("it was there before");
+        let java = genuine(server.home());
         let theirs = run(java, server, words, "");
         let our = run(ours(), server, words, "");
         let text = |ran: &Ran| events(&format!("{}\n\n", ran.out)).0;
@@ -175,20 +175,22 @@ fn compare(server: &Server) {
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn prints_what_zkcli_prints_on_ours() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     compare(&server);
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn prints_what_zkcli_prints_on_apaches() {
-    let Some(server) = server(Kind::Apache(Release::Apache39)) else { return };
+    let server = server(Kind::Apache(Release::Apache39));
     compare(&server);
 }
 
 #[test]
 fn its_name_alone_makes_it_a_zkcli() {
-    let Some(server) = server(Kind::Ours) else { return };
+    let server = server(Kind::Ours);
     let home = zk_tests::scratch::Scratch::new("zkcli");
     let link = home.path().join("zkCli.sh");
     std::os::unix::fs::symlink(binary(), &link).expect("a test can make its links");

@@ -1,9 +1,10 @@
 //! Completions and the man page: what is committed is what the binary prints.
+//!
+//! Cargo builds a program for the integration tests of its own package only. This one has the name of
+//! the tests in `tests/tests/system`, so that `cargo test --test system` builds zkctl for those too.
 
 use std::path::Path;
 use std::process::Command;
-
-use super::binary;
 
 /// What is generated, and by which words.
 const GENERATED: &[(&str, &[&str])] = &[
@@ -14,8 +15,8 @@ const GENERATED: &[(&str, &[&str])] = &[
 ];
 
 fn printed(words: &[&str]) -> String {
-    let mut command = Command::new(binary());
-    let command = super::isolate(&mut command).args(words);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_zkctl"));
+    let command = command.env_clear().args(words);
     let output = command.output().expect("it runs");
     assert!(output.status.success(), "{words:?}: {output:?}");
     String::from_utf8(output.stdout).expect("text")

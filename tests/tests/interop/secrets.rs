@@ -10,17 +10,16 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use zk_agent::settings::Word;
-use zk_tests::ensemble::{Ensemble, word};
+use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
-use zk_tests::record;
+use zk_tests::ports::free_address;
+use zk_tests::process::{self, Process};
+use zk_tests::program::{our_binary, zkctl_binary};
 use zk_tests::secured::Files;
-use zk_tests::server::{Kind, Options, Server, built, free_address, our_binary};
-use zk_tests::tools;
+use zk_tests::server::{Kind, Options, Server};
 use zk_tests::words::ask;
+use zk_tests::{record, tools, wait, words};
 use zk_wire::Op;
-
-/// How long anything may take on a busy machine.
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// What each password looks like: the end is that of all.
 const END: &str = "Qx7hidden";
@@ -50,17 +49,16 @@ fn printed(output: &Output) -> String {
 struct Stores(Files);
 
 impl Stores {
-    fn new() -> Option<Stores> {
-        tools::need(tools::tool("openssl"))?;
+    fn new() -> Stores {
         let stores = Stores(Files::new());
         stores.write("key", &stores.0.server.clone(), "");
         stores.write("trust", &stores.0.ca.clone(), "-nokeys");
-        Some(stores)
+        stores
     }
 
     fn write(&self, name: &str, from: &Path, options: &str) {
         let word = self.0.write(&format!("{name}.word"), &password(name));
-        let mut command = Command::new("openssl");
+        let mut command = Command::new(tools::tool("openssl"));
         command.args(["pkcs12", "-export", "-in"]).arg(from).arg("-out").arg(self.file(name));
         command.args(["-passout", &format!("file:{}", word.display())]);
         let output = run(command.args(options.split_whitespace()));
@@ -104,7 +102,7 @@ impl Stores {
 
 /// What `check-config` prints for a server.
 fn checked(server: &Server) -> String {
-    let mut command = Command::new(our_binary().expect("the binary is built"));
+    let mut command = Command::new(our_binary());
     let output = run(command.arg("check-config").arg(server.home().join("zoo.cfg")));
     assert!(output.status.success(), "{}", printed(&output));
     printed(&output)
@@ -122,7 +120,7 @@ fn assert_process_is_clean(pid: u32) {
 /// `zkctl` as a user with this password, which is stored in a file.
 fn whoami(server: &Server, files: &Files, user: &str, word: &str) -> Output {
     let file = files.write("word", word);
-    let mut command = Command::new(built("zkctl").expect("zkctl is part of the workspace"));
+    let mut command = Command::new(zkctl_binary());
     command.env_remove("ZKCTL_SERVERS").env_remove("ZKCTL_AUTH");
     command.args(["-s", &server.address().to_string(), "--user", user, "--password-file"]);
     run(command.arg(file).arg("whoami"))
@@ -130,8 +128,8 @@ fn whoami(server: &Server, files: &Files, user: &str, word: &str) -> Output {
 
 #[test]
 fn a_server_shows_no_password() {
-    let Some(stores) = Stores::new() else { return };
-    let Some(server) = tools::need(Server::start(stores.options())) else { return };
+    let stores = Stores::new();
+    let server = Server::start(stores.options());
     // Clients that authenticate by each of them, with the right password and with a wrong one.
     for (user, key) in [("ann", "jaas"), ("bob", "users"), ("super", "sasl")] {
         let ran = whoami(&server, &stores.0, user, &password(key));
@@ -150,11 +148,7 @@ fn a_server_shows_no_password() {
         assert_clean(word.text(), &format!("{word}\n{answer}"));
     }
     server.signal("HUP");
-    let begun = Instant::now();
-    while !server.output().contains("debug ") && begun.elapsed() < LIMIT {
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    assert!(server.output().contains(" debug "), "nothing is logged at this level");
+    server.wait_line(" debug ");
     assert_clean("the log", &server.output());
     assert_clean("check-config", &checked(&server));
     assert_process_is_clean(server.pid());
@@ -162,15 +156,14 @@ fn a_server_shows_no_password() {
 
 #[test]
 fn a_member_of_an_ensemble_shows_no_password() {
-    let Some(stores) = Stores::new() else { return };
+    let stores = Stores::new();
     let mut lines = stores.lines("ssl.quorum.").to_vec();
     lines.extend(["sslQuorum=true", "agent.logLevel=debug"].map(str::to_owned));
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-    let started = Ensemble::start(&[(Kind::Ours, "participant"); 3], &lines);
-    let Some(mut ensemble) = tools::need(started) else { return };
+    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], &lines);
     ensemble.wait_serving(3);
     for name in Word::ALL.iter().map(|word| word.text()) {
-        let answer = word(ensemble.address(0), name).expect("it serves");
+        let answer = words::try_ask(ensemble.address(0), name).expect("it serves");
         assert_clean(name, &format!("{name}\n{answer}"));
     }
     let mut conn = Conn::open(ensemble.address(0));
@@ -185,7 +178,7 @@ fn a_member_of_an_ensemble_shows_no_password() {
 /// password.
 #[test]
 fn mistakes_with_passwords_show_none() {
-    let Some(stores) = Stores::new() else { return };
+    let stores = Stores::new();
     let wrong = password("wrong");
     let file = |name: &str, text: &str| stores.0.write(name, text).display().to_string();
     let open = format!("Server {{\n  user_ann=\"{wrong};\n}};\n");
@@ -200,7 +193,7 @@ fn mistakes_with_passwords_show_none() {
         (format!("java.security.auth.login.config={}", file("bare.conf", &bare)), "bare.conf:2"),
     ];
     for (line, named) in cases {
-        let Some(text) = tools::need(Server::refusal(stores.options().line(&line))) else { return };
+        let text = Server::refusal(stores.options().line(&line));
         assert!(text.contains(named), "{line}: {text}");
         assert_clean(&line.replace(&wrong, "..."), &text);
     }
@@ -209,11 +202,10 @@ fn mistakes_with_passwords_show_none() {
 /// Goal: neither the log nor the list of processes shows what a container is given by variables.
 #[test]
 fn a_container_shows_no_password() {
-    let Some(stores) = Stores::new() else { return };
-    let Some(binary) = tools::need(our_binary()) else { return };
+    let stores = Stores::new();
+    let binary = our_binary();
     let address = free_address();
     let (home, output) = (stores.0.home(), stores.0.home().join("output"));
-    let log = std::fs::File::create(&output).expect("a test can write its files");
     let folder = |name: &str| home.join(name).display().to_string();
     let digest = format!("DigestAuthenticationProvider.superDigest=super:{}", password("digest"));
     let extra =
@@ -236,21 +228,12 @@ fn a_container_shows_no_password() {
         ("ZOO_CLIENT_PASSWORD", password("client")),
         ("ZOO_CFG_EXTRA", format!("{extra} {digest}")),
     ];
-    // It ends with the test, however that ends.
-    let mut command = Command::new("setpriv");
-    command.args(["--pdeathsig", "KILL"]).arg(binary).arg("container").envs(variables);
-    command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
-    let mut child = command.spawn().expect("setpriv is there");
-    let (begun, said) = (Instant::now(), || std::fs::read_to_string(&output).unwrap());
-    while word(address, "ruok").as_deref() != Some("imok") {
-        assert!(begun.elapsed() < LIMIT, "it does not serve:\n{}", said());
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let child = Process::spawn(process::command(binary).arg("container").envs(variables), &output);
+    wait::until("it serves", || words::try_ask(address, "ruok").as_deref() == Some("imok"));
     for name in Word::ALL.iter().map(|word| word.text()) {
-        let answer = word(address, name).expect("it serves");
+        let answer = words::try_ask(address, name).expect("it serves");
         assert_clean(name, &format!("{name}\n{answer}"));
     }
-    assert_clean("the log", &said());
-    assert_process_is_clean(child.id());
-    child.kill().and_then(|()| child.wait()).expect("it runs");
+    assert_clean("the log", &child.output());
+    assert_process_is_clean(child.pid());
 }
