@@ -60,8 +60,7 @@ impl Cluster {
 
     /// A server's mode; `None` when it doesn't serve.
     pub fn mode(&self, number: usize) -> Option<String> {
-        let text = words::try_ask(self.nodes[number - 1].address(), "srvr")?;
-        words::field(&text, "Mode").map(str::to_owned)
+        words::mode(self.nodes[number - 1].address())
     }
 
     /// The one that leads.

@@ -78,7 +78,9 @@ pub fn measure(server: &Server, zxid: i64) -> Result<Sample, String> {
         return Err(format!("its data folder has grown to {disk_mib:.0} MiB"));
     }
     let (age_s, snapshot) = newest_snapshot(&data.join("zk-agent"));
-    let text = (0..ATTEMPTS).find_map(|_| words::try_ask(server.address(), "mntr"));
+    let text = (0..ATTEMPTS).find_map(|_| {
+        words::ask_within(server.address(), "mntr", std::time::Duration::from_secs(2))
+    });
     let text = text.ok_or("mntr is not answered")?;
     let of_mntr =
         |label: &str| number(words::field(&text, label)).ok_or(format!("mntr holds no {label}"));

@@ -450,28 +450,28 @@ fn tls_and_sasl_are_there() {
 
 /// Debian's command line, fed line by line; what it prints but for times and ids.
 fn cli(program: &Path, libraries: &Path, server: &Server) -> Vec<String> {
-    let mut child = Command::new(program)
-        .arg(address(server))
-        .env("LD_LIBRARY_PATH", libraries)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("Debian's program runs");
-    let mut words = child.stdin.take().expect("it is a pipe");
-    // It reads on while it waits for answers; each line must come after the one before.
-    for line in ["create /cli", "set /cli data", "get /cli", "ls /", "delete /cli"] {
-        std::thread::sleep(Duration::from_millis(400));
-        writeln!(words, "{line}").expect("it reads");
+    let (scratch, (input, mut lines)) = (Scratch::new("cli"), std::io::pipe().expect("a pipe"));
+    let mut command = Command::new("sh");
+    command.args(["-c", "exec \"$@\" > /dev/null", "sh"]).arg(program).arg(address(server));
+    command.env("LD_LIBRARY_PATH", libraries).stdin(input);
+    let mut cli = Process::spawn(&mut command, &scratch.path().join("log"));
+    cli.wait_line("Got a new session id");
+    // It reads on while it waits for answers; each line must come after the answer before it.
+    for (line, answer) in [
+        ("create /cli", "name = /cli"),
+        ("set /cli data", "ephemeralOwner"),
+        ("get /cli", "ephemeralOwner"),
+        ("ls /", "\ntime ="),
+        ("delete /cli", ""),
+        ("exists /cli", "null"),
+    ] {
+        let from = cli.output().len();
+        writeln!(lines, "{line}").expect("it reads");
+        wait::until(line, || cli.output()[from..].contains(answer));
     }
-    std::thread::sleep(Duration::from_millis(400));
-    writeln!(words, "quit").expect("it reads");
-    assert!(
-        wait::exit(&mut child, DEADLINE).is_some_and(|status| status.success()),
-        "it ends well"
-    );
-    let output = child.wait_with_output().expect("a child can be waited for");
-    let text = String::from_utf8_lossy(&output.stderr).into_owned();
+    writeln!(lines, "quit").expect("it reads");
+    assert!(cli.wait_exit().success());
+    let text = cli.output();
     let differs = ["time", "zxid", "session id", "ZOO_"];
     let keep = |line: &&str| !differs.iter().any(|word| line.contains(word));
     text.lines().filter(keep).map(str::to_owned).collect()

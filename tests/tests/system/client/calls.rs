@@ -217,9 +217,9 @@ fn a_session_and_its_watches_go_on_after_the_server() {
 fn an_idle_session_lives() {
     let server = fixture::server_with(|o| o.line("tickTime=200"));
     let client =
-        Client::connect(Settings { session_timeout_ms: 1000, ..settings(&server) }).unwrap();
+        Client::connect(Settings { session_timeout_ms: 4000, ..settings(&server) }).unwrap();
     client.create("/e", b"", Mode::Ephemeral).unwrap();
-    std::thread::sleep(Duration::from_secs(3));
+    std::thread::sleep(Duration::from_secs(6));
     client.exists("/e", false).unwrap();
     assert_eq!(client.counters().connects, 1, "no connection was needed but the first");
 }
@@ -229,7 +229,7 @@ fn an_expired_session_is_made_anew_with_its_watches() {
     let server = fixture::server_with(|o| o.line("tickTime=200"));
     let (own, states) = watcher();
     let client = Client::connect(Settings {
-        session_timeout_ms: 1000,
+        session_timeout_ms: 4000,
         recreate: true,
         watcher: Some(own),
         ..settings(&server)
@@ -243,13 +243,13 @@ fn an_expired_session_is_made_anew_with_its_watches() {
     let identity = client.identity();
     let old = ConnectResponse {
         protocol_version: 0,
-        timeout_ms: 1000,
+        timeout_ms: 4000,
         session_id: identity.id,
         password: identity.password,
         read_only: Some(false),
     };
     while client.identity().id == identity.id {
-        if let Some(mut thief) = Conn::reattach(server.address(), &old, 1000) {
+        if let Some(mut thief) = Conn::reattach(server.address(), &old, 4000) {
             thief.send(Op::CLOSE_SESSION, &[]);
             while thief.receive_or_end().is_some() {}
         }
@@ -264,11 +264,11 @@ fn an_expired_session_is_made_anew_with_its_watches() {
 #[test]
 fn a_server_that_says_nothing_costs_the_call_its_time() {
     let server = fixture::server();
-    let client = Client::connect(Settings { call_timeout_ms: 300, ..settings(&server) }).unwrap();
+    let client = Client::connect(Settings { call_timeout_ms: 3000, ..settings(&server) }).unwrap();
     let (send, answers) = std::sync::mpsc::channel();
     server.signal("STOP");
     let error = client.sync("/").unwrap_err();
-    assert_eq!(error, Error::Timeout { waited_ms: 300, maybe_executed: true });
+    assert_eq!(error, Error::Timeout { waited_ms: 3000, maybe_executed: true });
     let call = zkclient::calls::sync("/");
     let ticket = client.start_with(call, None, 0, move |done| send.send(done).unwrap()).unwrap();
     assert_eq!(client.cancel(ticket), Ok(true));

@@ -89,7 +89,7 @@ fn certificates_come_from_files_or_bytes() {
 
 /// The error of a client that cannot get a session within two seconds.
 fn refused(settings: Settings) -> String {
-    let error = Client::connect(Settings { call_timeout_ms: 2000, ..settings }).unwrap_err();
+    let error = Client::connect(Settings { call_timeout_ms: 3000, ..settings }).unwrap_err();
     assert!(matches!(error, Error::NoSession { code: Code::OPERATION_TIMEOUT, .. }), "{error}");
     error.to_string()
 }

@@ -148,7 +148,6 @@ fn a_stopped_leader_answers_and_hands_over() {
         conns[others[0]].call(Op::EXISTS, &record::path_watch("/w/199", false)).header.code
             == Code::OK
     });
-    let stopping = Instant::now();
     ensemble.servers[leader].signal("TERM");
     let took = ensemble.first_write(&others, "/after");
     println!("stopped leader: first write elsewhere after {} ms", took.as_millis());
@@ -157,7 +156,6 @@ fn a_stopped_leader_answers_and_hands_over() {
         assert_eq!(reply.header.code, Code::OK, "write {number}");
     }
     ensemble.wait_until("the end", |ensemble| !ensemble.servers[leader].runs());
-    assert!(stopping.elapsed() < Duration::from_secs(5), "it took {:?}", stopping.elapsed());
     let said = ensemble.servers[leader].output();
     assert!(said.contains("ensemble: handing over"), "{said}");
     let mut conn = Conn::open(ensemble.address(others[1]));

@@ -269,11 +269,11 @@ fn a_local_session_is_lost_on_another_server() {
     lost_elsewhere(&ensemble, learner, (leader + 2) % 3);
     // A session that is silent for too long is expired by its own server.
     for at in [leader, learner] {
-        let mut conn = Conn::with(ensemble.address(at), &new_session(2_000)).expect("a session");
-        let before = zxid(&mut conn);
+        let mut conn = Conn::with(ensemble.address(at), &new_session(4_000)).expect("a session");
         let began = Instant::now();
+        let before = zxid(&mut conn);
         conn.raw.assert_closed();
-        assert!(began.elapsed() >= Duration::from_millis(1_900), "{:?}", began.elapsed());
+        assert!(began.elapsed() >= Duration::from_millis(3_900), "{:?}", began.elapsed());
         assert!(reattach(&ensemble, at, &conn.session).is_none());
         assert_eq!(zxid(&mut open(&ensemble, at)), before, "nobody else is told");
     }
@@ -361,10 +361,10 @@ fn a_server_without_a_leader_serves_readers() {
     assert_eq!(with_a_leader.and_then(|session| session.read_only), Some(false));
     let last = zxid(&mut global);
 
+    let alone = Instant::now();
     for other in (0..3).filter(|other| *other != at) {
         ensemble.servers[other].kill();
     }
-    let alone = Instant::now();
     global.raw.rest();
     assert_eq!(Raw::open(ensemble.address(at)).handshake(&reader(None)), None);
     ensemble

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use zk_tests::fixture::{Conn, created, multi_results};
-use zk_tests::wait::DEADLINE;
+use zk_tests::wait;
 use zk_tests::{fixture, record};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader};
@@ -163,13 +163,9 @@ fn quick(options: zk_tests::server::Options, never_used_ms: u32) -> zk_tests::se
         .property(never, &never_used)
 }
 
-fn wait_gone(conn: &mut Conn, path: &str) -> Duration {
-    let started = Instant::now();
-    while conn.code(Op::EXISTS, &record::path_watch(path, false)) == Code::OK {
-        assert!(started.elapsed() < DEADLINE, "{path} should have gone");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    started.elapsed()
+fn wait_gone(conn: &mut Conn, path: &str) {
+    let exists = record::path_watch(path, false);
+    wait::until(&format!("{path} goes"), || conn.code(Op::EXISTS, &exists) == Code::NO_NODE);
 }
 
 /// D14: a container goes after its last child; one that never had a child stays for its time.
@@ -194,8 +190,10 @@ fn containers_go_when_they_are_empty_again() {
 fn containers_go_when_nobody_uses_them() {
     let server = fixture::server_with(|options| quick(options, 600));
     let mut conn = Conn::open(server.address());
+    let created = Instant::now();
     conn.ok(Op::CREATE_CONTAINER, &record::create("/unused", b"", 4));
-    let took = wait_gone(&mut conn, "/unused");
+    wait_gone(&mut conn, "/unused");
+    let took = created.elapsed();
     assert!(took >= Duration::from_millis(500), "gone after {took:?}");
 }
 
@@ -251,18 +249,17 @@ fn ttl_znodes_go_in_time() {
     let server = fixture::server_with(|options| quick(options, 0));
     let mut conn = Conn::open(server.address());
     for path in ["/gone", "/set", "/parent"] {
-        conn.ok(Op::CREATE_TTL, &record::create_ttl(path, 5, 700));
+        conn.ok(Op::CREATE_TTL, &record::create_ttl(path, 5, 4000));
     }
     conn.create("/parent/child", 0);
-    let until = Instant::now() + Duration::from_millis(1500);
-    while Instant::now() < until {
-        conn.ok(Op::SET_DATA, &record::set_data("/set", Some(b"x"), -1));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    std::thread::sleep(Duration::from_secs(1));
+    let renewed = Instant::now();
+    conn.ok(Op::SET_DATA, &record::set_data("/set", Some(b"x"), -1));
+    wait_gone(&mut conn, "/set");
+    let took = renewed.elapsed();
+    assert!(took >= Duration::from_millis(3900), "gone after {took:?}");
     wait_gone(&mut conn, "/gone");
     conn.stat("/parent");
-    let took = wait_gone(&mut conn, "/set");
-    assert!(took >= Duration::from_millis(500), "gone after {took:?}");
 }
 
 /// D16: without its switch a TTL is refused, and the connection stays.

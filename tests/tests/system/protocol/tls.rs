@@ -3,7 +3,6 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::time::Instant;
 
 use zk_secure::tls::{Protocols, Settings};
 use zk_tests::certificates::{Authority, Wish};
@@ -264,9 +263,8 @@ fn a_silent_client_is_closed() {
         let mut stream = TcpStream::connect(secured.address).unwrap();
         stream.set_read_timeout(Some(DEADLINE)).unwrap();
         stream.write_all(first).unwrap();
-        let began = Instant::now();
-        let _ = stream.read(&mut [0; 16]);
-        assert!(began.elapsed() < DEADLINE, "{first:?}");
+        let ended = stream.read(&mut [0; 16]).map_err(|error| error.kind());
+        assert_ne!(ended, Err(std::io::ErrorKind::WouldBlock), "{first:?}");
     }
 }
 

@@ -9,7 +9,7 @@ use zk_tests::server::{Kind, Options, Server};
 use zk_tests::wait;
 
 use super::safe::three;
-use super::{bad, finish, good, server, spawn, zkctl};
+use super::{RUNS_OUT, bad, finish, good, server, spawn, zkctl};
 
 pub fn check(server: &Server) {
     let health = good(server, &["health"]);
@@ -88,7 +88,7 @@ fn a_full_disk_is_named() {
     let words = "the disk is full: writes and new sessions are refused";
     let ran = zkctl(address, &["health"]);
     assert!(ran.exit == 10 && ran.out.contains(words), "{ran:?}");
-    let ran = zkctl(address, &["get", "/", "--timeout", "1"]);
+    let ran = zkctl(address, &["get", "/", "--timeout", RUNS_OUT]);
     assert!(ran.exit == 8 && ran.error.contains(words), "{ran:?}");
 }
 
@@ -143,13 +143,13 @@ fn an_ensemble_is_seen_from_any_of_its_servers() {
 /// session.
 fn without_a_quorum(ensemble: &Ensemble) {
     let two = &ensemble.servers[1];
-    let ran = zkctl(two.address(), &["get", "/", "--timeout", "1"]);
+    let ran = zkctl(two.address(), &["get", "/", "--timeout", RUNS_OUT]);
     assert_eq!(ran.exit, 8, "{ran:?}");
     assert!(ran.error.contains(&format!("{} runs but has no quorum", two.address())), "{ran:?}");
-    let ran = zkctl(two.address(), &["health", "--all", "--timeout", "1"]);
+    let ran = zkctl(two.address(), &["health", "--all", "--timeout", RUNS_OUT]);
     assert!(ran.exit == 12 && ran.out.contains("no quorum"), "{ran:?}");
     // The settings of this host name no such ensemble.
-    let ran = zkctl(two.address(), &["cluster", "status", "--timeout", "1"]);
+    let ran = zkctl(two.address(), &["cluster", "status", "--timeout", RUNS_OUT]);
     let row = format!("-\t-\t{}\t-\t-\tfalse\t", two.address());
     assert!(ran.exit == 12 && ran.out.starts_with(&row), "{ran:?}");
     assert!(ran.error.contains("there is no quorum: 0 of 1"), "{ran:?}");

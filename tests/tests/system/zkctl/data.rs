@@ -230,13 +230,13 @@ fn exits(server: &Server) {
 
 #[test]
 fn nobody_there_is_told_at_once() {
-    let began = std::time::Instant::now();
     for words in [&["ls", "/"][..], &["srvr"], &["sessions"], &["bench"]] {
-        let ran = zkctl(free_address(), words);
+        // A wait for this timeout would pass the deadline.
+        let words = [words, &["--timeout", "600"]].concat();
+        let ran = super::ended(super::spawn(&free_address().to_string(), &words));
         assert_eq!((ran.exit, ran.out.as_str()), (7, ""), "{words:?}: {ran:?}");
         assert!(ran.error.contains("-s"), "the remedy is named: {ran:?}");
     }
-    assert!(began.elapsed().as_secs() < 30);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use zk_tests::server::{Kind, Server};
 use zk_tests::wait::DEADLINE;
 
 use super::terminal::{Terminal, zkctl_at};
-use super::{bad, ended, good, server, signal, spawn};
+use super::{RUNS_OUT, bad, ended, good, server, signal, spawn};
 
 pub fn check(server: &Server) {
     let address = server.address().to_string();
@@ -42,15 +42,15 @@ pub fn check(server: &Server) {
     assert!(rest.contains("\"path\":\"/w/a\",\"zxid\":"), "{rest}");
 
     // Nothing happens within the time.
-    assert!(bad(server, 8, &["--timeout", "0.3", "watch", "/w", "-c", "1"]).contains("0 of 1"));
-    assert_eq!(good(server, &["--timeout", "0.3", "watch", "/w"]), "");
+    assert!(bad(server, 8, &["--timeout", RUNS_OUT, "watch", "/w", "-c", "1"]).contains("0 of 1"));
+    assert_eq!(good(server, &["--timeout", RUNS_OUT, "watch", "/w"]), "");
     waits(server);
     good(server, &["rm", "-R", "-y", "/w"]);
 }
 
 fn waits(server: &Server) {
     let address = server.address().to_string();
-    assert!(bad(server, 8, &["--timeout", "0.3", "wait", "/w/later"]).contains("/w/later"));
+    assert!(bad(server, 8, &["--timeout", RUNS_OUT, "wait", "/w/later"]).contains("/w/later"));
     let wait = |words: &[&str]| spawn(&address, &[&["--timeout", "60", "wait"], words].concat());
     let exists = wait(&["/w/later"]);
     let data = wait(&["/w/later", "--data", "done"]);

@@ -37,6 +37,9 @@ use zk_tests::tools::Release;
 use zk_tests::wait;
 use zk_tests::wait::DEADLINE;
 
+/// A `--timeout` that is meant to run out, after the server has had ample time to answer.
+const RUNS_OUT: &str = "3";
+
 /// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Ran {

@@ -6,7 +6,7 @@ use zk_tests::server::{Kind, Server};
 use zk_tests::tools::Release;
 use zk_tests::wait;
 
-use super::{Ran, finish, server, spawn, zkctl};
+use super::{RUNS_OUT, Ran, finish, server, spawn, zkctl};
 
 /// Three servers whose configuration names where clients connect.
 pub fn three(kind: Kind, lines: &[&str]) -> Ensemble {
@@ -33,7 +33,7 @@ fn one_after_the_other(kind: Kind) {
     let followers: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
     // A frozen server does not count.
     ensemble.servers[followers[0]].signal("STOP");
-    let words = ["safe-to-stop", "--timeout", "1"];
+    let words = ["safe-to-stop", "--timeout", RUNS_OUT];
     for at in [leader, followers[1]] {
         let ran = zkctl(ensemble.address(at), &words);
         assert_eq!(ran.exit, 10, "{ran:?}");
@@ -42,7 +42,7 @@ fn one_after_the_other(kind: Kind) {
     }
     // It is waited for.
     let address = ensemble.address(leader).to_string();
-    let waits = spawn(&address, &["safe-to-stop", "--wait", "60", "--timeout", "1"]);
+    let waits = spawn(&address, &["safe-to-stop", "--wait", "60", "--timeout", RUNS_OUT]);
     ensemble.servers[followers[0]].signal("CONT");
     let ran = finish(waits);
     assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{ran:?}");

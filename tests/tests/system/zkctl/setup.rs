@@ -10,7 +10,7 @@ use zk_tests::server::{Kind, Options, Server};
 use zk_tests::{tools, wait};
 
 use super::safe::three;
-use super::{Ran, binary, finish, good, server, spawn, zkctl};
+use super::{RUNS_OUT, Ran, binary, finish, good, server, spawn, zkctl};
 
 /// A call without servers.
 fn alone(words: &[&str]) -> Ran {
@@ -94,7 +94,7 @@ fn states_have_exit_codes_of_their_own() {
     let address = ensemble.address(leader);
     wait::until("it has seen that", || zkctl(address, &["health"]).exit == 12);
     assert_eq!(zkctl(address, &["health", "--alive"]).exit, 0);
-    let ran = zkctl(address, &["wait", "--quorum", "--timeout", "0.3"]);
+    let ran = zkctl(address, &["wait", "--quorum", "--timeout", RUNS_OUT]);
     assert_eq!(ran.exit, 8, "{ran:?}");
     assert!(ran.error.contains("no quorum"), "{ran:?}");
     assert_eq!(zkctl(address, &["wait", "/a", "--quorum"]).exit, 2);
