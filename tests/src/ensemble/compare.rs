@@ -1,13 +1,12 @@
 //! Whether the members of an ensemble hold the same: every znode, the newest zxid, the digests.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use zk_wire::{Code, Op, Reader, Stat};
 
 use crate::fixture::{Conn, sorted_strings};
-use crate::raw::{Raw, new_session};
 use crate::wait::DEADLINE;
 use crate::{record, words};
 
@@ -20,22 +19,14 @@ pub type Tree = BTreeMap<String, (Option<Vec<u8>>, Stat, Vec<u8>)>;
 /// Each server fills this znode from its own settings, and no digest includes it.
 const CONFIG: &str = "/zookeeper/config";
 
-/// Everything that a server shows after a sync: data, stat, ACL; an error when it doesn't serve, or when a
-/// znode went meanwhile, as ephemerals and containers do.
+/// Everything that a server shows after a sync: data, stat, ACL; an error when a znode went meanwhile,
+/// as ephemerals and containers do.
+///
+/// # Panics
+/// When it does not serve throughout. Nothing disturbs it, so that would be a needless election.
 fn read_tree(address: SocketAddr) -> Result<Tree, String> {
-    let stream = TcpStream::connect_timeout(&address, Duration::from_secs(1));
-    let stream = stream.map_err(|error| error.to_string())?;
-    let mut raw = Raw::over(stream);
-    let session = raw.handshake(&new_session(10_000)).ok_or("no session")?;
-    let mut conn = Conn::over(raw, session);
-    // A member that loses its leader closes its clients' connections.
-    let mut ask = |op, record: &[u8]| {
-        conn.send(op, record);
-        let answer =
-            conn.receive_or_end().filter(|answer| answer.header.code != Code::CONNECTION_LOSS);
-        answer.ok_or_else(|| format!("closed at {op:?} {}", record.escape_ascii()))
-    };
-    ask(Op::SYNC, &record::path("/"))?;
+    let mut conn = Conn::open(address);
+    conn.ok(Op::SYNC, &record::path("/"));
     let (mut tree, mut open) = (Tree::new(), vec!["/".to_owned()]);
     while let Some(path) = open.pop() {
         let asked = [
@@ -43,8 +34,7 @@ fn read_tree(address: SocketAddr) -> Result<Tree, String> {
             (Op::GET_ACL, record::path(&path)),
             (Op::GET_CHILDREN, record::path_watch(&path, false)),
         ];
-        let [data, acl, children] = asked.map(|(op, record)| ask(op, &record));
-        let answers = [data?, acl?, children?];
+        let answers = asked.map(|(op, record)| conn.call(op, &record));
         let [data, acl, children] = &answers;
         if answers.iter().any(|answer| answer.header.code == Code::NO_NODE) {
             return Err(format!("{path} is listed by its parent and missing"));
@@ -57,7 +47,7 @@ fn read_tree(address: SocketAddr) -> Result<Tree, String> {
         let stat = Stat::decode(&mut reader).expect("a stat");
         tree.insert(path, (data, stat, acl.record.clone()));
     }
-    ask(Op::CLOSE_SESSION, &[])?;
+    conn.ok(Op::CLOSE_SESSION, &[]);
     tree.remove(CONFIG);
     Ok(tree)
 }

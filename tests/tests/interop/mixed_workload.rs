@@ -253,8 +253,14 @@ fn run(name: &str, kinds: [Kind; 3]) {
     workload.ensemble.wait_serving(3);
     let mut pauses = 0;
     while until.map_or(pauses < PAUSES, |until| Instant::now() < until) {
+        let epoch = workload.ensemble.epoch(0);
         workload.work(REQUESTS);
         workload.compare();
+        assert_eq!(
+            workload.ensemble.epoch(0),
+            epoch,
+            "an election, although no server was stopped"
+        );
         workload.move_leadership();
         pauses += 1;
     }

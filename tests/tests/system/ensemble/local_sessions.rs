@@ -448,27 +448,18 @@ fn apaches_read_only_mode_needs_local_sessions() {
 fn another_leader_gives_every_session_its_full_time() {
     let (mut ensemble, leader) = three(&[]);
     let (at, elsewhere) = ((leader + 1) % 3, (leader + 2) % 3);
-    let mut silent = Conn::with(ensemble.address(at), &new_session(6_000)).expect("a session");
+    let mut silent = Conn::with(ensemble.address(at), &new_session(10_000)).expect("a session");
     silent.create("/e", 1);
-    let heard = Instant::now();
     drop(silent);
-    std::thread::sleep(Duration::from_millis(4_500));
+    // By the old leader's clock it would end at most 8.5 s after the kill.
+    std::thread::sleep(Duration::from_secs(3));
+    let killed = Instant::now();
     ensemble.servers[leader].kill();
     ensemble.wait_serving(2);
-    let leads = Instant::now();
-    // The old leader would have ended it 7 s after it was heard of; the new one waits for 6 to 7 s.
-    std::thread::sleep(Duration::from_millis(3_500));
-    assert!(heard.elapsed() > Duration::from_millis(7_500));
     let mut watching = Conn::open(ensemble.address(elsewhere));
-    let early = watching.code(Op::EXISTS, &record::path_watch("/e", false));
-    if leads.elapsed() < Duration::from_millis(5_000) {
-        assert_eq!(early, Code::OK, "{:?} after the new leader", leads.elapsed());
-    }
-    while watching.code(Op::EXISTS, &record::path_watch("/e", false)) == Code::OK {
-        assert!(leads.elapsed() < Duration::from_secs(12), "it never ends");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-    assert!(leads.elapsed() > Duration::from_millis(5_000), "{:?}", leads.elapsed());
+    watching.ok(Op::EXISTS, &record::path_watch("/e", true));
+    assert_eq!(watching.wait_event().kind, 2, "it is deleted");
+    assert!(killed.elapsed() >= Duration::from_millis(9_900), "{:?}", killed.elapsed());
 }
 
 /// Row B10. Where it was it may read on, until it writes: learners don't ask the leader for reads.
