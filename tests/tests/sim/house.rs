@@ -1,9 +1,10 @@
 //! The house rules that a machine can check. Each failure gives the reason for the rule.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::Command;
 
-use zk_tests::program::root;
+use zk_tests::program::{root, run};
 
 const FILE_LINES_MAX: usize = 600;
 const FUNCTION_LINES_MAX: usize = 70;
@@ -27,26 +28,26 @@ const CRATES: &[(&str, &str, &[&str])] = &[
 const UNSAFE_ROOMS: &[&str] =
     &["secure/src/sys", "agent/src/sys", "libzkclient/src/ffi", "libzkclient/src/compat"];
 
-/// Every Rust file under a folder of the workspace, with its path from the root and its text.
+/// Every file under a folder of the workspace, with its path from the root and its text. Without git,
+/// as in a source archive, that is all but what was built.
+fn files(folder: &str) -> Vec<(String, String)> {
+    let listing = match root().join(".git").exists() {
+        true => "git ls-files -z --cached --others --exclude-standard",
+        false => "find . -name target -prune -o -type f -print0",
+    };
+    let names = run(Command::new("sh").args(["-c", listing]).current_dir(root()));
+    let paths = names.split('\0').map(|name| name.trim_start_matches("./"));
+    let read = |path: &str| {
+        let bytes = std::fs::read(root().join(path)).ok()?;
+        Some((path.to_owned(), String::from_utf8_lossy(&bytes).into_owned()))
+    };
+    paths.filter(|path| Path::new(path).starts_with(folder)).filter_map(read).collect()
+}
+
+/// The Rust files among them.
 pub fn sources(folder: &str) -> Vec<(String, String)> {
-    let root = root();
-    let mut found = Vec::new();
-    let mut folders = vec![root.join(folder)];
-    while let Some(folder) = folders.pop() {
-        let Ok(entries) = std::fs::read_dir(&folder) else { continue };
-        for entry in entries {
-            let path = entry.expect("a readable folder").path();
-            let name = path.file_name().expect("an entry has a name").to_string_lossy();
-            if path.is_dir() && name != "target" {
-                folders.push(path);
-            } else if name.ends_with(".rs") {
-                let text = std::fs::read_to_string(&path).expect("a readable file");
-                let path = path.strip_prefix(&root).expect("below the root");
-                found.push((path.to_string_lossy().into_owned(), text));
-            }
-        }
-    }
-    found.sort();
+    let mut found = files(folder);
+    found.retain(|(path, _)| path.ends_with(".rs"));
     assert!(!found.is_empty(), "{folder} holds no sources: the rules would check nothing");
     found
 }
@@ -345,45 +346,68 @@ fn the_core_knows_no_world() {
     report("the core decides and touches nothing, so that every run can be replayed", &faults);
 }
 
+/// Goal: no file names a home directory, or the path of this checkout.
 #[test]
 fn nothing_committed_names_this_machine() {
-    let listed = Command::new("git").arg("-C").arg(root()).args(["ls-files", "-z"]).output();
-    let Ok(listed) = listed else { return println!("skipped: git is not installed") };
-    let names = String::from_utf8(listed.stdout).expect("names are text");
-    let mut faults = Vec::new();
-    let home = ["/wo", "rk/"].concat();
-    let needles = [home.as_str(), "/home/", "/root/", "/Users/"];
-    for name in names.split('\0').filter(|name| !name.is_empty()) {
-        if name == "tests/tests/sim/house.rs" {
-            continue;
-        }
-        let Ok(bytes) = std::fs::read(root().join(name)) else { continue };
-        let text = String::from_utf8_lossy(&bytes);
-        for (at, line) in text.lines().enumerate() {
-            // A path begins a word: `a/work/b` is a relative one.
-            let hit = needles.iter().any(|needle| {
-                line.match_indices(needle).any(|(at, _)| {
-                    !line[..at].ends_with(|c: char| c.is_alphanumeric() || "._-/}".contains(c))
-                })
-            });
-            if hit {
-                faults.push(format!("{name}:{}: {}", at + 1, line.trim()));
-            }
-        }
+    let mut needles = ["home", "root", "Users"].map(|name| format!("/{name}/")).to_vec();
+    // A checkout at the top, as in a container, could be a znode of an example; packages name their sources.
+    if root().iter().count() > 2 && !root().starts_with("/usr/src") {
+        needles.push(format!("{}/", root().display()));
     }
+    let faults = lines_where(|_, line| {
+        // An absolute path begins a word.
+        let mut found = needles.iter().flat_map(|needle| line.match_indices(needle));
+        found.any(|(at, _)| {
+            !line[..at].ends_with(|c: char| c.is_alphanumeric() || "._-/}".contains(c))
+        })
+    });
     report("a path of the machine it was written on breaks on every other machine", &faults);
 }
 
 #[test]
 fn scripts_read_their_pipes_to_the_end() {
-    let search = ["grep", "-nE", r"[^|]\| *grep( -[a-zA-Z]+)* -[a-zA-Z]*q", "--", "*.sh", ".ci"];
-    let found = Command::new("git").arg("-C").arg(root()).args(search).output();
-    let Ok(found) = found else { return println!("skipped: git is not installed") };
-    let faults: Vec<_> = String::from_utf8_lossy(&found.stdout).lines().map(Into::into).collect();
+    let is_quiet_grep = |command: &str| {
+        let mut words = command.split_whitespace();
+        words.next() == Some("grep")
+            && words.take_while(|word| word.starts_with('-')).any(|flag| flag.contains('q'))
+    };
+    let faults = lines_where(|path, line| {
+        let is_script = path.ends_with(".sh") || path.starts_with(".ci/");
+        is_script && line.replace("||", ";").split('|').skip(1).any(is_quiet_grep)
+    });
     report(
         "grep -q exits at the first match, and the writer may then fail; use grep > /dev/null",
         &faults,
     );
+}
+
+/// The lines of the project's files that break a rule, each with its place.
+fn lines_where(is_wrong: impl Fn(&str, &str) -> bool) -> Vec<String> {
+    let mut faults = Vec::new();
+    for (path, text) in files("") {
+        let wrong = (1..).zip(text.lines()).filter(|(_, line)| is_wrong(&path, line));
+        faults.extend(wrong.map(|(number, line)| format!("{path}:{number}: {}", line.trim())));
+    }
+    faults
+}
+
+#[test]
+fn every_file_of_tests_is_compiled() {
+    let files = [sources("tests/tests"), sources("agent/tests"), sources("wire/tests")].concat();
+    let mut faults = Vec::new();
+    for (path, _) in &files {
+        let module =
+            path.trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/main");
+        let (folder, name) = module.rsplit_once('/').expect("it is in a folder");
+        let lists = ["/main.rs", "/mod.rs", ".rs"].map(|end| format!("{folder}{end}"));
+        let declares = |(path, text): &(String, String)| {
+            lists.contains(path) && declared_modules(text).contains(&name)
+        };
+        if !folder.ends_with("/tests") && !files.iter().any(declares) {
+            faults.push(path.clone());
+        }
+    }
+    report("the tests of a file that no mod line names never run", &faults);
 }
 
 #[test]
