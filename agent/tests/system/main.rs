@@ -1,0 +1,6 @@
+//! The server with real files and sockets: its settings and its event loop.
+
+mod ensemble_settings;
+mod event_loop;
+mod mistakes;
+mod settings;

@@ -1,0 +1,4 @@
+//! The formats that Apache ZooKeeper defines: records of the protocol, and configurations.
+
+mod ensemble;
+mod golden;
