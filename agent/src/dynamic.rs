@@ -181,21 +181,20 @@ mod tests {
     use super::*;
     use crate::settings::{Settings, Source, load};
 
-    struct Dir(PathBuf);
+    struct Dir(tempfile::TempDir);
 
     impl Dir {
-        fn new(name: &str, settings: &str) -> Dir {
-            let id = std::process::id();
-            let dir = std::env::temp_dir().join(format!("zk-agent-{id}-dynamic-{name}"));
-            fs::create_dir_all(&dir).unwrap();
+        fn new(settings: &str) -> Dir {
+            let temp = tempfile::tempdir().unwrap();
+            let dir = temp.path();
             fs::write(dir.join("myid"), "1").unwrap();
             let head = format!("dataDir={}\ninitLimit=5\nsyncLimit=5\n", dir.display());
             fs::write(dir.join("zoo.cfg"), format!("{head}{settings}")).unwrap();
-            Dir(dir)
+            Dir(temp)
         }
 
         fn file(&self) -> PathBuf {
-            self.0.join("zoo.cfg")
+            self.0.path().join("zoo.cfg")
         }
 
         fn read(&self, suffix: &str) -> Option<String> {
@@ -214,12 +213,6 @@ mod tests {
         }
     }
 
-    impl Drop for Dir {
-        fn drop(&mut self) {
-            let _ = fs::remove_dir_all(&self.0);
-        }
-    }
-
     const SETTINGS: &str = "# ours\nreconfigEnabled=true\nclientPort=2181\nserver.1=a:1:2\n\
                             server.2=\\\n  b:1:2\npeerType=observer\nsnapCount=7";
 
@@ -235,7 +228,7 @@ mod tests {
     /// what was proposed as long as that may still be needed (schedule 29 of the protocol).
     #[test]
     fn a_start_makes_sense_of_every_subset_of_the_files() {
-        let dir = Dir::new("subsets", SETTINGS);
+        let dir = Dir::new(SETTINGS);
         let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
         assert_eq!(dir.found(), (0, None));
         files.propose(&members(0x1_0000_0000)).unwrap();
@@ -269,7 +262,7 @@ mod tests {
 
     #[test]
     fn only_what_the_dynamic_file_says_goes_from_the_settings() {
-        let dir = Dir::new("settings", SETTINGS);
+        let dir = Dir::new(SETTINGS);
         let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
         files.back_up().unwrap();
         let before = dir.read("").unwrap();
@@ -296,9 +289,9 @@ mod tests {
     /// Method: the temporary file of the copy is a link to `/dev/full`, which answers ENOSPC.
     #[test]
     fn a_full_disk_puts_the_copy_of_the_settings_off_and_never_leaves_it_out() {
-        let dir = Dir::new("full", SETTINGS);
+        let dir = Dir::new(SETTINGS);
         let before = dir.read("").unwrap();
-        let temporary = dir.0.join("tmp-zoo.cfg.bak");
+        let temporary = dir.0.path().join("tmp-zoo.cfg.bak");
         let mut files = DynamicFiles::new(&dir.file(), 1, None).unwrap();
         std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();
         files.back_up().unwrap();
@@ -327,7 +320,7 @@ mod tests {
 
     #[test]
     fn a_version_in_a_dynamic_file_is_refused() {
-        let dir = Dir::new("version", "reconfigEnabled=true\nclientPort=2181\n");
+        let dir = Dir::new("reconfigEnabled=true\nclientPort=2181\n");
         let dynamic = with_suffix(&dir.file(), ".dynamic.5");
         fs::write(&dynamic, "server.1=a:1:2\nserver.2=b:1:2\nversion=5").unwrap();
         let mut settings = dir.read("").unwrap();

@@ -194,14 +194,13 @@ impl Watch {
 mod tests {
     use super::*;
 
-    struct Groups(PathBuf);
+    struct Groups(tempfile::TempDir);
 
     impl Groups {
-        fn new(name: &str, files: &[(&str, &str)]) -> Groups {
-            let id = std::process::id();
-            let groups = Groups(std::env::temp_dir().join(format!("zk-memory-{name}-{id}")));
+        fn new(files: &[(&str, &str)]) -> Groups {
+            let groups = Groups(tempfile::tempdir().unwrap());
             for (file, text) in files {
-                let file = groups.0.join(file);
+                let file = groups.0.path().join(file);
                 fs::create_dir_all(file.parent().unwrap()).unwrap();
                 fs::write(file, format!("{text}\n")).unwrap();
             }
@@ -209,29 +208,20 @@ mod tests {
         }
 
         fn limit(&self, groups: &str) -> Option<(u64, String)> {
-            let limit = limit_in(&self.0, groups)?;
-            let file = limit.file.strip_prefix(&self.0).unwrap().display().to_string();
+            let limit = limit_in(self.0.path(), groups)?;
+            let file = limit.file.strip_prefix(self.0.path()).unwrap().display().to_string();
             Some((limit.bytes, file))
-        }
-    }
-
-    impl Drop for Groups {
-        fn drop(&mut self) {
-            let _ = fs::remove_dir_all(&self.0);
         }
     }
 
     #[test]
     fn the_least_limit_on_the_way_up_counts() {
-        let v2 = Groups::new(
-            "v2",
-            &[
-                ("system.slice/zk.service/memory.max", "max"),
-                ("system.slice/zk.service/memory.high", "3000000000"),
-                ("system.slice/memory.max", "2000000000"),
-                ("system.slice/memory.high", "max"),
-            ],
-        );
+        let v2 = Groups::new(&[
+            ("system.slice/zk.service/memory.max", "max"),
+            ("system.slice/zk.service/memory.high", "3000000000"),
+            ("system.slice/memory.max", "2000000000"),
+            ("system.slice/memory.high", "max"),
+        ]);
         let found = v2.limit("0::/system.slice/zk.service\n");
         assert_eq!(found, Some((2_000_000_000, "system.slice/memory.max".to_owned())));
         assert_eq!(v2.limit("0::/user.slice\n"), None);
@@ -239,18 +229,15 @@ mod tests {
 
     #[test]
     fn version_one_and_containers_are_understood() {
-        let v1 = Groups::new(
-            "v1",
-            &[
-                ("memory/docker/x/memory.limit_in_bytes", "1073741824"),
-                ("memory/memory.limit_in_bytes", "9223372036854771712"),
-                ("memory/memory.soft_limit_in_bytes", "4194304"),
-                ("memory/docker/x/memory.soft_limit_in_bytes", "4194304"),
-            ],
-        );
+        let v1 = Groups::new(&[
+            ("memory/docker/x/memory.limit_in_bytes", "1073741824"),
+            ("memory/memory.limit_in_bytes", "9223372036854771712"),
+            ("memory/memory.soft_limit_in_bytes", "4194304"),
+            ("memory/docker/x/memory.soft_limit_in_bytes", "4194304"),
+        ]);
         let file = "memory/docker/x/memory.limit_in_bytes".to_owned();
         assert_eq!(v1.limit("5:cpu:/y\n4:memory:/docker/x\n"), Some((1 << 30, file)));
-        let inside = Groups::new("own", &[("memory.max", "536870912")]);
+        let inside = Groups::new(&[("memory.max", "536870912")]);
         let own = inside.limit("0::/docker/not-seen-from-here\n");
         assert_eq!(own, Some((1 << 29, "memory.max".to_owned())));
     }

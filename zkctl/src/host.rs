@@ -275,7 +275,8 @@ mod tests {
 
     #[test]
     fn a_process_is_known_again_and_ended() {
-        let log = std::env::temp_dir().join(format!("zkctl-host-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("log");
         let process = Process::start(Command::new("sleep").arg("60"), &log).unwrap();
         let again = Process::parse(&process.line()).unwrap();
         assert_eq!(again, process);
@@ -287,7 +288,6 @@ mod tests {
         assert!(process.runs());
         again.end(Duration::from_secs(10));
         assert!(!process.runs());
-        std::fs::remove_file(&log).unwrap();
         assert_eq!(Process::parse("1 5"), None);
         assert_eq!(Process::parse("nonsense"), None);
     }

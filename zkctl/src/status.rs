@@ -167,14 +167,13 @@ mod tests {
 
     #[test]
     fn the_settings_of_another_ensemble_are_passed_over() {
-        let folder = std::env::temp_dir().join(format!("zkctl-status-{}", std::process::id()));
-        host::folder(&folder).unwrap();
-        let conf = folder.join("zoo.cfg");
+        let folder = tempfile::tempdir().unwrap();
+        let conf = folder.path().join("zoo.cfg");
         host::write(&conf, "dataDir=/d\nserver.1=a:1:2;2181\nserver.2=b:1:2;2181\n").unwrap();
         let of = |named: &str| of_file(&conf, &[named.to_owned()]).unwrap();
         assert_eq!(of("b:2181").map(|ensemble| ensemble.servers.len()), Some(2));
         assert_eq!(of("c:2181"), None);
-        std::fs::remove_dir_all(&folder).unwrap();
+        folder.close().unwrap();
         assert_eq!(of("b:2181"), None, "a host without a server");
     }
 

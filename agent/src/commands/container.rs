@@ -375,14 +375,11 @@ mod tests {
     const THREE: &str = "server.1=zk-0.zk:2888:3888;2181 server.2=zk-1.zk:2888:3888;2181 \
         server.3=zk-2.zk:2888:3888;2181";
 
-    struct Volume(PathBuf);
+    struct Volume(tempfile::TempDir);
 
     impl Volume {
-        fn new(name: &str) -> Volume {
-            let name = format!("zk-container-{}-{name}", std::process::id());
-            let path = std::env::temp_dir().join(name);
-            fs::create_dir_all(&path).unwrap();
-            Volume(path)
+        fn new() -> Volume {
+            Volume(tempfile::tempdir().unwrap())
         }
 
         fn prepare(&self, given: &[(&str, &str)], host: &str) -> Result<Prepared, String> {
@@ -391,30 +388,24 @@ mod tests {
             for (name, below) in
                 [("ZOO_CONF_DIR", "c"), ("ZOO_DATA_DIR", "d"), ("ZOO_DATA_LOG_DIR", "l")]
             {
-                variables.insert(name.to_owned(), self.0.join(below).display().to_string());
+                variables.insert(name.to_owned(), self.0.path().join(below).display().to_string());
             }
             let host = Host { name: host.to_owned(), addresses: vec!["10.0.0.7".parse().unwrap()] };
             prepare(&variables, &host)
         }
 
         fn settings(&self) -> String {
-            fs::read_to_string(self.0.join("d/conf/zoo.cfg")).unwrap()
+            fs::read_to_string(self.0.path().join("d/conf/zoo.cfg")).unwrap()
         }
 
         fn id(&self) -> Option<String> {
-            fs::read_to_string(self.0.join("d/myid")).ok()
-        }
-    }
-
-    impl Drop for Volume {
-        fn drop(&mut self) {
-            let _ = fs::remove_dir_all(&self.0);
+            fs::read_to_string(self.0.path().join("d/myid")).ok()
         }
     }
 
     #[test]
     fn without_variables_it_stands_alone() {
-        let volume = Volume::new("alone");
+        let volume = Volume::new();
         let prepared = volume.prepare(&[], "box").unwrap();
         assert!(prepared.remarks.is_empty(), "{prepared:?}");
         let text = volume.settings();
@@ -428,7 +419,7 @@ mod tests {
 
     #[test]
     fn variables_become_settings_and_extra_ones_stand_last() {
-        let volume = Volume::new("given");
+        let volume = Volume::new();
         let given = [
             ("ZOO_MY_ID", "2"),
             ("ZOO_SERVERS", THREE),
@@ -454,7 +445,7 @@ mod tests {
 
     #[test]
     fn servers_may_be_extra_lines() {
-        let volume = Volume::new("extra");
+        let volume = Volume::new();
         let extra = "server.1=zk-0.zk:2888:3888 server.2=zk-1.zk:2888:3888 syncLimit=9";
         volume.prepare(&[("ZOO_CFG_EXTRA", extra)], "zk-1").unwrap();
         assert_eq!(volume.id().as_deref(), Some("2\n"));
@@ -466,7 +457,7 @@ mod tests {
 
     #[test]
     fn other_images_variables_are_understood_or_refused() {
-        let volume = Volume::new("others");
+        let volume = Volume::new();
         let list = ("ZOO_SERVERS", "zk1:2888:3888::1,zk2:2888:3888::2,zk3:2888:3888::3");
         let login = [list, ("ZOO_SERVER_ID", "3"), ("ZOO_TLS_QUORUM_ENABLE", "yes")];
         let told = volume.prepare(&login, "box").unwrap_err();
@@ -483,7 +474,7 @@ mod tests {
     /// variable and leaves no password on the volume.
     #[test]
     fn clients_authenticate_by_users_of_variables() {
-        let volume = Volume::new("sasl");
+        let volume = Volume::new();
         let login = [
             ("ZOO_ENABLE_AUTH", "yes"),
             ("ZOO_SERVER_USERS", "ann"),
@@ -493,7 +484,7 @@ mod tests {
         let text = volume.settings();
         assert!(text.contains("/d/conf/sasl-users\n") && !text.contains("hidden"), "{text}");
         assert!(text.contains("\nsessionRequireClientSASLAuth=true\n"), "{text}");
-        assert!(volume.0.join("d/conf/sasl-users").exists());
+        assert!(volume.0.path().join("d/conf/sasl-users").exists());
         let extra = ("ZOO_CFG_EXTRA", "sessionRequireClientSASLAuth=false");
         volume.prepare(&[&login[..], &[extra]].concat(), "box").unwrap();
         assert!(!volume.settings().contains("SASLAuth=true"), "{}", volume.settings());
@@ -504,28 +495,28 @@ mod tests {
             told.starts_with("$ZOO_TLS_CLIENT_KEYSTORE_FILE: ssl.keyStore.location="),
             "{told}"
         );
-        assert!(!volume.0.join("d/conf/sasl-users").exists());
+        assert!(!volume.0.path().join("d/conf/sasl-users").exists());
     }
 
     #[test]
     fn a_file_goes_before_variables() {
-        let volume = Volume::new("file");
-        fs::create_dir_all(volume.0.join("c")).unwrap();
-        fs::write(volume.0.join("c/zoo.cfg"), "dataDir=/data\n").unwrap();
+        let volume = Volume::new();
+        fs::create_dir_all(volume.0.path().join("c")).unwrap();
+        fs::write(volume.0.path().join("c/zoo.cfg"), "dataDir=/data\n").unwrap();
         let prepared = volume.prepare(&[("ZOO_TICK_TIME", "nonsense")], "box").unwrap();
-        assert_eq!(prepared.config, volume.0.join("c/zoo.cfg"));
-        assert!(!volume.0.join("d").exists());
+        assert_eq!(prepared.config, volume.0.path().join("c/zoo.cfg"));
+        assert!(!volume.0.path().join("d").exists());
     }
 
     #[test]
     fn who_it_is() {
         let ids = [("zk-1", "2"), ("zk-1.zk.default.svc", "2"), ("other-2", "3")];
         for (host, id) in ids {
-            let volume = Volume::new(host);
+            let volume = Volume::new();
             volume.prepare(&[("ZOO_SERVERS", THREE)], host).unwrap();
             assert_eq!(volume.id(), Some(format!("{id}\n")), "{host}");
         }
-        let volume = Volume::new("address");
+        let volume = Volume::new();
         let servers = "server.4=10.0.0.6:2888:3888 server.5=10.0.0.7:2888:3888";
         volume.prepare(&[("ZOO_SERVERS", servers)], "box").unwrap();
         assert_eq!(volume.id().as_deref(), Some("5\n"));
@@ -534,7 +525,7 @@ mod tests {
 
     #[test]
     fn mistakes_name_the_variable() {
-        let volume = Volume::new("mistakes");
+        let volume = Volume::new();
         let three = ("ZOO_SERVERS", THREE);
         for (given, host, start) in [
             (vec![three], "box", "$ZOO_MY_ID: not given, and no server in $ZOO_SERVERS is box; "),
@@ -559,16 +550,16 @@ mod tests {
 
     #[test]
     fn members_outlive_a_start_only_by_reconfig() {
-        let volume = Volume::new("reconfig");
+        let volume = Volume::new();
         let extra = ("ZOO_CFG_EXTRA", "reconfigEnabled=true");
         let given = [("ZOO_SERVERS", THREE), ("ZOO_MY_ID", "1")];
         volume.prepare(&[given[0], given[1], extra], "box").unwrap();
-        let dynamic = volume.0.join("d/conf/zoo.cfg.dynamic.100000003");
+        let dynamic = volume.0.path().join("d/conf/zoo.cfg.dynamic.100000003");
         let members = "server.1=zk-0.zk:2888:3888:participant;2181\n\
             server.2=zk-1.zk:2888:3888:participant;2181\n";
         fs::write(&dynamic, members).unwrap();
         let kept = format!("dynamicConfigFile={}\n", dynamic.display());
-        fs::write(volume.0.join("d/conf/zoo.cfg"), &kept).unwrap();
+        fs::write(volume.0.path().join("d/conf/zoo.cfg"), &kept).unwrap();
         volume.prepare(&[given[0], extra], "box").unwrap();
         let text = volume.settings();
         assert!(text.contains(&kept) && !text.contains("server."), "{text}");

@@ -9,6 +9,7 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use tempfile::TempDir;
 use zk_wire::Zxid;
 
 use super::DiskError;
@@ -16,7 +17,7 @@ use super::record::{Kind, draft, seal};
 use super::scan::{End, Outcome, Part, scan_log};
 use super::segment::{Header, RECORDS_START};
 use super::segment_allocator::SegmentDir;
-use super::testing::{Log, TestDir, txn};
+use super::testing::{Log, txn};
 use super::writer::{LogPosition, LogWriter};
 
 const PAGE: usize = 4096;
@@ -30,15 +31,15 @@ type Batch = (i64, i64, fn(i64) -> usize);
 type Txns = Vec<(i64, Vec<u8>)>;
 
 /// Runs the writer over a new segment of `size` bytes; the file after each batch, and at the end.
-fn write(name: &str, size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
-    let test = TestDir::new(name);
+fn write(size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
+    let test = tempfile::tempdir().unwrap();
     let made = site(&test).make(1, size, &|| ()).unwrap();
     live(&test, (made.path, made.header), batches)
 }
 
 /// As [`write`], in a recycled segment that is full of old records.
-fn write_again(name: &str, size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
-    let test = TestDir::new(name);
+fn write_again(size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
+    let test = tempfile::tempdir().unwrap();
     let made = site(&test).make(1, size, &|| ()).unwrap();
     let count = ((size - RECORDS_START) / 160) as i64;
     live(&test, (made.path.clone(), made.header), &[(1, count, |_| 120)]);
@@ -49,11 +50,11 @@ fn write_again(name: &str, size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
     live(&test, (made.path, header), batches)
 }
 
-fn site(test: &TestDir) -> SegmentDir {
-    SegmentDir { dir: test.0.clone(), cluster: 1, force_sync: true }
+fn site(test: &TempDir) -> SegmentDir {
+    SegmentDir { dir: test.path().to_owned(), cluster: 1, force_sync: true }
 }
 
-fn live(test: &TestDir, segment: (PathBuf, Header), batches: &[Batch]) -> Vec<Vec<u8>> {
+fn live(test: &TempDir, segment: (PathBuf, Header), batches: &[Batch]) -> Vec<Vec<u8>> {
     let path = segment.0.clone();
     let current = Some((segment.0, segment.1, RECORDS_START));
     let (segments, spares, site) = (Vec::new(), Vec::new(), site(test));
@@ -158,9 +159,7 @@ fn small_bytes(zxid: i64) -> usize {
 #[test]
 fn every_subset_of_unwritten_sectors_keeps_what_was_acknowledged() {
     let batches: [Batch; 2] = [(1, 9, small_bytes), (10, 18, small_bytes)];
-    for images in
-        [write("crash-zeros", 32 << 10, &batches), write_again("crash-former", 32 << 10, &batches)]
-    {
+    for images in [write(32 << 10, &batches), write_again(32 << 10, &batches)] {
         let (synced, written) = (&images[1][..], &images[2][..]);
         let sectors = differing(synced, written, SECTOR);
         let blocks = differing(synced, written, PAGE);
@@ -183,7 +182,7 @@ fn every_subset_of_unwritten_sectors_keeps_what_was_acknowledged() {
 #[test]
 fn subsets_of_the_pages_and_sectors_of_a_long_batch_keep_what_was_acknowledged() {
     let batches: [Batch; 2] = [(1, 12, mixed_bytes), (13, 42, mixed_bytes)];
-    let images = write("crash-pages", 96 << 10, &batches);
+    let images = write(96 << 10, &batches);
     let (synced, written) = (&images[1][..], &images[2][..]);
     let mut pages = differing(synced, written, PAGE);
     assert!(pages.len() > 8, "{} pages", pages.len());
@@ -218,7 +217,7 @@ fn subsets_of_the_pages_and_sectors_of_a_long_batch_keep_what_was_acknowledged()
 #[test]
 fn every_prefix_of_an_unsynced_batch_keeps_what_was_acknowledged() {
     let batches: [Batch; 2] = [(1, 3, mixed_bytes), (4, 12, mixed_bytes)];
-    let images = write("crash-prefix", 32 << 10, &batches);
+    let images = write(32 << 10, &batches);
     let (synced, written) = (&images[1], &images[2]);
     let changed = |i: &usize| synced[*i] != written[*i];
     let first = (0..synced.len()).find(changed).unwrap();
@@ -261,7 +260,7 @@ fn flip_all(image: &[u8], txns: i64, watermark: i64) -> [u64; 3] {
 #[test]
 fn every_flipped_bit_of_a_log_is_harmless_or_a_cut_above_the_watermark_or_refused() {
     let batches: [Batch; 3] = [(1, 4, short), (5, 9, short), (10, 14, short)];
-    let images = write("crash-bits", 8 << 10, &batches);
+    let images = write(8 << 10, &batches);
     let record = super::record::bytes_for(100) as u64 * 8;
     let header = super::segment::HEADER_BYTES as u64 * 8;
     // The process was killed: the last batch proves only that 9 was durable.

@@ -85,7 +85,6 @@ mod tests {
 
     use super::*;
     use crate::disk::identity::load_epochs;
-    use crate::disk::testing::TestDir;
 
     fn wait(writer: &mut EpochWriter) -> Result<Epochs> {
         let deadline = Instant::now() + Duration::from_secs(30);
@@ -102,10 +101,10 @@ mod tests {
     /// Method: the temporary file is a link to `/dev/full`, which answers ENOSPC to every write.
     #[test]
     fn epochs_wait_for_room() {
-        let test = TestDir::new("epochs-full");
-        let temporary = test.0.join("tmp-epochs");
+        let test = tempfile::tempdir().unwrap();
+        let temporary = test.path().join("tmp-epochs");
         std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();
-        let mut writer = EpochWriter::new(test.0.join("epochs"), Arc::new(|| ()));
+        let mut writer = EpochWriter::new(test.path().join("epochs"), Arc::new(|| ()));
         let epochs = Epochs { accepted: 7, current: 6 };
         writer.save(epochs);
         let deadline = Instant::now() + Duration::from_secs(30);
@@ -113,16 +112,16 @@ mod tests {
             assert!(writer.next_report().is_none(), "reported without room");
             assert!(Instant::now() < deadline, "the full disk was not noticed");
         }
-        assert!(!test.0.join("epochs").exists());
+        assert!(!test.path().join("epochs").exists());
         std::fs::remove_file(&temporary).unwrap();
         assert_eq!(wait(&mut writer).unwrap(), epochs);
-        assert_eq!(load_epochs(&test.0.join("epochs")).unwrap(), Some(epochs));
+        assert_eq!(load_epochs(&test.path().join("epochs")).unwrap(), Some(epochs));
     }
 
     #[test]
     fn another_error_than_a_full_disk_is_reported() {
-        let test = TestDir::new("epochs-failed");
-        let mut writer = EpochWriter::new(test.0.join("missing/epochs"), Arc::new(|| ()));
+        let test = tempfile::tempdir().unwrap();
+        let mut writer = EpochWriter::new(test.path().join("missing/epochs"), Arc::new(|| ()));
         writer.save(Epochs { accepted: 1, current: 1 });
         assert!(wait(&mut writer).is_err());
     }

@@ -239,7 +239,8 @@ mod tests {
 
     #[test]
     fn what_is_saved_is_loaded_and_every_flipped_bit_is_seen() {
-        let path = std::env::temp_dir().join(format!("zk-agent-identity-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("identity");
         let mut identity = Identity::draw(3, 1_700_000_000_000).unwrap();
         identity.imported_zxid = Some(Zxid::new(5, 0x2a));
         identity.ensemble = Some((0x1234, true));
@@ -262,20 +263,21 @@ mod tests {
 
     #[test]
     fn epochs_survive_and_an_empty_file_is_refused() {
-        let path = std::env::temp_dir().join(format!("zk-agent-epochs-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("epochs");
         let epochs = Epochs { accepted: 7, current: 6 };
         save_epochs(&path, epochs).unwrap();
         assert_eq!(load_epochs(&path).unwrap(), Some(epochs));
         std::fs::write(&path, b"").unwrap();
         let error = load_epochs(&path).unwrap_err().to_string();
         assert!(error.contains("crc"), "{error}");
-        std::fs::remove_file(&path).unwrap();
     }
 
     /// Goal: invalid values are refused even when the crc is correct.
     #[test]
     fn values_that_cannot_be_are_refused_with_file_value_and_remedy() {
-        let path = std::env::temp_dir().join(format!("zk-agent-values-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
         let highest = Epochs { accepted: EPOCH_MAX, current: 0 };
         save_epochs(&path, highest).unwrap();
         assert_eq!(load_epochs(&path).unwrap(), Some(highest));
@@ -301,6 +303,5 @@ mod tests {
             let error = Identity::load(&path).unwrap_err().to_string();
             assert!(error.contains(line) && error.contains("from a copy"), "{error}");
         }
-        std::fs::remove_file(&path).unwrap();
     }
 }

@@ -304,15 +304,10 @@ mod tests {
     use super::super::error::EXIT_LOCKED;
     use super::*;
 
-    fn fresh(name: &str) -> PathBuf {
-        let dir = std::env::temp_dir().join(format!("zk-agent-{name}-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
-        dir
-    }
-
     #[test]
     fn a_directory_is_locked_and_keeps_its_identity() {
-        let dir = fresh("layout");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path().join("data");
         let first = DataDir::open(&dir, None, 1, 5).unwrap();
         assert!(matches!(DataDir::open(&dir, None, 1, 6), Err(DiskError::Locked { .. })));
         let identity = first.identity().clone();
@@ -324,12 +319,12 @@ mod tests {
         drop(again);
         let error = DataDir::open(&dir, None, 2, 8).unwrap_err();
         assert!(error.to_string().contains("belongs to server 1"), "{error}");
-        fs::remove_dir_all(&dir).unwrap();
     }
 
     #[test]
     fn a_lock_that_is_held_for_a_moment_is_waited_for() {
-        let dir = fresh("layout-wait");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path().join("data");
         let mut held = Some(DataDir::open(&dir, None, 1, 5).unwrap());
         let mut pauses = 0;
         let opened = DataDir::open_waiting(&dir, None, 1, 5, || {
@@ -343,24 +338,22 @@ mod tests {
         let mut pauses = 0;
         let error = DataDir::open_waiting(&dir, None, 1, 5, || pauses += 1).unwrap_err();
         assert_eq!((pauses, error.exit_code()), (LOCK_ATTEMPTS - 1, EXIT_LOCKED));
-        fs::remove_dir_all(&dir).unwrap();
     }
 
     #[test]
     fn logs_of_another_data_directory_are_refused() {
-        let (dir, other, logs) = (fresh("split-a"), fresh("split-b"), fresh("split-logs"));
+        let temp = tempfile::tempdir().unwrap();
+        let [dir, other, logs] = ["a", "b", "logs"].map(|name| temp.path().join(name));
         drop(DataDir::open(&dir, Some(&logs), 1, 5).unwrap());
         let error = DataDir::open(&other, Some(&logs), 1, 5).unwrap_err();
         assert!(error.to_string().contains("dataLogDir"), "{error}");
         drop(DataDir::open(&dir, Some(&logs), 1, 5).unwrap());
-        for dir in [dir, other, logs] {
-            fs::remove_dir_all(&dir).unwrap();
-        }
     }
 
     #[test]
     fn only_names_of_ours_are_listed() {
-        let dir = fresh("names");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path().join("data");
         fs::create_dir_all(&dir).unwrap();
         for name in ["log-0000000000000002", "log-000000000000000a", "log-2", "log-x", "snap"] {
             fs::write(dir.join(name), b"").unwrap();
@@ -369,6 +362,5 @@ mod tests {
         let serials: Vec<u64> = list_segments(&dir).unwrap().iter().map(|s| s.0).collect();
         assert_eq!(serials, [2, 10]);
         assert_eq!(list_snapshots(&dir).unwrap()[0].0, Zxid::new(1, 2));
-        fs::remove_dir_all(&dir).unwrap();
     }
 }

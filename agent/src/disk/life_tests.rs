@@ -5,11 +5,12 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};
 
+use tempfile::TempDir;
 use zk_wire::Zxid;
 
 use super::layout::{list_segments, list_snapshots, list_spares};
 use super::snapshot::SnapshotFile;
-use super::testing::{Log, TestDir, assert_txns, recover_all, txn};
+use super::testing::{Log, assert_txns, recover_all, txn};
 use super::{DiskError, Report};
 
 fn take_snapshot(path: &std::path::Path, zxid: i64, cluster: u128) {
@@ -21,8 +22,8 @@ fn take_snapshot(path: &std::path::Path, zxid: i64, cluster: u128) {
 
 #[test]
 fn a_log_grows_over_segments_and_comes_back() {
-    let test = TestDir::new("grow");
-    let (dir, recovery, state) = recover_all(&test.0).unwrap();
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_eq!((recovery.last, state.txns.len()), (Zxid::ZERO, 0));
     let mut log = Log::start(recovery);
     for batch in 0..50 {
@@ -32,23 +33,23 @@ fn a_log_grows_over_segments_and_comes_back() {
     assert_eq!(log.writer.queued_bytes(), 0);
     log.writer.close().unwrap();
     drop(dir);
-    assert!(list_segments(&test.0.join("zk-agent")).unwrap().len() >= 3);
-    let (dir, recovery, state) = recover_all(&test.0).unwrap();
+    assert!(list_segments(&test.path().join("zk-agent")).unwrap().len() >= 3);
+    let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_txns(&state, 1..=5000, 1000);
     assert_eq!(recovery.last, Zxid(5000));
     let mut log = Log::start(recovery);
     log.write(5001..=5001, 1000);
     drop(log);
     drop(dir);
-    let (_dir, recovery, state) = recover_all(&test.0).unwrap();
+    let (_dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_txns(&state, 1..=5001, 1000);
     assert_eq!(recovery.notes, Vec::<String>::new());
 }
 
 #[test]
 fn a_txn_larger_than_a_segment_gets_one_of_its_own_size() {
-    let test = TestDir::new("large");
-    let (dir, recovery, _) = recover_all(&test.0).unwrap();
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = Log::start(recovery);
     log.writer.append(Zxid(1), &txn(1, 9 << 20));
     log.writer.append(Zxid(2), &txn(2, 100));
@@ -56,19 +57,19 @@ fn a_txn_larger_than_a_segment_gets_one_of_its_own_size() {
     log.wait(|report| *report == Report::Durable(Zxid(2)));
     log.writer.close().unwrap();
     drop(dir);
-    let (_dir, _, state) = recover_all(&test.0).unwrap();
+    let (_dir, _, state) = recover_all(test.path()).unwrap();
     assert_eq!(state.txns, [(Zxid(1), txn(1, 9 << 20)), (Zxid(2), txn(2, 100))]);
 }
 
 #[test]
 fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
-    let test = TestDir::new("recycle");
-    let (dir, recovery, _) = recover_all(&test.0).unwrap();
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let cluster = dir.identity().cluster;
     let mut log = Log::start(recovery);
     for round in 0..8i64 {
         log.write(round * 100 + 1..=round * 100 + 100, 8000);
-        take_snapshot(&test.0, round * 100 + 100, cluster);
+        take_snapshot(test.path(), round * 100 + 100, cluster);
         let oldest = super::purge::purge_snapshots(dir.data(), 3).unwrap();
         log.writer.purge(oldest);
     }
@@ -80,14 +81,14 @@ fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
     }
     log.writer.close().unwrap();
     drop(dir);
-    let (dir, recovery, state) = recover_all(&test.0).unwrap();
+    let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_eq!(state.pieces, [b"state at 800".to_vec()]);
     assert_eq!((recovery.snapshot, recovery.last), (Some(Zxid(800)), Zxid(801)));
     assert_txns(&state, 801..=801, 8000);
     drop((dir, recovery));
-    let newest = list_snapshots(&test.0.join("zk-agent")).unwrap().pop().unwrap().1;
+    let newest = list_snapshots(&test.path().join("zk-agent")).unwrap().pop().unwrap().1;
     fs::write(&newest, b"damaged").unwrap();
-    let (_dir, recovery, state) = recover_all(&test.0).unwrap();
+    let (_dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_eq!(state.pieces, [b"state at 700".to_vec()]);
     assert_txns(&state, 701..=801, 8000);
     assert!(recovery.notes[0].contains("is skipped"), "{:?}", recovery.notes);
@@ -95,78 +96,78 @@ fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
 
 #[test]
 fn a_torn_tail_is_wiped_and_the_log_goes_on() {
-    let test = TestDir::new("torn");
-    let (dir, recovery, _) = recover_all(&test.0).unwrap();
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = Log::start(recovery);
     log.write(1..=10, 200);
     log.write(11..=20, 200);
     // No mark: the process died.
     drop(log);
     drop(dir);
-    let path = list_segments(&test.0.join("zk-agent")).unwrap()[0].1.clone();
+    let path = list_segments(&test.path().join("zk-agent")).unwrap()[0].1.clone();
     let file = fs::File::options().read(true).write(true).open(&path).unwrap();
     let record = super::record::bytes_for(200) as u64;
     let at = super::segment::RECORDS_START + 14 * record;
     file.write_all_at(&[0xff; 16], at + 40).unwrap();
     // The mark of the clean drop follows, and proves that 20 was durable.
-    assert!(matches!(recover_all(&test.0), Err(DiskError::Corrupt { .. })));
+    assert!(matches!(recover_all(test.path()), Err(DiskError::Corrupt { .. })));
     let mark = super::segment::RECORDS_START + 20 * record;
     file.write_all_at(&[0; 40], mark).unwrap();
-    let (dir, recovery, state) = recover_all(&test.0).unwrap();
+    let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_txns(&state, 1..=14, 200);
     assert!(recovery.notes[0].contains("wiped records=5"), "{:?}", recovery.notes);
     let mut log = Log::start(recovery);
     log.write(15..=15, 200);
     drop((log, dir));
-    let (_dir, _, state) = recover_all(&test.0).unwrap();
+    let (_dir, _, state) = recover_all(test.path()).unwrap();
     assert_txns(&state, 1..=15, 200);
 }
 
 #[test]
 fn a_missing_segment_or_foreign_file_is_refused_and_an_empty_one_is_not() {
-    let test = TestDir::new("missing");
-    let (dir, recovery, _) = recover_all(&test.0).unwrap();
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = Log::start(recovery);
     for batch in 0..5 {
         log.write(batch * 1000 + 1..=batch * 1000 + 1000, 1000);
     }
     log.writer.close().unwrap();
     drop(dir);
-    let ours = test.0.join("zk-agent");
+    let ours = test.path().join("zk-agent");
     let next = super::layout::segment_path(&ours, list_segments(&ours).unwrap().len() as u64 + 1);
     fs::write(&next, b"").unwrap();
-    drop(recover_all(&test.0).unwrap());
+    drop(recover_all(test.path()).unwrap());
     assert!(!next.exists());
     assert!(list_spares(&ours).unwrap().len() <= 2);
     let second = super::layout::segment_path(&ours, 2);
-    fs::rename(&second, test.0.join("aside")).unwrap();
-    let error = recover_all(&test.0).unwrap_err();
+    fs::rename(&second, test.path().join("aside")).unwrap();
+    let error = recover_all(test.path()).unwrap_err();
     assert!(error.to_string().contains("missing"), "{error}");
     fs::copy(super::layout::segment_path(&ours, 1), &second).unwrap();
-    let error = recover_all(&test.0).unwrap_err();
+    let error = recover_all(test.path()).unwrap_err();
     assert!(error.to_string().contains("belongs elsewhere"), "{error}");
 }
 
 #[test]
 fn snapshots_without_any_good_one_and_without_the_whole_log_are_refused() {
-    let test = TestDir::new("lost");
-    let (dir, recovery, _) = recover_all(&test.0).unwrap();
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let cluster = dir.identity().cluster;
     drop((dir, recovery));
-    take_snapshot(&test.0, 50, cluster);
-    let (dir, recovery, _) = recover_all(&test.0).unwrap();
+    take_snapshot(test.path(), 50, cluster);
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = Log::start(recovery);
     log.write(51..=60, 100);
     drop((log, dir));
-    let path = list_snapshots(&test.0.join("zk-agent")).unwrap()[0].1.clone();
+    let path = list_snapshots(&test.path().join("zk-agent")).unwrap()[0].1.clone();
     fs::write(&path, b"").unwrap();
-    let error = recover_all(&test.0).unwrap_err();
+    let error = recover_all(test.path()).unwrap_err();
     assert!(error.to_string().contains("no snapshot that can be read"), "{error}");
     assert_eq!(error.exit_code(), super::EXIT_REFUSED);
     // A read error: a directory can be opened, but not read.
     fs::remove_file(&path).unwrap();
     fs::create_dir(&path).unwrap();
-    let error = recover_all(&test.0).unwrap_err();
+    let error = recover_all(test.path()).unwrap_err();
     assert_eq!(error.exit_code(), super::EXIT_DISK, "{error}");
 }
 
@@ -175,11 +176,11 @@ fn snapshots_without_any_good_one_and_without_the_whole_log_are_refused() {
 /// Method: "no free space" is a directory that is not there: segments that are open stay writable.
 #[test]
 fn a_full_disk_refuses_early_and_recovers_by_itself() {
-    let test = TestDir::new("full");
-    let (dir, recovery, _) = recover_all(&test.0).unwrap();
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = Log::start(recovery);
-    let ours = test.0.join("zk-agent");
-    let aside = test.0.join("aside");
+    let ours = test.path().join("zk-agent");
+    let aside = test.path().join("aside");
     let deadline = Instant::now() + Duration::from_secs(20);
     while list_segments(&ours).unwrap().len() < 2 {
         assert!(Instant::now() < deadline, "the next segment is made ahead");
@@ -207,19 +208,19 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
     log.write(last + 51..=last + 3000, 1000);
     log.writer.close().unwrap();
     drop(dir);
-    let (_dir, _, state) = recover_all(&test.0).unwrap();
+    let (_dir, _, state) = recover_all(test.path()).unwrap();
     assert_txns(&state, 1..=last + 3000, 1000);
 }
 
 /// Goal: txns that do not fit any more wait, without being acknowledged, and are not lost.
 #[test]
 fn what_was_handed_over_waits_for_room() {
-    let test = TestDir::new("waits");
-    let (dir, recovery, _) = recover_all(&test.0).unwrap();
-    let ours = test.0.join("zk-agent");
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    let ours = test.path().join("zk-agent");
     let mut log = Log::start(recovery);
     log.write(1..=1, 10);
-    fs::rename(&ours, test.0.join("aside")).unwrap();
+    fs::rename(&ours, test.path().join("aside")).unwrap();
     for zxid in 2..=8000 {
         log.writer.append(Zxid(zxid), &txn(zxid, 1000));
     }
@@ -227,19 +228,19 @@ fn what_was_handed_over_waits_for_room() {
     let report = log.wait(|report| *report == Report::Space(false));
     assert_eq!(report, Report::Space(false));
     assert!(log.writer.queued_bytes() > 4 << 20);
-    fs::rename(test.0.join("aside"), &ours).unwrap();
+    fs::rename(test.path().join("aside"), &ours).unwrap();
     log.wait_durable(8000);
     drop((log, dir));
-    let (_dir, _, state) = recover_all(&test.0).unwrap();
+    let (_dir, _, state) = recover_all(test.path()).unwrap();
     assert_eq!(state.txns.len(), 8000);
 }
 
 #[test]
 fn closing_without_room_says_what_is_not_written() {
-    let test = TestDir::new("close");
-    let (dir, recovery, _) = recover_all(&test.0).unwrap();
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = Log::start(recovery);
-    fs::rename(test.0.join("zk-agent"), test.0.join("aside")).unwrap();
+    fs::rename(test.path().join("zk-agent"), test.path().join("aside")).unwrap();
     for zxid in 1..=8000 {
         log.writer.append(Zxid(zxid), &txn(zxid, 1000));
     }
@@ -247,9 +248,9 @@ fn closing_without_room_says_what_is_not_written() {
     log.wait(|report| *report == Report::Space(false));
     let error = log.writer.close().unwrap_err();
     assert!(error.contains("no free space"), "{error}");
-    fs::rename(test.0.join("aside"), test.0.join("zk-agent")).unwrap();
+    fs::rename(test.path().join("aside"), test.path().join("zk-agent")).unwrap();
     drop(dir);
-    let (_dir, recovery, state) = recover_all(&test.0).unwrap();
+    let (_dir, recovery, state) = recover_all(test.path()).unwrap();
     assert!(recovery.last < Zxid(8000));
     assert_txns(&state, 1..=recovery.last.0, 1000);
 }
@@ -259,7 +260,7 @@ fn closing_without_room_says_what_is_not_written() {
 /// with EIO.
 #[test]
 fn a_failed_write_is_the_end() {
-    let test = TestDir::new("failed");
+    let test = tempfile::tempdir().unwrap();
     let mut log = log_in(&test, "/proc/self/mem");
     log.writer.append(Zxid(1), &txn(1, 100));
     log.writer.submit();
@@ -275,7 +276,7 @@ fn a_failed_write_is_the_end() {
 /// Method: the segment is `/dev/full`, which answers ENOSPC to every write.
 #[test]
 fn a_write_without_room_waits_and_refuses_the_next_ones() {
-    let test = TestDir::new("stuck");
+    let test = tempfile::tempdir().unwrap();
     let mut log = log_in(&test, "/dev/full");
     log.writer.append(Zxid(1), &txn(1, 100));
     log.writer.submit();
@@ -286,11 +287,11 @@ fn a_write_without_room_waits_and_refuses_the_next_ones() {
 }
 
 /// A log whose first segment is another file.
-fn log_in(test: &TestDir, file: &str) -> Log {
-    let (_dir, recovery, _) = recover_all(&test.0).unwrap();
+fn log_in(test: &TempDir, file: &str) -> Log {
+    let (_dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut position = recovery.log;
     let made = position.site.make(1, 1 << 20, &|| ()).unwrap();
-    let path = test.0.join("other");
+    let path = test.path().join("other");
     std::os::unix::fs::symlink(file, &path).unwrap();
     position.current = Some((path, made.header, super::segment::RECORDS_START));
     Log::start_at(position)

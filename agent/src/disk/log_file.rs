@@ -110,8 +110,9 @@ fn log_refusal(error: &io::Error) {
 
 #[cfg(test)]
 mod tests {
+    use tempfile::TempDir;
+
     use super::*;
-    use crate::disk::testing::TestDir;
 
     /// Two blocks' worth of bytes, the first of them aligned.
     fn aligned(buffer: &mut Vec<u8>, fill: u8) -> usize {
@@ -119,8 +120,8 @@ mod tests {
         buffer.as_ptr().align_offset(BLOCK_BYTES)
     }
 
-    fn zeros(test: &TestDir) -> std::path::PathBuf {
-        let path = test.0.join("file");
+    fn zeros(test: &TempDir) -> std::path::PathBuf {
+        let path = test.path().join("file");
         std::fs::write(&path, vec![0u8; 4 * BLOCK_BYTES]).unwrap();
         File::open(&path).unwrap().sync_all().unwrap();
         path
@@ -129,7 +130,7 @@ mod tests {
     /// Goal: a reader whose file is in the page cache sees each write at once, direct or not.
     #[test]
     fn a_reader_with_the_pages_cached_sees_what_is_written() {
-        let test = TestDir::new("log-file-reader");
+        let test = tempfile::tempdir().unwrap();
         let path = zeros(&test);
         let reader = File::open(&path).unwrap();
         for force_sync in [true, false] {
@@ -153,7 +154,7 @@ mod tests {
     /// Method: bytes at an odd address and offset, which every direct write refuses.
     #[test]
     fn a_refused_write_goes_through_the_page_cache_and_is_synced_still() {
-        let test = TestDir::new("log-file-refused");
+        let test = tempfile::tempdir().unwrap();
         let path = zeros(&test);
         let mut file = LogFile::open(&path, true).unwrap();
         let could = file.direct;

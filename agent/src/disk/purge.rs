@@ -50,19 +50,18 @@ mod tests {
 
     #[test]
     fn the_newest_complete_ones_stay() {
-        let dir = std::env::temp_dir().join(format!("zk-agent-purge-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         for zxid in 1..=6 {
-            let mut file = SnapshotFile::create(&dir, Zxid(zxid), 1).unwrap();
+            let mut file = SnapshotFile::create(dir, Zxid(zxid), 1).unwrap();
             file.piece(b"state").unwrap();
             file.finish().unwrap();
-            let oldest = purge_snapshots(&dir, 0).unwrap();
+            let oldest = purge_snapshots(dir, 0).unwrap();
             assert_eq!(oldest, Zxid(if zxid < 3 { 0 } else { zxid - 2 }));
         }
-        fs::write(snapshot_path(&dir, Zxid(7)), b"not a snapshot").unwrap();
-        assert_eq!(purge_snapshots(&dir, 3).unwrap(), Zxid(4));
-        let left: Vec<i64> = list_snapshots(&dir).unwrap().iter().map(|s| s.0.0).collect();
+        fs::write(snapshot_path(dir, Zxid(7)), b"not a snapshot").unwrap();
+        assert_eq!(purge_snapshots(dir, 3).unwrap(), Zxid(4));
+        let left: Vec<i64> = list_snapshots(dir).unwrap().iter().map(|s| s.0.0).collect();
         assert_eq!(left, [4, 5, 6, 7]);
-        fs::remove_dir_all(&dir).unwrap();
     }
 }

@@ -233,7 +233,9 @@ impl Cursor {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{Log, TestDir, no_wake, recover_all, txn};
+    use tempfile::TempDir;
+
+    use super::super::testing::{Log, no_wake, recover_all, txn};
     use super::*;
     use crate::worker::Worker;
 
@@ -242,8 +244,8 @@ mod tests {
     struct Reading(Worker<CatchUpReader>);
 
     impl Reading {
-        fn start(test: &TestDir) -> Reading {
-            let reader = CatchUpReader::new(test.0.join("zk-agent"));
+        fn start(test: &TempDir) -> Reading {
+            let reader = CatchUpReader::new(test.path().join("zk-agent"));
             Reading(Worker::start("reader", reader, &no_wake()).unwrap())
         }
 
@@ -262,11 +264,11 @@ mod tests {
     /// Goal: the log is read in pieces, over several segments, while it grows.
     #[test]
     fn pieces_follow_each_other_while_the_log_is_written() {
-        let test = TestDir::new("read-on");
-        let (_dir, recovery, _) = recover_all(&test.0).unwrap();
+        let test = tempfile::tempdir().unwrap();
+        let (_dir, recovery, _) = recover_all(test.path()).unwrap();
         let mut log = Log::start(recovery);
         log.write(1..=4000, TXN_BYTES);
-        assert!(list_segments(&test.0.join("zk-agent")).unwrap().len() >= 3);
+        assert!(list_segments(&test.path().join("zk-agent")).unwrap().len() >= 3);
         let reading = Reading::start(&test);
         let (mut last, mut end, mut pieces) = (17, 4000, 0);
         while last < 4500 {
@@ -298,8 +300,8 @@ mod tests {
     /// Goal: the answer shows when the log lacks the learner's txn, or begins after it.
     #[test]
     fn what_stands_before_a_piece_is_told() {
-        let test = TestDir::new("read-gap");
-        let (_dir, recovery, _) = recover_all(&test.0).unwrap();
+        let test = tempfile::tempdir().unwrap();
+        let (_dir, recovery, _) = recover_all(test.path()).unwrap();
         let mut log = Log::start(recovery);
         let second = Zxid::new(1, 1).0;
         log.write(5..=9, TXN_BYTES);
@@ -318,14 +320,14 @@ mod tests {
     /// Goal: segments that are purged while they are read end the reading, and give no wrong txn.
     #[test]
     fn a_log_that_is_let_go_cannot_be_read_on() {
-        let test = TestDir::new("read-purged");
-        let (_dir, recovery, _) = recover_all(&test.0).unwrap();
+        let test = tempfile::tempdir().unwrap();
+        let (_dir, recovery, _) = recover_all(test.path()).unwrap();
         let mut log = Log::start(recovery);
         log.write(1..=6000, TXN_BYTES);
         let reading = Reading::start(&test);
         assert_eq!(zxids(&reading.ask(1, 6000).unwrap())[0], 2);
         log.writer.purge(Zxid(5500));
-        let dir = test.0.join("zk-agent");
+        let dir = test.path().join("zk-agent");
         let deadline = std::time::Instant::now() + Duration::from_secs(30);
         while list_segments(&dir).unwrap()[0].0 == 1 {
             assert!(std::time::Instant::now() < deadline, "the log is not let go");

@@ -187,7 +187,7 @@ pub fn replace_history(dir: &DataDir, zxid: Zxid) -> Result<LogPosition> {
 #[cfg(test)]
 mod tests {
     use super::super::snapshot::SnapshotFile;
-    use super::super::testing::{Log, TestDir, assert_txns, recover_all};
+    use super::super::testing::{Log, assert_txns, recover_all};
     use super::*;
 
     fn names(dir: &DataDir) -> Vec<i64> {
@@ -201,8 +201,8 @@ mod tests {
     #[test]
     fn a_cut_is_done_however_far_it_had_come() {
         for damaged in 0..12 {
-            let test = TestDir::new(&format!("cut-{damaged}"));
-            let (dir, recovery, _) = recover_all(&test.0).unwrap();
+            let test = tempfile::tempdir().unwrap();
+            let (dir, recovery, _) = recover_all(test.path()).unwrap();
             let mut log = Log::start(recovery);
             log.write(1..=20, 5_000);
             drop(log);
@@ -214,7 +214,7 @@ mod tests {
                 std::os::unix::fs::FileExt::write_all_at(&file, &[0; 9_000], at).unwrap();
             }
             drop(dir);
-            let (dir, recovery, state) = recover_all(&test.0).unwrap();
+            let (dir, recovery, state) = recover_all(test.path()).unwrap();
             assert_eq!(recovery.last, Zxid(8), "damaged at {damaged}");
             assert_txns(&state, 1..=8, 5_000);
             assert_eq!(Rewrite::load(&dir).unwrap(), None);
@@ -222,7 +222,7 @@ mod tests {
             log.write(9..=30, 100);
             drop(log);
             drop(dir);
-            let (_, recovery, _) = recover_all(&test.0).unwrap();
+            let (_, recovery, _) = recover_all(test.path()).unwrap();
             assert_eq!(recovery.last, Zxid(30));
         }
     }
@@ -246,8 +246,8 @@ mod tests {
     #[test]
     fn damage_below_a_cut_is_refused_and_nothing_is_removed() {
         for damaged in 1..8 {
-            let test = TestDir::new(&format!("cut-below-{damaged}"));
-            let (dir, recovery, _) = recover_all(&test.0).unwrap();
+            let test = tempfile::tempdir().unwrap();
+            let (dir, recovery, _) = recover_all(test.path()).unwrap();
             let mut log = Log::start(recovery);
             log.write(1..=20, 5_000);
             drop(log);
@@ -259,10 +259,10 @@ mod tests {
             let before = files(dir.logs());
             drop(dir);
             for _ in 0..2 {
-                let error = recover_all(&test.0).unwrap_err();
+                let error = recover_all(test.path()).unwrap_err();
                 let DiskError::Corrupt { last_good, .. } = error else { panic!("{error}") };
                 assert_eq!(last_good, Zxid(damaged as i64));
-                assert!(files(&test.0.join("zk-agent")) == before, "damaged at {damaged}");
+                assert!(files(&test.path().join("zk-agent")) == before, "damaged at {damaged}");
             }
         }
     }
@@ -275,8 +275,8 @@ mod tests {
     fn a_cut_that_stops_half_way_is_ended_by_the_next_start() {
         let epoch = Zxid::new(2, 1).0;
         for step in 0..5 {
-            let test = TestDir::new(&format!("cut-steps-{step}"));
-            let (dir, recovery, _) = recover_all(&test.0).unwrap();
+            let test = tempfile::tempdir().unwrap();
+            let (dir, recovery, _) = recover_all(test.path()).unwrap();
             let mut log = Log::start(recovery);
             log.write(1..=8, 5_000);
             for first in (0..400).step_by(100) {
@@ -303,7 +303,7 @@ mod tests {
                 _ => {}
             }
             drop(dir);
-            let (dir, recovery, state) = recover_all(&test.0).unwrap();
+            let (dir, recovery, state) = recover_all(test.path()).unwrap();
             assert_eq!(recovery.last, Zxid(8), "step {step}");
             assert_txns(&state, 1..=8, 5_000);
             assert_eq!(Rewrite::load(&dir).unwrap(), None);
@@ -316,8 +316,8 @@ mod tests {
     #[test]
     fn nothing_goes_for_a_received_database_that_is_missing_or_cut_off() {
         for cut_off in [false, true] {
-            let test = TestDir::new(&format!("replace-missing-{cut_off}"));
-            let (dir, recovery, _) = recover_all(&test.0).unwrap();
+            let test = tempfile::tempdir().unwrap();
+            let (dir, recovery, _) = recover_all(test.path()).unwrap();
             let mut log = Log::start(recovery);
             log.write(1..=20, 100);
             drop(log);
@@ -332,10 +332,10 @@ mod tests {
             Rewrite::Replace(Zxid(30)).save(&dir).unwrap();
             let note = path(&dir);
             drop(dir);
-            let error = recover_all(&test.0).unwrap_err().to_string();
+            let error = recover_all(test.path()).unwrap_err().to_string();
             assert!(error.contains("not complete") && error.contains("rewrite"), "{error}");
             fs::remove_file(note).unwrap();
-            let (_dir, recovery, _) = recover_all(&test.0).unwrap();
+            let (_dir, recovery, _) = recover_all(test.path()).unwrap();
             assert_eq!(recovery.last, Zxid(20));
         }
     }
@@ -345,8 +345,8 @@ mod tests {
     #[test]
     fn a_received_database_replaces_everything_or_nothing() {
         for step in 0..5 {
-            let test = TestDir::new(&format!("replace-{step}"));
-            let (dir, recovery, _) = recover_all(&test.0).unwrap();
+            let test = tempfile::tempdir().unwrap();
+            let (dir, recovery, _) = recover_all(test.path()).unwrap();
             let cluster = dir.identity().cluster;
             SnapshotFile::create(dir.data(), Zxid(15), cluster).unwrap().finish().unwrap();
             let mut log = Log::start(recovery);
@@ -375,7 +375,7 @@ mod tests {
                 }
             }
             drop(dir);
-            let (dir, recovery, _) = recover_all(&test.0).unwrap();
+            let (dir, recovery, _) = recover_all(test.path()).unwrap();
             assert!(!received_path(dir.data()).exists(), "step {step}");
             match step {
                 0 => assert_eq!((recovery.last, names(&dir)), (Zxid(20), vec![15])),

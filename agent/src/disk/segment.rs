@@ -224,7 +224,6 @@ impl Segment {
 mod tests {
     use super::*;
     use crate::disk::segment_allocator::SegmentDir;
-    use crate::disk::testing::TestDir;
 
     fn append(segment: &mut Segment, mut records: &[u8]) {
         while !records.is_empty() {
@@ -242,8 +241,8 @@ mod tests {
     fn batches_of_all_sizes_land_back_to_back_in_whole_blocks() {
         const SIZE: usize = 4 << 20;
         for force_sync in [true, false] {
-            let test = TestDir::new("segment");
-            let site = SegmentDir { dir: test.0.clone(), cluster: 1, force_sync };
+            let test = tempfile::tempdir().unwrap();
+            let site = SegmentDir { dir: test.path().to_owned(), cluster: 1, force_sync };
             let made = site.make(1, SIZE as u64, &|| ()).unwrap();
             let old = vec![0xee; SIZE - RECORDS_START as usize];
             let former = File::options().write(true).open(&made.path).unwrap();

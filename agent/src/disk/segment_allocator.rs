@@ -392,16 +392,14 @@ mod tests {
     use super::*;
     use crate::disk::testing::no_wake;
 
-    fn site(name: &str) -> SegmentDir {
-        let dir = std::env::temp_dir().join(format!("zk-agent-prep-{name}-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(&dir).unwrap();
-        SegmentDir { dir, cluster: 5, force_sync: true }
+    fn site(dir: &tempfile::TempDir) -> SegmentDir {
+        SegmentDir { dir: dir.path().to_owned(), cluster: 5, force_sync: true }
     }
 
     #[test]
     fn a_segment_is_made_grown_and_recycled() {
-        let site = site("life");
+        let dir = tempfile::tempdir().unwrap();
+        let site = site(&dir);
         let first = site.make(1, 1 << 20, &|| ()).unwrap();
         assert_eq!(SegmentFile::open(&first.path).unwrap().unwrap().header, first.header);
         let info = SegmentInfo { serial: 1, first: Some(Zxid(1)), size: 1 << 20, path: first.path };
@@ -424,14 +422,14 @@ mod tests {
         assert_ne!(fourth.header.salt, first.header.salt);
         drop(allocator);
         assert!(!segment_path(&site.dir, 1).exists());
-        fs::remove_dir_all(&site.dir).unwrap();
     }
 
     /// Goal: both ways of writing zeros reach every byte and no further, and pause between portions.
     #[test]
     fn zeros_cover_the_whole_segment() {
         const SIZE: usize = 2 * ZEROS_BYTES + 3 * BLOCK_BYTES;
-        let site = site("zeros");
+        let dir = tempfile::tempdir().unwrap();
+        let site = site(&dir);
         let (path, pauses) = (site.dir.join("file"), std::cell::Cell::new(0));
         let pause = || pauses.set(pauses.get() + 1);
         for direct in [true, false] {
@@ -444,12 +442,12 @@ mod tests {
             let first_other = fs::read(&path).unwrap().iter().position(|byte| *byte != 0);
             assert_eq!((first_other, pauses.take()), (Some(SIZE), 2), "direct: {direct}");
         }
-        fs::remove_dir_all(&site.dir).unwrap();
     }
 
     #[test]
     fn a_segment_that_is_left_in_its_place_is_the_next_one() {
-        let site = site("left");
+        let dir = tempfile::tempdir().unwrap();
+        let site = site(&dir);
         let made = site.make(2, 1 << 20, &|| ()).unwrap();
         let allocator =
             SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), &no_wake()).unwrap();
@@ -461,12 +459,12 @@ mod tests {
         larger.request(2, 2 << 20);
         assert_eq!(larger.take(2, 2 << 20).unwrap().header.size, 2 << 20);
         drop(larger);
-        fs::remove_dir_all(&site.dir).unwrap();
     }
 
     #[test]
     fn a_history_begins_on_a_full_disk_in_a_segment_that_was_used_up() {
-        let site = site("begin");
+        let dir = tempfile::tempdir().unwrap();
+        let site = site(&dir);
         let used = site.make(3, 1 << 20, &|| ()).unwrap();
         let spare = spare_path(&site.dir, 3);
         fs::rename(&used.path, &spare).unwrap();
@@ -479,14 +477,13 @@ mod tests {
         assert_ne!(begun.header.salt, used.header.salt, "old records must not fit");
         assert!(spares.is_empty() && !spare.exists());
         assert!(is_full(&site.or_used_up(failed(libc::ENOSPC), 1, &mut spares).unwrap_err()));
-        fs::remove_dir_all(&site.dir).unwrap();
     }
 
     #[test]
     fn a_segment_that_does_not_fit_leaves_nothing_behind() {
-        let site = site("full");
+        let dir = tempfile::tempdir().unwrap();
+        let site = site(&dir);
         assert!(site.make(1, 1 << 60, &|| ()).is_err());
         assert_eq!(fs::read_dir(&site.dir).unwrap().count(), 0);
-        fs::remove_dir_all(&site.dir).unwrap();
     }
 }

@@ -345,18 +345,16 @@ pub fn looks_complete(path: &Path) -> bool {
 mod tests {
     use super::*;
 
-    fn write(name: &str, pieces: &[&[u8]]) -> (PathBuf, Vec<u8>) {
-        let dir = std::env::temp_dir().join(format!("zk-agent-snap-{name}-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
-        let mut file = SnapshotFile::create(&dir, Zxid::new(1, 5), 3).unwrap();
+    fn write(pieces: &[&[u8]]) -> Vec<u8> {
+        let dir = tempfile::tempdir().unwrap();
+        let mut file = SnapshotFile::create(dir.path(), Zxid::new(1, 5), 3).unwrap();
         for piece in pieces {
             file.piece(piece).unwrap();
         }
         file.finish().unwrap();
-        let path = snapshot_path(&dir, Zxid::new(1, 5));
+        let path = snapshot_path(dir.path(), Zxid::new(1, 5));
         assert!(looks_complete(&path));
-        let bytes = fs::read(&path).unwrap();
-        (dir, bytes)
+        fs::read(&path).unwrap()
     }
 
     fn read(bytes: &Vec<u8>) -> Result<(Zxid, Vec<Vec<u8>>), SnapshotError> {
@@ -371,22 +369,21 @@ mod tests {
     #[test]
     fn pieces_come_back_in_order() {
         let large = vec![7u8; 3 << 20];
-        let (dir, bytes) = write("order", &[b"one", b"", &large, b"two"]);
+        let bytes = write(&[b"one", b"", &large, b"two"]);
         let pieces = vec![b"one".to_vec(), large, b"two".to_vec()];
         assert_eq!(read(&bytes).unwrap(), (Zxid::new(1, 5), pieces));
-        fs::remove_dir_all(&dir).unwrap();
     }
 
     /// The format allows snappy blocks, although the writer makes none.
     #[test]
     fn compressed_pieces_are_read() {
-        let test = crate::disk::testing::TestDir::new("snap-snappy");
-        let mut file = SnapshotFile::create(&test.0, Zxid(1), 3).unwrap();
+        let test = tempfile::tempdir().unwrap();
+        let mut file = SnapshotFile::create(test.path(), Zxid(1), 3).unwrap();
         let packed = snap::raw::Encoder::new().compress_vec(&[7; 5000]).unwrap();
         file.put(packed.len() as u32, 5000, &packed).unwrap();
         (file.pieces, file.raw_bytes) = (1, 5000);
         file.finish().unwrap();
-        let mut bytes = fs::read(snapshot_path(&test.0, Zxid(1))).unwrap();
+        let mut bytes = fs::read(snapshot_path(test.path(), Zxid(1))).unwrap();
         bytes[12] = FLAG_SNAPPY as u8;
         let crc = crc32c::crc32c(&bytes[..48]);
         bytes[48..52].copy_from_slice(&crc.to_le_bytes());
@@ -395,7 +392,7 @@ mod tests {
 
     #[test]
     fn every_flipped_bit_and_every_shorter_file_is_refused() {
-        let (dir, mut bytes) = write("bits", &[b"first piece", b"second piece"]);
+        let mut bytes = write(&[b"first piece", b"second piece"]);
         for bit in 0..bytes.len() * 8 {
             bytes[bit / 8] ^= 1 << (bit % 8);
             assert!(read(&bytes).is_err(), "bit {bit}");
@@ -406,17 +403,15 @@ mod tests {
         }
         bytes.push(0);
         assert!(read(&bytes).is_err());
-        fs::remove_dir_all(&dir).unwrap();
     }
 
     #[test]
     fn pieces_cannot_change_places() {
-        let (dir, bytes) = write("swap", &[b"piece one", b"piece two"]);
+        let bytes = write(&[b"piece one", b"piece two"]);
         let mut swapped = bytes.clone();
         let (first, second) = (HEADER_BYTES, HEADER_BYTES + PIECE_HEAD_BYTES + 9);
         swapped[first..second].copy_from_slice(&bytes[second..second + 21]);
         swapped[second..second + 21].copy_from_slice(&bytes[first..second]);
         assert!(read(&swapped).is_err());
-        fs::remove_dir_all(&dir).unwrap();
     }
 }

@@ -215,7 +215,7 @@ mod tests {
     use super::super::snapshot::SnapshotReader;
     use super::super::source::MappedFile;
     use super::*;
-    use crate::disk::testing::{TestDir, no_wake};
+    use crate::disk::testing::no_wake;
     use std::time::{Duration, Instant};
 
     fn wait<T>(mut poll: impl FnMut() -> Option<T>) -> T {
@@ -231,8 +231,8 @@ mod tests {
 
     #[test]
     fn a_snapshot_is_taken_within_the_queue_bound_and_a_failed_one_is_reported() {
-        let test = TestDir::new("snapshot-writer");
-        let options = SnapshotOptions { dir: test.0.clone(), cluster: 1, keep: 3 };
+        let test = tempfile::tempdir().unwrap();
+        let options = SnapshotOptions { dir: test.path().to_owned(), cluster: 1, keep: 3 };
         let mut writer = SnapshotWriter::start(options, &no_wake()).unwrap();
         writer.begin(Zxid(4), false);
         for number in 1..=100 {
@@ -241,7 +241,7 @@ mod tests {
         }
         assert_eq!(wait(|| writer.next_end()), SnapshotEnd::Taken(Zxid(4), Zxid::ZERO));
         assert_eq!(writer.wanted_bytes(), 0);
-        let file = MappedFile::open(&snapshot_path(&test.0, Zxid(4))).unwrap();
+        let file = MappedFile::open(&snapshot_path(test.path(), Zxid(4))).unwrap();
         let mut reader = SnapshotReader::new(&file).unwrap();
         assert_eq!(std::iter::from_fn(|| reader.next_piece().unwrap().map(drop)).count(), 100);
         writer.begin(Zxid(5), false);
@@ -250,7 +250,7 @@ mod tests {
         writer.begin(Zxid(6), false);
         writer.piece(b"", true);
         assert!(matches!(wait(|| writer.next_end()), SnapshotEnd::Taken(Zxid(6), _)));
-        let kept: Vec<i64> = list_snapshots(&test.0).unwrap().iter().map(|s| s.0.0).collect();
+        let kept: Vec<i64> = list_snapshots(test.path()).unwrap().iter().map(|s| s.0.0).collect();
         assert_eq!(kept, [4, 6], "the abandoned one is gone");
         // Abandoned when it may be on disk already: only the next snapshot is reported.
         writer.begin(Zxid(8), false);
@@ -258,7 +258,7 @@ mod tests {
         writer.begin(Zxid(9), true);
         writer.piece(b"", true);
         assert_eq!(wait(|| writer.next_end()), SnapshotEnd::Received(Zxid(9)));
-        std::fs::remove_dir_all(&test.0).unwrap();
+        std::fs::remove_dir_all(test.path()).unwrap();
         writer.begin(Zxid(7), false);
         assert!(matches!(wait(|| writer.next_end()), SnapshotEnd::Failed(_)));
     }

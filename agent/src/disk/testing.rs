@@ -1,7 +1,6 @@
-//! Shared by the disk's tests: a directory that removes itself, and a state made of lists.
+//! Shared by the disk's tests: a state made of lists, and a log to write to.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
@@ -10,25 +9,6 @@ use zk_wire::{StatPersisted, Zxid};
 use super::recover::{Recovery, recover};
 use super::replay::Replay;
 use super::{DataDir, DiskError, LogPosition, LogWriter, Report};
-
-/// A directory below the system's temporary one.
-pub struct TestDir(pub PathBuf);
-
-impl TestDir {
-    /// An empty one.
-    pub fn new(name: &str) -> TestDir {
-        let path = std::env::temp_dir().join(format!("zk-agent-{name}-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&path);
-        fs::create_dir_all(&path).unwrap();
-        TestDir(path)
-    }
-}
-
-impl Drop for TestDir {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
 
 /// Wakes nothing.
 pub fn no_wake() -> crate::worker::Wake {

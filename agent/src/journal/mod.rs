@@ -192,8 +192,8 @@ mod tests {
 
     #[test]
     fn a_full_journal_keeps_nobody_waiting() {
-        let path = std::env::temp_dir().join(format!("zk-journal-{}", std::process::id()));
-        let _ = std::fs::remove_file(&path);
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("socket");
         assert!(Journal::at(&path).is_err(), "nobody listens");
         let listener = UnixDatagram::bind(&path).unwrap();
         let journal = Journal::at(&path).unwrap();
@@ -204,7 +204,6 @@ mod tests {
         assert_eq!(listener.recv(&mut buffer).unwrap(), 0, "the empty one comes first");
         assert_eq!(listener.recv(&mut buffer).unwrap(), buffer.len(), "cut to the buffer");
         assert!(journal.put(b"MESSAGE=x\n"), "there is room again");
-        std::fs::remove_file(&path).unwrap();
     }
 
     #[test]

@@ -278,8 +278,6 @@ mod tests {
     const NEXT: &str = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\nversion=100000005";
 
     fn membership(dir: &Path) -> Membership {
-        let _ = std::fs::remove_dir_all(dir);
-        std::fs::create_dir_all(dir).unwrap();
         let file = dir.join("zoo.cfg");
         std::fs::write(&file, "clientPort=2181\n").unwrap();
         let files = DynamicFiles::new(&file, 1, None).unwrap();
@@ -298,9 +296,10 @@ mod tests {
 
     #[test]
     fn a_proposed_configuration_waits_for_room() {
-        let dir = std::env::temp_dir().join(format!("zk-agent-{}-proposed", std::process::id()));
-        let (mut here, next) = (membership(&dir), Members::parse(NEXT).unwrap());
-        without_room(&dir, "zoo.cfg.dynamic.next", || {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
+        let (mut here, next) = (membership(dir), Members::parse(NEXT).unwrap());
+        without_room(dir, "zoo.cfg.dynamic.next", || {
             assert_eq!(here.propose(&next, 0), Ok(false));
             assert_eq!(here.deadline_ms(), Some(PAUSE_MS));
             assert_eq!(here.write_again(PAUSE_MS), Ok(false));
@@ -310,20 +309,19 @@ mod tests {
         assert_eq!(here.deadline_ms(), None);
         let text = std::fs::read_to_string(dir.join("zoo.cfg.dynamic.next")).unwrap();
         assert!(text.ends_with("version=100000005"), "{text}");
-        std::fs::remove_dir_all(dir).unwrap();
     }
 
     #[test]
     fn a_configuration_in_force_is_written_once_that_is_possible() {
-        let dir = std::env::temp_dir().join(format!("zk-agent-{}-in-force", std::process::id()));
-        let (mut here, next) = (membership(&dir), Members::parse(NEXT).unwrap());
-        without_room(&dir, "zoo.cfg.dynamic.100000005", || here.write(&next, 0, false));
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
+        let (mut here, next) = (membership(dir), Members::parse(NEXT).unwrap());
+        without_room(dir, "zoo.cfg.dynamic.100000005", || here.write(&next, 0, false));
         assert!(!dir.join("zoo.cfg.dynamic.100000005").exists());
         let settings = || std::fs::read_to_string(dir.join("zoo.cfg")).unwrap();
         assert!(!settings().contains("dynamic"));
         assert_eq!(here.write_again(PAUSE_MS), Ok(false));
         assert_eq!(here.deadline_ms(), None);
         assert!(settings().contains("zoo.cfg.dynamic.100000005"), "{}", settings());
-        std::fs::remove_dir_all(dir).unwrap();
     }
 }

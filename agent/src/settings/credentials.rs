@@ -55,11 +55,11 @@ pub fn file(directory: Option<&Path>, name: &str) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::test_dir::TestDir;
 
     #[test]
     fn a_credential_is_a_line() {
-        let TestDir(dir) = &TestDir::create();
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         fs::write(dir.join("superdigest"), "super:abc=\n").unwrap();
         fs::write(dir.join("empty"), "\n").unwrap();
         fs::write(dir.join("binary"), b"\xff\xfe").unwrap();

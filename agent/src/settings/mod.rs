@@ -4,8 +4,6 @@
 //! it does in Apache's server, or is named in a warning with the reason, or is refused with file,
 //! line and remedy.
 
-#[cfg(test)]
-mod test_dir;
 pub mod properties;
 pub mod words;
 pub mod digest;

@@ -301,24 +301,25 @@ fn kerberos(
 mod tests {
     use std::fs;
 
+    use tempfile::TempDir;
+
     use super::*;
-    use crate::settings::test_dir::TestDir;
     use crate::settings::{Settings, load};
 
     const SWITCHES: [&str; 3] = ["enableSasl", "learnerRequireSasl", "serverRequireSasl"];
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
     /// Loads the settings of an ensemble, with these switches on and this JAAS file.
-    fn load_in(dir: &TestDir, on: &[&str], jaas: &str, more: &str) -> Result<Settings, String> {
-        let here = dir.0.display();
-        fs::write(dir.0.join("myid"), "1").unwrap();
-        fs::write(dir.0.join("login.conf"), jaas).unwrap();
+    fn load_in(dir: &TempDir, on: &[&str], jaas: &str, more: &str) -> Result<Settings, String> {
+        let here = dir.path().display();
+        fs::write(dir.path().join("myid"), "1").unwrap();
+        fs::write(dir.path().join("login.conf"), jaas).unwrap();
         let on: String = on.iter().map(|name| format!("quorum.auth.{name}=true\n")).collect();
         let text = format!(
             "dataDir={here}\nclientPort=9\ninitLimit=1\nsyncLimit=1\nserver.1=a:1:2\n\
              server.2=b:1:2\n{on}{JAAS}={here}/login.conf\n{more}"
         );
-        let file = dir.0.join("zoo.cfg");
+        let file = dir.path().join("zoo.cfg");
         fs::write(&file, text).unwrap();
         load(&Source { file: Some(file), ..Source::default() })
             .map_err(|refusal| refusal.to_string().replace(&here.to_string(), "HERE"))
@@ -333,7 +334,7 @@ mod tests {
 
     #[test]
     fn the_switches_are_read_and_no_password_is_shown() {
-        let dir = TestDir::create();
+        let dir = tempfile::tempdir().unwrap();
         let jaas = jaas("zk", "hidden");
         for count in 0..=SWITCHES.len() {
             let settings = load_in(&dir, &SWITCHES[..count], &jaas, "").unwrap();
@@ -342,7 +343,7 @@ mod tests {
             assert_eq!(is_on, (count > 0).then_some((count > 1, count > 2)));
             let shown = format!("{settings}{settings:?}{:?}", settings.warnings);
             assert!(!shown.contains("hidden"), "{shown}");
-            let wanted = format!("\n{JAAS}={}/login.conf\n", dir.0.display());
+            let wanted = format!("\n{JAAS}={}/login.conf\n", dir.path().display());
             assert_eq!(settings.to_string().contains(&wanted), count > 0, "{settings}");
             assert!(!shown.contains("no client can authenticate") || count == 0, "{shown}");
         }
@@ -360,7 +361,7 @@ mod tests {
 
     #[test]
     fn what_would_keep_servers_out_or_let_them_in_is_refused() {
-        let dir = TestDir::create();
+        let dir = tempfile::tempdir().unwrap();
         let good = jaas("zk", "hidden");
         let kerberos = good.replace("DigestLoginModule", "Krb5LoginModule");
         let mixed = good.replacen("DigestLoginModule", "Krb5LoginModule", 1);

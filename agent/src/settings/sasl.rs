@@ -399,21 +399,22 @@ fn enforced_schemes(values: &Values, core: &Config, sasl: bool) -> Result<Vec<St
 mod tests {
     use std::fs;
 
+    use tempfile::TempDir;
+
     use super::*;
-    use crate::settings::test_dir::TestDir;
     use crate::settings::{Settings, load};
 
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
     /// Writes a JAAS file with this text and loads `lines`, with `jaas` replaced by its setting.
-    fn load_in(dir: &TestDir, text: impl AsRef<[u8]>, lines: &str) -> Result<Settings, String> {
-        fs::write(dir.0.join("login.conf"), text).unwrap();
-        let jaas = format!("{JAAS}={}/login.conf", dir.0.display());
-        let lines = lines.replace("HERE", &dir.0.to_string_lossy()).replace("jaas", &jaas);
-        let file = dir.0.join("zoo.cfg");
+    fn load_in(dir: &TempDir, text: impl AsRef<[u8]>, lines: &str) -> Result<Settings, String> {
+        fs::write(dir.path().join("login.conf"), text).unwrap();
+        let jaas = format!("{JAAS}={}/login.conf", dir.path().display());
+        let lines = lines.replace("HERE", &dir.path().to_string_lossy()).replace("jaas", &jaas);
+        let file = dir.path().join("zoo.cfg");
         fs::write(&file, format!("dataDir=/d\nclientPort=1\n{lines}\n")).unwrap();
         load(&Source { file: Some(file), ..Source::default() })
-            .map_err(|refusal| refusal.to_string().replace(&*dir.0.to_string_lossy(), "HERE"))
+            .map_err(|refusal| refusal.to_string().replace(&*dir.path().to_string_lossy(), "HERE"))
     }
 
     fn users(settings: &Settings) -> String {
@@ -426,9 +427,9 @@ mod tests {
     /// Goal: a file as editors write it is understood, and no password is ever shown.
     #[test]
     fn users_are_read_and_passwords_are_not_shown() {
-        let dir = TestDir::create();
+        let dir = tempfile::tempdir().unwrap();
         let jaas = format!("\u{feff}Server {{\r\n {MODULE}\r\n user_bob=\"hidden1\";\r\n}};\r\n");
-        fs::write(dir.0.join("users"), "\u{feff}# all\r\nann:hidden2\r\n").unwrap();
+        fs::write(dir.path().join("users"), "\u{feff}# all\r\nann:hidden2\r\n").unwrap();
         let lines = "jaas\nsasl.users=HERE/users\nsuperUser=ann\nsuperUser.7=bob\n\
                      SASLAuthenticationProvider.superPassword=hidden3\nletAnySaslUserDoX=all\n\
                      security.auth_to_local=RULE:[1:$1](a\\\\.b) DEFAULT\nallowSaslFailedClients=true";
@@ -452,7 +453,7 @@ mod tests {
 
     #[test]
     fn what_would_keep_clients_out_or_let_them_in_is_refused() {
-        let dir = TestDir::create();
+        let dir = tempfile::tempdir().unwrap();
         let server = format!("Server {{ {MODULE} user_a=\"hidden\"; }};");
         let kerberos = "Server { com.sun.security.auth.module.Krb5LoginModule required";
         for (text, lines, refusal) in [
@@ -509,7 +510,7 @@ mod tests {
 
     #[test]
     fn without_users_the_rest_has_no_effect() {
-        let dir = TestDir::create();
+        let dir = tempfile::tempdir().unwrap();
         let settings = load_in(&dir, "Client { };", "jaas\nsuperUser=bob").unwrap();
         assert!(settings.sasl.is_none() && settings.core.sasl.is_none());
         let warned: Vec<String> = settings.warnings.iter().map(ToString::to_string).collect();

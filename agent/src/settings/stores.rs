@@ -319,11 +319,11 @@ fn refuse_what_is_missing(values: &Values, family: &str) -> Result<(), Refusal> 
 mod tests {
     use super::*;
     use crate::settings::given::Origin;
-    use crate::settings::test_dir::TestDir;
 
     #[test]
     fn credentials_stand_in_for_what_is_not_named() {
-        let TestDir(dir) = &TestDir::create();
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         for name in ["tls-keystore", "tls-keystore-password", "tls-truststore"] {
             std::fs::write(dir.join(name), "x").unwrap();
         }

@@ -229,13 +229,13 @@ mod tests {
 
     #[test]
     fn a_second_lock_is_refused_until_the_first_is_dropped() {
-        let path = std::env::temp_dir().join(format!("zk-agent-lock-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("lock");
         let first = try_lock(&path).unwrap();
         assert!(first.is_some());
         assert!(try_lock(&path).unwrap().is_none());
         drop(first);
         assert!(try_lock(&path).unwrap().is_some());
-        std::fs::remove_file(&path).unwrap();
     }
 
     /// Method: procfs has no fsync for directories, and no kernel takes a range that ends beyond all
@@ -246,23 +246,19 @@ mod tests {
         assert_eq!(bare.raw_os_error(), Some(libc::EINVAL));
         sync_dir(Path::new("/proc/self")).unwrap();
         assert!(sync_dir(Path::new("/proc/self/missing")).is_err());
-        let path = std::env::temp_dir().join(format!("zk-agent-hint-{}", std::process::id()));
-        let file = File::create(&path).unwrap();
+        let file = tempfile::tempfile().unwrap();
         start_writeback(&file, i64::MAX as u64, 4096).unwrap();
         finish_writeback(&file, i64::MAX as u64, 4096).unwrap();
-        std::fs::remove_file(&path).unwrap();
     }
 
     #[test]
     fn allocation_sets_the_length_and_random_numbers_differ() {
-        let path = std::env::temp_dir().join(format!("zk-agent-alloc-{}", std::process::id()));
-        let file = File::create(&path).unwrap();
+        let file = tempfile::tempfile().unwrap();
         allocate(&file, 10_000).unwrap();
         assert_eq!(file.metadata().unwrap().len(), 10_000);
         start_writeback(&file, 0, 10_000).unwrap();
         finish_writeback(&file, 0, 10_000).unwrap();
         drop_cache(&file, 0, 10_000);
-        std::fs::remove_file(&path).unwrap();
         assert_ne!(random_u64().unwrap(), random_u64().unwrap());
     }
 }

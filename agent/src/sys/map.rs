@@ -163,14 +163,14 @@ mod tests {
             }
             return map.copy(0, &mut [0; 8192]);
         }
-        let path = std::env::temp_dir().join(format!("zk-agent-sigbus-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("mapped");
         let [known, unknown] = ["true", "false"].map(|known| {
             std::fs::write(&path, [1; 8192]).unwrap();
             let mut child = std::process::Command::new(std::env::current_exe().unwrap());
             child.arg("sigbus_in_a_map").env("ZK_TEST_MAP", &path).env("ZK_TEST_MAP_KNOWN", known);
             child.output().unwrap()
         });
-        std::fs::remove_file(&path).unwrap();
         let line = format!("zk-agent: cannot read {}: the disk failed", path.display());
         assert!(known.stderr.starts_with(line.as_bytes()), "{known:?}");
         assert_eq!((known.status.code(), unknown.status.signal()), (Some(74), Some(libc::SIGBUS)));
@@ -178,7 +178,8 @@ mod tests {
 
     #[test]
     fn bytes_are_copied_and_their_pages_do_not_stay_resident() {
-        let path = std::env::temp_dir().join(format!("zk-agent-map-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("mapped");
         let bytes: Vec<u8> = (0..251).collect::<Vec<u8>>().repeat(30_000);
         std::fs::write(&path, &bytes).unwrap();
         let map = Map::new(&File::open(&path).unwrap(), &path).unwrap();
@@ -188,6 +189,5 @@ mod tests {
         let maps = std::fs::read_to_string("/proc/self/smaps").unwrap();
         let ours = maps.split_once(path.to_str().unwrap()).unwrap().1;
         assert!(ours.lines().find(|line| line.starts_with("Rss:")).unwrap().ends_with(" 0 kB"));
-        std::fs::remove_file(&path).unwrap();
     }
 }

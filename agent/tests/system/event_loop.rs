@@ -3,10 +3,9 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
 use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mio::{Events, Interest};
 use zk_agent::net::conn::Place;
@@ -18,22 +17,22 @@ use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::request::{encode_create, encode_path_int, encode_path_watch, encode_set_data};
 use zk_wire::{Acl, Op, Reader, Writer};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+use crate::support::{PATIENCE, wait_until};
 
 /// Runs between two turns of the loop; `None` ends the loop.
 type Visit = Option<Box<dyn FnOnce(&mut Parts) + Send>>;
 
 struct Running {
-    dir: PathBuf,
+    _dir: tempfile::TempDir,
     visits: Sender<Visit>,
     /// A byte on it ends the poll.
     bell: UnixStream,
     thread: Option<JoinHandle<()>>,
 }
 
-fn run(name: &str, overrides: &[(&str, &str)]) -> Running {
-    let dir = std::env::temp_dir().join(format!("zk-loop-{}-{name}", std::process::id()));
-    let all = [("clientPort", "0"), ("forceSync", "no"), ("dataDir", dir.to_str().unwrap())];
+fn run(overrides: &[(&str, &str)]) -> Running {
+    let dir = tempfile::tempdir().unwrap();
+    let all = [("clientPort", "0"), ("forceSync", "no"), ("dataDir", dir.path().to_str().unwrap())];
     let overrides = all.iter().chain(overrides).map(|&(k, v)| (k.into(), v.into())).collect();
     let source = Source { overrides, ..Source::default() };
     let ((visits, visitors), (bell, rung)) = (channel::<Visit>(), UnixStream::pair().unwrap());
@@ -52,19 +51,19 @@ fn run(name: &str, overrides: &[(&str, &str)]) -> Running {
             }
         }
     });
-    Running { dir, visits, bell, thread: Some(thread) }
+    Running { _dir: dir, visits, bell, thread: Some(thread) }
 }
 
 /// A server whose loop drives the sockets, then one with network threads.
-fn both(name: &str, overrides: &[(&str, &str)]) -> impl Iterator<Item = Running> {
-    let with = move |count| run(name, &[overrides, &[("ioThreads", count)]].concat());
+fn both(overrides: &[(&str, &str)]) -> impl Iterator<Item = Running> {
+    let with = move |count| run(&[overrides, &[("ioThreads", count)]].concat());
     ["1", "2"].into_iter().map(with)
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
         let _ = (self.visits.send(None), self.bell.write(&[0]));
-        let _ = (self.thread.take().map(JoinHandle::join), std::fs::remove_dir_all(&self.dir));
+        let _ = self.thread.take().map(JoinHandle::join);
     }
 }
 
@@ -77,11 +76,7 @@ impl Running {
     }
 
     fn wait_until(&self, what: &str, holds: fn(&mut Parts) -> bool) {
-        let deadline = Instant::now() + PATIENCE;
-        while !self.visit(holds) {
-            assert!(Instant::now() < deadline, "timeout: {what}");
-            std::thread::sleep(Duration::from_millis(2));
-        }
+        wait_until(what, || self.visit(holds));
     }
 
     fn connect(&self) -> TcpStream {
@@ -179,7 +174,7 @@ fn word(running: &Running, word: &[u8]) -> String {
 
 #[test]
 fn requests_are_answered_in_order_however_they_are_cut() {
-    for running in both("order", &[]) {
+    for running in both(&[]) {
         let mut client = running.client();
         let bytes: Vec<u8> = (1..=5000).flat_map(|xid| get(xid, "/", false)).collect();
         let mut writer = client.try_clone().unwrap();
@@ -193,7 +188,7 @@ fn requests_are_answered_in_order_however_they_are_cut() {
 /// Method: the log is held, so the write stays pending and the reads after it pile up.
 #[test]
 fn a_write_is_answered_when_durable_and_its_paused_client_delays_no_other() {
-    for running in both("paused", &[]) {
+    for running in both(&[]) {
         let (mut paused, mut other) = (running.client(), running.client());
         running.visit(|parts| parts.disk.hold(true));
         let reads = (2..=6000).flat_map(|xid| get(xid, "/", false));
@@ -215,7 +210,7 @@ fn a_write_is_answered_when_durable_and_its_paused_client_delays_no_other() {
 
 #[test]
 fn the_core_learns_of_each_end_and_slots_are_used_again() {
-    for running in both("slots", &[]) {
+    for running in both(&[]) {
         drop(running.client());
         running.wait_until("the first end", |parts| parts.core.status().connections == 0);
         let mut client = running.client();
@@ -228,7 +223,7 @@ fn the_core_learns_of_each_end_and_slots_are_used_again() {
 
 #[test]
 fn an_oversized_request_is_answered_and_the_session_goes_on() {
-    for running in both("oversized", &[("jute.maxbuffer", "1000")]) {
+    for running in both(&[("jute.maxbuffer", "1000")]) {
         let mut client = running.client();
         assert_ne!(call(&mut client, &create("/a", &[7; 300_000])), 0);
         assert!(is_served(&mut client));
@@ -242,7 +237,7 @@ fn an_oversized_request_is_answered_and_the_session_goes_on() {
 /// Method: it requests 80 replies of 1 MB; then it reads, and gets all of them.
 #[test]
 fn a_slow_reader_is_not_read_until_it_reads() {
-    for running in both("slow", &[]) {
+    for running in both(&[]) {
         let (mut slow, mut other) = (running.client(), running.client());
         let data: Vec<u8> = (0..1_000_000u32).map(|at| (at % 251) as u8).collect();
         assert_eq!(call(&mut slow, &create("/a", &data)), 0);
@@ -261,7 +256,7 @@ fn a_slow_reader_is_not_read_until_it_reads() {
 /// Method: it has a persistent watch on a path of 500 kB, which another client writes to.
 #[test]
 fn a_flood_of_events_closes_the_client_that_does_not_read() {
-    for running in both("flood", &[]) {
+    for running in both(&[]) {
         let (mut victim, mut other) = (running.client(), running.client());
         let path = format!("/{}", "a".repeat(500_000));
         assert_eq!(call(&mut other, &create(&path, b"")), 0);
@@ -282,7 +277,7 @@ fn a_flood_of_events_closes_the_client_that_does_not_read() {
 
 #[test]
 fn watches_and_digests_are_listed_as_by_apaches_server() {
-    let running = run("watches", &[("4lw.commands.whitelist", "*")]);
+    let running = run(&[("4lw.commands.whitelist", "*")]);
     let (mut client, id) = running.session();
     for number in 0..130 {
         assert_eq!(call(&mut client, &create(&format!("/{number}"), b"")), 0);
@@ -298,7 +293,7 @@ fn watches_and_digests_are_listed_as_by_apaches_server() {
 
 #[test]
 fn words_are_answered_and_the_connection_ends() {
-    let running = run("words", &[("4lw.commands.whitelist", "ruok, stmk, gtmk, mntr, stat, cons")]);
+    let running = run(&[("4lw.commands.whitelist", "ruok, stmk, gtmk, mntr, stat, cons")]);
     assert_eq!(word(&running, b"ruok"), "imok");
     assert_eq!(word(&running, b"ruok\n"), "imok");
     let dump = word(&running, b"dump");
@@ -316,7 +311,7 @@ fn words_are_answered_and_the_connection_ends() {
 
 #[test]
 fn too_many_connections_are_reset() {
-    for running in both("limit", &[("maxClientCnxns", "2")]) {
+    for running in both(&[("maxClientCnxns", "2")]) {
         let clients = [running.client(), running.client()];
         let mut third = running.connect();
         assert!(is_closed(&mut third));
@@ -328,7 +323,7 @@ fn too_many_connections_are_reset() {
 
 #[test]
 fn a_client_without_a_handshake_in_time_is_closed() {
-    for running in both("silent", &[("nio.sessionlessCnxnTimeout", "200")]) {
+    for running in both(&[("nio.sessionlessCnxnTimeout", "200")]) {
         let mut greeted = running.client();
         let mut silent = running.connect();
         silent.write_all(&[0, 0]).unwrap();
@@ -339,13 +334,10 @@ fn a_client_without_a_handshake_in_time_is_closed() {
 
 #[test]
 fn the_throttle_drops_handshakes() {
-    let running = run(
-        "throttle",
-        &[
-            ("zookeeper.connection_throttle_tokens", "1"),
-            ("zookeeper.connection_throttle_fill_time", "1000000"),
-        ],
-    );
+    let running = run(&[
+        ("zookeeper.connection_throttle_tokens", "1"),
+        ("zookeeper.connection_throttle_fill_time", "1000000"),
+    ]);
     let _first = running.client();
     let mut second = running.connect();
     second.write_all(&handshake()).unwrap();
@@ -354,7 +346,7 @@ fn the_throttle_drops_handshakes() {
 
 #[test]
 fn sockets_are_lent_after_the_first_frame_and_only_to_several_threads() {
-    for (running, has_threads) in both("lent", &[]).zip([false, true]) {
+    for (running, has_threads) in both(&[]).zip([false, true]) {
         let (_greeted, _silent) = (running.client(), running.connect());
         running.wait_until("both clients", |parts| parts.clients.count() == 2);
         let lent = running.visit(|parts| {
@@ -367,7 +359,7 @@ fn sockets_are_lent_after_the_first_frame_and_only_to_several_threads() {
 /// Method: the log is held, so the client is paused; it sends until the kernel takes no more.
 #[test]
 fn little_is_read_ahead_of_a_paused_client() {
-    for running in both("ahead", &[]) {
+    for running in both(&[]) {
         let (mut paused, mut other) = (running.client(), running.client());
         running.visit(|parts| parts.disk.hold(true));
         paused.write_all(&create("/a", b"")).unwrap();
@@ -385,7 +377,7 @@ fn little_is_read_ahead_of_a_paused_client() {
 #[test]
 fn a_crowd_is_served_over_several_turns() {
     const COUNT: usize = 400;
-    for running in both("crowd", &[]) {
+    for running in both(&[]) {
         let mut writer = running.client();
         assert_eq!(call(&mut writer, &create("/a", b"")), 0);
         let mut crowd: Vec<_> = (0..COUNT).map(|_| running.client()).collect();
@@ -414,7 +406,7 @@ fn a_crowd_is_served_over_several_turns() {
 /// Method: while the loop stands still, 60 clients send 60 kB each, more than two threads keep.
 #[test]
 fn threads_go_on_after_the_loop_has_stood_still() {
-    let running = run("still", &[("ioThreads", "2")]);
+    let running = run(&[("ioThreads", "2")]);
     let mut clients: Vec<_> = (0..60).map(|_| running.client()).collect();
     let path = format!("/{}", "a".repeat(60_000));
     clients = running.visit(move |_| {

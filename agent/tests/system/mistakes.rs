@@ -3,60 +3,13 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
 
 use zk_agent::settings::{Settings, Source, load};
 
-/// How long a server may take for what it is expected to do.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-/// A directory that is gone at the end of the test.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new(name: &str) -> Scratch {
-        let path = std::env::temp_dir().join(format!("zk-agent-{}-s-{name}", std::process::id()));
-        fs::create_dir_all(&path).unwrap();
-        Scratch(path)
-    }
-
-    /// A file of settings with these bytes in it; `@` is this directory.
-    fn file(&self, bytes: &[u8]) -> PathBuf {
-        let file = self.0.join("zoo.cfg");
-        let mut text = Vec::new();
-        for byte in bytes {
-            match byte {
-                b'@' => text.extend_from_slice(self.0.as_os_str().as_bytes()),
-                byte => text.push(*byte),
-            }
-        }
-        fs::write(&file, text).unwrap();
-        file
-    }
-
-    fn source(&self, text: &str) -> Source {
-        Source { file: Some(self.file(text.as_bytes())), ..Source::default() }
-    }
-
-    /// Reads such a file; a refusal without the directory's name.
-    fn load(&self, text: &str) -> Result<Settings, String> {
-        load(&self.source(text)).map_err(|refusal| self.clean(&refusal.to_string()))
-    }
-
-    fn clean(&self, text: &str) -> String {
-        text.replace(&format!("{}/", self.0.display()), "")
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
+use crate::support::{ConfigDir, PATIENCE, wait_until};
 
 fn warnings(settings: &Settings) -> String {
     settings.warnings.iter().map(|warning| format!("{warning}\n")).collect()
@@ -67,8 +20,7 @@ const MEMBER: &str = "dataDir=@\nclientPort=2181\ninitLimit=10\nsyncLimit=5\n";
 
 #[test]
 fn servers_of_a_list_do_not_get_lost() {
-    let place = Scratch::new("lost");
-    fs::write(place.0.join("myid"), "1").unwrap();
+    let place = ConfigDir::with_myid("1");
     for (lines, expected) in [
         (
             "server.1=a:1:2\nserver.1=b:1:2",
@@ -111,7 +63,7 @@ fn servers_of_a_list_do_not_get_lost() {
 
 #[test]
 fn a_lone_server_line_is_named() {
-    let place = Scratch::new("lone");
+    let place = ConfigDir::new();
     let settings = place.load(&format!("{MEMBER}server.1=a:2888:3888\n")).unwrap();
     assert!(warnings(&settings).contains(":5: server.1: is the only server"), "{settings:?}");
     assert!(settings.to_string().contains("stands alone\nserver.1=a:2888:3888\n"), "{settings}");
@@ -121,26 +73,28 @@ fn a_lone_server_line_is_named() {
 
 #[test]
 fn dynamic_files_repeat_no_server() {
-    let place = Scratch::new("dynamic");
-    fs::write(place.0.join("myid"), b"\xef\xbb\xbf2\r\n").unwrap();
+    let place = ConfigDir::new();
+    fs::write(place.path().join("myid"), b"\xef\xbb\xbf2\r\n").unwrap();
     let main = format!("{MEMBER}dynamicConfigFile=@/list\n");
-    fs::write(place.0.join("list"), b"\xef\xbb\xbfserver.1=a:1:2\r\nserver.2=b:1:2\r\n").unwrap();
+    fs::write(place.path().join("list"), b"\xef\xbb\xbfserver.1=a:1:2\r\nserver.2=b:1:2\r\n")
+        .unwrap();
     assert_eq!(place.load(&main).unwrap().core.ensemble.unwrap().me, 2);
-    fs::write(place.0.join("list"), "server.1=a:1:2\nserver.2=b:1:2\nserver.2=c:1:2\n").unwrap();
+    fs::write(place.path().join("list"), "server.1=a:1:2\nserver.2=b:1:2\nserver.2=c:1:2\n")
+        .unwrap();
     let refusal = place.load(&main).unwrap_err();
     assert!(
         refusal.starts_with("list:3: server.2=c:1:2: it is given twice, on line 2"),
         "{refusal}"
     );
-    fs::write(place.0.join("myid"), b"\xff\xfe2\0").unwrap();
-    fs::write(place.0.join("list"), "server.1=a:1:2\nserver.2=b:1:2\n").unwrap();
+    fs::write(place.path().join("myid"), b"\xff\xfe2\0").unwrap();
+    fs::write(place.path().join("list"), "server.1=a:1:2\nserver.2=b:1:2\n").unwrap();
     assert_eq!(place.load(&main).unwrap_err(), "myid: myid: is UTF-16; save it as UTF-8");
 }
 
 /// Goal: an obviously mistyped path is refused, unless it holds data.
 #[test]
 fn a_path_with_something_after_it_makes_no_directory() {
-    let place = Scratch::new("path");
+    let place = ConfigDir::new();
     for (path, said) in [
         (
             "@/d   # on the fast disk",
@@ -159,7 +113,7 @@ fn a_path_with_something_after_it_makes_no_directory() {
             assert!(refusal.contains(key) && refusal.contains(said), "{path}: {refusal}");
         }
     }
-    let used = place.0.join("d;");
+    let used = place.path().join("d;");
     fs::create_dir_all(used.join("version-2")).unwrap();
     let settings = place.load("dataDir=@/d;\nclientPort=1\n").unwrap();
     assert_eq!(settings.data_dir, used);
@@ -170,9 +124,9 @@ fn a_path_with_something_after_it_makes_no_directory() {
 /// is found too.
 #[test]
 fn a_path_in_utf8_is_found() {
-    let place = Scratch::new("utf8");
+    let place = ConfigDir::new();
     let text = "dataDir=@/donn\u{e9}es\nclientPort=1\n";
-    let (utf8, java) = (place.0.join("donn\u{e9}es"), place.0.join("donn\u{c3}\u{a9}es"));
+    let (utf8, java) = (place.path().join("donn\u{e9}es"), place.path().join("donn\u{c3}\u{a9}es"));
     assert_eq!(place.load(text).unwrap().data_dir, utf8);
     fs::create_dir_all(java.join("zk-agent")).unwrap();
     let settings = place.load(text).unwrap();
@@ -190,7 +144,7 @@ fn a_path_in_utf8_is_found() {
 
 #[test]
 fn no_plain_port_stands_in_for_tls() {
-    let place = Scratch::new("tls");
+    let place = ConfigDir::new();
     let stores = "ssl.keyStore.location: not given, and TLS needs it";
     for (lines, reason) in [
         ("clientPort=0\nsecureClientPort=2281\n", stores),
@@ -222,7 +176,7 @@ fn no_plain_port_stands_in_for_tls() {
 
 #[test]
 fn values_of_apaches_server_are_taken() {
-    let place = Scratch::new("taken");
+    let place = ConfigDir::new();
     let with = |line: &str| place.load(&format!("dataDir=/d\nclientPort=1\n{line}\n")).expect(line);
     assert_eq!(with("maxClientCnxns=-1").limits.connections_per_ip_max, 0);
     assert_eq!(with("clientPortListenBacklog=99999").backlog, Some(99_999));
@@ -251,8 +205,7 @@ fn values_of_apaches_server_are_taken() {
 
 #[test]
 fn members_by_apache_are_remembered() {
-    let place = Scratch::new("large");
-    fs::write(place.0.join("myid"), "1").unwrap();
+    let place = ConfigDir::with_myid("1");
     let lines = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\njute.maxbuffer=";
     let said = |bytes: u32| warnings(&place.load(&format!("{MEMBER}{lines}{bytes}\n")).unwrap());
     assert!(
@@ -264,8 +217,7 @@ fn members_by_apache_are_remembered() {
 /// Goal: a server that listens where the other members can't reach it logs the reason.
 #[test]
 fn an_own_name_on_loopback_is_told() {
-    let place = Scratch::new("loopback");
-    fs::write(place.0.join("myid"), "1").unwrap();
+    let place = ConfigDir::with_myid("1");
     let said = |lines: &str| {
         let source = place.source(&format!("{MEMBER}{lines}\n"));
         warnings(&load(&Source { own_addresses: Some(Vec::new), ..source }).unwrap())
@@ -287,7 +239,7 @@ fn command() -> Command {
 /// Goal: an ensemble's file can be checked on another host, and is refused only for its own errors.
 #[test]
 fn a_file_is_checked_away_from_its_hosts() {
-    let place = Scratch::new("elsewhere");
+    let place = ConfigDir::new();
     let check = |text: &str| {
         let output =
             command().arg("check-config").arg(place.file(text.as_bytes())).output().unwrap();
@@ -349,30 +301,24 @@ fn start(file: &Path) -> (Server, Receiver<String>) {
 fn terminate(server: &mut Server) -> Option<i32> {
     let id = server.0.id().to_string();
     assert!(Command::new("kill").arg(id).status().unwrap().success());
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(status) = server.0.try_wait().unwrap() {
-            return status.code();
-        }
-        assert!(Instant::now() < deadline, "it does not stop");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("the exit", || server.0.try_wait().unwrap().is_some());
+    server.0.wait().unwrap().code()
 }
 
 /// Goal: a name that does not resolve yet is waited for, and the server can be stopped meanwhile.
 /// Method: the test corrects the name, because the file is read again for each attempt.
 #[test]
 fn a_name_without_an_answer_is_waited_for() {
-    let place = Scratch::new("waits");
+    let place = ConfigDir::new();
     let unknown = ALONE.replace("127.0.0.1", "zk1.invalid");
     let (mut server, log) = start(&place.file(unknown.as_bytes()));
     let said = wait_for(&log, "waiting");
     assert!(said.contains("zoo.cfg:3: clientPortAddress=zk1.invalid: the name"), "{said}");
-    assert!(!place.0.join("data").exists());
+    assert!(!place.path().join("data").exists());
     // Replaced atomically, because the server reads it meanwhile.
-    let beside = place.0.join("new.cfg");
-    fs::write(&beside, ALONE.replace('@', &place.0.display().to_string())).unwrap();
-    fs::rename(&beside, place.0.join("zoo.cfg")).unwrap();
+    let beside = place.path().join("new.cfg");
+    fs::write(&beside, ALONE.replace('@', &place.path().display().to_string())).unwrap();
+    fs::rename(&beside, place.path().join("zoo.cfg")).unwrap();
     wait_for(&log, "start: serving address=127.0.0.1:");
     assert_eq!(terminate(&mut server), Some(0));
     let (mut server, log) = start(&place.file(unknown.as_bytes()));

@@ -6,32 +6,12 @@ use std::path::PathBuf;
 use zk_agent::settings::keys::{KEYS, Support};
 use zk_agent::settings::{Settings, Source, Word, load};
 
-/// A file that is gone at the end of the test.
-struct File(PathBuf);
-
-impl File {
-    fn new(name: &str, text: &str) -> File {
-        let path = std::env::temp_dir().join(format!("zk-agent-{}-{name}", std::process::id()));
-        fs::write(&path, text).unwrap();
-        File(path)
-    }
-}
-
-impl Drop for File {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
-}
+use crate::support::ConfigDir;
 
 const BASE: &str = "dataDir=/data\nclientPort=2181\n";
 
-fn of(name: &str, more: &str) -> Result<Settings, String> {
-    let file = File::new(name, &format!("{BASE}{more}"));
-    let source = Source { file: Some(file.0.clone()), ..Source::default() };
-    load(&source).map_err(|refusal| {
-        let path = file.0.display().to_string();
-        refusal.to_string().replace(&path, "zoo.cfg")
-    })
+fn of(more: &str) -> Result<Settings, String> {
+    ConfigDir::new().load(&format!("{BASE}{more}"))
 }
 
 fn warnings(settings: &Settings) -> Vec<String> {
@@ -41,7 +21,7 @@ fn warnings(settings: &Settings) -> Vec<String> {
 
 #[test]
 fn defaults_are_apaches() {
-    let settings = of("defaults", "").unwrap();
+    let settings = of("").unwrap();
     assert_eq!(settings.data_dir, PathBuf::from("/data"));
     assert_eq!(settings.log_dir, PathBuf::from("/data"));
     assert_eq!(settings.client_address.to_string(), "[::]:2181");
@@ -163,8 +143,8 @@ const REFUSED: &[(&str, &str)] = &[
 
 #[test]
 fn each_refusal_names_line_value_and_remedy() {
-    for (at, (text, expected)) in REFUSED.iter().enumerate() {
-        let refusal = of(&format!("refusal-{at}"), text).expect_err(text);
+    for (text, expected) in REFUSED {
+        let refusal = of(text).expect_err(text);
         assert_eq!(&refusal, expected);
     }
 }
@@ -174,12 +154,12 @@ fn a_missing_or_empty_file_is_refused() {
     let source = Source { file: Some("/no/such/zoo.cfg".into()), ..Source::default() };
     let refusal = load(&source).unwrap_err().to_string();
     assert!(refusal.starts_with("/no/such/zoo.cfg: config file: there is no such"), "{refusal}");
-    let file = File::new("empty", "dataDir=/data");
-    let source = Source { file: Some(file.0.clone()), ..Source::default() };
+    let dir = ConfigDir::new();
+    let source = dir.source("dataDir=/data");
     let refusal = load(&source).unwrap_err();
     assert_eq!(refusal.remedy, "add clientPort=2181, or secureClientPort=2281 for TLS");
-    let file = File::new("no-data", "clientPort=2181");
-    let source = Source { file: Some(file.0.clone()), ..Source::default() };
+    let dir = ConfigDir::new();
+    let source = dir.source("clientPort=2181");
     let refusal = load(&source).unwrap_err();
     assert_eq!(refusal.given, "dataDir");
 }
@@ -187,7 +167,6 @@ fn a_missing_or_empty_file_is_refused() {
 #[test]
 fn keys_without_effect_are_named_with_the_reason() {
     let settings = of(
-        "warned",
         "serverCnxnFactory=x\naudit.enable=true\nagent.logLevel=warn\nadmin.enableServer=false\n\
          enableEagerACLCheck=true\nssl.keyStore.location=/k\nmetricsProvider.className=y\nfoo.bar=1\n\
          zookeeper.snapCount=5\nenforceQuota=yes\nforceSync=no\nskipACL=yes\n\
@@ -216,7 +195,7 @@ fn keys_without_effect_are_named_with_the_reason() {
 
 #[test]
 fn quirks_of_apaches_switches_are_kept() {
-    let with = |text: &str| of("quirks", text).unwrap();
+    let with = |text: &str| of(text).unwrap();
     assert!(with("skipACL=yes").core.skip_acl);
     assert!(!with("skipACL=true").core.skip_acl);
     assert!(!with("skipACL=Yes").core.skip_acl);
@@ -243,21 +222,22 @@ fn quirks_of_apaches_switches_are_kept() {
 
 #[test]
 fn one_server_line_is_standalone() {
-    let file = File::new("one", "dataDir=/data\nserver.1=a:2888:3888;127.0.0.1:2182\n");
-    let source = Source { file: Some(file.0.clone()), ..Source::default() };
+    let dir = ConfigDir::new();
+    let source = dir.source("dataDir=/data\nserver.1=a:2888:3888;127.0.0.1:2182\n");
     assert_eq!(load(&source).unwrap().client_address.to_string(), "127.0.0.1:2182");
 }
 
 #[test]
 fn a_dynamic_file_is_read() {
-    let list = File::new("dynamic", "server.1=a:2888:3888\nserver.2=b:2888:3888\n");
-    let key = format!("dynamicConfigFile={}", list.0.display());
-    let refusal = of("dynamic-main", &format!("{key}\ninitLimit=10\nsyncLimit=5")).unwrap_err();
+    let dir = ConfigDir::new();
+    let list = dir.file(b"server.1=a:2888:3888\nserver.2=b:2888:3888\n");
+    let key = format!("dynamicConfigFile={}", list.display());
+    let refusal = of(&format!("{key}\ninitLimit=10\nsyncLimit=5")).unwrap_err();
     assert!(refusal.starts_with("/data/myid: myid: "), "the list makes an ensemble: {refusal}");
-    let both = of("dynamic-both", &format!("{key}\nserver.1=a:2888:3888")).unwrap_err();
+    let both = of(&format!("{key}\nserver.1=a:2888:3888")).unwrap_err();
     assert!(both.contains("dynamicConfigFile is given too"), "{both}");
-    let bad = File::new("dynamic-bad", "server.1=a:2888:3888\nclientPort=1\n");
-    let refusal = of("dynamic-2", &format!("dynamicConfigFile={}", bad.0.display())).unwrap_err();
+    let bad = dir.file(b"server.1=a:2888:3888\nclientPort=1\n");
+    let refusal = of(&format!("dynamicConfigFile={}", bad.display())).unwrap_err();
     assert!(refusal.contains(":2: clientPort=1: unexpected key in a dynamic file"), "{refusal}");
 }
 
@@ -266,11 +246,12 @@ fn a_dynamic_file_is_read() {
 #[test]
 fn a_credential_wins_over_the_file() {
     const KEY: &str = "DigestAuthenticationProvider.superDigest";
-    let file = File::new("secret", &format!("{BASE}{KEY}=super:file\n"));
-    let secrets = file.0.with_extension("credentials");
+    let dir = ConfigDir::new();
+    let file = dir.file(format!("{BASE}{KEY}=super:file\n").as_bytes());
+    let secrets = file.with_extension("credentials");
     std::fs::create_dir_all(&secrets).unwrap();
     let load = || {
-        let (path, credentials) = (Some(file.0.clone()), Some(secrets.clone()));
+        let (path, credentials) = (Some(file.clone()), Some(secrets.clone()));
         load(&Source { file: path, credentials, ..Source::default() }).unwrap()
     };
     assert_eq!(load().core.super_digest.as_deref(), Some("super:file"));
@@ -279,15 +260,15 @@ fn a_credential_wins_over_the_file() {
     assert_eq!(settings.core.super_digest.as_deref(), Some("super:credential"));
     let warned = settings.warnings.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n");
     assert!(warned.contains(KEY) && !warned.contains("super:"), "{warned}");
-    std::fs::remove_dir_all(&secrets).unwrap();
 }
 
 #[test]
 fn the_file_wins_over_the_command_line() {
-    let file = File::new("both", &format!("{BASE}snapCount=10\n"));
+    let dir = ConfigDir::new();
+    let file = dir.file(format!("{BASE}snapCount=10\n").as_bytes());
     let overrides = [("zookeeper.snapCount", "20"), ("jute.maxbuffer", "4096")];
     let source = Source {
-        file: Some(file.0.clone()),
+        file: Some(file.clone()),
         overrides: overrides.iter().map(|&(k, v)| (k.to_owned(), v.to_owned())).collect(),
         ..Source::default()
     };
@@ -303,9 +284,8 @@ fn the_file_wins_over_the_command_line() {
 /// Goal: the settings that `check-config` prints are a file that gives the same settings.
 #[test]
 fn what_is_printed_can_be_read() {
-    let settings = of("printed", "tickTime=1234\nmaxClientCnxns=7\nforceSync=no").unwrap();
-    let file = File::new("again", &settings.to_string());
-    let again = load(&Source { file: Some(file.0.clone()), ..Source::default() }).unwrap();
+    let settings = of("tickTime=1234\nmaxClientCnxns=7\nforceSync=no").unwrap();
+    let again = ConfigDir::new().load(&settings.to_string()).unwrap();
     assert_eq!(again.to_string(), settings.to_string());
 }
 

@@ -240,29 +240,21 @@ mod tests {
     use super::*;
     use crate::migrate::scripts::Scripts;
 
-    /// A directory that is removed after the test.
-    struct TestDir(PathBuf);
+    /// A directory that all users may enter, with no symbolic link in its path.
+    struct TestDir(tempfile::TempDir);
 
     impl TestDir {
-        fn new(name: &str) -> TestDir {
-            let name = format!("zkctl-files-{}-{name}", std::process::id());
-            let path = std::env::temp_dir().canonicalize().unwrap().join(name);
-            fs::create_dir_all(&path).unwrap();
-            fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
-            TestDir(path)
+        fn new() -> TestDir {
+            let dir = tempfile::tempdir_in(std::env::temp_dir().canonicalize().unwrap()).unwrap();
+            fs::set_permissions(&dir, fs::Permissions::from_mode(0o755)).unwrap();
+            TestDir(dir)
         }
 
         fn file(&self, name: &str, text: &str, mode: u32) -> PathBuf {
-            let path = self.0.join(name);
+            let path = self.0.path().join(name);
             fs::write(&path, text).unwrap();
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
             path
-        }
-    }
-
-    impl Drop for TestDir {
-        fn drop(&mut self) {
-            let _ = fs::remove_dir_all(&self.0);
         }
     }
 
@@ -279,14 +271,14 @@ mod tests {
             eprintln!("skipped: it needs root, and a user nobody");
             return;
         };
-        let place = TestDir::new("others");
+        let place = TestDir::new();
         let login = "Server { com.sun.security.auth.module.Krb5LoginModule required\n\
                      keyTab=\"HERE/keytab\" principal=\"zookeeper/h@R\"; };";
-        let login = login.replace("HERE", &place.0.display().to_string());
+        let login = login.replace("HERE", &place.0.path().display().to_string());
         let keytab = place.file("keytab", "", 0o600);
         let jaas = place.file("login.conf", &login, 0o644);
         let (key, trust) = (place.file("k 1.pem", "", 0o600), place.file("ca.pem", "", 0o644));
-        let none = place.0.join("none");
+        let none = place.0.path().join("none");
         let rows = vec![
             row("ssl.keyStore.location", &key),
             row("-Dzookeeper.ssl.trustStore.location", &trust),
@@ -314,11 +306,11 @@ mod tests {
         fs::set_permissions(&trust, fs::Permissions::from_mode(0o640)).unwrap();
         let why = reader.trouble(&trust).unwrap().unwrap();
         assert!(why.contains(": usermod -aG ") && why.ends_with(" nobody"), "{why}");
-        fs::set_permissions(&place.0, fs::Permissions::from_mode(0o700)).unwrap();
+        fs::set_permissions(place.0.path(), fs::Permissions::from_mode(0o700)).unwrap();
         let why = reader.trouble(&key).unwrap().unwrap();
         assert!(why.contains("may not enter") && why.contains("chmod g+x"), "{why}");
-        fs::set_permissions(&place.0, fs::Permissions::from_mode(0o755)).unwrap();
-        let to = place.0.join("zoo.cfg");
+        fs::set_permissions(place.0.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        let to = place.0.path().join("zoo.cfg");
         write_settings(&to, "dataDir=/d\nssl.keyStore.password=x\n", Some(&reader)).unwrap();
         assert_eq!(fs::metadata(&to).unwrap().mode() & 0o777, 0o640);
         assert_eq!(reader.trouble(&to).unwrap(), None);
@@ -326,11 +318,11 @@ mod tests {
 
     #[test]
     fn paths_are_whole_and_where_the_unit_sees_them() {
-        let place = TestDir::new("paths");
+        let place = TestDir::new();
         let key = place.file("k.pem", "", 0o644);
         let text = "ssl.keyStore.location=k.pem\nssl.trustStore.location=none.pem\ndataDir=k.pem\n";
         let mut found = Found::parse(text, Scripts::default(), None).unwrap();
-        complete(&mut found, &place.0);
+        complete(&mut found, place.0.path());
         assert_eq!(found.value("ssl.keyStore.location"), key.to_str());
         assert_eq!(found.value("ssl.trustStore.location"), Some("none.pem"));
         assert_eq!(found.value("dataDir"), Some("k.pem"));

@@ -403,8 +403,8 @@ mod tests {
 
     #[test]
     fn an_export_is_undone_also_in_a_separate_log_directory() {
-        let top = std::env::temp_dir().join(format!("zkctl-undo-{}", std::process::id()));
-        let [data, log] = ["data", "log"].map(|name| top.join(name));
+        let top = tempfile::tempdir().unwrap();
+        let [data, log] = ["data", "log"].map(|name| top.path().join(name));
         for folder in [&data, &log] {
             host::folder(&folder.join("version-2")).unwrap();
             host::write(&folder.join("version-2/old"), "").unwrap();
@@ -427,7 +427,6 @@ mod tests {
         let failure = undo.because(Failure::new(exit::FAILED, "no start"));
         assert!(failure.what.ends_with("everything is as it was before"), "{failure}");
         assert!([data, log].iter().all(|folder| folder.join("version-2/old").exists()));
-        std::fs::remove_dir_all(&top).unwrap();
     }
 
     #[test]

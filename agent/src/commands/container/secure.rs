@@ -346,21 +346,20 @@ mod tests {
 
     #[test]
     fn passwords_are_for_the_servers_user_alone() {
-        let conf = std::env::temp_dir().join(format!("zk-container-secure-{}", std::process::id()));
-        fs::create_dir_all(&conf).unwrap();
+        let temp = tempfile::tempdir().unwrap();
+        let conf = temp.path();
         let file = conf.join("given").display().to_string();
         fs::write(&file, "one;two\n").unwrap();
         let given = [(SASL, "yes"), (USERS, "ann, bob"), ("ZOO_SERVER_PASSWORDS_FILE", &file)];
-        let secure = from(&variables(&given), &conf).unwrap();
+        let secure = from(&variables(&given), conf).unwrap();
         let kept = conf.join(USERS_SECRET);
         // A file of an earlier start may be readable by others.
         fs::write(&kept, "old").unwrap();
-        secure.write(&conf).unwrap();
+        secure.write(conf).unwrap();
         assert_eq!(fs::read_to_string(&kept).unwrap(), "ann:one\nbob:two\n");
         assert_eq!(fs::metadata(&kept).unwrap().permissions().mode() & 0o777, 0o600);
-        Secure::default().write(&conf).unwrap();
+        Secure::default().write(conf).unwrap();
         assert!(!kept.exists());
-        fs::remove_dir_all(&conf).unwrap();
     }
 
     #[test]

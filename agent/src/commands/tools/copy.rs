@@ -257,18 +257,18 @@ mod tests {
 
     #[test]
     fn the_oldest_go_and_nothing_else() {
-        let dir = std::env::temp_dir().join(format!("zk-prune-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         let name = |day: u32| format!("zk-202607{day:02}T000000Z-{day:x}");
         for day in 1..=5 {
             fs::create_dir_all(dir.join(name(day)).join("version-2")).unwrap();
         }
         fs::create_dir_all(dir.join("a-2019")).unwrap();
         fs::create_dir_all(dir.join(format!("{UNFINISHED}4294967294-x"))).unwrap();
-        clear_unfinished(&dir);
+        clear_unfinished(dir);
         // A clock that went back: the one just made is the oldest by its name.
-        let removed = prune(&dir, 2, &name(1)).unwrap();
+        let removed = prune(dir, 2, &name(1)).unwrap();
         assert_eq!(removed, [dir.join(name(2)), dir.join(name(3))]);
-        assert_eq!(names(&dir).unwrap(), ["a-2019".to_owned(), name(1), name(4), name(5)]);
-        fs::remove_dir_all(&dir).unwrap();
+        assert_eq!(names(dir).unwrap(), ["a-2019".to_owned(), name(1), name(4), name(5)]);
     }
 }

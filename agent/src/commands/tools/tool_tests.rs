@@ -5,6 +5,7 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
+use tempfile::TempDir;
 use zk_core::tree::Kind;
 use zk_wire::{StatPersisted, Writer, Zxid};
 
@@ -17,7 +18,7 @@ use crate::disk::apache::export::ApacheSnapshotWriter;
 use crate::disk::layout::{list_segments, segment_path};
 use crate::disk::snapshot::SnapshotFile;
 use crate::disk::testing::Collect;
-use crate::disk::testing::{Log, TestDir, no_wake, recover_all};
+use crate::disk::testing::{Log, no_wake, recover_all};
 use crate::disk::{DataDir, DiskError, LogPosition, LogWriter, apache, recover};
 
 fn session_txn(zxid: i64) -> Vec<u8> {
@@ -32,17 +33,17 @@ fn session_txn(zxid: i64) -> Vec<u8> {
 }
 
 /// A data directory with txns 1 to 30, a snapshot at 10 and one segment for each ten.
-fn written(name: &str) -> TestDir {
-    let test = TestDir::new(name);
+fn written() -> TempDir {
+    let test = tempfile::tempdir().unwrap();
     for ten in 0..3 {
-        let (_dir, recovery, _) = recover_all(&test.0).unwrap();
+        let (_dir, recovery, _) = recover_all(test.path()).unwrap();
         let mut log = Log::start_at(LogPosition { current: None, ..recovery.log });
         for zxid in ten * 10 + 1..=ten * 10 + 10 {
             log.writer.append(Zxid(zxid), &session_txn(zxid));
         }
         log.writer.close().unwrap();
     }
-    let (dir, ..) = recover_all(&test.0).unwrap();
+    let (dir, ..) = recover_all(test.path()).unwrap();
     let cluster = dir.identity().cluster;
     let mut file = SnapshotFile::create(dir.data(), Zxid(10), cluster).unwrap();
     file.piece(b"state").unwrap();
@@ -50,22 +51,22 @@ fn written(name: &str) -> TestDir {
     test
 }
 
-fn segment(test: &TestDir, serial: u64) -> PathBuf {
-    segment_path(&test.0.join("zk-agent"), serial)
+fn segment(test: &TempDir, serial: u64) -> PathBuf {
+    segment_path(&test.path().join("zk-agent"), serial)
 }
 
-fn damage(test: &TestDir, serial: u64, record: u64) -> u64 {
+fn damage(test: &TempDir, serial: u64, record: u64) -> u64 {
     let file = fs::File::options().write(true).open(segment(test, serial)).unwrap();
     let offset = crate::disk::segment::RECORDS_START + record * 80;
     file.write_all_at(b"damage", offset + 40).unwrap();
     offset
 }
 
-fn findings(test: &TestDir) -> (bool, Vec<String>) {
+fn findings(test: &TempDir) -> (bool, Vec<String>) {
     let mut lines = Vec::new();
     let mut last = (0, 0);
     let good = verify(
-        &test.0,
+        test.path(),
         None,
         &mut |finding| {
             if finding.verdict == Verdict::Bad {
@@ -80,13 +81,13 @@ fn findings(test: &TestDir) -> (bool, Vec<String>) {
 
 #[test]
 fn a_log_is_shown_from_a_directory_or_a_file_in_both_formats() {
-    let test = written("tool-dump");
+    let test = written();
     let show = |path: &std::path::Path, options: &DumpOptions| {
         let mut out = Vec::new();
         let count = dump(path, options, &mut out, &mut |done, total| assert!(done <= total));
         (count.unwrap(), String::from_utf8(out).unwrap())
     };
-    let (count, text) = show(&test.0, &DumpOptions::default());
+    let (count, text) = show(test.path(), &DumpOptions::default());
     assert_eq!((count, text.lines().count()), (30, 30));
     assert!(text.lines().nth(4).unwrap().ends_with("zxid=0x5 createSession timeout_ms=30000"));
     let options =
@@ -97,10 +98,10 @@ fn a_log_is_shown_from_a_directory_or_a_file_in_both_formats() {
     let mut log = Vec::new();
     apache::log::put_header(&mut log);
     apache::log::put_record(&mut log, &session_txn(7));
-    let version2 = test.0.join("elsewhere/version-2");
+    let version2 = test.path().join("elsewhere/version-2");
     fs::create_dir_all(&version2).unwrap();
     fs::write(version2.join("log.7"), log).unwrap();
-    let (count, text) = show(&test.0.join("elsewhere"), &DumpOptions::default());
+    let (count, text) = show(&test.path().join("elsewhere"), &DumpOptions::default());
     assert_eq!((count, text.contains("zxid=0x7 createSession")), (1, true));
     let nothing = dump(&version2.join(".."), &options, &mut Vec::new(), &mut |_, _| ());
     assert_eq!(nothing.unwrap(), 0);
@@ -111,14 +112,14 @@ fn a_log_is_shown_from_a_directory_or_a_file_in_both_formats() {
 
 #[test]
 fn verify_finds_damage_in_every_kind_of_file() {
-    let test = written("tool-verify");
+    let test = written();
     assert_eq!(findings(&test), (true, vec![]));
-    let ours = test.0.join("zk-agent");
+    let ours = test.path().join("zk-agent");
     let snapshot = crate::disk::layout::snapshot_path(&ours, Zxid(10));
     let good = fs::read(&snapshot).unwrap();
     fs::write(&snapshot, &good[..good.len() - 1]).unwrap();
     assert_eq!(findings(&test), (true, vec![]), "the log holds it all");
-    let aside = test.0.join("aside");
+    let aside = test.path().join("aside");
     fs::rename(segment(&test, 1), &aside).unwrap();
     let (_, lines) = findings(&test);
     assert!(lines.len() == 1 && lines[0].contains("snapshot-"), "{lines:?}");
@@ -140,8 +141,8 @@ fn verify_finds_damage_in_every_kind_of_file() {
 /// Method: the same damage, to what is needed and to what other files hold too.
 #[test]
 fn verify_tells_what_is_needed_from_what_a_start_passes_over() {
-    let test = written("tool-needed");
-    let show = || run("verify", &test.0.display().to_string());
+    let test = written();
+    let show = || run("verify", &test.path().display().to_string());
     let skipped = |file: &str| {
         let lines = show().unwrap();
         let line = lines.lines().find(|line| line.contains(file)).unwrap().to_owned();
@@ -149,14 +150,14 @@ fn verify_tells_what_is_needed_from_what_a_start_passes_over() {
     };
     damage(&test, 1, 3);
     skipped("log-0000000000000001");
-    let version2 = test.0.join("version-2");
+    let version2 = test.path().join("version-2");
     fs::create_dir_all(&version2).unwrap();
     let golden = apache::snapshot::tests::golden(true);
     fs::write(version2.join("snapshot.200000001"), &golden[..golden.len() - 30]).unwrap();
     fs::write(version2.join("log.1"), b"ZKLG0000000000001234567890123").unwrap();
     skipped("snapshot.200000001");
     // Without a directory of ours Apache's files are what a start reads.
-    fs::remove_dir_all(test.0.join("zk-agent")).unwrap();
+    fs::remove_dir_all(test.path().join("zk-agent")).unwrap();
     assert!(show().unwrap_err().starts_with("1 "));
     fs::write(version2.join("snapshot.100000002"), &golden).unwrap();
     skipped("snapshot.200000001");
@@ -164,24 +165,27 @@ fn verify_tells_what_is_needed_from_what_a_start_passes_over() {
 
 #[test]
 fn a_cut_makes_a_damaged_log_start_again() {
-    let test = written("tool-cut");
+    let test = written();
     let offset = damage(&test, 2, 3);
-    let Err(DiskError::Corrupt { offset: said, last_good, .. }) = recover_all(&test.0) else {
+    let Err(DiskError::Corrupt { offset: said, last_good, .. }) = recover_all(test.path()) else {
         panic!("the damage must be refused");
     };
     assert_eq!((said, last_good), (offset, Zxid(13)));
     assert!(matches!(cut(&segment(&test, 2), offset + 4), Err(DiskError::History { .. })));
-    assert!(matches!(cut(&test.0.join("zk-agent/identity"), 0), Err(DiskError::History { .. })));
+    assert!(matches!(
+        cut(&test.path().join("zk-agent/identity"), 0),
+        Err(DiskError::History { .. })
+    ));
     let aside = cut(&segment(&test, 2), offset).unwrap();
     assert!(!aside.is_empty());
-    let (dir, recovery, state) = recover_all(&test.0).unwrap();
+    let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_eq!((recovery.last, state.txns.len()), (Zxid(13), 3));
     assert!(matches!(cut(&segment(&test, 2), offset), Err(DiskError::Locked { .. })));
     drop((dir, recovery));
-    let first = list_segments(&test.0.join("zk-agent")).unwrap()[0].1.clone();
+    let first = list_segments(&test.path().join("zk-agent")).unwrap()[0].1.clone();
     cut(&first, 0).unwrap();
-    assert_eq!(list_segments(&test.0.join("zk-agent")).unwrap(), []);
-    assert_eq!(recover_all(&test.0).unwrap().1.last, Zxid(10));
+    assert_eq!(list_segments(&test.path().join("zk-agent")).unwrap(), []);
+    assert_eq!(recover_all(test.path()).unwrap().1.last, Zxid(10));
 }
 
 /// Runs a tool; returns its output, or its exit code and error.
@@ -210,12 +214,12 @@ fn run_aloud(
 /// Method: Apache's golden snapshot, a start on it, an export, and Apache's reader again.
 #[test]
 fn a_state_is_shown_and_exported_as_it_was_read() {
-    let test = TestDir::new("tool-state");
-    let version2 = test.0.join("version-2");
+    let test = tempfile::tempdir().unwrap();
+    let version2 = test.path().join("version-2");
     fs::create_dir_all(&version2).unwrap();
     let golden = apache::snapshot::tests::golden(true);
     fs::write(version2.join("snapshot.100000002"), &golden).unwrap();
-    let dir = test.0.display();
+    let dir = test.path().display();
     let summary = run("snapshot", &dir.to_string()).unwrap();
     assert!(summary.starts_with("zxid=0x100000002\nznodes=5\nephemerals=1\n"), "{summary}");
     assert!(summary.ends_with("digest=0x19c98d1c4\n"), "{summary}");
@@ -226,7 +230,7 @@ fn a_state_is_shown_and_exported_as_it_was_read() {
     assert!(a.starts_with("{\"path\":\"/a\",\"data\":\"78\",\"acl\":[{\"perms\":31,"), "{a}");
     assert!(a.ends_with("\"ephemeral_owner\":\"0x0100000000000001\"}"), "{a}");
     assert!(run("export", &format!("--data-dir {dir} {dir}/out")).unwrap_err().starts_with("78 "));
-    drop(recover_all(&test.0).unwrap());
+    drop(recover_all(test.path()).unwrap());
     let said = run("export", &format!("--data-dir {dir} {dir}/out")).unwrap();
     assert!(said.starts_with("exported zxid=0x100000002 znodes=5 sessions=1 to"), "{said}");
     let again = run("export", &format!("--data-dir {dir} {dir}/out")).unwrap_err();
@@ -238,7 +242,7 @@ fn a_state_is_shown_and_exported_as_it_was_read() {
         state.acls.sort();
         (summary, state)
     };
-    let exported = fs::read(test.0.join("out/version-2/snapshot.100000002")).unwrap();
+    let exported = fs::read(test.path().join("out/version-2/snapshot.100000002")).unwrap();
     // The open list has the id -1 with us; Apache's server gave the one of /a another.
     let (mut summary, mut state) = read(&golden);
     // The sections after the znodes are for servers with digests alone.
@@ -246,15 +250,15 @@ fn a_state_is_shown_and_exported_as_it_was_read() {
     state.acls.retain(|(id, _)| *id == 1);
     state.znodes[1].2 = -1;
     assert_eq!(read(&exported), (summary, state));
-    assert_eq!(fs::read(test.0.join("out/version-2/currentEpoch")).unwrap(), b"1");
-    assert_eq!(fs::read_to_string(test.0.join("out/myid")).unwrap(), "1\n");
+    assert_eq!(fs::read(test.path().join("out/version-2/currentEpoch")).unwrap(), b"1");
+    assert_eq!(fs::read_to_string(test.path().join("out/myid")).unwrap(), "1\n");
 }
 
 /// Goal: nothing is exported that Apache's server would delete silently.
 #[test]
 fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
-    let test = TestDir::new("tool-ttl");
-    let version2 = test.0.join("version-2");
+    let test = tempfile::tempdir().unwrap();
+    let version2 = test.path().join("version-2");
     fs::create_dir_all(&version2).unwrap();
     let mut writer = ApacheSnapshotWriter::new(Vec::new(), [].into_iter()).unwrap();
     writer.acls([].into_iter()).unwrap();
@@ -265,14 +269,15 @@ fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
         writer.znode(&format!("/t{number:02}"), None, -1, &stat).unwrap();
     }
     fs::write(version2.join("snapshot.5"), writer.finish(Zxid(5), None).unwrap()).unwrap();
-    drop(recover_all(&test.0).unwrap());
-    let dir = test.0.display();
-    let export = |line: &str, said: &mut _| run_aloud("export", line, Some(test.0.clone()), said);
+    drop(recover_all(test.path()).unwrap());
+    let dir = test.path().display();
+    let export =
+        |line: &str, said: &mut _| run_aloud("export", line, Some(test.path().to_owned()), said);
     let refused = export(&format!("{dir}/out"), &mut Vec::new()).unwrap_err();
     assert!(refused.starts_with("78 nothing is exported: 12 znodes have a TTL"), "{refused}");
     assert!(refused.contains("/t00, /t01") && refused.contains("/t09, ...;"), "{refused}");
     assert!(refused.contains("-Dzookeeper.extendedTypesEnabled=true"), "{refused}");
-    assert!(!test.0.join("out").exists(), "nothing is written");
+    assert!(!test.path().join("out").exists(), "nothing is written");
     for (line, warnings) in
         [(format!("--extended-types {dir}/a"), 0), (format!("--data-dir {dir} {dir}/b"), 1)]
     {
@@ -288,8 +293,8 @@ fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
 /// Goal: nothing is exported with which Apache's server would end; the znodes are named.
 #[test]
 fn quotas_that_end_apaches_server_are_not_exported() {
-    let test = TestDir::new("tool-quota");
-    let version2 = test.0.join("version-2");
+    let test = tempfile::tempdir().unwrap();
+    let version2 = test.path().join("version-2");
     fs::create_dir_all(&version2).unwrap();
     let mut writer = ApacheSnapshotWriter::new(Vec::new(), [].into_iter()).unwrap();
     writer.acls([].into_iter()).unwrap();
@@ -305,13 +310,13 @@ fn quotas_that_end_apaches_server_are_not_exported() {
         znode(&format!("/zookeeper/quota/{name}/zookeeper_limits"), text);
     }
     fs::write(version2.join("snapshot.5"), writer.finish(Zxid(5), None).unwrap()).unwrap();
-    drop(recover_all(&test.0).unwrap());
-    let dir = test.0.display();
+    drop(recover_all(test.path()).unwrap());
+    let dir = test.path().display();
     let refused = run("export", &format!("--data-dir {dir} {dir}/out")).unwrap_err();
     let named =
         "these limits: /zookeeper/quota/zookeeper_limits, /zookeeper/quota/bad/zookeeper_limits;";
     assert!(refused.contains(named), "{refused}");
-    assert!(!test.0.join("out").exists(), "nothing is written");
+    assert!(!test.path().join("out").exists(), "nothing is written");
 }
 
 /// Goal: the export of a member warns that its newest txns may not be committed, with the remedy;
@@ -319,12 +324,12 @@ fn quotas_that_end_apaches_server_are_not_exported() {
 #[test]
 fn a_member_is_exported_with_a_warning() {
     for (server_id, lines) in [(0, 0), (3, 1)] {
-        let test = TestDir::new(&format!("tool-member-{server_id}"));
-        let mut dir = DataDir::open(&test.0, None, server_id, 0).unwrap();
+        let test = tempfile::tempdir().unwrap();
+        let mut dir = DataDir::open(test.path(), None, server_id, 0).unwrap();
         let found = recover(&mut dir, &mut Collect::default()).unwrap();
         LogWriter::start(found.log, true, no_wake()).unwrap().close().unwrap();
         drop(dir);
-        let (dir, mut said) = (test.0.display(), Vec::new());
+        let (dir, mut said) = (test.path().display(), Vec::new());
         run_aloud("export", &format!("--data-dir {dir} {dir}/out"), None, &mut said).unwrap();
         assert_eq!(said.len(), lines, "{said:?}");
         let told = |line: &String| line.contains("server 3") && line.contains("the newest zxid");
@@ -334,8 +339,8 @@ fn a_member_is_exported_with_a_warning() {
 
 #[test]
 fn arguments_are_judged_and_verify_tells_by_its_exit_code() {
-    let test = written("tool-args");
-    let dir = test.0.display();
+    let test = written();
+    let dir = test.path().display();
     assert!(run("verify", &dir.to_string()).unwrap().lines().all(|line| line.starts_with("good")));
     damage(&test, 2, 3);
     assert!(run("verify", &dir.to_string()).unwrap_err().starts_with("1 "));
@@ -361,12 +366,12 @@ fn arguments_are_judged_and_verify_tells_by_its_exit_code() {
 /// Goal: a backup that finds one of the same second and zxid checks that one, and removes old ones.
 #[test]
 fn a_repeated_backup_is_checked_and_removes_old_ones() {
-    let test = TestDir::new("tool-backup");
-    let (_dir, recovery, _) = recover_all(&test.0).unwrap();
+    let test = tempfile::tempdir().unwrap();
+    let (_dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = Log::start_at(LogPosition { current: None, ..recovery.log });
     log.writer.append(Zxid(1), &session_txn(1));
     log.writer.close().unwrap();
-    let (dir, to) = (test.0.as_path(), &test.0.join("backups"));
+    let (dir, to) = (test.path(), &test.path().join("backups"));
     let make = |now_ms, keep| {
         let wanted = Wanted { data_dir: dir, log_dir: dir, through: None, to, keep, now_ms };
         backup(&wanted, &zk_core::Config::default())

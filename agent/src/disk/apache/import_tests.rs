@@ -4,11 +4,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use tempfile::TempDir;
 use zk_core::Epochs;
 use zk_wire::{Writer, Zxid};
 
 use super::super::DiskError;
-use super::super::testing::{Collect, Log, TestDir, recover_all};
+use super::super::testing::{Collect, Log, recover_all};
 use super::import::{Imported, import};
 use super::log::{put_header, put_record};
 use super::snapshot::tests::golden;
@@ -16,20 +17,20 @@ use super::snapshot::tests::golden;
 const START: i64 = 0x1_0000_0002;
 
 struct Version2 {
-    test: TestDir,
+    test: TempDir,
     dir: PathBuf,
 }
 
 impl Version2 {
-    fn new(name: &str) -> Version2 {
-        let test = TestDir::new(name);
-        let dir = test.0.join("version-2");
+    fn new() -> Version2 {
+        let test = tempfile::tempdir().unwrap();
+        let dir = test.path().join("version-2");
         fs::create_dir_all(&dir).unwrap();
         Version2 { test, dir }
     }
 
-    fn with_snapshot(name: &str) -> Version2 {
-        let made = Version2::new(name);
+    fn with_snapshot() -> Version2 {
+        let made = Version2::new();
         fs::write(made.dir.join(format!("snapshot.{START:x}")), golden(true)).unwrap();
         made
     }
@@ -73,10 +74,10 @@ fn zxids(state: &Collect) -> Vec<i64> {
 
 #[test]
 fn nothing_is_nothing_and_a_snapshot_with_its_logs_is_read() {
-    let empty = Version2::new("imp-none");
+    let empty = Version2::new();
     let mut state = Collect::default();
     assert_eq!(import(&empty.dir, &empty.dir, &mut state).unwrap(), None);
-    let made = Version2::with_snapshot("imp-whole");
+    let made = Version2::with_snapshot();
     made.log(START - 5, &[txn(START - 5), txn(START - 4)]);
     made.log(START - 1, &[txn(START - 1), txn(START), txn(START + 1)]);
     made.log(START + 2, &[txn(START + 2), txn(START + 3)]);
@@ -92,7 +93,7 @@ fn nothing_is_nothing_and_a_snapshot_with_its_logs_is_read() {
 
 #[test]
 fn an_older_snapshot_is_taken_when_the_newest_cannot_be_read() {
-    let made = Version2::with_snapshot("imp-older");
+    let made = Version2::with_snapshot();
     let mut damaged = golden(true);
     damaged[300] ^= 1;
     fs::write(made.dir.join(format!("snapshot.{:x}", START + 1)), damaged).unwrap();
@@ -108,18 +109,18 @@ fn an_older_snapshot_is_taken_when_the_newest_cannot_be_read() {
 
 #[test]
 fn a_history_from_the_first_txn_needs_no_snapshot() {
-    let made = Version2::new("imp-log");
+    let made = Version2::new();
     made.log(1, &[txn(1), txn(2)]);
     let (imported, _) = made.import().unwrap();
     assert_eq!((imported.last, imported.snapshot, imported.txns), (Zxid(2), None, 2));
-    let late = Version2::new("imp-late");
+    let late = Version2::new();
     late.log(5, &[txn(5)]);
     assert!(matches!(late.import(), Err(DiskError::History { .. })));
 }
 
 #[test]
 fn gaps_and_going_back_are_refused_and_harmless_repeats_are_said() {
-    let made = Version2::with_snapshot("imp-gap");
+    let made = Version2::with_snapshot();
     made.log(START + 1, &[txn(START + 1), txn(START + 3)]);
     let error = made.import().unwrap_err().to_string();
     assert!(error.contains("missing"), "{error}");
@@ -140,7 +141,7 @@ fn gaps_and_going_back_are_refused_and_harmless_repeats_are_said() {
 
 #[test]
 fn a_torn_end_is_left_out_and_damage_before_it_is_refused() {
-    let made = Version2::with_snapshot("imp-torn");
+    let made = Version2::with_snapshot();
     let record = 13 + 36;
     let path = made.log(START + 1, &[txn(START + 1), txn(START + 2), txn(START + 3)]);
     let mut bytes = fs::read(&path).unwrap();
@@ -162,7 +163,7 @@ fn a_torn_end_is_left_out_and_damage_before_it_is_refused() {
 
 #[test]
 fn a_log_without_a_header_is_an_unfinished_one_only_at_the_end() {
-    let made = Version2::with_snapshot("imp-head");
+    let made = Version2::with_snapshot();
     made.log(START + 1, &[txn(START + 1)]);
     for contents in [&b""[..], &[0u8; 10], &[0u8; 4096]] {
         fs::write(made.dir.join(format!("log.{:x}", START + 2)), contents).unwrap();
@@ -176,7 +177,7 @@ fn a_log_without_a_header_is_an_unfinished_one_only_at_the_end() {
 
 #[test]
 fn epochs_are_raised_only_by_proof() {
-    let made = Version2::with_snapshot("imp-epoch");
+    let made = Version2::with_snapshot();
     let write = |name: &str, text: &str| fs::write(made.dir.join(name), text).unwrap();
     write("acceptedEpoch", "5");
     write("currentEpoch", "4\n");
@@ -193,8 +194,8 @@ fn epochs_are_raised_only_by_proof() {
 
 #[test]
 fn files_in_the_wrong_directory_are_refused() {
-    let data = Version2::with_snapshot("imp-data");
-    let logs = Version2::new("imp-logs");
+    let data = Version2::with_snapshot();
+    let logs = Version2::new();
     logs.log(START + 1, &[txn(START + 1)]);
     let run = |data: &Path, logs: &Path| import(data, logs, &mut Collect::default());
     assert_eq!(run(&data.dir, &logs.dir).unwrap().unwrap().last, Zxid(START + 1));
@@ -205,28 +206,28 @@ fn files_in_the_wrong_directory_are_refused() {
 /// it, never; and a change to them in between is noticed.
 #[test]
 fn a_first_start_reads_apaches_files_and_the_log_goes_on_from_there() {
-    let made = Version2::with_snapshot("imp-start");
+    let made = Version2::with_snapshot();
     made.log(START + 1, &[txn(START + 1)]);
-    let (dir, recovery, state) = recover_all(&made.test.0).unwrap();
+    let (dir, recovery, state) = recover_all(made.test.path()).unwrap();
     assert!(recovery.wants_snapshot);
     assert_eq!((recovery.last, state.znodes.len()), (Zxid(START + 1), 5));
     let mut log = Log::start(recovery);
     log.write(START + 2..=START + 4, 50);
     drop((log, dir));
-    let (dir, recovery, state) = recover_all(&made.test.0).unwrap();
+    let (dir, recovery, state) = recover_all(made.test.path()).unwrap();
     assert_eq!((recovery.last, zxids(&state)), (Zxid(START + 4), vec![1, 2, 3, 4]));
     assert!(recovery.wants_snapshot);
     let cluster = dir.identity().cluster;
     drop((dir, recovery));
     made.log(START + 2, &[txn(START + 2)]);
-    let error = recover_all(&made.test.0).unwrap_err().to_string();
+    let error = recover_all(made.test.path()).unwrap_err().to_string();
     assert!(error.contains("now it ends at"), "{error}");
-    let ours = made.test.0.join("zk-agent");
+    let ours = made.test.path().join("zk-agent");
     let mut file =
         super::super::snapshot::SnapshotFile::create(&ours, Zxid(START + 4), cluster).unwrap();
     file.piece(b"all of it").unwrap();
     file.finish().unwrap();
-    let (_dir, recovery, state) = recover_all(&made.test.0).unwrap();
+    let (_dir, recovery, state) = recover_all(made.test.path()).unwrap();
     assert_eq!((recovery.snapshot, state.txns.len()), (Some(Zxid(START + 4)), 0));
     assert!(recovery.notes[0].contains("not part of this state"), "{:?}", recovery.notes);
 }

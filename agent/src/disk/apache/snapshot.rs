@@ -289,7 +289,8 @@ pub(crate) mod tests {
         assert_eq!((digest_only.digest, digest_only.last_zxid), (summary.digest, None));
         let none = read(&both[..550]).unwrap().0;
         assert_eq!((none.digest, none.last_zxid), (None, None));
-        let path = std::env::temp_dir().join(format!("zk-agent-pack-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("snapshot");
         for (packing, packed) in [(Packing::Gzip, gzip(&both)), (Packing::Snappy, snappy(&both))] {
             std::fs::write(&path, packed).unwrap();
             assert!(looks_complete(&path, packing).unwrap());
@@ -301,7 +302,6 @@ pub(crate) mod tests {
         assert!(looks_complete(&path, Packing::Plain).unwrap());
         assert!(!looks_complete(&path, Packing::Gzip).unwrap());
         assert!(!looks_complete(&path, Packing::Snappy).unwrap());
-        std::fs::remove_file(&path).unwrap();
     }
 
     #[test]
