@@ -4,6 +4,8 @@
 //! The order of the modules below is the floor plan: a module uses only those above it.
 #![deny(unsafe_code)]
 
+#[cfg(test)]
+mod testing;
 #[allow(unsafe_code, reason = "the only module with system calls")]
 pub mod sys;
 pub mod worker;

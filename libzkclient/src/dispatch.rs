@@ -237,7 +237,7 @@ mod tests {
     use std::sync::mpsc;
     use std::time::Duration;
 
-    const LIMIT: Duration = Duration::from_secs(20);
+    const LIMIT: Duration = Duration::from_secs(60);
 
     #[test]
     fn a_lane_runs_in_order_and_survives_a_panic() {

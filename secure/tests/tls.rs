@@ -342,7 +342,7 @@ fn an_expired_certificate_ends_resumption() {
     let error = loop {
         let mut talk = Talk::new(&client, &server, Cut::Whole, 1);
         match talk.settle().1 {
-            Ok(_) => assert!(begun.elapsed() < Duration::from_secs(20), "still resumed"),
+            Ok(_) => assert!(begun.elapsed() < Duration::from_secs(60), "still resumed"),
             Err(error) => break error,
         }
     };

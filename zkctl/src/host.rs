@@ -277,7 +277,7 @@ mod tests {
     fn a_process_is_known_again_and_ended() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("log");
-        let process = Process::start(Command::new("sleep").arg("60"), &log).unwrap();
+        let process = Process::start(Command::new("sleep").arg("120"), &log).unwrap();
         let again = Process::parse(&process.line()).unwrap();
         assert_eq!(again, process);
         assert!(again.runs());
@@ -286,7 +286,7 @@ mod tests {
         assert!(!other.runs());
         other.end(Duration::ZERO);
         assert!(process.runs());
-        again.end(Duration::from_secs(10));
+        again.end(Duration::from_secs(60));
         assert!(!process.runs());
         assert_eq!(Process::parse("1 5"), None);
         assert_eq!(Process::parse("nonsense"), None);

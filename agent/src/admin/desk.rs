@@ -228,8 +228,9 @@ mod tests {
     #[test]
     fn a_pace_gives_each_caller_a_later_time_and_saves_little() {
         let (pace, cost) = (Pace::default(), Duration::from_millis(400));
+        let began = Instant::now();
         let times: Vec<Instant> = (0..1000).map(|_| pace.book(cost)).collect();
         assert!(times.windows(2).all(|pair| pair[1] - pair[0] >= cost));
-        assert!(times[999] > Instant::now() + cost * 500);
+        assert!(times[999] > began + cost * 500);
     }
 }

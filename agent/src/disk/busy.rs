@@ -51,8 +51,12 @@ mod tests {
         busy.begin();
         std::thread::sleep(std::time::Duration::from_millis(20));
         assert!(busy.ms() >= 20);
+        let before = Instant::now();
         busy.begin();
-        assert!(busy.ms() < 20, "the next piece of work begins anew");
+        assert!(
+            busy.ms() <= before.elapsed().as_millis() as i64 + 1,
+            "the next piece of work begins anew"
+        );
         busy.end();
         assert_eq!(busy.ms(), 0);
     }

@@ -85,9 +85,10 @@ mod tests {
 
     use super::*;
     use crate::disk::identity::load_epochs;
+    use crate::testing::PATIENCE;
 
     fn wait(writer: &mut EpochWriter) -> Result<Epochs> {
-        let deadline = Instant::now() + Duration::from_secs(30);
+        let deadline = Instant::now() + PATIENCE;
         loop {
             if let Some(report) = writer.next_report() {
                 return report;
@@ -107,7 +108,7 @@ mod tests {
         let mut writer = EpochWriter::new(test.path().join("epochs"), Arc::new(|| ()));
         let epochs = Epochs { accepted: 7, current: 6 };
         writer.save(epochs);
-        let deadline = Instant::now() + Duration::from_secs(30);
+        let deadline = Instant::now() + PATIENCE;
         while writer.waiting.is_none() {
             assert!(writer.next_report().is_none(), "reported without room");
             assert!(Instant::now() < deadline, "the full disk was not noticed");

@@ -12,6 +12,7 @@ use super::layout::{list_segments, list_snapshots, list_spares};
 use super::snapshot::SnapshotFile;
 use super::testing::{Log, assert_txns, recover_all, txn};
 use super::{DiskError, Report};
+use crate::testing::PATIENCE;
 
 fn take_snapshot(path: &std::path::Path, zxid: i64, cluster: u128) {
     let dir = path.join("zk-agent");
@@ -74,7 +75,7 @@ fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
         log.writer.purge(oldest);
     }
     log.write(801..=801, 8000);
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + PATIENCE;
     while list_segments(dir.logs()).unwrap()[0].0 <= 2 {
         assert!(Instant::now() < deadline, "the first two segments hold only txns below 600");
         std::thread::sleep(Duration::from_millis(2));
@@ -181,7 +182,7 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
     let mut log = Log::start(recovery);
     let ours = test.path().join("zk-agent");
     let aside = test.path().join("aside");
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + PATIENCE;
     while list_segments(&ours).unwrap().len() < 2 {
         assert!(Instant::now() < deadline, "the next segment is made ahead");
         std::thread::sleep(Duration::from_millis(2));

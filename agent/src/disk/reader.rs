@@ -237,6 +237,7 @@ mod tests {
 
     use super::super::testing::{Log, no_wake, recover_all, txn};
     use super::*;
+    use crate::testing::PATIENCE;
     use crate::worker::Worker;
 
     const TXN_BYTES: usize = 1000;
@@ -328,7 +329,7 @@ mod tests {
         assert_eq!(zxids(&reading.ask(1, 6000).unwrap())[0], 2);
         log.writer.purge(Zxid(5500));
         let dir = test.path().join("zk-agent");
-        let deadline = std::time::Instant::now() + Duration::from_secs(30);
+        let deadline = std::time::Instant::now() + PATIENCE;
         while list_segments(&dir).unwrap()[0].0 == 1 {
             assert!(std::time::Instant::now() < deadline, "the log is not let go");
             std::thread::sleep(Duration::from_millis(5));

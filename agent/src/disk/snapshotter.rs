@@ -216,10 +216,11 @@ mod tests {
     use super::super::source::MappedFile;
     use super::*;
     use crate::disk::testing::no_wake;
+    use crate::testing::PATIENCE;
     use std::time::{Duration, Instant};
 
     fn wait<T>(mut poll: impl FnMut() -> Option<T>) -> T {
-        let deadline = Instant::now() + Duration::from_secs(30);
+        let deadline = Instant::now() + PATIENCE;
         loop {
             if let Some(result) = poll() {
                 return result;

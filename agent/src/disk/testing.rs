@@ -2,13 +2,14 @@
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use zk_wire::{StatPersisted, Zxid};
 
 use super::recover::{Recovery, recover};
 use super::replay::Replay;
 use super::{DataDir, DiskError, LogPosition, LogWriter, Report};
+use crate::testing::PATIENCE;
 
 /// Wakes nothing.
 pub fn no_wake() -> crate::worker::Wake {
@@ -101,7 +102,7 @@ impl Log {
 
     /// Waits for a report that fits.
     pub fn wait(&mut self, fits: impl Fn(&Report) -> bool) -> Report {
-        let deadline = Instant::now() + Duration::from_secs(30);
+        let deadline = Instant::now() + PATIENCE;
         let mut reports = Vec::new();
         loop {
             self.writer.take_reports(&mut reports);
@@ -115,7 +116,7 @@ impl Log {
 
     /// Waits until a txn is durable and keeps all reports until then.
     pub fn wait_durable_into(&mut self, last: i64, reports: &mut Vec<Report>) {
-        let deadline = Instant::now() + Duration::from_secs(30);
+        let deadline = Instant::now() + PATIENCE;
         let done = |report: &Report| matches!(report, Report::Durable(zxid) if zxid.0 >= last);
         loop {
             self.writer.take_reports(reports);

@@ -217,6 +217,7 @@ fn queue(backlog: Option<i32>) -> Backlog {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::reserve_port;
 
     #[test]
     fn everywhere_means_both_families() {
@@ -232,7 +233,8 @@ mod tests {
 
     #[test]
     fn a_closed_listener_refuses() {
-        let mut listener = Listener::bind("127.0.0.1:0".parse().unwrap(), None).unwrap();
+        let (_reserved, address) = reserve_port();
+        let mut listener = Listener::bind(address, None).unwrap();
         let _waiting = std::net::TcpStream::connect(listener.address()).unwrap();
         listener.on_ready();
         listener.close();
@@ -244,8 +246,8 @@ mod tests {
 
     #[test]
     fn a_listener_moves_and_keeps_who_is_there() {
-        let mut listener = Listener::bind("127.0.0.1:0".parse().unwrap(), None).unwrap();
-        let old = listener.address();
+        let (_reserved, old) = reserve_port();
+        let mut listener = Listener::bind(old, None).unwrap();
         let _early = std::net::TcpStream::connect(old).unwrap();
         let (_accepted, _) = listener.accept(0).unwrap().unwrap();
         // The same port on all addresses is taken by the old socket until that is closed.

@@ -67,6 +67,7 @@ impl<K: Send + 'static> Resolver<K> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::UNKNOWN_HOST;
 
     #[test]
     fn literals_need_no_resolver() {
@@ -78,7 +79,7 @@ mod tests {
 
     #[test]
     fn a_name_that_is_not_there_has_no_address() {
-        let names = [("no.such.host.invalid".to_owned(), 1), ("127.0.0.1".to_owned(), 2)];
+        let names = [(UNKNOWN_HOST.to_owned(), 1), ("127.0.0.1".to_owned(), 2)];
         assert_eq!(look_up(&names[..1]), []);
         assert_eq!(look_up(&names).len(), 1, "the others are still found");
     }

@@ -218,11 +218,16 @@ fn same(a: SocketAddr, b: SocketAddr) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::reserve_port;
 
     fn listening(name: &str) -> (String, OwnedFd, SocketAddr) {
         let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
         (name.to_owned(), socket.into(), address)
+    }
+
+    fn kept_at(address: SocketAddr) -> (String, OwnedFd) {
+        ("kept-client".to_owned(), std::net::TcpListener::bind(address).unwrap().into())
     }
 
     #[test]
@@ -237,7 +242,8 @@ mod tests {
     /// The service manager holds it still when another address of the same port is opened.
     #[test]
     fn a_kept_socket_is_not_in_the_way_of_another_address() {
-        let (name, fd, address) = listening("kept-client");
+        let (_reserved, address) = reserve_port();
+        let (name, fd) = kept_at(address);
         let held = fd.try_clone().unwrap();
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         let everywhere = SocketAddr::new("0.0.0.0".parse().unwrap(), address.port());
@@ -250,13 +256,15 @@ mod tests {
 
     #[test]
     fn a_kept_socket_is_used_only_where_it_was() {
-        let (name, fd, address) = listening("kept-client");
+        let (_reserved, address) = reserve_port();
+        let (name, fd) = kept_at(address);
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         // While it is open, a new socket could not bind the address.
         let listener = passed.client(address, Some(7)).unwrap();
         assert_eq!(listener.address(), address);
         drop(listener);
-        let (name, fd, old) = listening("kept-client");
+        let (_reserved, old) = reserve_port();
+        let (name, fd) = kept_at(old);
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         let elsewhere = passed.client("127.0.0.1:0".parse().unwrap(), None).unwrap();
         assert_ne!(elsewhere.address(), old);

@@ -34,6 +34,7 @@ pub fn addresses(host: &str) -> Vec<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::UNKNOWN_HOST;
 
     #[test]
     fn ipv4_is_first_and_else_the_order_stays() {
@@ -53,7 +54,7 @@ mod tests {
         {
             assert_eq!(odd_character(host), Some(odd), "{host}");
         }
-        assert_eq!(addresses("no.such.host.invalid"), [] as [IpAddr; 0]);
+        assert_eq!(addresses(UNKNOWN_HOST), [] as [IpAddr; 0]);
         assert_eq!(addresses("[::ffff:127.0.0.1]"), ["127.0.0.1".parse::<IpAddr>().unwrap()]);
     }
 }

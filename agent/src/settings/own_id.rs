@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn a_name_without_an_answer_may_get_one() {
-        let all = [(1, "zk1.invalid:1:2"), (2, "10.9.0.2:1:2")];
+        let all = [(1, "zk1..invalid:1:2"), (2, "10.9.0.2:1:2")];
         assert!(find(&list(&all), &[ip("10.9.0.1")]).unwrap_err().may_pass);
         assert_eq!(find(&list(&all), &[ip("10.9.0.2")]), Ok((2, ip("10.9.0.2"))));
     }

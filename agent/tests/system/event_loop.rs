@@ -32,8 +32,14 @@ struct Running {
 
 fn run(overrides: &[(&str, &str)]) -> Running {
     let dir = tempfile::tempdir().unwrap();
-    let all = [("clientPort", "0"), ("forceSync", "no"), ("dataDir", dir.path().to_str().unwrap())];
-    let overrides = all.iter().chain(overrides).map(|&(k, v)| (k.into(), v.into())).collect();
+    let all = [
+        ("clientPort", "0"),
+        ("forceSync", "no"),
+        ("nio.sessionlessCnxnTimeout", "120000"),
+        ("dataDir", dir.path().to_str().unwrap()),
+    ];
+    // The first value of a key counts.
+    let overrides = overrides.iter().chain(&all).map(|&(k, v)| (k.into(), v.into())).collect();
     let source = Source { overrides, ..Source::default() };
     let ((visits, visitors), (bell, rung)) = (channel::<Visit>(), UnixStream::pair().unwrap());
     let thread = std::thread::spawn(move || {
@@ -324,9 +330,15 @@ fn too_many_connections_are_reset() {
 #[test]
 fn a_client_without_a_handshake_in_time_is_closed() {
     for running in both(&[("nio.sessionlessCnxnTimeout", "200")]) {
-        let mut greeted = running.client();
         let mut silent = running.connect();
         silent.write_all(&[0, 0]).unwrap();
+        assert!(is_closed(&mut silent));
+    }
+    // The test moves the clock here, so that the handshake is never late.
+    for running in both(&[]) {
+        let (mut greeted, mut silent) = (running.client(), running.connect());
+        running.wait_until("both clients", |parts| parts.clients.count() == 2);
+        running.visit(|parts| parts.clients.expire(i64::MAX / 2));
         assert!(is_closed(&mut silent));
         assert!(is_served(&mut greeted));
     }

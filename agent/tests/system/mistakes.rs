@@ -248,16 +248,16 @@ fn a_file_is_checked_away_from_its_hosts() {
     };
     // Addresses that no interface can have.
     let list = "server.1=240.0.0.1:1:2\nserver.2=240.0.0.2:1:2\nserver.3=240.0.0.3:1:2\n\
-                server.4=240.0.0.4:1:2\nclientPortAddress=zk1.invalid\n";
+                server.4=240.0.0.4:1:2\nclientPortAddress=zk1..invalid\n";
     let (code, text) = check(&format!("{MEMBER}{list}"));
     assert_eq!(code, Some(0), "{text}");
     for wanted in [
-        "\nclientPortAddress=zk1.invalid\n",
+        "\nclientPortAddress=zk1..invalid\n",
         "\n# not known here which server, of 4 voters and 0 observers\n",
         "\nserver.3=240.0.0.3:1:2:participant\n",
         "# warning: zoo.cfg:8: server.4: 4 voters survive no more failures than 3",
         "# warning: myid: myid: the file is missing, and no server of the list has an address",
-        "# warning: zoo.cfg:9: clientPortAddress: the name zk1.invalid does not resolve",
+        "# warning: zoo.cfg:9: clientPortAddress: the name zk1..invalid does not resolve",
     ] {
         assert!(text.contains(wanted), "{wanted}: {text}");
     }
@@ -307,13 +307,14 @@ fn terminate(server: &mut Server) -> Option<i32> {
 
 /// Goal: a name that does not resolve yet is waited for, and the server can be stopped meanwhile.
 /// Method: the test corrects the name, because the file is read again for each attempt.
+/// A name with an empty label fails without a query to a name server.
 #[test]
 fn a_name_without_an_answer_is_waited_for() {
     let place = ConfigDir::new();
-    let unknown = ALONE.replace("127.0.0.1", "zk1.invalid");
+    let unknown = ALONE.replace("127.0.0.1", "zk1..invalid");
     let (mut server, log) = start(&place.file(unknown.as_bytes()));
     let said = wait_for(&log, "waiting");
-    assert!(said.contains("zoo.cfg:3: clientPortAddress=zk1.invalid: the name"), "{said}");
+    assert!(said.contains("zoo.cfg:3: clientPortAddress=zk1..invalid: the name"), "{said}");
     assert!(!place.path().join("data").exists());
     // Replaced atomically, because the server reads it meanwhile.
     let beside = place.path().join("new.cfg");

@@ -85,9 +85,9 @@ const REFUSED: &[(&str, &str)] = &[
           SHA-256, SHA-384, SHA-512 or SHA3-256",
     ),
     (
-        "clientPortAddress=no.such.host.invalid",
+        "clientPortAddress=unknown..invalid",
         "zoo.cfg:3: \
-          clientPortAddress=no.such.host.invalid: the name no.such.host.invalid does not resolve; \
+          clientPortAddress=unknown..invalid: the name unknown..invalid does not resolve; \
           give an address of this machine, or leave it out for all",
     ),
     (

@@ -266,11 +266,10 @@ mod tests {
     /// Goal: each file that another user cannot read is named with a command, and the command helps.
     /// Method: as root, with the user `nobody`; others have no second user to try with.
     #[test]
+    #[ignore = "needs root"]
     fn files_of_others_are_named_with_the_command() {
-        let Some(user) = User::from_name("nobody").unwrap().filter(|_| geteuid().is_root()) else {
-            eprintln!("skipped: it needs root, and a user nobody");
-            return;
-        };
+        assert!(geteuid().is_root(), "this test needs root");
+        let user = User::from_name("nobody").unwrap().expect("the user nobody");
         let place = TestDir::new();
         let login = "Server { com.sun.security.auth.module.Krb5LoginModule required\n\
                      keyTab=\"HERE/keytab\" principal=\"zookeeper/h@R\"; };";
@@ -332,10 +331,9 @@ mod tests {
         let why = reader.trouble(Path::new("none.pem")).unwrap().unwrap();
         assert!(why.contains("write the whole path"), "{why}");
         reader.by_unit = true;
-        if let Some(folder) = HIDDEN.iter().find(|folder| key.starts_with(folder)) {
-            let why = reader.trouble(&key).unwrap().unwrap();
-            assert!(why.starts_with(&format!("the unit of zk-agent hides {folder};")), "{why}");
-        }
+        let hidden = tempfile::NamedTempFile::new_in("/tmp").unwrap();
+        let why = reader.trouble(hidden.path()).unwrap().unwrap();
+        assert!(why.starts_with("the unit of zk-agent hides /tmp;"), "{why}");
         assert_eq!(path_of(JAAS, "=file:///a b"), Path::new("/a b"));
         assert_eq!(quoted(Path::new("/a b'c")), "'/a b'\\''c'");
     }

@@ -3,22 +3,22 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use zk_core::{Members, PeerId, Port};
 use zk_secure::sasl::digest::Users;
 
-use super::tests::{Seen, Side};
+use super::tests::{Seen, Side, until};
 use crate::settings::QuorumSasl;
 use crate::settings::quorum_sasl::{Logins, Others, Own};
+use crate::sys::clock;
+use crate::testing::PATIENCE;
 
 const ACCEPTED: PeerId = PeerId(PeerId::ACCEPTED);
 const DIALED: PeerId = PeerId(2);
 /// The initial message of server 2.
 const OPENING: &[u8] = b"\xff\xff\xff\xff\xff\xff\0\0\0\0\0\0\0\0\0\x02\0\0\0\x08zk1:3888";
 const MAGIC: &[u8] = b"\x5f\x24\x35\x01\x35\x01\xed\xcc";
-/// The machine may be busy.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A server that authenticates with this password, and accepts the password `secret`.
 fn side(dials: bool, insists: bool, password: &str) -> Side {
@@ -28,17 +28,7 @@ fn side(dials: bool, insists: bool, password: &str) -> Side {
     let logins = Some(Logins { own, others: Others::DigestMd5(Arc::new(users)) });
     let members = (Members::default(), None);
     let (lines, file_line) = (Vec::new(), String::new());
-    Side::with(60_000, Some(QuorumSasl { dials, insists, logins, members, lines, file_line }))
-}
-
-/// Lets both sides turn until this holds.
-fn until(here: &mut Side, there: &mut Side, done: impl Fn(&Side, &Side) -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !done(here, there) {
-        assert!(Instant::now() < deadline, "here {:?}, there {:?}", here.seen, there.seen);
-        here.turn();
-        there.turn();
-    }
+    Side::with(Some(QuorumSasl { dials, insists, logins, members, lines, file_line }))
 }
 
 /// The first side dials the second. On the port for votes it sends its initial message and a vote.
@@ -101,6 +91,8 @@ fn where_nobody_insists_others_come_in_without() {
     here.peers.send(DIALED, OPENING);
     until(&mut here, &mut there, |_, there| there.bytes == OPENING);
     there.peers.send(ACCEPTED, b"answer");
+    // The answer is held back while an exchange may still begin.
+    there.now_ms = clock::now().mono_ms + super::prove::QUIET_MS;
     until(&mut here, &mut there, |here, _| here.bytes == b"answer");
     let (mut here, mut there) = (side(false, false, ""), side(false, false, ""));
     dial(&mut here, &there, Port::Quorum);
@@ -119,7 +111,7 @@ fn a_knock_is_heard() {
         here.dial(DIALED.0, &[place], Port::Election);
         here.until("connecting", |side| side.saw(&Seen::Connected(DIALED)));
         here.peers.send(DIALED, OPENING);
-        let now_ms = here.now();
+        let now_ms = here.now_ms;
         here.peers.close(DIALED, now_ms);
         until(&mut here, &mut there, |here, there| {
             here.saw(&Seen::Closed(DIALED)) && there.saw(&Seen::Closed(ACCEPTED))
@@ -166,7 +158,7 @@ fn strangers_are_closed_and_hold_nobody_up() {
         assert_eq!(answer(&mut there, port, &bytes), expected, "{bytes:?}");
     }
     assert_eq!(there.seen, []);
-    let later_ms = there.now() + super::SILENCE_MS + 1;
+    let later_ms = clock::now().mono_ms + super::SILENCE_MS + 1;
     there.peers.begin_turn(later_ms);
     assert_eq!(there.peers.count(), 0, "the silent one is closed");
 }

@@ -22,7 +22,7 @@ const ANSWER_MS: i64 = 10_000;
 /// How long a server that has connected may be silent, in ms.
 pub const SILENCE_MS: i64 = 5_000;
 /// The same after its initial message, where SASL is optional, in ms.
-const QUIET_MS: i64 = 1_000;
+pub const QUIET_MS: i64 = 1_000;
 /// How long a helper may take for a step, in ms. A KDC may be down, so that another one is asked.
 const HELP_MS: i64 = 30_000;
 /// Helper threads for Kerberos. An ensemble has few connections.

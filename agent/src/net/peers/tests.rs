@@ -1,4 +1,6 @@
 //! Connections over loopback, as the loop drives them.
+//!
+//! The clock of a side stands still unless the test moves it, so no timeout fires by itself.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream as Plain};
@@ -10,6 +12,7 @@ use super::*;
 use crate::net::socket_activation::PassedSockets;
 use crate::settings::QuorumSasl;
 use crate::sys::clock;
+use crate::testing::{PATIENCE, UNKNOWN_HOST, reserve_port};
 
 /// Everything that happened to a connection, in order; bytes as their number.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,23 +29,26 @@ pub(super) struct Side {
     pub peers: Peers,
     pub seen: Vec<Seen>,
     pub bytes: Vec<u8>,
+    pub now_ms: i64,
     held: bool,
 }
 
 const ELECTION: Port = Port::Election;
+/// Longer than a test waits, because the kernel applies it too.
+const CONNECT_MS: i64 = 120_000;
 
 impl Side {
-    fn new(connect_ms: i64) -> Side {
-        Side::with(connect_ms, None)
+    fn new() -> Side {
+        Side::with(None)
     }
 
-    pub fn with(connect_ms: i64, sasl: Option<QuorumSasl>) -> Side {
+    pub fn with(sasl: Option<QuorumSasl>) -> Side {
         let settings = PeerSettings {
             election: vec![("127.0.0.1".to_owned(), 0)],
             quorum: vec![("localhost".to_owned(), 0)],
             listen_on_all: false,
             bind_attempts: Some(1),
-            connect_timeout_ms: connect_ms,
+            connect_timeout_ms: CONNECT_MS,
             tcp_keepalive: true,
             tls: None,
             sasl,
@@ -51,7 +57,8 @@ impl Side {
         let wake = crate::worker::wake_of(mio::Waker::new(poll.registry(), Token(2)).unwrap());
         let listeners = bind(&settings, &mut PassedSockets::default()).unwrap();
         let peers = Peers::new(&settings, listeners, poll.registry(), &wake).unwrap();
-        Side { poll, peers, seen: Vec::new(), bytes: Vec::new(), held: false }
+        let now_ms = clock::now().mono_ms;
+        Side { poll, peers, seen: Vec::new(), bytes: Vec::new(), now_ms, held: false }
     }
 
     pub fn port(&self, port: Port) -> (String, u16) {
@@ -59,20 +66,16 @@ impl Side {
         (address.ip().to_string(), address.port())
     }
 
-    pub fn now(&self) -> i64 {
-        clock::now().mono_ms
-    }
-
     /// A turn as the loop has it.
     pub fn turn(&mut self) {
         let mut events = Events::with_capacity(64);
-        let busy = self.peers.has_work(self.now(), self.held);
-        let wait_ms = (self.peers.deadline_ms() - self.now()).clamp(0, if busy { 0 } else { 5 });
+        let busy = self.peers.has_work(self.now_ms, self.held);
+        let wait_ms = (self.peers.deadline_ms() - self.now_ms).clamp(0, if busy { 0 } else { 5 });
         self.poll.poll(&mut events, Some(Duration::from_millis(wait_ms as u64))).unwrap();
         for event in events.iter().filter(|event| event.token().0 >= TOKENS) {
             self.peers.on_event(event.token().0, event);
         }
-        self.peers.begin_turn(clock::now().mono_ms);
+        self.peers.begin_turn(self.now_ms);
         while let Some(news) = self.peers.next(self.held) {
             let seen = match news {
                 News::Proven(..) => panic!("these settings have no TLS"),
@@ -94,7 +97,7 @@ impl Side {
     }
 
     pub fn until(&mut self, what: &str, done: impl Fn(&Side) -> bool) {
-        let deadline = Instant::now() + Duration::from_secs(20);
+        let deadline = Instant::now() + PATIENCE;
         while !done(self) {
             assert!(Instant::now() < deadline, "{what} did not happen: {:?}", self.seen);
             self.turn();
@@ -102,9 +105,17 @@ impl Side {
     }
 
     pub fn dial(&mut self, number: u64, places: &[(String, u16)], port: Port) -> PeerId {
-        let (peer, now_ms) = (PeerId(number), self.now());
+        let (peer, now_ms) = (PeerId(number), self.now_ms);
         self.peers.dial(peer, places.to_vec(), port, now_ms);
         peer
+    }
+
+    fn assert_closes_after(&mut self, peer: PeerId, timeout_ms: i64) {
+        self.now_ms += timeout_ms - 1;
+        self.turn();
+        assert!(!self.saw(&Seen::Closed(peer)), "closed before the timeout");
+        self.now_ms += 1;
+        self.until("the end", |side| side.saw(&Seen::Closed(peer)));
     }
 
     pub fn saw(&self, wanted: &Seen) -> bool {
@@ -112,9 +123,19 @@ impl Side {
     }
 }
 
+/// Lets both sides turn until this holds.
+pub(super) fn until(here: &mut Side, there: &mut Side, done: impl Fn(&Side, &Side) -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !done(here, there) {
+        assert!(Instant::now() < deadline, "here {:?}, there {:?}", here.seen, there.seen);
+        here.turn();
+        there.turn();
+    }
+}
+
 /// Two sides, a connection from the first to the second, and its number at the second.
 fn pair() -> (Side, Side, PeerId, PeerId) {
-    let (mut here, mut there) = (Side::new(5000), Side::new(5000));
+    let (mut here, mut there) = (Side::new(), Side::new());
     let place = there.port(ELECTION);
     let peer = here.dial(2, &[place], ELECTION);
     here.until("connecting", |side| side.saw(&Seen::Connected(peer)));
@@ -146,12 +167,9 @@ fn many_bytes_leave_in_parts_and_are_drained_once() {
         here.turn();
     }
     assert!(!here.saw(&Seen::Drained(peer)), "the kernel cannot have taken all of it");
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while there.bytes.len() < sent.len() || !here.saw(&Seen::Drained(peer)) {
-        assert!(Instant::now() < deadline, "{} bytes came", there.bytes.len());
-        here.turn();
-        there.turn();
-    }
+    until(&mut here, &mut there, |here, there| {
+        there.bytes.len() >= sent.len() && here.saw(&Seen::Drained(peer))
+    });
     assert!(there.bytes == sent, "the bytes that came are others");
     assert_eq!(here.seen, [Seen::Connected(peer), Seen::Drained(peer)]);
     there.peers.send(accepted, b"thanks");
@@ -169,7 +187,7 @@ fn while_held_nobody_is_read_and_nothing_is_lost() {
         there.turn();
     }
     assert_eq!(there.bytes, b"");
-    assert!(!there.peers.has_work(there.now(), true), "the loop would spin");
+    assert!(!there.peers.has_work(there.now_ms, true), "the loop would spin");
     there.held = false;
     there.until("reading", |side| side.bytes == b"later");
     assert!(there.saw(&Seen::Bytes(accepted, 5)));
@@ -177,11 +195,11 @@ fn while_held_nobody_is_read_and_nothing_is_lost() {
 
 #[test]
 fn a_dial_that_fails_is_closed_once() {
-    let mut here = Side::new(5000);
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-    let peer = here.dial(2, &[("127.0.0.1".to_owned(), free)], Port::Quorum);
+    let mut here = Side::new();
+    let (_reserved, refusing) = reserve_port();
+    let peer = here.dial(2, &[("127.0.0.1".to_owned(), refusing.port())], Port::Quorum);
     here.until("the end", |side| side.saw(&Seen::Closed(peer)));
-    let nameless = here.dial(4, &[("no.such.host.invalid".to_owned(), 1)], Port::Quorum);
+    let nameless = here.dial(4, &[(UNKNOWN_HOST.to_owned(), 1)], Port::Quorum);
     here.until("the end", |side| side.saw(&Seen::Closed(nameless)));
     for _ in 0..5 {
         here.turn();
@@ -192,9 +210,12 @@ fn a_dial_that_fails_is_closed_once() {
 
 #[test]
 fn the_next_address_is_tried_and_names_are_looked_up() {
-    let (mut here, there) = (Side::new(5000), Side::new(5000));
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-    let places = [("127.0.0.1".to_owned(), free), ("localhost".to_owned(), there.port(ELECTION).1)];
+    let (mut here, there) = (Side::new(), Side::new());
+    let (_reserved, refusing) = reserve_port();
+    let places = [
+        ("127.0.0.1".to_owned(), refusing.port()),
+        ("localhost".to_owned(), there.port(ELECTION).1),
+    ];
     let peer = here.dial(2, &places, ELECTION);
     here.until("connecting", |side| side.saw(&Seen::Connected(peer)));
 }
@@ -202,12 +223,8 @@ fn the_next_address_is_tried_and_names_are_looked_up() {
 /// A port that never answers: its accept queue is full, so new connections are dropped.
 fn void() -> (Listener, Vec<Plain>) {
     let silent = Listener::bind("127.0.0.1:0".parse().unwrap(), Some(1)).unwrap();
-    let mut filling = Vec::new();
-    let patience = Duration::from_millis(100);
-    while let Ok(stream) = Plain::connect_timeout(&silent.address(), patience) {
-        filling.push(stream);
-        assert!(filling.len() < 1000, "the queue never fills");
-    }
+    // Linux queues one connection more than the backlog.
+    let filling = (0..2).map(|_| Plain::connect(silent.address()).unwrap()).collect();
     (silent, filling)
 }
 
@@ -215,38 +232,28 @@ fn void() -> (Listener, Vec<Plain>) {
 /// connection carries bytes both ways.
 #[test]
 fn the_first_address_that_answers_is_the_connection() {
-    let (mut here, mut there) = (Side::new(20_000), Side::new(20_000));
+    let (mut here, mut there) = (Side::new(), Side::new());
     let (silent, _filling) = void();
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-    let mut places = vec![("no.such.host.invalid".to_owned(), 1), ("127.0.0.1".to_owned(), free)];
+    let (_reserved, refusing) = reserve_port();
+    let mut places = vec![(UNKNOWN_HOST.to_owned(), 1), ("127.0.0.1".to_owned(), refusing.port())];
     places.extend([("127.0.0.1".to_owned(), silent.address().port()), there.port(ELECTION)]);
-    let began = Instant::now();
     let peer = here.dial(2, &places, ELECTION);
     here.until("connecting", |side| side.saw(&Seen::Connected(peer)));
-    assert!(began.elapsed() < Duration::from_secs(5), "it waited for who does not answer");
     let accepted = PeerId(PeerId::ACCEPTED);
     there.until("accepting", |side| side.saw(&Seen::Accepted(accepted, ELECTION)));
     here.peers.send(peer, b"over the last one");
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while there.bytes != b"over the last one" {
-        assert!(Instant::now() < deadline, "nothing comes");
-        here.turn();
-        there.turn();
-    }
+    until(&mut here, &mut there, |_, there| there.bytes == b"over the last one");
     assert_eq!(here.peers.count(), 1, "the other attempts are over");
 }
 
 /// Goal: a dial that gets no answer ends after the connect timeout.
 #[test]
 fn a_dial_into_the_void_ends_in_time() {
-    let mut here = Side::new(300);
+    let mut here = Side::new();
     let (silent, _filling) = void();
     let address = silent.address();
-    let began = Instant::now();
     let peer = here.dial(2, &[("127.0.0.1".to_owned(), address.port())], ELECTION);
-    here.until("the end", |side| side.saw(&Seen::Closed(peer)));
-    let took = began.elapsed();
-    assert!((280..3000).contains(&took.as_millis()), "{took:?}");
+    here.assert_closes_after(peer, CONNECT_MS);
 }
 
 #[test]
@@ -256,15 +263,12 @@ fn a_close_flushes_what_was_sent_before_and_nothing_after() {
     there.peers.send(accepted, b"unread");
     there.turn();
     here.peers.send(peer, &vec![7; 3_000_000]);
-    let now_ms = here.now();
+    let now_ms = here.now_ms;
     here.peers.close(peer, now_ms);
     here.peers.send(peer, b"too late");
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !(there.saw(&Seen::Closed(accepted)) && here.saw(&Seen::Closed(peer))) {
-        assert!(Instant::now() < deadline, "{:?} {:?}", here.seen, there.seen);
-        here.turn();
-        there.turn();
-    }
+    until(&mut here, &mut there, |here, there| {
+        there.saw(&Seen::Closed(accepted)) && here.saw(&Seen::Closed(peer))
+    });
     assert_eq!(there.bytes.len(), 3_000_000);
     assert_eq!(here.seen, [Seen::Connected(peer), Seen::Closed(peer)]);
 }
@@ -273,17 +277,15 @@ fn a_close_flushes_what_was_sent_before_and_nothing_after() {
 fn a_close_does_not_wait_for_ever() {
     let (mut here, _there, peer, _) = pair();
     here.peers.send(peer, &vec![7; 20_000_000]);
-    let now_ms = here.now();
+    let now_ms = here.now_ms;
     here.peers.close(peer, now_ms);
-    let began = Instant::now();
-    here.until("the end", |side| side.saw(&Seen::Closed(peer)));
-    assert!(began.elapsed() < Duration::from_millis(FLUSH_MS as u64 + 2000));
+    here.assert_closes_after(peer, FLUSH_MS);
     assert_eq!(here.peers.count(), 0);
 }
 
 #[test]
 fn the_other_sides_end_is_told_behind_its_last_bytes() {
-    let mut here = Side::new(5000);
+    let mut here = Side::new();
     let place = here.port(Port::Quorum);
     let mut stranger = Plain::connect((place.0.as_str(), place.1)).unwrap();
     stranger.write_all(b"last words").unwrap();
@@ -297,7 +299,7 @@ fn the_other_sides_end_is_told_behind_its_last_bytes() {
 
 #[test]
 fn too_many_strangers_are_reset_and_there_is_room_again() {
-    let mut here = Side::new(5000);
+    let mut here = Side::new();
     let place = here.port(ELECTION);
     let connect = || Plain::connect((place.0.as_str(), place.1)).unwrap();
     let mut strangers = Vec::new();
@@ -307,7 +309,7 @@ fn too_many_strangers_are_reset_and_there_is_room_again() {
     }
     here.until("accepting", |side| side.peers.count() == ACCEPTED_MAX);
     let mut refused = connect();
-    refused.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+    refused.set_read_timeout(Some(PATIENCE)).unwrap();
     here.turn();
     assert!(matches!(refused.read(&mut [0; 8]), Err(e) if e.kind() == ErrorKind::ConnectionReset));
     strangers.pop();
@@ -319,7 +321,7 @@ fn too_many_strangers_are_reset_and_there_is_room_again() {
 #[test]
 fn who_connects_and_is_silent_is_closed() {
     let (here, mut there, _, accepted) = pair();
-    let later_ms = there.now() + FIRST_BYTE_MS + 1;
+    let later_ms = there.now_ms + FIRST_BYTE_MS + 1;
     there.peers.begin_turn(later_ms);
     assert_eq!(there.peers.next(false), Some(News::Closed(accepted)));
     drop(here);
@@ -360,20 +362,18 @@ fn a_taken_port_is_told_with_what_to_do() {
 /// retried without blocking the loop, and a later move replaces it.
 #[test]
 fn a_port_that_moves_waits_for_its_name_alone() {
-    let mut here = Side::new(10_000);
-    let free = || TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let mut here = Side::new();
     let listens = |side: &Side, port: u16| side.peers.addresses().any(|(_, a)| a.port() == port);
-    let (election, quorum) = (free(), free());
+    let reserved = [reserve_port(), reserve_port()];
+    let [election, quorum] = reserved.each_ref().map(|(_, address)| address.port());
     let places = |host: &str, port| vec![(host.to_owned(), port)];
-    here.peers.listen_at(&places("no.such.host.invalid", election), &places("localhost", quorum));
-    let began = Instant::now();
+    here.peers.listen_at(&places(UNKNOWN_HOST, election), &places("localhost", quorum));
     here.turn();
-    assert!(began.elapsed() < Duration::from_secs(1), "the loop waits for the resolver");
-    assert!(!listens(&here, quorum), "it is bound without a look at the name");
+    assert!(!listens(&here, quorum), "the turn waited for the resolver");
     here.until("listening at the name", |side| listens(side, quorum));
     here.peers.listen_at(&places("localhost", election), &places("127.0.0.1", quorum));
     here.until("listening at the other", |side| listens(side, election) && listens(side, quorum));
-    let mut there = Side::new(10_000);
+    let mut there = Side::new();
     let peer = there.dial(3, &places("127.0.0.1", quorum), Port::Quorum);
     there.until("reaching the place", |side| side.saw(&Seen::Connected(peer)));
 }
