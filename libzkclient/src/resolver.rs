@@ -4,6 +4,7 @@
 //! resolver may block for a long time. A name that fails keeps its previous addresses: a DNS outage
 //! does not mean that the servers are down.
 
+use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 
 use crate::hosts::HostPort;
@@ -23,6 +24,17 @@ impl Server {
         let addresses = host.address().into_iter().collect();
         Server { host, addresses }
     }
+
+    /// Looks the name up. A failure is logged, and keeps the known addresses.
+    pub(crate) fn look_up(&mut self) -> io::Result<()> {
+        let Server { host, addresses } = self;
+        let found = (host.host.as_str(), host.port).to_socket_addrs().inspect_err(|error| {
+            let count = addresses.len();
+            log::warn!("servers: {host} was not found, keeping {count} known addresses: {error}");
+        })?;
+        *addresses = found.collect();
+        Ok(())
+    }
 }
 
 /// The addresses of all servers, in their order.
@@ -38,14 +50,9 @@ pub fn has_names(servers: &[Server]) -> bool {
 /// Looks all names up, one after the other. A name that fails keeps its addresses, and the error is
 /// logged.
 pub fn look_up(servers: &mut [Server]) {
-    for Server { host, addresses } in servers {
-        match (host.host.as_str(), host.port).to_socket_addrs() {
-            Ok(found) => *addresses = found.collect(),
-            Err(error) => log::warn!(
-                "servers: {host} was not found, keeping {} known addresses: {error}",
-                addresses.len()
-            ),
-        }
+    for server in servers {
+        // The error has been logged.
+        let _ = server.look_up();
     }
 }
 

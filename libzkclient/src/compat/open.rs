@@ -1,6 +1,7 @@
 //! The parts of a new handle: settings, servers, and its first log lines.
 
-use std::ffi::{c_int, c_void};
+use std::ffi::{CStr, c_int, c_void};
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use zk_wire::Zxid;
@@ -86,15 +87,36 @@ pub fn config(settings: &Settings<'_>) -> Config {
     }
 }
 
-/// Looks up the servers. Returns `None` if the list is not empty and no name resolves.
-pub fn look_up(servers: Vec<(String, u16)>) -> Option<Vec<Server>> {
+/// Looks up the servers. If none has an address, returns the errno of the last failure.
+pub fn look_up(servers: Vec<(String, u16)>) -> Result<Vec<Server>, c_int> {
     let hosts = servers.into_iter().map(|(host, port)| HostPort { host, port });
     let mut servers: Vec<Server> = hosts.map(Server::new).collect();
-    if resolver::has_names(&servers) {
-        resolver::look_up(&mut servers);
+    let mut failure = None;
+    for server in servers.iter_mut().filter(|server| server.addresses.is_empty()) {
+        failure = server.look_up().err();
     }
-    let found = servers.iter().any(|server| !server.addresses.is_empty());
-    (servers.is_empty() || found).then_some(servers)
+    match failure {
+        Some(error) if resolver::addresses(&servers).is_empty() => Err(errno_of(&error)),
+        _ => Ok(servers),
+    }
+}
+
+/// The errno that Apache's library sets for an error of `getaddrinfo`.
+fn errno_of(error: &io::Error) -> c_int {
+    // The standard library keeps only the text of the error's code.
+    let message = error.to_string();
+    let is = |code| {
+        // SAFETY: `gai_strerror` takes any code, and returns a static string that ends with NUL.
+        let text = unsafe { CStr::from_ptr(libc::gai_strerror(code)) };
+        message.ends_with(&*text.to_string_lossy())
+    };
+    if is(libc::EAI_NONAME) {
+        libc::ENOENT
+    } else if is(libc::EAI_MEMORY) {
+        libc::ENOMEM
+    } else {
+        libc::EINVAL
+    }
 }
 
 /// Logs the host's environment and the settings of a new handle.

@@ -128,7 +128,7 @@ impl Zoo {
         open::say_hello(settings, host);
         let (servers, chroot) = paths::servers(host).ok_or(libc::EINVAL)?;
         let security = open::security(settings)?;
-        let servers = open::look_up(servers).ok_or(libc::ENOENT)?;
+        let servers = open::look_up(servers)?;
         let (engine, shared) = Engine::new(settings.threaded)?;
         let zoo = Arc::new(Zoo {
             core: OnceLock::new(),
@@ -261,8 +261,7 @@ impl Zoo {
         if servers.is_empty() {
             return rc::BAD_ARGUMENTS;
         }
-        let Some(servers) = open::look_up(servers) else {
-            super::memory::set_errno(libc::ENOENT);
+        let Ok(servers) = open::look_up(servers).map_err(super::memory::set_errno) else {
             return rc::SYSTEM_ERROR;
         };
         self.core().set_servers(servers, true);
