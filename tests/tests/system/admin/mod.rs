@@ -1,6 +1,6 @@
 //! The admin port of real servers, through real sockets.
 
-mod http;
+pub mod http;
 mod access;
 mod apache;
 mod api;

@@ -1,0 +1,83 @@
+//! Reads, compares and records the lists of `tests/fixtures/offers`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use zk_tests::program::root;
+
+const OFFERS: &str = "tests/fixtures/offers";
+
+/// Each is `name` or `scope: name`.
+pub type Names = BTreeSet<String>;
+
+/// A file of the repository.
+pub fn read(path: impl AsRef<Path>) -> String {
+    let path = root().join(path);
+    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+fn list(folder: impl AsRef<Path>) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(root().join(folder)).unwrap().map(|entry| entry.unwrap().path())
+}
+
+/// The source code below a folder, without its tests.
+pub fn sources(folder: impl AsRef<Path>) -> String {
+    let code = |path: PathBuf| match path.is_dir() {
+        true => sources(path),
+        false => read(path).split("\nmod tests {").next().unwrap().to_owned(),
+    };
+    list(folder).filter(|path| !path.to_string_lossy().ends_with("tests.rs")).map(code).collect()
+}
+
+/// This file of each release that has it.
+pub fn released(file: &str) -> Vec<PathBuf> {
+    let paths = list(OFFERS).map(|release| release.join(file));
+    let found: Vec<PathBuf> = paths.filter(|path| path.is_file()).collect();
+    assert!(!found.is_empty(), "no release has {file}");
+    found
+}
+
+/// Parses a list: each line is `name`, or `scope: name name ...`.
+pub fn parse(text: &str) -> Names {
+    let mut found = Names::new();
+    for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        match line.split_once(": ") {
+            Some((scope, names)) => {
+                found.extend(names.split(' ').map(|name| format!("{scope}: {name}")))
+            }
+            None => found.extend([line.to_owned()]),
+        }
+    }
+    found
+}
+
+/// Every name in this list of a release is among today's.
+pub fn check(file: &str, today: &Names) {
+    record(file, today);
+    check_with(file, today, parse);
+}
+
+/// The same for a file of another format.
+pub fn check_with(file: &str, today: &Names, parse: impl Fn(&str) -> Names) {
+    for path in released(file) {
+        let offered = parse(&read(&path));
+        assert!(!offered.is_empty(), "{path:?} lists nothing");
+        let gone: Vec<&String> = offered.difference(today).collect();
+        assert!(gone.is_empty(), "{path:?} lists what is gone: {gone:#?}");
+    }
+}
+
+/// With `ZK_RECORD_OFFERS=RELEASE`, writes a list that this release does not have yet.
+pub fn record(file: &str, today: &Names) {
+    let Some(release) = std::env::var_os("ZK_RECORD_OFFERS") else { return };
+    let mut lines = BTreeMap::new();
+    for entry in today {
+        let (scope, name) = entry.split_at(entry.find(": ").map_or(entry.len(), |at| at + 1));
+        lines.entry(scope).or_insert_with(|| scope.trim_end().to_owned()).push_str(name);
+    }
+    let path = root().join(OFFERS).join(release).join(file);
+    if !path.exists() {
+        fs::write(path, lines.into_values().map(|line| line + "\n").collect::<String>()).unwrap();
+    }
+}
