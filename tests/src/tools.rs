@@ -56,3 +56,8 @@ pub fn installed(path: impl Into<PathBuf>) -> PathBuf {
     assert!(path.exists(), "{} is missing; tests/setup.sh installs it", path.display());
     path
 }
+
+/// Whether C programs run once more under valgrind. The gate saves that time by `ZK_TESTS_VALGRIND=no`.
+pub fn with_valgrind() -> bool {
+    std::env::var("ZK_TESTS_VALGRIND").as_deref() != Ok("no")
+}

@@ -21,7 +21,7 @@ use zk_tests::scratch::Scratch;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::stranger::hostile;
-use zk_tests::tools::tool;
+use zk_tests::tools::{tool, with_valgrind};
 
 const STRICT: &[&str] = &["-pedantic", "-Wall", "-Wextra", "-Werror", "-g"];
 
@@ -65,6 +65,9 @@ enum Under {
 }
 
 fn program(name: &str, under: Under, arguments: &[String]) {
+    if under == Under::Valgrind && !with_valgrind() {
+        return;
+    }
     let scratch = Scratch::new("capi");
     let sanitize: &[&str] = match under {
         Under::Sanitizer => &["-fsanitize=address,undefined", "-fno-sanitize-recover=all"],

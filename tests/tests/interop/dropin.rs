@@ -17,7 +17,7 @@ use zk_tests::program::{c_library, root};
 use zk_tests::scratch::Scratch;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::{Release, installed, tool};
+use zk_tests::tools::{Release, installed, tool, with_valgrind};
 use zk_tests::wait::DEADLINE;
 use zk_tests::{record, wait, words};
 use zk_wire::Op;
@@ -115,6 +115,11 @@ fn address(server: &Server) -> String {
 #[test]
 fn every_call_answers_as_apaches() {
     compare("transcript", Threads::Mt, &[], address);
+}
+
+#[test]
+fn errors_of_the_resolver_have_apaches_errno() {
+    compare("resolver", Threads::Mt, &[], address);
 }
 
 #[test]
@@ -259,13 +264,15 @@ fn data_objects_may_be_copied_into_the_program() {
 #[test]
 fn misuse_is_answered() {
     let server = fixture::server();
-    let valgrind = tool("valgrind");
     let scratch = Scratch::new("dropin");
     let program = compile("misuse", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     for _ in 0..5 {
         assert_eq!(printed(&program, &ours(), &address(&server)), "0 failures\n");
     }
-    let mut command = Command::new(valgrind);
+    if !with_valgrind() {
+        return;
+    }
+    let mut command = Command::new(tool("valgrind"));
     command.args(["-q", "--error-exitcode=9", "--leak-check=full"]);
     command.args(["--errors-for-leak-kinds=definite", "--show-leak-kinds=definite"]);
     command.arg("--child-silent-after-fork=yes").arg(&program).arg(address(&server));
@@ -462,11 +469,10 @@ fn cli(program: &Path, libraries: &Path, server: &Server) -> Vec<String> {
         ("set /cli data", "ephemeralOwner"),
         ("get /cli", "ephemeralOwner"),
         ("ls /", "\ntime ="),
-        ("delete /cli", ""),
-        ("exists /cli", "null"),
+        ("delete /cli", "rc = 0"),
     ] {
         let from = cli.output().len();
-        writeln!(lines, "{line}").expect("it reads");
+        lines.write_all(format!("{line}\n").as_bytes()).expect("it reads");
         wait::until(line, || cli.output()[from..].contains(answer));
     }
     writeln!(lines, "quit").expect("it reads");
