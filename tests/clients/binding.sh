@@ -8,9 +8,11 @@
 #   CLIENTS_OUT   where the binding is built
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/common.sh"
 target=${1:?ours}
 modules=${ZKPEER:-/opt/zkpeer}/node/node_modules
 out=${CLIENTS_OUT:?where the binding is built}/binding
+need node "$modules" "$ZKPEER/ava"
 headers=$(node -p 'require("path").join(process.execPath, "../../include/node")')
 
 rm -rf "$out"
@@ -30,8 +32,7 @@ cp "$here"/node/*.js "$out"
 NODE_PATH=$out/node_modules SERVER_LINES=$'tickTime=500\nminSessionTimeout=1000' \
     timeout 120 "$here/with-server.sh" "$target" node "$out/native.js"
 
-(cd "$out" && npm install --no-audit --no-fund --no-save --no-package-lock --ignore-scripts \
-    --loglevel=error --prefix "$out/ava" ava@6.4.1)
+cp -r "$ZKPEER/ava" "$out/ava"
 tests() { # The package must not lie below node_modules, where the runner looks for no tests.
     cp -r "$package" "$out/package"
     ln -s "$out/ava/node_modules" "$out/package/node_modules"

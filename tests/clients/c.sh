@@ -5,6 +5,8 @@
 #   ZKPEER        directory above zk39/ (apache) and node/node_modules, which setup.sh fills
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/common.sh"
+need cc "$ZKPEER/node/node_modules"
 target=${1:?ours or apache}
 out=$(realpath -m "${CLIENTS_OUT:-$here/../../target/clients}")
 source=${ZKPEER:-/opt/zkpeer}/node/node_modules/zookeeper/deps/zookeeper-client-c

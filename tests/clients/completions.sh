@@ -2,7 +2,9 @@
 # completions.sh - the completions that the packages bring, loaded by bash, zsh and fish: words that are
 # half typed are completed as in an interactive shell.
 set -euo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 completions=$(cd "$(dirname "$0")/../../packaging/completions" && pwd)
+need zsh fish
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

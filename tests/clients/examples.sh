@@ -5,26 +5,23 @@
 #   CLIENTS_OUT   where the programs go      ZKPEER     directory above zk39/ and node/, /opt/zkpeer
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/common.sh"
 examples=$(realpath "$here/../../examples")
 target=${1:?ours or apache}
 shift
 [ $# -gt 0 ] || set -- python java go node
 peer=${ZKPEER:-/opt/zkpeer}
+python=$peer/examples-venv/bin/python
+need "$python"
 clients=$(realpath -m "${CLIENTS_OUT:-$here/../../target/clients}")
 out=$clients/examples
 mkdir -p "$out"
 export ZKCTL_BIN=${ZKCTL_BIN:-$(dirname "${ZK_AGENT_BIN:?set it, or ZKCTL_BIN}")/zkctl}
-export NODE_PATH=$peer/node/node_modules PYTHONPATH=$out/python CLASSPATH=$out/java
+export NODE_PATH=$peer/node/node_modules CLASSPATH=$out/java
 
 for language in "$@"; do
     case $language in
-    python)
-        if ! cmp -s "$examples/python/requirements.txt" "$out/python/requirements.txt"; then
-            PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --upgrade --target "$out/python" \
-                -r "$examples/python/requirements.txt"
-            cp "$examples/python/requirements.txt" "$out/python"
-        fi
-        ;;
+    python) ;;
     java)
         # Without log4j, which would take most of the time of each start.
         for jar in "$peer"/zk39/{curator,zookeeper,slf4j-api,netty,audience}-*.jar; do CLASSPATH+=:$jar; done
@@ -46,4 +43,4 @@ for language in "$@"; do
     *) echo "examples.sh: no language $language; there are python, java, go and node" >&2; exit 2 ;;
     esac
 done
-SERVER_LINES=maxClientCnxns=0 "$here/with-server.sh" "$target" python3 "$here/examples.py" "$examples" "$out" "$@"
+SERVER_LINES=maxClientCnxns=0 "$here/with-server.sh" "$target" "$python" "$here/examples.py" "$examples" "$out" "$@"

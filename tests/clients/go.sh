@@ -5,6 +5,8 @@
 #   CLIENTS_OUT   where the program goes
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/common.sh"
+need go golang-github-samuel-go-zookeeper-dev
 target=${1:?ours or apache}
 out=$(realpath -m "${CLIENTS_OUT:-$here/../../target/clients}")
 mkdir -p "$out"

@@ -6,6 +6,8 @@
 #   CLIENTS_OUT   where the classes go    ONLY    runs the steps with this in their name
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/common.sh"
+need javac "$ZKPEER/zk39"
 target=${1:?ours or apache}
 shift
 [ $# -gt 0 ] || set -- PlainClient SecureClient Curator

@@ -2,18 +2,15 @@
 # kazoo.sh ours|apache [pytest arguments] - kazoo's own test suite against our server, or against a
 # genuine one, which tells whether a failure is ours.
 #   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zk39/ (apache), /opt/zkpeer
-#   KAZOO_VENV    where the suite is or gets installed
 #   KAZOO_SERVERS 1 (default) or 3: the ensemble that the suite is written for
 # Tests that need an ensemble are listed in kazoo-left-out.txt; with three servers none is left out.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/common.sh"
 target=${1:?ours or apache}
 shift
-venv=$(realpath -m "${KAZOO_VENV:-$here/../../target/kazoo-venv}")
-if ! "$venv/bin/python" -c 'import kazoo, kerberos, puresasl, pytest_rerunfailures' 2> /dev/null; then
-    python3 -m venv "$venv"
-    "$venv/bin/pip" install --quiet -r "$here/kazoo-requirements.txt"
-fi
+venv=$ZKPEER/kazoo-venv
+need "$venv/bin/python"
 case $target in
 ours)
     ZK_AGENT_BIN=$(realpath "${ZK_AGENT_BIN:?the server to test}")

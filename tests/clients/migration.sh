@@ -2,17 +2,13 @@
 # migration.sh [zk39|zk38] - a rolling migration of a live ensemble and back, see migration.py.
 #   ZK_AGENT_BIN  our server                     ZKPEER  directory above zk39/, /opt/zkpeer
 #   ZKCTL_BIN     zkctl (beside ZK_AGENT_BIN)
-#   KAZOO_VENV    where kazoo is or gets installed
 #   CLIENTS_OUT   where the Java client goes
 # Needs root: everything runs in a pid namespace, and ends with it.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-venv=$(realpath -m "${KAZOO_VENV:-$here/../../target/kazoo-venv}")
-if [ ! -x "$venv/bin/python" ]; then
-    python3 -m venv "$venv"
-    "$venv/bin/pip" install --quiet -r "$here/kazoo-requirements.txt"
-fi
-export ZKPEER=${ZKPEER:-/opt/zkpeer}
+. "$here/../lib/common.sh"
+venv=$ZKPEER/kazoo-venv
+need "$venv/bin/python"
 CLASSES=$(realpath -m "${CLIENTS_OUT:-$here/../../target/clients}")/java
 export CLASSES
 mkdir -p "$CLASSES"

@@ -5,6 +5,8 @@
 #   ZKPEER        directory above zk39/ (apache) and node/node_modules, which setup.sh fills
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/common.sh"
+need node "$ZKPEER/node/node_modules"
 target=${1:?ours or apache}
 export NODE_PATH=${ZKPEER:-/opt/zkpeer}/node/node_modules
 export SERVER_LINES=$'tickTime=500\nminSessionTimeout=1000'

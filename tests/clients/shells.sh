@@ -5,15 +5,11 @@
 set -euo pipefail
 export LC_ALL=C
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/common.sh"
 address=${ZK_ADDRESS:?host:port of an empty server}
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
-for tool in /usr/share/zookeeper/bin/zkCli.sh /usr/lib/zookeeper/bin/cli_mt /usr/lib/zookeeper/bin/load_gen; do
-    if [ ! -x "$tool" ]; then
-        echo "shells.sh: $tool is missing (packages zookeeper, zookeeper-bin)" >&2
-        exit 1
-    fi
-done
+need zookeeper zookeeper-bin
 
 # The shells exit with the code of their last failure, so only their output is compared. Watch events come from
 # another thread and are moved to the end, in their order. Those of deleteall have no fixed order.

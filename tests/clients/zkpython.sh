@@ -8,6 +8,8 @@
 #   CLIENTS_OUT   where the binding is built
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/common.sh"
+need cc python3-dev "$ZKPEER/c-source"
 target=${1:?ours}
 source=${ZKPEER:-/opt/zkpeer}/c-source/zkpython
 out=${CLIENTS_OUT:?where the binding is built}/zkpython

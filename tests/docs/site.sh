@@ -9,7 +9,10 @@ set -euo pipefail
 work=$(mktemp -d)
 trap 'rm -rf "$work" "$packages_said" "$packages_before"' EXIT
 cd "$packages_top"
-export CARGO_TARGET_DIR=$packages_target
+# build.sh looks for its MkDocs below this folder.
+export CARGO_TARGET_DIR=$ZKPEER
+cmp -s packaging/site/requirements.txt "$ZKPEER/site-venv/requirements.txt" ||
+    fail "MkDocs is missing or stale; run tests/setup.sh"
 
 finds() { # finds WORD PAGE
     python3 -c 'import json, sys

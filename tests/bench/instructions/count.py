@@ -4,8 +4,7 @@
     count.py            fails when a request needs over 3 % more than expected.txt allows
     count.py --write    rewrites expected.txt
 
-The counts hold for the profile `dist` on x86-64 (cargo xtask release). valgrind is installed if it is
-missing.
+The counts hold for the profile `dist` on x86-64 (cargo xtask release). Needs valgrind.
 
 A server runs under callgrind and is given a small tree. Each kind of request is then sent 2,000 times
 over a connection of its own, and callgrind begins a new count at each `accept4`. The counts repeat
@@ -190,13 +189,6 @@ def compare(counts):
     return grown
 
 
-def install_valgrind():
-    as_root = [] if os.geteuid() == 0 else ["sudo"]
-    apt = [*as_root, "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-q"]
-    subprocess.run([*apt, "update"], check=True)
-    subprocess.run([*apt, "install", "-y", "--no-install-recommends", "valgrind"], check=True)
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--write", action="store_true", help="rewrite expected.txt")
@@ -205,7 +197,7 @@ def main():
     if platform.machine() != "x86_64":
         return print("instructions: skipped: the expected counts are those of x86-64")
     if not shutil.which("valgrind"):
-        install_valgrind()
+        sys.exit("instructions: FAILED: valgrind is missing; run tests/setup.sh")
     counts = measure(os.path.abspath(binary))
     if write:
         lines = "".join(f"{name} {found}\n" for name, found in counts)

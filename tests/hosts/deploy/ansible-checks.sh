@@ -1,9 +1,7 @@
 # ansible-checks.sh - shared by the scripts ansible*.sh: three hosts with systemd as PID 1 in an inventory, plays on
-# them, and a client that writes meanwhile. To be sourced by bash scripts. Needs root; installs Debian's packages
-# ansible, docker.io and debootstrap.
+# them, and a client that writes meanwhile. To be sourced by bash scripts. Needs root and tests/setup.sh.
 #
 #   one PATTERN               the newest file that fits
-#   need PACKAGE..            installs what is missing here
 #   hosts_three [LINE..]      boots zk1 to zk3 and writes the inventory, LINEs among its variables; sets
 #                             net and servers. With ADDRESSES_FOUND=1 the inventory has no addresses
 #   same_settings             fails unless all have the same, with their addresses
@@ -52,14 +50,6 @@ one() {
     found=$(ls -t $1 2> /dev/null | head -n 1)
     [ -n "$found" ] || fail "no $1; make the packages by cargo xtask deb and rpm, or set DEBS and RPMS"
     echo "$found"
-}
-
-need() {
-    local missing=() package
-    for package in "$@"; do dpkg -s "$package" > /dev/null 2>&1 || missing+=("$package"); done
-    [ ${#missing[@]} -eq 0 ] && return
-    apt-get update -q > /dev/null
-    DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${missing[@]}" > /dev/null
 }
 
 hosts_three() {

@@ -11,17 +11,13 @@
 #   BINARIES, GAP_MS, ANSIBLE_SPENT    as in ansible-checks.sh
 # Needs root.
 set -euo pipefail
-# The same as in migrate.sh, so that the root file system is made once.
-export HOSTS_PACKAGES=systemd,systemd-sysv,dbus,iproute2,python3,adduser,lsb-base,ca-certificates-java,openjdk-17-jre-headless,libzookeeper-java
+HOSTS_ROOT=java
 . "$(dirname "$0")/ansible-checks.sh"
 debs=$(realpath -m "${DEBS:-$target/deb}")
 agent=$(one "$debs/zk-agent_*.deb") ctl=$(one "$debs/zkctl_*.deb")
-need ansible
+need ansible "$ZKPEER/zk38-debs"
 
-mkdir "$work/apache"
-chmod 777 "$work/apache"
-(cd "$work/apache" && apt-get update -q > /dev/null && apt-get download -q zookeeper zookeeperd > /dev/null 2>&1) ||
-    fail "apt gives no zookeeper"
+cp -r "$ZKPEER/zk38-debs" "$work/apache"
 # A stub provides zookeeper's dependency without the desktop packages of the real one.
 mkdir -p "$work/jre/DEBIAN"
 printf '%s\n' 'Package: default-jre' 'Version: 99' 'Architecture: all' 'Maintainer: nobody <nobody@localhost>' \

@@ -12,7 +12,7 @@
 #   BINARIES, GAP_MS, ANSIBLE_SPENT    as in ansible-checks.sh
 # Needs root.
 set -euo pipefail
-export HOSTS_PACKAGES=systemd,systemd-sysv,dbus,iproute2,python3,rpm,dnf,python3-dnf
+HOSTS_ROOT=rpm
 . "$(dirname "$0")/ansible-checks.sh"
 rpms=$(realpath -m "${RPMS:-$target/packages/rpm}")
 agent=$(one "$rpms/zk-agent-[0-9]*.rpm") ctl=$(one "$rpms/zkctl-[0-9]*.rpm")

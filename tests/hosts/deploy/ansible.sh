@@ -9,7 +9,7 @@
 # higher version; a client on this machine creates a znode after the other and writes down each answer.
 #   DEBS       folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
 #   BINARIES, GAP_MS, ANSIBLE_SPENT    as in ansible-checks.sh
-# Needs root; installs cloud-init besides.
+# Needs root and tests/setup.sh.
 set -euo pipefail
 . "$(dirname "$0")/ansible-checks.sh"
 debs=$(realpath -m "${DEBS:-$target/deb}")

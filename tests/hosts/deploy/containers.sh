@@ -7,13 +7,13 @@
 # Method: packed twice from the same binaries; started by docker-compose; a write is answered before
 # and after SIGKILL of the leader, and through a rolling restart that asks safe-to-stop.
 #   BINARIES   folder of zk-agent and zkctl (target/dist)
-# Needs root and Debian's packages docker.io and docker-compose, which it installs.
+# Needs root and Debian's packages docker.io and docker-compose.
 set -euo pipefail
 top=$(cd "$(dirname "$0")/../../.." && pwd)
 target=$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")
 binaries=${BINARIES:-$target/dist}
 work=$(mktemp -d)
-export HOSTS_DIR=$work/docker HOSTS_CACHE=$work
+export HOSTS_DIR=$work/docker
 . "$top/tests/hosts/systemd/hosts.sh"
 cd "$top"
 
@@ -32,13 +32,8 @@ cleanup() {
 }
 trap cleanup EXIT
 
-for tool in docker-compose; do
-    command -v $tool > /dev/null || {
-        apt-get update -q > /dev/null
-        DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends $tool > /dev/null
-    }
-done
-hosts_install && hosts_daemon
+need docker-compose
+hosts_daemon
 
 # --- the image
 for i in 1 2; do

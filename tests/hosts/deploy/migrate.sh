@@ -6,15 +6,14 @@
 # Method: Debian's packages zookeeper and zookeeperd (an init script) in a container, with the data under
 # /tmp as they are by default; znodes are written on each side and looked for on the other.
 #   DEBS       folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
-# Needs root; installs docker.io and debootstrap.
+# Needs root and tests/setup.sh.
 set -euo pipefail
 top=$(cd "$(dirname "$0")/../../.." && pwd)
 target=$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")
 debs=$(realpath -m "${DEBS:-$target/deb}")
 work=$(mktemp -d)
 export HOSTS_DIR=$work/docker
-# What Debian's zookeeper runs on, without the desktop that default-jre brings.
-export HOSTS_PACKAGES=systemd,systemd-sysv,dbus,iproute2,python3,adduser,lsb-base,ca-certificates-java,openjdk-17-jre-headless,libzookeeper-java
+HOSTS_ROOT=java
 . "$top/tests/hosts/systemd/hosts.sh"
 
 say() { echo "migrate: $*"; }
@@ -36,13 +35,10 @@ one() { # one PATTERN: the newest file that fits
 }
 agent=$(one "$debs/zk-agent_*.deb") ctl=$(one "$debs/zkctl_*.deb")
 hosts_up
-mkdir "$work/apache"
-chmod 777 "$work/apache"
-(cd "$work/apache" && apt-get update -q > /dev/null && apt-get download -q zookeeper zookeeperd > /dev/null 2>&1) ||
-    fail "apt gives no zookeeper"
+need "$ZKPEER/zk38-debs"
 host_start old
 on() { host_exec old "$@"; }
-host_copy "$work"/apache/*.deb "$agent" "$ctl" old:/srv
+host_copy "$ZKPEER"/zk38-debs/*.deb "$agent" "$ctl" old:/srv
 # Settings of JAVA_OPTS, of which one must not be lost, and a limit that is not the default.
 on sh -c 'dpkg -i --force-depends /srv/zookeeper_*.deb /srv/zookeeperd_*.deb > /dev/null 2>&1; true'
 on sh -c 'echo maxClientCnxns=77 >> /etc/zookeeper/conf/zoo.cfg

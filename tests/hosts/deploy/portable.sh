@@ -7,7 +7,7 @@
 # Method: packed twice; attached as a file through a loop device by portablectl in a container with systemd
 # as PID 1; the host's /etc/hosts names the address it listens on; a client connects all the time.
 #   BINARIES   folder of zk-agent and zkctl (that of ZK_AGENT_BIN, or target/dist)
-# Needs root and loop devices; installs what else it needs. HOSTS_* as in tests/hosts/systemd/hosts.sh.
+# Needs root and loop devices; run tests/setup.sh first. HOSTS_* as in tests/hosts/systemd/hosts.sh.
 set -euo pipefail
 top=$(cd "$(dirname "$0")/../../.." && pwd)
 . "$top/tests/hosts/packages/checks.sh"
@@ -115,7 +115,7 @@ is_detached() {
 need squashfs-tools systemd-container binutils
 is_packed
 hosts_up
-hosts_add "$HOSTS_SUITE" systemd-container
+hosts_add "$HOSTS_ROOT" systemd-container
 is_attached
 is_run
 is_replaced

@@ -6,10 +6,10 @@
 # and data outlive stops, crashes and containers.
 # Method: Debian trixie, because bookworm's podman is too old for its keys; podman 5 in a container of dockerd.
 #   BINARIES   folder of zk-agent and zkctl (that of ZK_AGENT_BIN, or target/dist)
-# Needs root and cargo; installs what else it needs. HOSTS_* as in tests/hosts/systemd/hosts.sh.
+# Needs root and cargo; run tests/setup.sh first. HOSTS_* as in tests/hosts/systemd/hosts.sh.
 set -euo pipefail
 top=$(cd "$(dirname "$0")/../../.." && pwd)
-HOSTS_SUITE=trixie
+HOSTS_ROOT=trixie
 . "$top/tests/hosts/packages/checks.sh"
 . "$top/tests/hosts/systemd/hosts.sh"
 binaries=${BINARIES:-$(dirname "${ZK_AGENT_BIN:-$packages_target/dist/zk-agent}")}

@@ -1,27 +1,15 @@
 #!/usr/bin/env bash
 # Tests the rules and the dashboard of packaging/monitoring: by promtool, and in a real Prometheus (live.py).
-# Installs Debian's prometheus if it is missing, which needs root.
 #   ZK_AGENT_BIN, ZKCTL_BIN   the programs (those of target/dist)
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../../lib/common.sh"
 dist=$(realpath -m "${CARGO_TARGET_DIR:-$here/../../../target}")/dist
 export ZK_AGENT_BIN=${ZK_AGENT_BIN:-$dist/zk-agent} ZKCTL_BIN=${ZKCTL_BIN:-$dist/zkctl}
 fail() { echo "monitoring: FAILED: $*" >&2; exit 1; }
 [ -x "$ZK_AGENT_BIN" ] && [ -x "$ZKCTL_BIN" ] || fail "no zk-agent and zkctl; set ZK_AGENT_BIN and ZKCTL_BIN"
 
-install_prometheus() (
-    [ "$(id -u)" = 0 ] || fail "prometheus is missing; run this as root, or apt install prometheus"
-    apt-get update -q
-    # The package's own daemon must not start.
-    policy=/usr/sbin/policy-rc.d
-    if [ ! -e $policy ]; then
-        printf '#!/bin/sh\nexit 101\n' > $policy
-        chmod +x $policy
-        trap 'rm -f $policy' EXIT
-    fi
-    DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -q -y --no-install-recommends prometheus
-)
-if ! command -v prometheus > /dev/null || ! command -v promtool > /dev/null; then install_prometheus; fi
+need prometheus promtool
 
 rules=$here/../../../packaging/monitoring/rules.yml
 promtool check rules "$rules"

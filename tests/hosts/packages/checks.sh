@@ -1,5 +1,6 @@
 # checks.sh - what the scripts of this folder have in common. To be sourced by bash scripts.
 packages_top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
+. "$packages_top/tests/lib/common.sh"
 packages_target=$(realpath -m "${CARGO_TARGET_DIR:-$packages_top/target}")
 packages_name=$(basename "$0" .sh)
 # The output of the current check, and of the previous one.
@@ -32,16 +33,6 @@ is() { [ "$("${@:2}")" = "$1" ]; }           # is VALUE COMMAND..
 says() { "${@:2}" 2>&1 | grep -E -- "$1" > /dev/null; } # says PATTERN COMMAND..
 now_ms() { date +%s%3N; }
 
-need() { # need PACKAGE..: installs what is missing
-    local missing=() package
-    for package in "$@"; do
-        dpkg -s "$package" > /dev/null 2>&1 || missing+=("$package")
-    done
-    [ ${#missing[@]} -eq 0 ] && return
-    apt-get update -q &&
-        DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${missing[@]}"
-}
-
 # Packages of a kind, of this version and of the next one, which differs by its number alone.
 build_two() { # build_two deb|rpm
     local kind=$1
@@ -52,6 +43,6 @@ build_two() { # build_two deb|rpm
 
 # The hosts' root file system, for tests that boot no host. Source hosts.sh first.
 root_of_hosts() { # root_of_hosts DIR
-    hosts_up && hosts_down &&
-        mkdir -p "$1" && tar -C "$1" -xf "$HOSTS_CACHE/root-${HOSTS_IMAGE#zk-host:}.tar"
+    need "$(hosts_tar)"
+    mkdir -p "$1" && tar -C "$1" -xf "$(hosts_tar)"
 }

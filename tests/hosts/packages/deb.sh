@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # deb.sh - Debian's packages on hosts with systemd as PID 1: one host through the life of a package, from
 # its installation to its purge; three hosts as an ensemble that is upgraded under load.
-# Needs root and cargo; installs what else it needs. HOSTS_* as in tests/hosts/systemd/hosts.sh; KEEP=1 leaves
+# Needs root and cargo; run tests/setup.sh first. HOSTS_* as in tests/hosts/systemd/hosts.sh; KEEP=1 leaves
 # the hosts. Faster after cargo xtask release.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -198,7 +198,7 @@ comes_beside_zookeeper() {
     sh_on h1 'ZK_AGENT_PURGE_DATA=1 apt-get purge -q -y zk-agent' > /dev/null
 }
 
-need dpkg-dev debhelper docker.io debootstrap iproute2 lintian
+need dpkg-dev debhelper lintian
 build_two deb
 check "lintian finds no error and nothing to warn of" lintian --fail-on error,warning "$first"/*.deb
 check "zk-agent takes at most 8 MB" test "$(dpkg-deb -f "$first"/zk-agent_*.deb Installed-Size)" -le 8192

@@ -2,7 +2,7 @@
 # dev.sh - what a C programmer gets: the libraries' packages on a clean root, with a compiler and nothing of this
 # tree. Programs are built by pkg-config, by the static library and as C++, and run against the packaged server;
 # Debian's own command line for C runs on the drop-in.
-# Needs root and the packages of deb.sh; installs what else it needs.
+# Needs root and the packages of deb.sh; run tests/setup.sh first.
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/checks.sh"
 . "$packages_top/tests/hosts/systemd/hosts.sh"
@@ -32,7 +32,7 @@ is_installed() {
     cp "$first"/libzkclient{1,-dev,-compat}_*.deb "$root/srv"
     cp -r "$packages_top/examples" "$root/srv/examples"
     check "a compiler, pkg-config and Debian's shell for C" in_root sh -c 'apt-get update -q &&
-        apt-get install -q -y --no-install-recommends gcc g++ libc6-dev pkg-config zookeeper-bin'
+        apt-get -o Acquire::Retries=5 install -q -y --no-install-recommends gcc g++ libc6-dev pkg-config zookeeper-bin'
     check "apt install of the libraries" in_root sh -c 'apt-get install -q -y /srv/libzkclient*.deb'
 }
 
@@ -62,7 +62,6 @@ the_drop_in_drops_in() {
         LD_LIBRARY_PATH=$folder /usr/lib/zookeeper/bin/cli_mt $address > /srv/cli 2>&1; grep -qw cli /srv/cli"
 }
 
-need debootstrap docker.io python3
 build_two deb
 root_of_hosts "$root"
 is_installed

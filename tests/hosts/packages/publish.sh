@@ -7,10 +7,9 @@
 # built; missing ones are built. apt and dnf each get a clean root and a network namespace with a web server on
 # loopback. The root is Debian, with a stub package that provides its C library to rpm.
 #   BINARIES   what cargo xtask release has built (target/dist)
-# Needs root and cargo; installs what else it needs.
+# Needs root and cargo; run tests/setup.sh first.
 set -euo pipefail
-# The root of tests/hosts/deploy/ansible-rpm.sh, which is cached.
-export HOSTS_PACKAGES=systemd,systemd-sysv,dbus,iproute2,python3,rpm,dnf,python3-dnf
+HOSTS_ROOT=rpm
 . "$(dirname "$0")/checks.sh"
 work=$(mktemp -d)
 export GNUPGHOME=$work/gnupg
@@ -42,8 +41,7 @@ fails_with() { # fails_with PATTERN COMMAND..
 
 is_prepared() {
     local kind
-    # Another lane may hold apt's lock.
-    wait_for 900 need apt-utils createrepo-c gnupg rpm debugedit elfutils debhelper python3-venv debootstrap
+    need apt-utils createrepo-c gnupg rpm debugedit elfutils debhelper
     cargo build --quiet -p xtask
     cp "$packages_target/debug/xtask" "$work"
     for kind in deb rpm; do
@@ -106,13 +104,9 @@ has_its_downloads() {
 
 # In memory, where dpkg's and rpm's syncs cost nothing.
 has_two_roots() {
-    mkdir -p "$HOSTS_CACHE" "$work/roots"
-    # hosts_image makes or finds the archive; its import into docker is not needed.
-    docker() { [ "$1" = import ]; }
-    hosts_image
+    mkdir "$work/roots"
     mount -t tmpfs -o mode=755 roots "$work/roots"
-    mkdir "$work/roots/apt"
-    tar -C "$work/roots/apt" -xf "$HOSTS_CACHE/root-${HOSTS_IMAGE#zk-host:}.tar"
+    root_of_hosts "$work/roots/apt"
     cp -a "$work/roots/apt" "$work/roots/dnf"
 }
 

@@ -4,7 +4,7 @@
 # language and another time zone, and all packages are compared.
 # Both builds optimise little: what a build takes from its surroundings does not depend on that, and the full
 # ones take four times as long. The packages that are released are searched for the folders of this machine.
-# Needs root and cargo; installs what else it needs. Nothing is fetched: the cache is a copy.
+# Needs root and cargo; run tests/setup.sh first. Nothing is fetched: the cache is a copy.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/checks.sh"

@@ -2,7 +2,7 @@
 # rpm.sh - the packages of rpm, with rpm's own tools: checked by rpmlint; installed into a root of their own with
 # a database of its own, where their scripts run; verified, upgraded, run, refused, erased.
 # The root is a minimal Debian, with a stub package for its systemd and C library, so that
-# dependencies are checked as on a host of rpm. Needs root and cargo; installs what else it needs.
+# dependencies are checked as on a host of rpm. Needs root and cargo; run tests/setup.sh first.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/checks.sh"
@@ -85,7 +85,7 @@ is_erased() {
     check "... and leaves nothing else" sh -c "! find '$root/usr' -name '*zk-agent*' -o -name '*zkc*' | grep ."
 }
 
-need rpm rpmlint debugedit elfutils debootstrap
+need rpm rpmlint debugedit elfutils
 build_two rpm
 root_of_hosts "$root"
 base_package

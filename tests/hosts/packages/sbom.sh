@@ -3,11 +3,9 @@
 # with the binaries, whose panic messages name the folders of crates, and with the crates that cargo has downloaded.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-venv=$(realpath -m "${CARGO_TARGET_DIR:-$here/../../../target}")/sbom-venv
-if ! "$venv/bin/python" -c 'import cyclonedx, jsonschema, license_expression' 2> /dev/null; then
-    python3 -m venv "$venv"
-    "$venv/bin/pip" install --quiet --no-compile 'cyclonedx-python-lib==11.14.0' 'jsonschema>=4.18,<5'
-fi
+. "$here/../../lib/common.sh"
+venv=$ZKPEER/schemas-venv
+need "$venv/bin/python"
 "$venv/bin/python" - "$@" <<'PY'
 import glob, hashlib, json, os, re, sys
 

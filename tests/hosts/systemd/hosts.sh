@@ -1,7 +1,7 @@
 # hosts.sh - hosts with systemd as PID 1, in containers of a dockerd of our own. To be sourced by
 # bash scripts; needs root. Nothing outlives hosts_down but the image, which the next run reuses.
 #
-#   hosts_up                      installs what is missing, starts dockerd, makes or reuses the image
+#   hosts_up                      starts dockerd, makes or reuses the image
 #   hosts_add SUITE PACKAGE..     has the hosts that are started from then on have more packages
 #   host_network NAME             a network of its own for several hosts; says its first three bytes
 #   host_start NAME [NETWORK [ADDRESS]]
@@ -16,16 +16,13 @@
 #
 #   HOSTS_DIR       dockerd's folder, one for each script that runs at the same time
 #                   (CARGO_TARGET_DIR or target, then hosts/docker)
-#   HOSTS_CACHE     where the tar of the root file system is kept (the same, hosts)
-#   HOSTS_PACKAGES  what is in it besides a minimal Debian
-#   HOSTS_SUITE     which Debian (bookworm)
+#   HOSTS_ROOT      which root file system of tests/setup.sh: bookworm (the default), trixie, rpm or java
 #   HOSTS_OPTIONS   more options for docker run, an array
 #   HOSTS_IMAGE     an image to boot instead
 hosts_top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
-HOSTS_CACHE=${HOSTS_CACHE:-${CARGO_TARGET_DIR:-$hosts_top/target}/hosts}
-HOSTS_DIR=${HOSTS_DIR:-$HOSTS_CACHE/docker}
-HOSTS_PACKAGES=${HOSTS_PACKAGES:-systemd,systemd-sysv,dbus,iproute2,python3,locales}
-HOSTS_SUITE=${HOSTS_SUITE:-bookworm}
+. "$hosts_top/tests/lib/common.sh"
+HOSTS_DIR=${HOSTS_DIR:-${CARGO_TARGET_DIR:-$hosts_top/target}/hosts/docker}
+HOSTS_ROOT=${HOSTS_ROOT:-bookworm}
 [ -v HOSTS_OPTIONS ] || HOSTS_OPTIONS=()
 HOSTS_MIRROR=${HOSTS_MIRROR:-http://deb.debian.org/debian}
 export DOCKER_HOST=unix://$HOSTS_DIR/docker.sock
@@ -42,27 +39,8 @@ wait_for() { # wait_for SECONDS COMMAND..
     done
 }
 
-hosts_install() {
-    local missing=() package
-    for package in docker.io debootstrap iproute2; do
-        dpkg -s "$package" > /dev/null 2>&1 || missing+=("$package")
-    done
-    [ ${#missing[@]} -eq 0 ] && return
-    # The package's own daemon must not start.
-    local policy=/usr/sbin/policy-rc.d made=
-    if [ ! -e $policy ]; then
-        printf '#!/bin/sh\nexit 101\n' > $policy
-        chmod +x $policy
-        made=1
-    fi
-    apt-get update -q &&
-        DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${missing[@]}"
-    local done=$?
-    [ -n "$made" ] && rm -f $policy
-    return $done
-}
-
 hosts_daemon() {
+    need docker.io iproute2
     mkdir -p "$HOSTS_DIR"
     # What a killed script has left: its hosts are known to dockerd and go below.
     docker info > /dev/null 2>&1 && return
@@ -76,27 +54,14 @@ hosts_daemon() {
     fi
 }
 
-# The name of the image is what it was made from: other packages make another image.
+hosts_tar() { echo "$ZKPEER/root-$HOSTS_ROOT/root.tar"; }
+
+# The name of the image is what it was made from: a new archive makes another image.
 hosts_image() {
-    local made_from tar
-    made_from=$(printf '%s' "$HOSTS_SUITE $HOSTS_PACKAGES" | sha256sum | cut -c1-12)
-    HOSTS_IMAGE=zk-host:$made_from
+    need "$(hosts_tar)"
+    HOSTS_IMAGE=zk-host:$HOSTS_ROOT-$(stat -c %Y "$(hosts_tar)")
     docker image inspect "$HOSTS_IMAGE" > /dev/null 2>&1 && return
-    tar=$HOSTS_CACHE/root-$made_from.tar
-    if [ ! -e "$tar" ]; then
-        local root
-        root=$(mktemp -d "$HOSTS_CACHE/root.XXXXXX") &&
-            debootstrap --variant=minbase --include="$HOSTS_PACKAGES" "$HOSTS_SUITE" "$root" \
-                "$HOSTS_MIRROR" > "$HOSTS_CACHE/debootstrap.log" 2>&1 &&
-            rm -rf "$root"/var/cache/apt/archives/*.deb &&
-            : > "$root/etc/machine-id" &&
-            tar -C "$root" -cf "$tar.new" . && mv "$tar.new" "$tar" || {
-            tail -20 "$HOSTS_CACHE/debootstrap.log" >&2
-            return 1
-        }
-        rm -rf --one-file-system "$root"
-    fi
-    docker import "$tar" "$HOSTS_IMAGE" > /dev/null
+    docker import "$(hosts_tar)" "$HOSTS_IMAGE" > /dev/null
 }
 
 # As an image that is kept beside the one it is made from. dockerd has no network but that of this machine.
@@ -108,11 +73,11 @@ hosts_add() { # hosts_add SUITE PACKAGE..
         docker run --name hosts-add --network host "$HOSTS_IMAGE" sh -c "
             echo 'deb $HOSTS_MIRROR $suite main' > /etc/apt/sources.list.d/more.list &&
             apt-get update -q && DEBIAN_FRONTEND=noninteractive \
-                apt-get install -q -y --no-install-recommends -t $suite $* &&
+                apt-get -o Acquire::Retries=5 install -q -y --no-install-recommends -t $suite $* &&
             apt-get clean && rm -r /var/lib/apt/lists/* && : > /etc/machine-id" \
-            > "$HOSTS_CACHE/apt.log" 2>&1 &&
+            > "$HOSTS_DIR/apt.log" 2>&1 &&
             docker commit hosts-add "$to" > /dev/null && docker rm hosts-add > /dev/null || {
-            tail -20 "$HOSTS_CACHE/apt.log" >&2
+            tail -20 "$HOSTS_DIR/apt.log" >&2
             return 1
         }
     fi
@@ -126,7 +91,7 @@ hosts_clear() {
 }
 
 hosts_up() {
-    hosts_install && hosts_daemon && hosts_clear && { [ -n "${HOSTS_IMAGE:-}" ] || hosts_image; }
+    hosts_daemon && hosts_clear && { [ -n "${HOSTS_IMAGE:-}" ] || hosts_image; }
 }
 
 # Others on this machine make such networks too, at the same time perhaps, and may have left a bridge

@@ -3,7 +3,7 @@
 # 10-systemd-254.conf is for. The drop-in is found and understood there, and what it says takes effect; all
 # that tests/hosts/packages/deb.sh asks of a server's life holds there too, in short.
 #   newer.sh [SUITE..]   bookworm-backports, the oldest such systemd (254), and trixie (257): both
-# Needs root, and cargo if DEBS (target/packages/deb) holds no packages; installs what else it needs.
+# Needs root, and cargo if DEBS (target/packages/deb) holds no packages; run tests/setup.sh first.
 # HOSTS_* as in hosts.sh; KEEP=1 leaves the host.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -25,9 +25,9 @@ serves() { on zkctl --timeout 2 ls /; }
 serves_as_another() { [ "$(property MainPID)" != "$1" ] && serves; } # serves_as_another PID
 
 boots() { # boots SUITE
-    HOSTS_IMAGE= HOSTS_SUITE=${1%-backports}
+    HOSTS_IMAGE= HOSTS_ROOT=${1%-backports}
     hosts_up
-    [ "$1" = "$HOSTS_SUITE" ] || hosts_add "$1" systemd systemd-sysv
+    [ "$1" = "$HOSTS_ROOT" ] || hosts_add "$1" systemd systemd-sysv
     host_start h1
     version=$(on systemctl --version | sed -n '1s/^systemd \([0-9]*\).*/\1/p')
     check "$1: systemd $version is PID 1, 254 or newer" test "$version" -ge 254

@@ -2,6 +2,7 @@
 # units.sh - the files of systemd/ as systemd reads them: no warning, no service more exposed than 1.2, and a
 # catalog that compiles. Changes nothing outside of a folder of its own.
 set -euo pipefail
+. "$(dirname "$0")/../../lib/common.sh"
 units=$(cd "$(dirname "$0")/../../../systemd" && pwd)
 most=${EXPOSURE_MAX:-1.2}
 work=$(mktemp -d)
@@ -12,9 +13,7 @@ bad() {
     failures=$((failures + 1))
 }
 
-if ! command -v systemd-analyze > /dev/null; then
-    apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends systemd
-fi
+need systemd-analyze
 
 # A root with nothing but the units, what they name, and the targets of systemd.
 root=$work/root
