@@ -5,8 +5,7 @@ set -euo pipefail
 . "$(dirname "$0")/../lib/common.sh"
 completions=$(cd "$(dirname "$0")/../../packaging/completions" && pwd)
 need zsh fish
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+temp_dir
 
 by_bash() { # by_bash PROGRAM WORD..: what the last word becomes
     bash --norc -c '

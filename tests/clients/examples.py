@@ -13,6 +13,9 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../lib"))
+from zk import wait
+
 DEADLINE_S = 180
 # How long a waiter gets to take, wrongly, what another process holds.
 PATIENCE_S = 1
@@ -40,10 +43,7 @@ def zkctl(*words):
 
 
 def until(what, holds):
-    end = time.monotonic() + DEADLINE_S
-    while not holds():
-        assert time.monotonic() < end, f"gave up waiting for {what}"
-        time.sleep(0.05)
+    wait(what, holds, seconds=DEADLINE_S)
 
 
 class Example:

@@ -23,35 +23,17 @@ servers=${KAZOO_SERVERS:-1}
 list=$here/kazoo-left-out.txt
 [ "$servers" = 1 ] || list=/dev/null
 # The harness counts its ports up from one; it takes ten for each server.
-port=$(python3 - "$servers" <<'PY'
-import random, socket, sys
-
-def is_free(port):
-    with socket.socket() as probe:
-        try:
-            probe.bind(("127.0.0.1", port))
-        except OSError:
-            return False
-        return True
-
-while True:
-    base = random.randrange(20000, 30000)
-    if all(is_free(base + n) for n in range(10 * int(sys.argv[1]) + 10)):
-        break
-print(base)
-PY
-)
+take_ports
 export ZOOKEEPER_VERSION=3.9.5 ZOOKEEPER_CLUSTER_SIZE=$servers ZOOKEEPER_PORT_OFFSET=$port
 left_out=()
 while read -r test _; do
     case $test in '' | '#'*) ;; *) left_out+=(--deselect "kazoo/tests/$test") ;; esac
 done < "$list"
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+temp_dir
 cd "$work"
 site=$("$venv/bin/python" -c 'import kazoo, os; print(os.path.dirname(os.path.dirname(kazoo.__file__)))')
 timeout 120 "$here/with-tls.sh" "$target" "$venv/bin/python" "$here/kazoo_secure.py"
-cp "$here/kazoo_setup.py" .
+cp "$here/kazoo_setup.py" "$here/../lib/zk.py" .
 # The suite has races of its own, so a failed test runs again; the summary lists each repeat. Some tests write at one
 # server and at once read at another. The tests of refused logins expect start() to wake up before SASL has failed.
 TMPDIR=$work "$venv/bin/python" -m pytest -p kazoo_setup --rootdir "$site" "$site/kazoo/tests" -p no:cacheprovider \

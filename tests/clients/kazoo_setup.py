@@ -1,13 +1,11 @@
 """A plugin of pytest with what kazoo's tests of TLS and SASL need: certificates of version 3, and a KDC."""
 import os
-import socket
 import subprocess
-import time
 
 import pytest
 from OpenSSL import crypto
+from zk import free_ports, wait
 
-KDC_START_S = 20
 REALM = """
 [libdefaults]
  default_realm = KAZOOTEST.ORG
@@ -46,8 +44,7 @@ def pytest_configure():
 def realm(tmp_path_factory):
     """The realm and the keytabs that the harness expects, on loopback."""
     folder = tmp_path_factory.mktemp("realm")
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+    (port,) = free_ports(1)
     conf = folder / "krb5.conf"
     conf.write_text(REALM.format(port=port, folder=folder))
     os.environ.update(
@@ -58,10 +55,7 @@ def realm(tmp_path_factory):
         subprocess.run(["kadmin.local", "addprinc", "-randkey", principal], check=True)
         subprocess.run(["kadmin.local", "ktadd", "-k", folder / f"{name}.keytab", principal], check=True)
     kdc = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "krb5kdc", "-n"])
-    end = time.monotonic() + KDC_START_S
-    while subprocess.run(["kinit", "-kt", folder / "client.keytab", "client"]).returncode != 0:
-        assert time.monotonic() < end, "the KDC does not answer"
-        time.sleep(0.1)
+    wait("the KDC", lambda: subprocess.run(["kinit", "-kt", folder / "client.keytab", "client"]).returncode == 0)
     yield
     kdc.kill()
     kdc.wait()

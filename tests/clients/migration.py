@@ -12,7 +12,6 @@ CLASSES the directory of Holder.class. Run it in a pid namespace, so that all it
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -21,6 +20,9 @@ import time
 
 from kazoo.client import KazooClient, KazooState
 from kazoo.exceptions import ConnectionLoss, NodeExistsError, SessionExpiredError
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../lib"))
+from zk import ask, free_ports, mode, wait
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 MIGRATE = os.path.join(HERE, "..", "..", "packaging", "migrate.sh")
@@ -39,39 +41,6 @@ def is_mismatch(line):
 def class_path(vendor):
     debian = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
     return debian if vendor == "zk38" else f"{PEER}/zk39/*"
-
-
-def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for one in sockets:
-        one.bind(("127.0.0.1", 0))
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
-
-
-def ask(port, word):
-    try:
-        with socket.create_connection(("127.0.0.1", port), 2) as probe:
-            probe.settimeout(5)
-            probe.sendall(word.encode())
-            return probe.makefile("rb").read().decode()
-    except OSError:
-        return ""
-
-
-def field(text, label):
-    found = [line for line in text.splitlines() if line.startswith(label)]
-    return found[0][len(label) :].strip() if found else ""
-
-
-def wait(what, holds):
-    deadline = time.time() + PATIENCE
-    while not holds():
-        if time.time() > deadline:
-            raise SystemExit(f"migration: {what}: not within {PATIENCE} s")
-        time.sleep(0.05)
 
 
 class Member:
@@ -105,7 +74,7 @@ class Member:
         subprocess.run(["bash", "-c", self.starts[program]], check=True)
 
     def mode(self):
-        return field(ask(self.port, "srvr"), "Mode:")
+        return mode(self.port)
 
     def output(self):
         with open(os.path.join(self.home, "out"), errors="replace") as out:

@@ -7,8 +7,8 @@ export LC_ALL=C
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../lib/common.sh"
 address=${ZK_ADDRESS:?host:port of an empty server}
-out=$(mktemp -d)
-trap 'rm -rf "$out"' EXIT
+temp_dir
+out=$work
 need zookeeper zookeeper-bin
 
 # The shells exit with the code of their last failure, so only their output is compared. Watch events come from

@@ -5,19 +5,19 @@
 #   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zk39/ (apache), /opt/zkpeer
 #   SERVER_LINES  more lines of settings    SERVER_FLAGS  JVM properties, as -Dname=value
 set -euo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 target=${1:?ours or apache}
 shift
-work=$(mktemp -d)
+temp_dir
 server=
 stop() {
     if [ -n "$server" ]; then
         kill "$server" 2>/dev/null || true
         wait "$server" 2>/dev/null || true
     fi
-    rm -rf "$work"
 }
-trap stop EXIT
-port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
+at_exit stop
+take_ports
 cat > "$work/zoo.cfg" <<CFG
 tickTime=2000
 dataDir=$work/data
@@ -39,16 +39,6 @@ apache)
 *) echo "with-server.sh: $target is neither ours nor apache" >&2; exit 2 ;;
 esac
 server=$!
-serves() {
-    timeout 2 bash -c "exec 3<>/dev/tcp/127.0.0.1/$port && printf srvr >&3 && grep -q '^Mode:' <&3" 2>/dev/null
-}
-for _ in $(seq 300); do
-    if serves; then break; fi
-    if ! kill -0 "$server" 2>/dev/null; then
-        echo "with-server.sh: the server ended:" >&2
-        cat "$work/out" >&2
-        exit 1
-    fi
-    sleep 0.1
-done
+serves_or_ended() { serves_at "$port" || ! kill -0 "$server"; }
+if ! wait_for serves_or_ended || ! kill -0 "$server"; then fail "the server does not serve: $(cat "$work/out")"; fi
 ZK_ADDRESS=127.0.0.1:$port ZK_PID=$server ZK_CONFIG=$work/zoo.cfg "$@"

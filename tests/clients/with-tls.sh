@@ -5,6 +5,7 @@
 #   ZK_FILES    a folder with ca.pem, alice.crt, alice.key, both in alice.pem, jaas.conf and password
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/common.sh"
 target=${1:?ours or apache}
 shift
 issue() { # issue NAME [OPTION..]
@@ -16,8 +17,8 @@ issue() { # issue NAME [OPTION..]
 }
 # A server that is started within the command shares the files.
 if [ -z "${ZK_FILES-}" ]; then
-    ZK_FILES=$(mktemp -d)
-    trap 'rm -rf "$ZK_FILES"' EXIT
+    temp_dir
+    ZK_FILES=$work
     issue ca -addext keyUsage=keyCertSign
     mv "$ZK_FILES/ca.crt" "$ZK_FILES/ca.pem"
     leaf=(-CA "$ZK_FILES/ca.pem" -CAkey "$ZK_FILES/ca.key" -addext basicConstraints=CA:FALSE)
@@ -29,7 +30,7 @@ Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_bob="b
 Client { org.apache.zookeeper.server.auth.DigestLoginModule required username="bob" password="bobsecret"; };
 JAAS
 fi
-port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+take_ports
 export ZK_FILES SERVER_FLAGS="${SERVER_FLAGS-} -Djava.security.auth.login.config=$ZK_FILES/jaas.conf"
 export SERVER_LINES="${SERVER_LINES-}
 serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory

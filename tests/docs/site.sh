@@ -6,8 +6,6 @@
 # Method: the site is built; then a copy with one fault of each kind must fail, and name them all.
 set -euo pipefail
 . "$(dirname "$0")/../hosts/packages/checks.sh"
-work=$(mktemp -d)
-trap 'rm -rf "$work" "$packages_said" "$packages_before"' EXIT
 cd "$packages_top"
 # build.sh looks for its MkDocs below this folder.
 export CARGO_TARGET_DIR=$ZKPEER

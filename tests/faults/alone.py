@@ -3,8 +3,8 @@ import os
 import shutil
 import tempfile
 
-from server import Fault, Server, create, free_ports
-from powercut import GET_CHILDREN, text
+from server import Fault, Server, create
+from zk import GET_CHILDREN, free_ports, text
 
 WRITES = 24
 
@@ -14,11 +14,12 @@ class Alone:
 
     def __init__(self, binary, library):
         self.binary, self.library = binary, library
+        (self.port,) = free_ports(1)
 
     def round(self, _situation, point):
         """Whether a call has failed. Raises Fault for what is wrong with what came of it."""
         home = tempfile.mkdtemp(prefix="zk-faults-")
-        (port,) = free_ports(1)
+        port = self.port
         server = Server(self.binary, self.library, home, port)
         try:
             with open(server.config, "w") as file:

@@ -9,11 +9,10 @@ import struct
 import tempfile
 import time
 
-from server import FOREVER, Fault, Server, create, free_ports
-from powercut import GET_CHILDREN, GET_DATA, SET_DATA, read_data, text
+from server import FOREVER, Fault, Server, create
+from zk import GET_CHILDREN, GET_DATA, NODE_EXISTS, RECONFIG, SYNC
+from zk import first_text, free_ports, mode, read_data, set_data, text
 
-SYNC, RECONFIG = 9, 16
-NODE_EXISTS = -110
 # Each is what the member is doing while its calls fail.
 SITUATIONS = ["start", "database", "writes", "snapshot", "reconfig", "removed", "leads", "stop"]
 FROM_THE_START = {"start", "database"}
@@ -61,8 +60,7 @@ class Ensemble:
         self.make(b"/large")
         self.large = 0
         requests = [create(b"/many/%d" % number, b"") for number in range(TXNS_BEFORE)]
-        for op, record in requests:
-            self.writer.send(struct.pack(">ii", 1, op) + record)
+        self.writer.send(*requests)
         for _ in requests:
             self.writer.frame()
         self.config = read_data(self.writer, b"/zookeeper/config")
@@ -107,12 +105,8 @@ class Ensemble:
 
     def reconfigure(self, joining, leaving):
         """Changes the members. The text of the answer is in force from then on."""
-        nothing = struct.pack(">i", -1)
-        record = text(joining) if joining else nothing
-        record += (text(leaving) if leaving else nothing) + nothing + struct.pack(">q", -1)
-        reply = self.ask(RECONFIG, record)
-        (length,) = struct.unpack(">i", reply[:4])
-        self.config = reply[4 : 4 + length]
+        record = text(joining) + text(leaving) + text(None) + struct.pack(">q", -1)
+        self.config = first_text(self.ask(RECONFIG, record))
 
     def wait_for_member(self):
         """The member serves everything that was acknowledged, from its own tree."""
@@ -245,29 +239,18 @@ class Ensemble:
         """More than the present segment of the log has room for, and the one that is made ahead."""
         for _ in range(LARGE):
             data = b"%d " % (self.large + 1) + b"x" * LARGE_BYTES
-            self.ask(SET_DATA, text(b"/large") + text(data) + struct.pack(">i", -1))
+            self.ask(*set_data(b"/large", data))
             self.large += 1
 
     def let_it_lead(self):
         """The leader dies: of two with the same txns the one with the higher id is elected."""
         end = time.monotonic() + LIMIT
-        while self.mode(self.failing) != "leader" and time.monotonic() < end:
+        while mode(self.failing.port) != "leader" and time.monotonic() < end:
             for member in self.others:
-                if self.mode(member) == "leader":
+                if mode(member.port) == "leader":
                     member.kill()
                     self.wait_for_member()
                     member.start()
             time.sleep(0.01)
         if time.monotonic() >= end:
             raise Fault("it does not lead")
-
-    def mode(self, member):
-        import socket
-
-        try:
-            with socket.create_connection(("127.0.0.1", member.port), 1) as probe:
-                probe.sendall(b"srvr")
-                lines = probe.makefile().read().splitlines()
-        except OSError:
-            return None
-        return next((line[6:] for line in lines if line.startswith("Mode: ")), None)

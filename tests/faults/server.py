@@ -1,15 +1,12 @@
 """One server of ours that runs with failing calls of the system or without, and a client for it."""
 import os
-import random
-import socket
-import struct
 import subprocess
 import sys
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "power"))
-from powercut import CREATE, OPEN_ACL, Client, text  # noqa: E402
+sys.path.insert(0, os.path.join(HERE, "../lib"))
+import zk
 
 FOREVER = 1 << 30
 # 78 is for what the settings say wrongly: no failing call may end in it.
@@ -20,34 +17,8 @@ class Fault(Exception):
     """What is wrong with the product."""
 
 
-def free_ports(count):
-    """Ports below those that the kernel gives to connections, so that none is taken meanwhile."""
-    found = []
-    while len(found) < count:
-        port = random.SystemRandom().randrange(10000, 32000)
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        if port not in found:
-            found.append(port)
-    return found
-
-
 def create(path, data=b"x" * 500):
-    return CREATE, text(path) + text(data) + OPEN_ACL + b"\0\0\0\0"
-
-
-class Session(Client):
-    """A client that waits at most `seconds` for each answer."""
-
-    def __init__(self, port, seconds):
-        self.socket = socket.create_connection(("127.0.0.1", port), seconds)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.buffer = b""
-        self.send(struct.pack(">iqiq", 0, 0, 30000, 0) + text(b"\0" * 16))
-        self.frame()
+    return zk.create(path, data)
 
 
 class Server:
@@ -89,7 +60,7 @@ class Server:
         end = time.monotonic() + seconds
         while time.monotonic() < end and self.runs():
             try:
-                session = Session(self.port, max(0.1, min(3, end - time.monotonic())))
+                session = zk.Client(self.port, max(0.1, min(3, end - time.monotonic())))
                 session.socket.settimeout(3)
                 return session
             except OSError:

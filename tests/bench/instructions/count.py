@@ -22,15 +22,14 @@ import itertools
 import os
 import platform
 import shutil
-import struct
 import subprocess
 import sys
 import tempfile
-import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "faults"))
-from server import OPEN_ACL, Session, free_ports, text  # noqa: E402
+sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
+import zk
+from zk import EXISTS, GET_CHILDREN, GET_DATA, MULTI, free_ports, multi, read
 
 EXPECTED = os.path.join(HERE, "expected.txt")
 GROWTH_MAX = 0.03
@@ -41,9 +40,7 @@ BATCH = 20
 DATA = b"x" * 100
 # The longest wait for the start or a reply, in seconds.
 PATIENCE = 120
-CREATE, DELETE, EXISTS, GET_DATA, SET_DATA, GET_CHILDREN, MULTI = 1, 2, 3, 4, 5, 8, 14
 EPHEMERAL_SEQUENTIAL = 3
-ANY_VERSION = struct.pack(">i", -1)
 FEATURES_OFF = "AVX512F AVX512VL AVX2 AVX AVX_Fast_Unaligned_Load ERMS FSRM SSSE3 SSE4_1 SSE4_2"
 
 
@@ -56,20 +53,11 @@ def znode(number):
 
 
 def create(path, flags=0):
-    return CREATE, text(path) + text(DATA) + OPEN_ACL + struct.pack(">i", flags)
+    return zk.create(path, DATA, flags=flags)
 
 
 def set_data(path):
-    return SET_DATA, text(path) + text(DATA) + ANY_VERSION
-
-
-def read(op, path, watch=False):
-    return op, text(path) + bytes([watch])
-
-
-def multi(requests):
-    records = (struct.pack(">i?i", op, False, -1) + record for op, record in requests)
-    return MULTI, b"".join(records) + struct.pack(">i?i", -1, True, -1)
+    return zk.set_data(path, DATA)
 
 
 # The requests of one operation, by its number. They run in this order, on one tree.
@@ -81,7 +69,7 @@ CASES = {
     "multi-10-sets": lambda n: [multi(set_data(znode(10 * n + k)) for k in range(10))],
     "watch-set-event": lambda n: [read(EXISTS, znode(n), True), set_data(znode(n))],
     "create": lambda n: [create(znode(n) + b"c")],
-    "delete": lambda n: [(DELETE, text(znode(n) + b"c") + ANY_VERSION)],
+    "delete": lambda n: [zk.delete(znode(n) + b"c")],
     "create-ephemeral-sequential": lambda n: [create(parent(n) + b"/q-", EPHEMERAL_SEQUENTIAL)],
     "get-with-watch": lambda n: [read(GET_DATA, znode(n), True)],
 }
@@ -111,27 +99,21 @@ def start(binary, home, port):
 
 
 def connect(server, port):
-    end = time.monotonic() + PATIENCE
-    while server.poll() is None and time.monotonic() < end:
-        try:
-            return Session(port, PATIENCE)
-        except ConnectionRefusedError:
-            time.sleep(0.02)
-    raise ConnectionError("the server does not start")
+    def attempt():
+        if server.poll() is not None:
+            raise ConnectionError("the server does not start")
+        return zk.Client(port, PATIENCE)
+
+    return zk.wait("the server", attempt, ignore=ConnectionRefusedError, seconds=PATIENCE)
 
 
 def call(session, requests):
     """Sends the requests in one piece, and waits for all replies."""
-    frames = (text(struct.pack(">ii", 1, op) + record) for op, record in requests)
-    session.socket.sendall(b"".join(frames))
+    session.send(*requests)
     for op, _ in requests:
-        xid = -1
-        # Watch events come before the reply.
-        while xid == -1:
-            reply = session.frame()
-            xid, _, code = struct.unpack(">iqi", reply[:16])
+        code, reply, _ = session.answer()
         # In the reply to a multi that failed, the first result has the type -1.
-        if code != 0 or (op == MULTI and reply[16:20] == b"\xff" * 4):
+        if code != 0 or (op == MULTI and reply[:4] == b"\xff" * 4):
             raise ConnectionError(f"a request of type {op} failed with code {code}")
 
 
@@ -163,7 +145,7 @@ def measure(binary):
         server = start(binary, home, port)
         try:
             play(server, port)
-        except OSError as error:
+        except (OSError, AssertionError) as error:
             with open(os.path.join(home, "log"), errors="replace") as log:
                 sys.exit(f"{log.read()}instructions: FAILED: {error}")
         finally:

@@ -14,7 +14,6 @@ import os
 import re
 import signal
 import socket
-import struct
 import subprocess
 import sys
 import tempfile
@@ -23,6 +22,9 @@ import time
 from pathlib import Path
 from statistics import median
 
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../lib"))
+import zk
+
 # The mode of the generator, its connections, and the requests that each of them has outstanding.
 ROWS = "get 1 1,get 100 1,get 100 10,set 100 1,set 100 10,mixed 100 10,multi 10 10"
 SESSIONS, WATCHES_EACH, ZNODES, SLOW_CLIENTS = 10_000, 10, 100_000, 64
@@ -30,26 +32,17 @@ SESSIONS, WATCHES_EACH, ZNODES, SLOW_CLIENTS = 10_000, 10, 100_000, 64
 DAY_MS = 86_400_000
 LIMIT_S = 120
 CORES = sorted(os.sched_getaffinity(0))
-EXISTS = 3
-
-
-def framed(body):
-    return struct.pack(">i", len(body)) + body
 
 
 def hold(port, ready):
     """Opens the sessions, sets their watches, and stays. It is a process of its own for the limit of open files."""
-    hello, held = framed(struct.pack(">iqiq", 0, 0, DAY_MS, 0) + framed(b"\0" * 16)), []
+    held = []
     while len(held) < SESSIONS:
-        batch = [socket.create_connection(("127.0.0.1", port), LIMIT_S) for _ in range(40)]
-        for link in batch:
-            paths = [b"/held/%d-%d" % (len(held), number) for number in range(WATCHES_EACH)]
-            link.sendall(hello + b"".join(framed(struct.pack(">ii", 1, EXISTS) + framed(it) + b"\1") for it in paths))
-            held.append(link)
-        for link in batch:
-            with link.makefile("rb") as replies:
-                for _ in range(1 + WATCHES_EACH):
-                    replies.read(struct.unpack(">i", replies.read(4))[0])
+        link = zk.Client(port, LIMIT_S, DAY_MS)
+        link.send(*(zk.read(zk.EXISTS, f"/held/{len(held)}-{number}", True) for number in range(WATCHES_EACH)))
+        for _ in range(WATCHES_EACH):
+            link.answer()
+        held.append(link)
     ready.set()
     signal.pause()
 
@@ -109,16 +102,11 @@ def beside(work, *arguments):
         process.join()
 
 
-def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
-
-
 class Server:
     """A standalone server with its znodes, sessions and watches. It ends with `stack`."""
 
     def __init__(self, stack, program, home, rawload, lines):
-        self.rawload, (self.port, self.admin, self.metrics) = rawload, free_ports(3)
+        self.rawload, (self.port, self.admin, self.metrics) = rawload, zk.free_ports(3)
         home.mkdir()
         (home / "zoo.cfg").write_text("\n".join([
             f"dataDir={home}", f"clientPort={self.port}", "clientPortAddress=127.0.0.1", "maxClientCnxns=0",

@@ -7,8 +7,8 @@
 # On a host with 16 cores: LOOP_CPUS=0 THREAD_CPUS=1-7 LOAD_CPUS=8-15 GENERATORS=8 tests/bench/threads/bench.sh 6
 set -euo pipefail
 export ZK_AGENT_BIN=${ZK_AGENT_BIN:-$(dirname "$0")/../../../target/dist/zk-agent}
-exec python3 - "${1:-2}" "${2:-5}" "${3:-2}" << 'PY'
-import contextlib, glob, os, socket, statistics, subprocess, sys, tempfile, time
+PYTHONPATH=$(dirname "$0")/../../lib exec python3 - "${1:-2}" "${2:-5}" "${3:-2}" << 'PY'
+import contextlib, glob, os, statistics, subprocess, sys, tempfile, time, zk
 
 threads, rounds, seconds = map(int, sys.argv[1:])
 env = os.environ.get
@@ -23,8 +23,7 @@ def tasks(pid):
 
 @contextlib.contextmanager
 def server(count):
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+    (port,) = zk.free_ports(1)
     with tempfile.TemporaryDirectory() as home:
         with open(home + "/zoo.cfg", "w") as config:
             config.write(f"dataDir={home}/data\nclientPort={port}\nclientPortAddress=127.0.0.1\nmaxClientCnxns=0\n"
@@ -32,7 +31,7 @@ def server(count):
         words = ["taskset", "-c", env("THREAD_CPUS", "0"), env("ZK_AGENT_BIN"), "--config", config.name]
         process = subprocess.Popen(words)
         try:
-            time.sleep(1)
+            zk.wait("the server", lambda: zk.mode(port))
             subprocess.check_output(["taskset", "-pc", env("LOOP_CPUS", "0"), str(process.pid)])
             subprocess.check_output([*rawload, "-s", f"127.0.0.1:{port}", "-m", "load", "-k", "10000", "-p", "100"])
             yield process.pid, f"127.0.0.1:{port}"

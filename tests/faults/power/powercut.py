@@ -15,7 +15,6 @@ import os
 import random
 import shutil
 import signal
-import socket
 import struct
 import subprocess
 import sys
@@ -23,50 +22,14 @@ import tempfile
 import threading
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../lib"))
+from zk import GET_CHILDREN, Client, create, delete, free_ports, mode, read_data, set_data, text, wait
+
 FS_IOC_SHUTDOWN = 0x8004587D
 NO_LOG_FLUSH = 2
 WINDOW = 20  # children that a connection leaves behind it
 IN_FLIGHT = 64
 CONNECTIONS = 4
-CREATE, DELETE, GET_DATA, SET_DATA, GET_CHILDREN = 1, 2, 4, 5, 8
-OPEN_ACL = struct.pack(">ii", 1, 31) + b"\0\0\0\5world\0\0\0\6anyone"
-
-
-def text(value):
-    return struct.pack(">i", len(value)) + value
-
-
-class Client:
-    """One connection with its own session."""
-
-    def __init__(self, port):
-        self.socket = socket.create_connection(("127.0.0.1", port), 10)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.buffer = b""
-        self.send(struct.pack(">iqiq", 0, 0, 30000, 0) + text(b"\0" * 16))
-        self.frame()
-
-    def send(self, body):
-        self.socket.sendall(struct.pack(">i", len(body)) + body)
-
-    def frame(self):
-        while True:
-            if len(self.buffer) >= 4:
-                (length,) = struct.unpack(">i", self.buffer[:4])
-                if len(self.buffer) >= 4 + length:
-                    frame = self.buffer[4 : 4 + length]
-                    self.buffer = self.buffer[4 + length :]
-                    return frame
-            more = self.socket.recv(1 << 16)
-            if not more:
-                raise ConnectionError("the server closed the connection")
-            self.buffer += more
-
-    def call(self, op, record):
-        self.send(struct.pack(">ii", 1, op) + record)
-        frame = self.frame()
-        _, zxid, code = struct.unpack(">iqi", frame[:16])
-        return code, frame[16:], zxid
 
 
 def payload(index):
@@ -79,10 +42,10 @@ def write_of(root, index):
     number, odd = divmod(index, 2)
     if not odd:
         name = b"%s/n%d" % (root, number)
-        return CREATE, text(name) + text(payload(index)) + OPEN_ACL + struct.pack(">i", 0)
+        return create(name, payload(index))
     if number >= WINDOW:
-        return DELETE, text(b"%s/n%d" % (root, number - WINDOW)) + struct.pack(">i", -1)
-    return SET_DATA, text(root) + text(struct.pack(">q", index)) + struct.pack(">i", -1)
+        return delete(b"%s/n%d" % (root, number - WINDOW))
+    return set_data(root, struct.pack(">q", index))
 
 
 def state_after(count):
@@ -99,7 +62,7 @@ class Writer(threading.Thread):
     def __init__(self, port, root):
         super().__init__(daemon=True)
         self.client, self.root = Client(port), root
-        code, _, _ = self.client.call(CREATE, text(root) + text(b"") + OPEN_ACL + struct.pack(">i", 0))
+        code, _, _ = self.client.call(*create(root))
         if code != 0:
             raise SystemExit(f"create {root!r}: {code}")
         self.sent, self.acknowledged, self.zxid, self.refused = 0, 0, 0, None
@@ -110,7 +73,7 @@ class Writer(threading.Thread):
                 while self.sent - self.acknowledged < IN_FLIGHT:
                     op, record = write_of(self.root, self.sent)
                     self.sent += 1
-                    self.client.send(struct.pack(">ii", self.sent, op) + record)
+                    self.client.send((op, record), xid=self.sent)
                 xid, zxid, code = struct.unpack(">iqi", self.client.frame()[:16])
                 if code != 0 or xid != self.acknowledged + 1:
                     self.refused = f"xid {xid} code {code}"
@@ -135,9 +98,7 @@ class Machine:
         self.loop = run("losetup", "--find", "--show", self.image).strip()
         run("blockdev", "--setrw", self.loop)
         self.mount()
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            self.port = probe.getsockname()[1]
+        (self.port,) = free_ports(1)
         self.config = os.path.join(self.home, "zoo.cfg")
         with open(self.config, "w") as config:
             config.write(
@@ -154,19 +115,12 @@ class Machine:
         self.process = subprocess.Popen(
             [self.binary, "--config", self.config], stdout=self.log, stderr=self.log
         )
-        deadline = time.time() + 30
-        while time.time() < deadline:
-            if self.process.poll() is not None:
-                self.fail(f"the server did not start: exit {self.process.returncode}")
-            try:
-                with socket.create_connection(("127.0.0.1", self.port), 1) as probe:
-                    probe.sendall(b"srvr")
-                    if b"Mode:" in probe.makefile("rb").read():
-                        return
-            except OSError:
-                pass
-            time.sleep(0.01)
-        self.fail("the server did not serve within 30 s")
+        try:
+            wait("the server", lambda: self.process.poll() is not None or mode(self.port))
+        except AssertionError as error:
+            self.fail(error)
+        if self.process.poll() is not None:
+            self.fail(f"the server did not start: exit {self.process.returncode}")
 
     def cut(self):
         fd = os.open(self.mount_point, os.O_RDONLY)
@@ -217,14 +171,6 @@ def read_state(client, root):
         names.add(record[at + 4 : at + 4 + length])
         at += 4 + length
     return names, read_data(client, root)
-
-
-def read_data(client, path):
-    code, record, _ = client.call(GET_DATA, text(path) + b"\0")
-    if code != 0:
-        return None
-    (length,) = struct.unpack(">i", record[:4])
-    return record[4 : 4 + length]
 
 
 def check(client, writer):

@@ -17,7 +17,8 @@ from urllib.parse import urlencode
 
 import certificates
 from browser import DOWN, ENTER, ESCAPE, TAB, Browser
-from servers import GET_CHILDREN, GET_DATA, SET_DATA, SUPER, Client, Ensemble, Load, digest, text, wait
+from servers import SUPER, Client, Ensemble, Load, digest
+from zk import GET_CHILDREN, GET_DATA, SET_DATA, text, wait
 
 CHILDREN = 100_000
 ALICE = ("alice", "pässwörd:密码")

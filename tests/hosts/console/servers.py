@@ -7,129 +7,52 @@ import math
 import os
 import random
 import signal
-import socket
-import struct
 import subprocess
+import sys
 import threading
-import time
 
-# What must happen happens within this time, in s, on a busy machine too.
-DEADLINE_S = 90
-CREATE, GET_DATA, SET_DATA, SET_ACL, GET_CHILDREN, SYNC, MULTI = 1, 4, 5, 7, 8, 9, 14
-NO_NODE = -101
-OPEN = [(31, "world", "anyone")]
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../lib"))
+import zk
+from zk import DEADLINE_S, GET_DATA, NO_NODE, OPEN, SET_ACL, SYNC, acl_record, free_ports, text, wait
+
 SUPER = ("super", "three in the morning")
-TAKEN_PORTS = set()
-
-
-def wait(what, condition, state=lambda: "", ignore=()):
-    """The first true value of the condition."""
-    end, last = time.monotonic() + DEADLINE_S, ""
-    while time.monotonic() < end:
-        try:
-            if value := condition():
-                return value
-        except ignore as error:
-            last = error
-        time.sleep(0.1)
-    raise AssertionError(f"waited {DEADLINE_S} s for {what}: {last}{state()}")
-
-
-def free_ports(count):
-    """Ports below those that the kernel gives to connections, so that none is taken meanwhile."""
-    found = []
-    while len(found) < count:
-        port = random.SystemRandom().randrange(10100, 32000)
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        if port not in TAKEN_PORTS:
-            TAKEN_PORTS.add(port)
-            found.append(port)
-    return found
 
 
 def digest(user, password):
     return f"{user}:" + base64.b64encode(hashlib.sha1(f"{user}:{password}".encode()).digest()).decode()
 
 
-def text(value):
-    if value is None:
-        return struct.pack(">i", -1)
-    value = value.encode() if isinstance(value, str) else value
-    return struct.pack(">i", len(value)) + value
-
-
-def acl_record(acl):
-    entries = b"".join(struct.pack(">i", perms) + text(scheme) + text(name) for perms, scheme, name in acl)
-    return struct.pack(">i", len(acl)) + entries
-
-
-def create_record(path, data=b"", acl=OPEN, flags=0):
-    return text(path) + text(data) + acl_record(acl) + struct.pack(">i", flags)
-
-
-class Client:
+class Client(zk.Client):
     """One session. It sends no pings: its timeout is longer than the test."""
 
     def __init__(self, member):
-        self.socket = socket.create_connection(("127.0.0.1", member.client_port), DEADLINE_S)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.input = self.socket.makefile("rb")
-        self.socket.sendall(text(struct.pack(">iqiq", 0, 0, 1_800_000, 0) + text(b"\0" * 16)))
-        self.id = hex(struct.unpack(">Q", self.frame()[8:16])[0])
-
-    def frame(self):
-        head = self.input.read(4)
-        if len(head) < 4:
-            raise ConnectionError("the server closed the connection")
-        return self.input.read(struct.unpack(">i", head)[0])
-
-    def send(self, *requests):
-        self.socket.sendall(b"".join(text(struct.pack(">ii", 1, op) + record) for op, record in requests))
-
-    def answer(self):
-        """The code and the record of the next answer that is not the event of a watch."""
-        while True:
-            frame = self.frame()
-            xid, _, code = struct.unpack(">iqi", frame[:16])
-            if xid != -1:
-                return code, frame[16:]
+        super().__init__(member.client_port, session_ms=1_800_000)
 
     def call(self, op, record):
-        self.send((op, record))
-        code, answer = self.answer()
+        code, answer, _ = super().call(op, record)
         assert code == 0, f"request {op} failed with {code}: {record[:80]}"
         return answer
 
     def create(self, path, data=b"", acl=OPEN, flags=0):
-        self.call(CREATE, create_record(path, data, acl, flags))
+        self.call(*zk.create(path, data, acl, flags))
 
     def create_many(self, paths):
         for start in range(0, len(paths), 2000):
-            head = struct.pack(">i?i", CREATE, False, -1)
-            records = b"".join(head + create_record(path) for path in paths[start : start + 2000])
-            self.call(MULTI, records + struct.pack(">i?i", -1, True, -1))
+            self.call(*zk.multi(map(zk.create, paths[start : start + 2000])))
 
     def set(self, path, data):
-        self.call(SET_DATA, text(path) + text(data) + struct.pack(">i", -1))
+        self.call(*zk.set_data(path, data))
 
     def set_acl(self, path, acl):
-        self.call(SET_ACL, text(path) + acl_record(acl) + struct.pack(">i", -1))
+        self.call(SET_ACL, text(path) + acl_record(acl) + zk.ANY_VERSION)
 
     def get(self, path):
         """The newest data of the ensemble, or None when there is no such znode."""
         self.call(SYNC, text(path))
         self.send((GET_DATA, text(path) + b"\0"))
-        code, record = self.answer()
+        code, record, _ = self.answer()
         assert code in (0, NO_NODE), code
-        return None if code else record[4 : 4 + max(0, struct.unpack(">i", record[:4])[0])]
-
-    def close(self):
-        self.input.close()
-        self.socket.close()
+        return None if code else zk.first_text(record)
 
 
 class Member:
@@ -263,7 +186,7 @@ class Load:
             paths = choose.choices(self.reads, weights, k=round(12 + 4 * math.sin(turn / 150)))
             requests = [(GET_DATA, text(path) + b"\0") for path in paths]
             for path in choose.choices(self.writes, k=choose.randint(1, 5)):
-                requests.append((SET_DATA, text(path) + text(b"%d" % turn) + struct.pack(">i", -1)))
+                requests.append(zk.set_data(path, b"%d" % turn))
             client.send(*requests)
             for _ in requests:
                 client.answer()

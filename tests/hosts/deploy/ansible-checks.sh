@@ -20,29 +20,26 @@ top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 target=$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")
 zkctl=$(realpath -m "${BINARIES:-$target/dist}")/zkctl
 name=$(basename "$0" .sh)
-work=$(mktemp -d)
+. "$top/tests/lib/common.sh"
+temp_dir
 export HOSTS_DIR=$work/docker
 . "$top/tests/hosts/systemd/hosts.sh"
 export ANSIBLE_CONFIG=$top/packaging/ansible/ansible.cfg
 [ -z "${ANSIBLE_SPENT:-}" ] || export ANSIBLE_CALLBACKS_ENABLED=ansible.posix.profile_tasks
 
-say() { echo "$name: $*"; }
-fail() {
+on_failure() {
     local n
-    echo "$name: FAILED: $*" >&2
     for n in 1 2 3; do
         host_exec zk$n journalctl -n 15 --no-pager -u zk-agent -u zookeeper >&2 || true
     done
-    exit 1
 }
 writer= holder=
 cleanup() {
     local client
     for client in $writer $holder; do kill "$client" 2> /dev/null || true; done
     hosts_down || true
-    rm -rf --one-file-system "$work"
 }
-trap cleanup EXIT
+at_exit cleanup
 trap 'echo "$name: FAILED in line $LINENO: $BASH_COMMAND" >&2' ERR
 
 one() {
@@ -129,7 +126,7 @@ done
 END
     bash "$work/writer" "$zkctl" "$servers" "$work/written$1" "/$1" &
     writer=$!
-    wait_for 20 test -s "$work/written$1"
+    wait_for test -s "$work/written$1"
 }
 
 writer_ends() {

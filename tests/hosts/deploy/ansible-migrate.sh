@@ -47,14 +47,14 @@ all_are() { # all_are VERSION: each host serves, with this program
     local n
     for n in 1 2 3; do "$zkctl" -s "$net.1$n:2181" srvr 2> /dev/null | grep "^Zookeeper version: $1" > /dev/null || return 1; done
 }
-wait_for 90 "$zkctl" -s "$servers" --timeout 5 wait --synced || fail "Debian's servers are no ensemble"
+DEADLINE_S=180 wait_for "$zkctl" -s "$servers" --timeout 5 wait --synced || fail "Debian's servers are no ensemble"
 all_are 3.8.0 || fail "these are not Debian's servers"
 is_leader() { "$zkctl" -s "$net.1$1:2181" srvr | grep '^Mode: leader' > /dev/null; }
 leader() { local n; for n in 1 2 3; do ! is_leader $n || echo $n; done; }
 # The leader must not be last in the list by chance; with equal histories the highest id wins.
 last=$(leader)
-[ "$last" != 3 ] || { host_exec zk3 systemctl restart zookeeper && wait_for 60 "$zkctl" -s "$servers" --timeout 5 wait --synced; }
-wait_for 60 all_are 3.8.0 || fail "a server did not come back"
+[ "$last" != 3 ] || { host_exec zk3 systemctl restart zookeeper && wait_for "$zkctl" -s "$servers" --timeout 5 wait --synced; }
+wait_for all_are 3.8.0 || fail "a server did not come back"
 last=$(leader)
 case $last in 1 | 2) ;; *) fail "the leader is '$last', so that the order shows nothing" ;; esac
 
@@ -67,14 +67,14 @@ mkfifo "$work/says"
 holder=$!
 exec 7> "$work/says"
 echo 'create -e /alive here' >&7
-wait_for 20 "$zkctl" -s "$servers" get /alive
+wait_for "$zkctl" -s "$servers" get /alive
 owner() { "$zkctl" -s "$servers" -o json stat /alive | sed -n 's/.*"ephemeralOwner":\("\?[^,}]*\).*/\1/p'; }
 held=$(owner)
 [ -n "$held" ] || fail "/alive has no owner: $("$zkctl" -s "$servers" -o json stat /alive)"
 is_held() { # is_held WHEN: by the same session, which goes on
     [ "$(owner)" = "$held" ] || fail "$1 the ephemeral is another one's"
     echo "create /alive-$1" >&7
-    wait_for 20 "$zkctl" -s "$servers" stat "/alive-$1" || fail "$1 the session is gone: $(cat "$work/heard")"
+    wait_for "$zkctl" -s "$servers" stat "/alive-$1" || fail "$1 the session is gone: $(cat "$work/heard")"
 }
 same_on_all() { # same_on_all WHEN: every znode, its data and ACL, and what was there before
     local n
@@ -113,12 +113,12 @@ say "a setting that is not supported stopped it on all hosts, $((SECONDS - began
 
 # --- one that was started beside the old server and took its place, without its data
 # Its first try may find the port still taken.
-host_exec zk3 systemctl start zk-agent 2> /dev/null || wait_for 30 host_exec zk3 systemctl is-active zk-agent
+host_exec zk3 systemctl start zk-agent 2> /dev/null || wait_for host_exec zk3 systemctl is-active zk-agent
 ! play unasked migrate.yml 2> /dev/null || fail "an empty zk-agent was taken for one that is migrated"
 grep -q 'nothing was migrated to it' "$work/unasked.log" || fail "the reason is not said: $(tail -n 20 "$work/unasked.log")"
 host_exec zk3 systemctl stop zk-agent
 host_exec zk3 systemctl start zookeeper
-wait_for 60 "$zkctl" -s "$servers" --timeout 5 wait --synced || fail "zk3 did not come back"
+wait_for "$zkctl" -s "$servers" --timeout 5 wait --synced || fail "zk3 did not come back"
 all_are 3.8.0 || fail "a host was changed although zk-agent had taken its place by itself"
 say "an empty zk-agent is not taken for one that is migrated"
 

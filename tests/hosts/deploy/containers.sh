@@ -12,25 +12,22 @@ set -euo pipefail
 top=$(cd "$(dirname "$0")/../../.." && pwd)
 target=$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")
 binaries=${BINARIES:-$target/dist}
-work=$(mktemp -d)
+. "$top/tests/lib/common.sh"
+temp_dir
 export HOSTS_DIR=$work/docker
 . "$top/tests/hosts/systemd/hosts.sh"
 cd "$top"
 
-say() { echo "containers: $*"; }
-fail() {
-    echo "containers: FAILED: $*" >&2
+on_failure() {
     for name in zk1 zk2 zk3; do docker logs --tail 15 $name >&2 || true; done
-    exit 1
 }
 overlay=()
 compose() { docker-compose -f "$top/packaging/oci/compose.yaml" "${overlay[@]}" -p zk "$@"; }
 cleanup() {
     compose down -v -t 1 > /dev/null 2>&1 || true
     hosts_down || true
-    rm -rf --one-file-system "$work"
 }
-trap cleanup EXIT
+at_exit cleanup
 
 need docker-compose
 hosts_daemon
@@ -81,14 +78,14 @@ leader() {
     for n in 1 2 3; do [ "$(mode $n)" = leader ] && echo $n && return; done
     return 1
 }
-wait_for 60 leader || fail "nobody leads"
+wait_for leader || fail "nobody leads"
 say "three servers lead and follow after $((($(date +%s%N) - began) / 1000000)) ms"
 for n in 1 2 3; do
-    wait_for 60 on $n health || fail "zk$n is not well"
+    wait_for on $n health || fail "zk$n is not well"
     [ "$(on $n members -o plain | wc -l)" = 3 ] || fail "zk$n has not three members"
     on $n log-level > /dev/null || fail "zk$n has no admin socket"
     docker exec zk$n /usr/bin/zk-agent --version > /dev/null
-    wait_for 40 sh -c "docker inspect -f '{{.State.Health.Status}}' zk$n | grep -x healthy > /dev/null" ||
+    wait_for sh -c "docker inspect -f '{{.State.Health.Status}}' zk$n | grep -x healthy > /dev/null" ||
         fail "zk$n is not healthy: $(docker inspect -f '{{json .State.Health}}' zk$n)"
 done
 [ -n "$(docker port zk1 2181)" ] || fail "no port is published"
@@ -101,11 +98,9 @@ pid=$(docker inspect -f '{{.State.Pid}}' "zk$dead")
 began=$(date +%s%N)
 kill -9 "$pid"
 set -- $others
-until on "$1" set /count 1 > /dev/null 2>&1; do
-    [ $((($(date +%s%N) - began) / 1000000000)) -lt 60 ] || fail "no write after the leader died"
-done
+wait_for on "$1" set /count 1 || fail "no write after the leader died"
 say "leader killed: the next write was answered after $((($(date +%s%N) - began) / 1000000)) ms"
-wait_for 60 on "$dead" health || fail "zk$dead was not restarted"
+wait_for on "$dead" health || fail "zk$dead was not restarted"
 [ "$(on "$dead" get /count)" = 1 ] || fail "zk$dead has not what it missed"
 
 # --- all restarted, one by one
@@ -114,7 +109,7 @@ for n in 1 2 3; do
     on $n safe-to-stop --wait 60 > /dev/null || fail "zk$n may not be stopped"
     docker restart -t 60 zk$n > /dev/null
     [ "$(docker inspect -f '{{.State.ExitCode}}' zk$n)" = 0 ] || fail "zk$n did not end well"
-    wait_for 60 on $n health || fail "zk$n does not come back"
+    wait_for on $n health || fail "zk$n does not come back"
     count=$((count + 1))
     on $n set /count $count > /dev/null
 done
@@ -122,7 +117,7 @@ done
 # Start again from the volumes, with new containers.
 compose down -t 60 > /dev/null 2>&1
 compose up -d > "$work/compose.log" 2>&1
-wait_for 60 on 2 health || fail "nothing comes back from the volumes"
+wait_for on 2 health || fail "nothing comes back from the volumes"
 on 2 sync / && [ "$(on 2 get /count)" = $count ] || fail "a write is missing on the volumes"
 say "rolling restart, and a start from the volumes: nothing is missing"
 
@@ -133,7 +128,7 @@ export ZK_TLS=$work/tls
 chown -R 1000:1000 "$ZK_TLS"
 overlay=(-f "$top/packaging/oci/compose.tls.yaml")
 compose up -d > "$work/compose.log" 2>&1 || fail "$(cat "$work/compose.log")"
-wait_for 60 on 2 health || fail "nothing comes up with TLS"
+wait_for on 2 health || fail "nothing comes up with TLS"
 docker run --rm --network zk_default -v "$ZK_TLS:/tls:ro" --entrypoint /usr/bin/zkctl "$image" \
     -s zk1:2281,zk2:2281,zk3:2281 --ca /tls/ca.pem --cert /tls/client.pem --timeout 60 get /count > "$work/told" 2>&1 ||
     fail "$(cat "$work/told")"

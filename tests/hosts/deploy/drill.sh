@@ -9,20 +9,19 @@
 #   BINARIES   folder of zk-agent and zkctl (target/dist)
 #   ROUNDS     how often each (5)      GAP_MS   longest wait that is accepted (5000)
 set -euo pipefail
+. "$(dirname "$0")/../../lib/common.sh"
 top=$(cd "$(dirname "$0")/../../.." && pwd)
 binaries=${BINARIES:-$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")/dist}
 zkctl=$binaries/zkctl rounds=${ROUNDS:-5}
-fail() { echo "drill: FAILED: $*" >&2; exit 1; }
 [ -x "$zkctl" ] && [ -x "$binaries/zk-agent" ] || fail "no zkctl and zk-agent in $binaries; set BINARIES"
-work=$(mktemp -d)
+temp_dir
 writer=
 cleanup() {
     [ -z "$writer" ] || kill "$writer" 2> /dev/null || true
     "$zkctl" demo down --dir "$work/demo" --purge || true
-    rm -rf "$work"
 }
-trap cleanup EXIT
-port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
+at_exit cleanup
+take_ports
 
 "$zkctl" -o plain demo up --dir "$work/demo" --port "$port" > "$work/up" 2> /dev/null || fail "demo up"
 servers=$(cut -f2 "$work/up" | paste -sd,)
@@ -44,7 +43,7 @@ done
 END
 bash "$work/writer" "$zkctl" "$servers" "$work/written" &
 writer=$!
-until [ -s "$work/written" ]; do sleep 0.05; done
+wait_for test -s "$work/written"
 
 gap() { # gap FROM TO: the longest wait between two answers in that time
     awk -v from="$1" -v to="$2" '$1 >= from - 500 && $1 <= to { if (last && $1 - last > most) most = $1 - last; last = $1 }
@@ -62,7 +61,7 @@ drill() { # drill NAME WHO SIGNAL: WHO is leader or follower
         pid=$(cut -d' ' -f1 "$work/demo/$n/pid")
         began=$(now)
         kill -"$3" "$pid"
-        until [ ! -e "/proc/$pid/fd/1" ]; do sleep 0.01; done
+        wait_for test ! -e "/proc/$pid/fd/1"
         sleep 1
         back=$(now)
         "$zkctl" demo up --dir "$work/demo" > /dev/null 2>&1 || fail "server $n does not come back"

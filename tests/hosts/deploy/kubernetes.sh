@@ -15,10 +15,7 @@ chart=$top/packaging/helm/zk-agent plain=$top/packaging/kubernetes/zk-agent.yaml
 # Two releases of the API: the oldest that the chart allows among those that still have a schema, and a new one.
 versions="1.25.4 1.33.0"
 
-say() { echo "kubernetes: $*"; }
-fail() { echo "kubernetes: FAILED: $*" >&2; exit 1; }
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+temp_dir
 helm=$ZKPEER/helm/helm venv=$ZKPEER/schemas-venv
 need "$helm" "$venv/bin/kubernetes-validate"
 say "$("$helm" version --short)"

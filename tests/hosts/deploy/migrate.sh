@@ -11,22 +11,19 @@ set -euo pipefail
 top=$(cd "$(dirname "$0")/../../.." && pwd)
 target=$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")
 debs=$(realpath -m "${DEBS:-$target/deb}")
-work=$(mktemp -d)
+. "$top/tests/lib/common.sh"
+temp_dir
 export HOSTS_DIR=$work/docker
 HOSTS_ROOT=java
 . "$top/tests/hosts/systemd/hosts.sh"
 
-say() { echo "migrate: $*"; }
-fail() {
-    echo "migrate: FAILED: $*" >&2
+on_failure() {
     host_exec old journalctl -n 20 --no-pager -u zk-agent -u zookeeper >&2 || true
-    exit 1
 }
 cleanup() {
     hosts_down || true
-    rm -rf --one-file-system "$work"
 }
-trap cleanup EXIT
+at_exit cleanup
 one() { # one PATTERN: the newest file that fits
     local found
     found=$(ls -t $1 2> /dev/null | head -n 1)
@@ -49,7 +46,7 @@ on ln -s /dev/null /run/systemd/system/zk-agent.service
 on dpkg -i "/srv/$(basename "$ctl")" "/srv/$(basename "$agent")" > "$work/install" 2>&1 || fail "$(cat "$work/install")"
 on rm /run/systemd/system/zk-agent.service
 on systemctl daemon-reload
-wait_for 60 on zkctl health || fail "Debian's server does not serve: $(on zkctl health)"
+wait_for on zkctl health || fail "Debian's server does not serve: $(on zkctl health)"
 on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "it is not Debian's: $(on zkctl srvr)"
 on zkctl create /before x > /dev/null
 on zkctl create /before/many-0 y > /dev/null
@@ -70,7 +67,7 @@ on sh -c 'mv /usr/bin/zk-agent /usr/bin/zk-agent.good; printf "#!/bin/sh\n[ \$1 
 ! on zkctl migrate from-zookeeper --yes > "$work/failed" 2>&1 || fail "a copy that is no good was taken"
 grep -q 'everything is as it was before' "$work/failed" || fail "$(cat "$work/failed")"
 on mv /usr/bin/zk-agent.good /usr/bin/zk-agent
-wait_for 60 on zkctl health || fail "Debian's server did not come back"
+wait_for on zkctl health || fail "Debian's server did not come back"
 [ "$(on zkctl get /before)" = x ] && on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "it is another one"
 say "a failed step was undone"
 

@@ -14,13 +14,11 @@ top=$(cd "$(dirname "$0")/../../.." && pwd)
 . "$top/tests/hosts/systemd/hosts.sh"
 binaries=${BINARIES:-$(dirname "${ZK_AGENT_BIN:-$packages_target/dist/zk-agent}")}
 began=$SECONDS
-work=$(mktemp -d)
 image=$work/1/zk-agent_0.1.0.raw
 finish() {
-    rm -rf "$work" "$packages_said" "$packages_before"
     [ -n "${KEEP:-}" ] || hosts_down
 }
-trap finish EXIT
+at_exit finish
 
 on() { host_exec h1 "$@"; }
 sh_on() { host_exec h1 sh -c "$1"; }
@@ -60,7 +58,7 @@ is_attached() {
         echo ZKCTL_SERVERS=here:2181 > /etc/zk-agent/zoo.env'
     check "portablectl attach" on portablectl attach --profile=trusted /srv/zk-agent_0.1.0.raw
     check "systemctl enable --now" on systemctl enable --now zk-agent
-    check "it serves where the host's /etc/hosts says" wait_for 10 serves
+    check "it serves where the host's /etc/hosts says" wait_for serves
     check "out of the image" is /srv/zk-agent_0.1.0.raw property RootImage
     refuses "the host has no zk-agent" sh_on 'command -v zk-agent'
     check "it runs as its own user" is zk-agent on stat -c %U /var/lib/zk-agent/zk-agent
@@ -86,13 +84,13 @@ is_replaced() {
     local log
     sh_on 'cp /srv/zk-agent_0.1.0.raw /srv/zk-agent_0.1.1.raw'
     docker exec -d h1 sh -c 'echo $$ > /tmp/connects.pid; exec python3 /srv/connects.py here 2181 /tmp/connects'
-    wait_for 10 on grep -q connected /tmp/connects
+    wait_for on grep -q connected /tmp/connects
     check "the next image takes its place" on portablectl reattach --profile=trusted /srv/zk-agent_0.1.1.raw
     check "... a restart uses it" on systemctl restart zk-agent
-    check "... and serves" wait_for 10 serves
+    check "... and serves" wait_for serves
     check "... out of it" is /srv/zk-agent_0.1.1.raw property RootImage
     sh_on 'kill -TERM $(cat /tmp/connects.pid)'
-    wait_for 5 on grep refused /tmp/connects
+    wait_for on grep refused /tmp/connects
     log=$(on tail -n 1 /tmp/connects)
     check "... and refused nobody: $log" says 'refused=0 answered=[1-9]' echo "$log"
     check "... and has the data" is here on zkctl -s here:2181 get /kept
@@ -108,7 +106,7 @@ is_detached() {
     check "... and the data" test -n "$(on ls /var/lib/zk-agent/zk-agent)"
     check "attached again" on portablectl attach --profile=trusted /srv/zk-agent_0.1.0.raw
     check "... and started" on systemctl enable --now zk-agent
-    check "... it has the data" wait_for 10 is here on zkctl -s here:2181 get /kept
+    check "... it has the data" wait_for is here on zkctl -s here:2181 get /kept
     check "no unit has failed" is "" on systemctl --failed --no-legend
 }
 

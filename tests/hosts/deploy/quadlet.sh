@@ -15,12 +15,10 @@ HOSTS_ROOT=trixie
 binaries=${BINARIES:-$(dirname "${ZK_AGENT_BIN:-$packages_target/dist/zk-agent}")}
 unit=/etc/containers/systemd/zk-agent.container
 began=$SECONDS
-work=$(mktemp -d)
 finish() {
-    rm -rf "$work" "$packages_said" "$packages_before"
     [ -n "${KEEP:-}" ] || hosts_down
 }
-trap finish EXIT
+at_exit finish
 
 on() { host_exec h1 "$@"; }
 sh_on() { host_exec h1 sh -c "$1"; }
@@ -65,9 +63,9 @@ is_loaded() {
 is_run() {
     local pid
     check "systemctl start" on systemctl start zk-agent
-    check "... and it serves" wait_for 10 zkctl ls /
+    check "... and it serves" wait_for zkctl ls /
     check "systemd is told the status" says 'Standalone, zxid' property StatusText
-    check "podman finds it healthy" wait_for 30 is healthy health
+    check "podman finds it healthy" wait_for is healthy health
     check "it is the image's user" is 1000:1000 fact .Config.User
     pid=$(on pidof zk-agent)
     check "... in fact" is 1000 on stat -c %u "/proc/$pid"
@@ -90,7 +88,7 @@ ends_and_comes_back() {
     check "... has the data" is here zkctl get /kept
     pid=$(on pidof zk-agent)
     sh_on "kill -9 $pid"
-    check "after SIGKILL another one serves" wait_for 30 serves_as_another "$pid"
+    check "after SIGKILL another one serves" wait_for serves_as_another "$pid"
     check "... with the data" is here zkctl get /kept
     check "... however often" is 0 property StartLimitIntervalUSec
 }
@@ -102,7 +100,7 @@ is_set_up() {
     check "... it listens there only" sh_on "ss -Hltn | grep 127.0.0.1:2181 > /dev/null && ! ss -Hltn | grep -v 127.0.0 | grep :2181"
     sh_on "sed -i '/^Environment=/d; s/^#Environment/Environment/; s/=zk1:/=127.0.0.1:/' $unit && systemctl daemon-reload"
     check "as one of three" on systemctl restart zk-agent
-    check "... it looks for the others" wait_for 20 says 'NO QUORUM.*server 2.*server 3' property StatusText
+    check "... it looks for the others" wait_for says 'NO QUORUM.*server 2.*server 3' property StatusText
     sh_on "sed -i '/^Environment=/d; /^Image=/i Environment=ZOO_TICK_TIME=soon' $unit && systemctl daemon-reload"
     refuses "a wrong setting" on systemctl restart zk-agent
     check "... ends with 78" is 78 property ExecMainStatus

@@ -8,10 +8,8 @@ that are shipped, except that every `for` is two seconds. Nothing leaves loopbac
 
 import json
 import os
-import random
 import re
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -21,10 +19,13 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../lib"))
+from zk import DEADLINE_S, free_ports, wait
+
 SHIPPED = Path(__file__).resolve().parents[3] / "packaging/monitoring"
 AGENT, ZKCTL = os.environ["ZK_AGENT_BIN"], os.environ["ZKCTL_BIN"]
 # How long anything may take on a busy machine.
-LIMIT_S = 60
+LIMIT_S = DEADLINE_S
 # A server has this metric only in a control group with a limit, so it may be missing.
 MEMORY_LIMIT = "zk_agent_memory_limit_bytes"
 # The other alerts depend on this machine's disk and load.
@@ -40,32 +41,15 @@ def check(holds, text):
 def wait_for(what, look, expected):
     """Calls `look` until it returns `expected`."""
     began = time.monotonic()
-    while True:
-        try:
-            seen = look()
-        except OSError as error:
-            seen = error
-        if seen == expected:
-            return print(f"monitoring: {what} ({time.monotonic() - began:.1f} s)", flush=True)
-        check(time.monotonic() - began < LIMIT_S, f"{what}: expected {expected}, but it is {seen}")
-        time.sleep(0.25)
-
-
-def free_ports():
-    """Yields free ports below those that the kernel gives to connections."""
-    for port in random.sample(range(10_000, 32_000), 1000):
-        try:
-            socket.create_server(("127.0.0.1", port)).close()
-        except OSError:
-            continue
-        yield port
+    wait(what, lambda: look() == expected, lambda: f"expected {expected}, but it is {look()}", OSError)
+    print(f"monitoring: {what} ({time.monotonic() - began:.1f} s)", flush=True)
 
 
 class Site:
     """Three servers and a Prometheus."""
 
     def __init__(self, home):
-        self.home, self.running, self.ports = home, {}, free_ports()
+        self.home, self.running, self.ports = home, {}, iter(free_ports(13))
         self.clients, self.targets = ({sid: f"127.0.0.1:{next(self.ports)}" for sid in (1, 2, 3)} for _ in range(2))
         self.prometheus = f"127.0.0.1:{next(self.ports)}"
 

@@ -6,7 +6,6 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../lib/common.sh"
 dist=$(realpath -m "${CARGO_TARGET_DIR:-$here/../../../target}")/dist
 export ZK_AGENT_BIN=${ZK_AGENT_BIN:-$dist/zk-agent} ZKCTL_BIN=${ZKCTL_BIN:-$dist/zkctl}
-fail() { echo "monitoring: FAILED: $*" >&2; exit 1; }
 [ -x "$ZK_AGENT_BIN" ] && [ -x "$ZKCTL_BIN" ] || fail "no zk-agent and zkctl; set ZK_AGENT_BIN and ZKCTL_BIN"
 
 need prometheus promtool

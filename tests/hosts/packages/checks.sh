@@ -3,8 +3,10 @@ packages_top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 . "$packages_top/tests/lib/common.sh"
 packages_target=$(realpath -m "${CARGO_TARGET_DIR:-$packages_top/target}")
 packages_name=$(basename "$0" .sh)
+temp_dir
 # The output of the current check, and of the previous one.
-packages_said=$(mktemp)
+packages_said=$work/check.out
+: > "$packages_said"
 packages_before=$packages_said.before
 failures=0
 

@@ -10,10 +10,9 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/deb-ensemble.sh"
 began=$SECONDS
 finish() {
-    rm -f "$packages_said" "$packages_before"
     [ -n "${KEEP:-}" ] || hosts_down
 }
-trap finish EXIT
+at_exit finish
 
 on() { host_exec "$@"; }
 sh_on() { host_exec "$1" sh -c "$2"; } # sh_on NAME SCRIPT
@@ -68,8 +67,8 @@ is_stopped_by_the_watchdog() {
         printf "[Service]\nWatchdogSec=2s\n" > /run/systemd/system/zk-agent.service.d/w.conf &&
         systemctl daemon-reload && systemctl restart zk-agent'
     sh_on h1 'kill -STOP $(systemctl show -P MainPID zk-agent)'
-    check "a process that stands still is killed" wait_for 20 says 'atchdog timeout' journal h1
-    check "... and the next one serves" wait_for 20 serves h1
+    check "a process that stands still is killed" wait_for says 'atchdog timeout' journal h1
+    check "... and the next one serves" wait_for serves h1
     sh_on h1 'rm -r /run/systemd/system/zk-agent.service.d; systemctl daemon-reload; systemctl restart zk-agent'
 }
 
@@ -85,7 +84,7 @@ has_a_full_disk() {
     check "... the server is alive" is imok on h1 bash -c \
         'exec 3<> /dev/tcp/127.0.0.1/2181; printf ruok >&3; cat <&3'
     on h1 rm /var/lib/zk-agent/stranger
-    check "... and with room it writes again" wait_for 20 on h1 zkctl --timeout 2 set /kept here
+    check "... and with room it writes again" wait_for on h1 zkctl --timeout 2 set /kept here
     sh_on h1 'systemctl stop zk-agent && umount /var/lib/zk-agent && systemctl start zk-agent'
 }
 
@@ -94,7 +93,7 @@ has_bad_settings() {
     refuses "a bad file fails the reload" on h1 systemctl reload zk-agent
     check "... and the server goes on" serves h1
     on h1 systemctl restart zk-agent > /dev/null 2>&1 || true
-    check "a start with it ends with 78" wait_for 10 is 78 property h1 ExecMainStatus
+    check "a start with it ends with 78" wait_for is 78 property h1 ExecMainStatus
     check "an upgrade of a server that has failed succeeds" apt_on h1 next
     check "... and keeps the file" sh_on h1 'grep -q tickTime=soon /etc/zk-agent/zoo.cfg'
     sh_on h1 'cat /srv/good.cfg > /etc/zk-agent/zoo.cfg; systemctl reset-failed zk-agent'
@@ -107,7 +106,7 @@ load_on() { # load_on NAME SERVERS: begins
     sh_on "$1" "touch /tmp/load; : > /tmp/acked; zkctl -s $2 create /load > /dev/null 2>&1 || true"
     docker exec -d "$1" sh -c "i=0; while [ -e /tmp/load ]; do i=\$((i + 1))
         zkctl -s $2 --timeout 10 create /load/\$\$-\$i x > /dev/null 2>&1 && echo \$\$-\$i >> /tmp/acked; done"
-    wait_for 20 sh_on "$1" 'grep -q . /tmp/acked'
+    wait_for sh_on "$1" 'grep -q . /tmp/acked'
 }
 acked_is_there() { # acked_is_there NAME SERVERS: ends it, and looks
     sh_on "$1" 'rm /tmp/load'
@@ -123,15 +122,15 @@ is_upgraded() {
     load_on h1 127.0.0.1:2181
     host_copy "$packages_top/tests/hosts/systemd/connects.py" h1:/srv
     docker exec -d h1 sh -c 'echo $$ > /tmp/connects.pid; exec python3 /srv/connects.py 127.0.0.1 2181 /tmp/connects'
-    wait_for 10 on h1 grep -q connected /tmp/connects
+    wait_for on h1 grep -q connected /tmp/connects
     check "upgrade under load" apt_on h1 next
     check "... it is the new version" is 0.1.0-2 version_on h1
     starts=$(sh_on h1 'journalctl -u zk-agent --cursor-file=/tmp/cursor -o cat | grep -c "^Started zk-agent"')
     check "... restarted once: $starts" test "$starts" = 1
     refuses "... another process" is "$before" property h1 MainPID
-    check "... serves" wait_for 10 serves h1
+    check "... serves" wait_for serves h1
     sh_on h1 'kill -TERM $(cat /tmp/connects.pid)'
-    wait_for 5 on h1 grep refused /tmp/connects
+    wait_for on h1 grep refused /tmp/connects
     log=$(on h1 tail -1 /tmp/connects)
     check "... refused nobody: $log" says 'refused=0 answered=[1-9]' echo "$log"
     check "... and lost nothing of $(on h1 sh -c 'wc -l < /tmp/acked') writes" acked_is_there h1 127.0.0.1:2181
@@ -156,9 +155,9 @@ is_upgraded() {
 lives_beside_zookeeper() {
     sh_on h1 'printf "[Service]\nExecStart=/bin/sleep 1000\n" > /run/systemd/system/zookeeper.service
         systemctl daemon-reload; systemctl start zookeeper'
-    check "starting zookeeper stops zk-agent" wait_for 20 is inactive property h1 ActiveState
+    check "starting zookeeper stops zk-agent" wait_for is inactive property h1 ActiveState
     on h1 systemctl start zk-agent
-    check "... and the other way round" wait_for 20 is inactive property h1 ActiveState zookeeper
+    check "... and the other way round" wait_for is inactive property h1 ActiveState zookeeper
     sh_on h1 'rm /run/systemd/system/zookeeper.service; systemctl daemon-reload'
 }
 
@@ -167,7 +166,7 @@ is_removed() {
     refuses "... stops it" on h1 pidof zk-agent
     check "... keeps settings and data" sh_on h1 'test -e /etc/zk-agent/zoo.cfg && test -e /var/lib/zk-agent/zk-agent'
     check "and it comes back" apt_on h1 first
-    check "... with its data" wait_for 10 is here on h1 zkctl get /kept
+    check "... with its data" wait_for is here on h1 zkctl get /kept
     check "apt purge" sh_on h1 'apt-get purge -q -y zk-agent > /tmp/purge 2>&1; ! test -e /etc/zk-agent'
     check "... keeps data, and says so" sh_on h1 'test -e /var/lib/zk-agent/zk-agent &&
         grep -q "/var/lib/zk-agent is kept" /tmp/purge'

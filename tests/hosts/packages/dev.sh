@@ -7,16 +7,14 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/checks.sh"
 . "$packages_top/tests/hosts/systemd/hosts.sh"
 began=$SECONDS
-work=$(mktemp -d)
 root=$work/root
 server=
 finish() {
     [ -z "$server" ] || kill "$server" 2> /dev/null || true
-    rm -rf --one-file-system "$work" "$packages_said" "$packages_before"
 }
-trap finish EXIT
+at_exit finish
 in_root() { DEBIAN_FRONTEND=noninteractive chroot "$root" "$@"; }
-port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
+take_ports
 address=127.0.0.1:$port
 
 serve() { # the packaged server; its unit is deb.sh's matter

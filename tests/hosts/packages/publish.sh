@@ -11,16 +11,14 @@
 set -euo pipefail
 HOSTS_ROOT=rpm
 . "$(dirname "$0")/checks.sh"
-work=$(mktemp -d)
 export GNUPGHOME=$work/gnupg
 . "$packages_top/tests/hosts/systemd/hosts.sh"
 began=$SECONDS
 finish() {
     gpgconf --kill gpg-agent || true
     ! mountpoint -q "$work/roots" || umount --lazy "$work/roots"
-    rm -rf --one-file-system "$work" "$packages_said" "$packages_before"
 }
-trap finish EXIT
+at_exit finish
 cd "$packages_top"
 binaries=${BINARIES:-$packages_target/dist}
 built=$packages_target/packages

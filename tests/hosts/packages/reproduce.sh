@@ -9,8 +9,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/checks.sh"
 began=$SECONDS
-scratch=$(mktemp -d)
-trap 'rm -rf "$scratch" "$packages_said" "$packages_before"' EXIT
+scratch=$work
 need dpkg-dev debhelper rpm debugedit elfutils
 
 other=$scratch/a/longer/path/to/the/source

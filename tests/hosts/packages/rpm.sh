@@ -8,12 +8,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/checks.sh"
 . "$packages_top/tests/hosts/systemd/hosts.sh"
 began=$SECONDS
-work=$(mktemp -d)
 root=$work/root
-finish() {
-    rm -rf --one-file-system "$work" "$packages_said" "$packages_before"
-}
-trap finish EXIT
 
 rpm_() { rpm --root "$root" --dbpath /var/lib/rpm-of-its-own "$@"; }
 in_root() { unshare --net --mount --pid --fork --kill-child chroot "$root" "$@"; }

@@ -4,42 +4,24 @@
 # Needs root. ZK_AGENT_BIN and ZKCTL_BIN (target/dist); HOSTS_* as in hosts.sh; KEEP=1 leaves the hosts.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../packages/checks.sh"
 . "$here/hosts.sh"
 target=$(realpath -m "${CARGO_TARGET_DIR:-$hosts_top/target}")
 ZK_AGENT_BIN=${ZK_AGENT_BIN:-$target/dist/zk-agent}
 ZKCTL_BIN=${ZKCTL_BIN:-$target/dist/zkctl}
 units=$hosts_top/systemd
-failures=0
 
-ok() { echo "boot: ok: $*"; }
-bad() {
-    echo "boot: FAILED: $*" >&2
-    failures=$((failures + 1))
-}
-check() { # check WHAT COMMAND..: one thing that must hold
-    local what=$1
-    shift
-    if "$@" > /tmp/boot.$$ 2>&1; then ok "$what"; else
-        bad "$what"
-        tail -5 /tmp/boot.$$ >&2
-    fi
-}
 finish() {
-    rm -f /tmp/boot.$$
     [ -n "${KEEP:-}" ] || hosts_down
 }
-trap finish EXIT
+at_exit finish
 
 on() { host_exec "$@"; }
 sh_on() { # sh_on NAME SCRIPT
     host_exec "$1" sh -c "$2"
 }
 property() { on "$1" systemctl show -P "$2" "${3:-zk-agent}"; }
-is() { [ "$("${@:2}")" = "$1" ]; }           # is VALUE COMMAND..
-# All of it is read: a command whose reader has gone away fails.
-says() { "${@:2}" 2>&1 | grep -E -- "$1" > /dev/null; } # says PATTERN COMMAND..
 journal() { on "$1" journalctl -u zk-agent --no-pager -o cat "${@:2}"; }
-now_ms() { date +%s%3N; }
 
 install_on() { # install_on NAME: what the packages do
     local name=$1 binaries
@@ -80,7 +62,7 @@ starts_fast() {
     check "the status is a dashboard" \
         says 'Standalone, zxid 0x.*, [0-9]+ sessions, .* connections on' property h1 StatusText
     check "it runs as its own user" is zk-agent on h1 stat -c %U /var/lib/zk-agent/zk-agent
-    check "its admin socket answers" wait_for 10 on h1 zkctl health --admin /run/zk-agent/admin.sock
+    check "its admin socket answers" wait_for on h1 zkctl health --admin /run/zk-agent/admin.sock
     check "... is for its user only" is "zk-agent 600" on h1 stat -c '%U %a' /run/zk-agent/admin.sock
     check "every user may ask health.sock" \
         on h1 setpriv --reuid nobody zkctl health --admin /run/zk-agent/health.sock
@@ -120,9 +102,9 @@ restart_refuses_nobody() { # restart_refuses_nobody WHAT COMMAND..
     log=$(mktemp)
     python3 "$here/connects.py" "$address" 2181 "$log" &
     local client=$!
-    wait_for 10 grep -q connected "$log"
+    wait_for grep -q connected "$log"
     "$@"
-    wait_for 20 on h1 zkctl --timeout 1 ls /
+    wait_for on h1 zkctl --timeout 1 ls /
     kill -TERM $client
     wait $client || true
     check "$what refuses nobody: $(tail -1 "$log")" grep -q 'refused=0 ' "$log"
@@ -176,7 +158,7 @@ the_watchdog_bites() {
     sleep 3
     check "a server that turns is left alone" is "$before" property h1 MainPID
     sh_on h1 "kill -STOP $before"
-    wait_for 20 sh -c "[ \$(docker exec h1 systemctl show -P MainPID zk-agent) != $before ] &&
+    wait_for sh -c "[ \$(docker exec h1 systemctl show -P MainPID zk-agent) != $before ] &&
         docker exec h1 zkctl --timeout 1 ls /"
     check "a stopped process is killed and started again" says 'atchdog timeout' journal h1
     sh_on h1 'rm /run/systemd/system/zk-agent.service.d/w.conf; systemctl daemon-reload'
@@ -185,7 +167,7 @@ the_watchdog_bites() {
 bad_settings_stay_down() {
     alone tickTime=soon
     on h1 systemctl restart zk-agent > /dev/null 2>&1 || true
-    wait_for 10 is failed property h1 ActiveState
+    wait_for is failed property h1 ActiveState
     sleep 2
     check "settings that are refused exit 78" is 78 property h1 ExecMainStatus
     check "and are not tried again" is failed property h1 ActiveState
@@ -215,7 +197,7 @@ instances() {
         printf "ZKCTL_SERVERS=127.0.0.1:218$((i + 3))\n" > /etc/zk-agent/$i.env
     done; chown -R zk-agent: /var/lib/zk-agent
     systemctl enable -q zk-agent@1 zk-agent@2 zk-agent@3 && systemctl start zk-agent.target'
-    check "three instances serve" wait_for 20 on h1 zkctl -s 127.0.0.1:2184,127.0.0.1:2185 ls /
+    check "three instances serve" wait_for on h1 zkctl -s 127.0.0.1:2184,127.0.0.1:2185 ls /
     check "each says its role" says 'Server [123] (leading|following)' property h1 StatusText zk-agent@2
     check "the target stops them" sh_on h1 \
         'systemctl stop zk-agent.target && ! systemctl is-active -q zk-agent@1'
@@ -236,17 +218,17 @@ ensemble() {
             settings "$name"
     done
     check "the first of three is ready before there is a quorum" on h1 systemctl start zk-agent
-    check "its status names who is away" wait_for 15 says \
+    check "its status names who is away" wait_for says \
         'NO QUORUM for .* s: server 2 \((refused|timeout|unreachable)\), server 3' property h1 StatusText
     on h2 systemctl start zk-agent
     on h3 systemctl start zk-agent
     check "the quorum target comes up" on h1 systemctl start zk-agent-quorum.target
     check "a server that follows or leads says so" \
-        wait_for 20 says 'Server 1 (leading|following)' property h1 StatusText
+        wait_for says 'Server 1 (leading|following)' property h1 StatusText
     local leader
     leader=$(leader_of_three)
     check "there is a leader" test -n "$leader"
-    check "its status counts followers" wait_for 15 says \
+    check "its status counts followers" wait_for says \
         'leading epoch [0-9]+, 2/2 followers synced' property "$leader" StatusText
     check "the journal knows servers and epochs" says '"ZK_EPOCH"' \
         on "$leader" journalctl -u zk-agent -o json
@@ -262,7 +244,7 @@ hold_log() { # hold_log NAME LOG: the log's thread of a server is stopped until 
     : > "$2"
     python3 "$here/hang.py" "$pid" zk-log > "$2" 2>&1 &
     held=$!
-    wait_for 5 grep -q held "$2"
+    wait_for grep -q held "$2"
 }
 
 # A disk that hangs kills no server, and a leader lets others lead.
@@ -275,7 +257,7 @@ disks_hang() {
             printf "[Service]\nWatchdogSec=4s\n" > /run/systemd/system/zk-agent.service.d/w.conf &&
             systemctl daemon-reload && systemctl restart zk-agent'
     done
-    wait_for 20 on h1 zkctl -s "$servers" wait --quorum --timeout 10
+    wait_for on h1 zkctl -s "$servers" wait --quorum --timeout 10
     leader=$(leader_of_three)
     follower=h1
     [ "$leader" != h1 ] || follower=h2
@@ -287,12 +269,12 @@ disks_hang() {
     sleep 25
     check "a follower whose disk hangs for 25 s is left alone" is "$before" property $follower MainPID
     kill $held
-    check "and catches up" wait_for 10 on $follower zkctl --timeout 2 get /while-one-hangs
+    check "and catches up" wait_for on $follower zkctl --timeout 2 get /while-one-hangs
     hold_log "$leader" "$log"
     before=$(property "$leader" MainPID)
     on h1 timeout 3 zkctl -s "$(host_address "$leader"):2181" --timeout 2 create /nobody-waits || true
     check "a leader whose disk hangs gives up" \
-        wait_for 30 says 'waits for the disk of this server' journal "$leader"
+        wait_for says 'waits for the disk of this server' journal "$leader"
     servers=${servers//$(host_address "$leader"):2181,/}
     servers=${servers/,$(host_address "$leader"):2181/}
     check "another one leads" on h1 zkctl -s "$servers" --timeout 30 create /after-it
@@ -300,14 +282,14 @@ disks_hang() {
     check "and it is left alone" is "$before" property "$leader" MainPID
     kill $held
     check "and comes back when its disk does" \
-        wait_for 20 on h1 zkctl -s "$(host_address "$leader"):2181" --timeout 2 get /after-it
+        wait_for on h1 zkctl -s "$(host_address "$leader"):2181" --timeout 2 get /after-it
     rm -f "$log"
 }
 
 leader_of_three() {
     local name
     for name in h1 h2 h3; do
-        if wait_for 12 says 'Server . (leading|following)' property "$name" StatusText &&
+        if wait_for says 'Server . (leading|following)' property "$name" StatusText &&
             says leading property "$name" StatusText; then
             echo "$name"
             return

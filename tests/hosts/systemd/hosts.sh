@@ -12,7 +12,6 @@
 #   host_address NAME             its IPv4 address on its network
 #   host_stop NAME                powers it off and removes it with all it holds
 #   hosts_down                    removes all hosts and networks and ends dockerd
-#   wait_for SECONDS COMMAND..    runs the command until it succeeds
 #
 #   HOSTS_DIR       dockerd's folder, one for each script that runs at the same time
 #                   (CARGO_TARGET_DIR or target, then hosts/docker)
@@ -27,18 +26,6 @@ HOSTS_ROOT=${HOSTS_ROOT:-bookworm}
 HOSTS_MIRROR=${HOSTS_MIRROR:-http://deb.debian.org/debian}
 export DOCKER_HOST=unix://$HOSTS_DIR/docker.sock
 
-wait_for() { # wait_for SECONDS COMMAND..
-    local end=$((SECONDS + $1))
-    shift
-    until "$@" > /dev/null 2>&1; do
-        if [ $SECONDS -ge $end ]; then
-            echo "hosts: gave up waiting for: $*" >&2
-            return 1
-        fi
-        sleep 0.1
-    done
-}
-
 hosts_daemon() {
     need docker.io iproute2
     mkdir -p "$HOSTS_DIR"
@@ -48,7 +35,7 @@ hosts_daemon() {
     dockerd --data-root "$HOSTS_DIR/data" --exec-root "$HOSTS_DIR/exec" -H "$DOCKER_HOST" \
         --pidfile "$HOSTS_DIR/pid" --iptables=false --ip6tables=false --bridge=none \
         > "$HOSTS_DIR/log" 2>&1 &
-    if ! wait_for 60 docker info; then
+    if ! DEADLINE_S=180 wait_for docker info; then
         tail -20 "$HOSTS_DIR/log" >&2
         return 1
     fi
@@ -125,7 +112,7 @@ host_start() { # host_start NAME [NETWORK [ADDRESS]]
         -v /sys/fs/cgroup:/sys/fs/cgroup:rw --stop-signal SIGRTMIN+3 "${HOSTS_OPTIONS[@]}" \
         "$HOSTS_IMAGE" /lib/systemd/systemd SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 > /dev/null || return 1
     local state
-    wait_for 60 host_is_up "$name"
+    DEADLINE_S=180 wait_for host_is_up "$name"
     state=$(docker exec "$name" systemctl is-system-running)
     if [ "$state" != running ]; then
         echo "hosts: $name is $state" >&2
@@ -171,5 +158,5 @@ hosts_down() {
     local pid
     pid=$(cat "$HOSTS_DIR/pid")
     kill "$pid" 2> /dev/null
-    wait_for 30 sh -c "! kill -0 $pid"
+    wait_for sh -c "! kill -0 $pid"
 }

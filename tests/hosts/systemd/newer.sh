@@ -12,10 +12,9 @@ here=$(cd "$(dirname "$0")" && pwd)
 DEBS=${DEBS:-$packages_target/packages/deb}
 began=$SECONDS
 finish() {
-    rm -f "$packages_said" "$packages_before"
     [ -n "${KEEP:-}" ] || hosts_down
 }
-trap finish EXIT
+at_exit finish
 
 on() { host_exec h1 "$@"; }
 sh_on() { host_exec h1 sh -c "$1"; }
@@ -82,10 +81,10 @@ is_run() {
     refuses "a bad file fails the reload" on systemctl reload zk-agent
     check "... and the server goes on" is "$pid" property MainPID
     on systemctl restart zk-agent > /dev/null 2>&1 || true
-    check "a start with it ends with 78" wait_for 10 is 78 property ExecMainStatus
-    check "... and is not tried again" wait_for 5 is failed property ActiveState
+    check "a start with it ends with 78" wait_for is 78 property ExecMainStatus
+    check "... and is not tried again" wait_for is failed property ActiveState
     sh_on 'cat /srv/good.cfg > /etc/zk-agent/zoo.cfg; systemctl reset-failed zk-agent; systemctl start zk-agent'
-    check "good settings start" wait_for 10 serves
+    check "good settings start" wait_for serves
     check "the status is told" says 'Standalone, zxid' property StatusText
     on zkctl create /kept here > /dev/null
 }
@@ -95,12 +94,12 @@ refuses_nobody() { # refuses_nobody WHAT SCRIPT: what makes another process of i
     local log pid
     sh_on 'rm -f /tmp/connects'
     docker exec -d h1 sh -c 'echo $$ > /tmp/connects.pid; exec python3 /srv/connects.py 127.0.0.1 2181 /tmp/connects'
-    wait_for 10 on grep -q connected /tmp/connects
+    wait_for on grep -q connected /tmp/connects
     pid=$(property MainPID)
     sh_on "$2"
-    check "$1: another process serves" wait_for 20 serves_as_another "$pid"
+    check "$1: another process serves" wait_for serves_as_another "$pid"
     sh_on 'kill -TERM $(cat /tmp/connects.pid)'
-    wait_for 5 on grep refused /tmp/connects
+    wait_for on grep refused /tmp/connects
     log=$(on tail -n 1 /tmp/connects)
     check "... and refused nobody: $log" says 'refused=0 answered=[1-9]' echo "$log"
     check "... and has the data" is here on zkctl get /kept
@@ -115,7 +114,7 @@ keeps_its_sockets() {
         > /run/systemd/system/bound.service; systemctl daemon-reload; systemctl start bound'
     bound=$(property MainPID bound)
     refuses_nobody SIGKILL 'kill -9 $(systemctl show -P MainPID zk-agent)'
-    check "... and what is bound to it runs (RestartMode)" wait_for 5 is active property ActiveState bound
+    check "... and what is bound to it runs (RestartMode)" wait_for is active property ActiveState bound
     [ "$version" -lt 257 ] || check "... as the same process" is "$bound" property MainPID bound
 }
 
@@ -125,7 +124,7 @@ fails_again_and_again() {
     check "one failure is counted" is 1 property NRestarts
     pid=$(property MainPID)
     sh_on "kill -9 $pid"
-    wait_for 10 serves_as_another "$pid"
+    wait_for serves_as_another "$pid"
     check "after two the next one waits longer than 1 s" says '^1\.[0-9]+s$' property RestartUSecNext
     on systemctl reset-failed zk-agent
     check "reset-failed makes it 1 s again, of a server that runs" is 1s property RestartUSecNext
@@ -141,7 +140,7 @@ is_watched() {
     sleep 3
     check "a server that turns is left alone by the watchdog" is "$pid" property MainPID
     sh_on "kill -STOP $pid"
-    check "one that stands still is not" wait_for 20 serves_as_another "$pid"
+    check "one that stands still is not" wait_for serves_as_another "$pid"
     check "... by the watchdog" says 'atchdog timeout' journal
     sh_on 'rm -r /run/systemd/system/zk-agent.service.d; systemctl daemon-reload; systemctl restart zk-agent'
 }
@@ -150,7 +149,7 @@ has_company() {
     sh_on 'printf "dataDir=/var/lib/zk-agent/two\nclientPort=2182\nclientPortAddress=127.0.0.1\n" > /etc/zk-agent/two.cfg
         echo ZKCTL_SERVERS=127.0.0.1:2182 > /etc/zk-agent/two.env'
     check "an instance starts" on systemctl start zk-agent@two
-    check "... and serves" wait_for 10 on zkctl -s 127.0.0.1:2182 --timeout 2 ls /
+    check "... and serves" wait_for on zkctl -s 127.0.0.1:2182 --timeout 2 ls /
     check "the quorum target comes up" on systemctl start zk-agent-quorum.target
     check "a backup" on systemctl start zk-agent-backup
     check "... holds the data" sh_on 'zk-agent snapshot --tree /var/lib/zk-agent-backup/*/version-2 | grep kept'
@@ -165,7 +164,7 @@ is_stopped() {
     check "... and systemd keeps no socket" is 0 property NFileDescriptorStore
     refuses "... so that everybody is refused" on python3 -c 'import socket; socket.create_connection(("127.0.0.1", 2181))'
     check "systemctl start" on systemctl start zk-agent
-    check "... has the data" wait_for 10 is here on zkctl get /kept
+    check "... has the data" wait_for is here on zkctl get /kept
     check "no unit has failed" is "" on systemctl --failed --no-legend
     check "apt purge" sh_on 'DEBIAN_FRONTEND=noninteractive apt-get purge -q -y zk-agent'
     check "... leaves nothing of ours with systemd" sh_on \

@@ -2,17 +2,9 @@
 # units.sh - the files of systemd/ as systemd reads them: no warning, no service more exposed than 1.2, and a
 # catalog that compiles. Changes nothing outside of a folder of its own.
 set -euo pipefail
-. "$(dirname "$0")/../../lib/common.sh"
+. "$(dirname "$0")/../packages/checks.sh"
 units=$(cd "$(dirname "$0")/../../../systemd" && pwd)
 most=${EXPOSURE_MAX:-1.2}
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-failures=0
-bad() {
-    echo "units: FAILED: $*" >&2
-    failures=$((failures + 1))
-}
-
 need systemd-analyze
 
 # A root with nothing but the units, what they name, and the targets of systemd.
