@@ -22,7 +22,7 @@ by_fish() {
 
 # Runs the shell on a terminal and presses Tab.
 by_zsh() {
-    ZDOTDIR=$work HOME=$work timeout 20 zsh -f -c '
+    ZDOTDIR=$work HOME=$work timeout "$DEADLINE_S" zsh -f -c '
         zmodload zsh/zpty
         zpty shell zsh -f -i
         zpty -w shell "PROMPT=; unsetopt beep; fpath=('"$completions"' \$fpath); autoload -U compinit; compinit -u -D; echo re\"\"ady"

@@ -32,9 +32,7 @@ done < "$list"
 temp_dir
 cd "$work"
 site=$("$venv/bin/python" -c 'import kazoo, os; print(os.path.dirname(os.path.dirname(kazoo.__file__)))')
-timeout 120 "$here/with-tls.sh" "$target" "$venv/bin/python" "$here/kazoo_secure.py"
+SERVER_LINES=maxSessionTimeout=400000 timeout 120 "$here/with-tls.sh" "$target" "$venv/bin/python" "$here/kazoo_secure.py"
 cp "$here/kazoo_setup.py" "$here/../lib/zk.py" .
-# The suite has races of its own, so a failed test runs again; the summary lists each repeat. Some tests write at one
-# server and at once read at another. The tests of refused logins expect start() to wake up before SASL has failed.
 TMPDIR=$work "$venv/bin/python" -m pytest -p kazoo_setup --rootdir "$site" "$site/kazoo/tests" -p no:cacheprovider \
-    --timeout 120 -q -raR --reruns 3 "${left_out[@]}" "$@"
+    --timeout 120 -q -ra "${left_out[@]}" "$@"

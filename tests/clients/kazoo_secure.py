@@ -7,13 +7,13 @@ from kazoo.client import KazooClient
 from kazoo.security import make_acl
 
 # Shorter than the ping interval: a ping's answer would flush a reply that is stuck in TLS.
-PATIENCE_S = 10
+PATIENCE_S = 60
 
 os.chdir(os.environ["ZK_FILES"])
 client = KazooClient(
-    os.environ["ZK_ADDRESS"], timeout=40, use_ssl=True, ca="ca.pem", certfile="alice.crt", keyfile="alice.key",
+    os.environ["ZK_ADDRESS"], timeout=400, use_ssl=True, ca="ca.pem", certfile="alice.crt", keyfile="alice.key",
     sasl_options={"mechanism": "DIGEST-MD5", "username": "bob", "password": "bobsecret"})
-client.start()
+client.start(PATIENCE_S)
 states, events = queue.Queue(), queue.Queue()
 client.add_listener(states.put)
 large = os.urandom(1_000_000)

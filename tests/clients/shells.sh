@@ -54,7 +54,9 @@ else
 fi
 
 # load_gen makes, sets, reads and removes children round after round until it is ended.
-timeout 5 /usr/lib/zookeeper/bin/load_gen "$address" /load 200 > "$out/load" 2>&1 || true
+timeout "$DEADLINE_S" /usr/lib/zookeeper/bin/load_gen "$address" /load 200 > "$out/load" 2>&1 &
+wait_for awk '/Starting the delete cycle/ { rounds++ } END { exit rounds < 2 }' "$out/load" || true
+kill $! && wait $! || true
 rounds=$(grep -c 'Starting the delete cycle' "$out/load" || true)
 errors=$(grep -c 'ZOO_ERROR' "$out/load" || true)
 timeout 60 /usr/lib/zookeeper/bin/load_gen "$address" /load clean > "$out/clean" 2>&1 || true

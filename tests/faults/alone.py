@@ -4,7 +4,7 @@ import shutil
 import tempfile
 
 from server import Fault, Server, create
-from zk import GET_CHILDREN, free_ports, text
+from zk import DEADLINE_S, GET_CHILDREN, free_ports, text
 
 WRITES = 24
 
@@ -39,9 +39,10 @@ class Alone:
         acknowledged = write(server)
         server.judge(server.stop(), point[0])
         server.start()
-        client = server.client(10)
+        client = server.client(DEADLINE_S)
         if client is None:
             raise Fault(f"the next start does not serve:\n{server.last_lines()}")
+        client.socket.settimeout(DEADLINE_S)
         _, record, _ = client.call(GET_CHILDREN, text(b"/") + b"\0")
         lost = [path for path in acknowledged if text(path[1:]) not in record]
         if lost:

@@ -10,7 +10,7 @@ import tempfile
 import time
 
 from server import FOREVER, Fault, Server, create
-from zk import GET_CHILDREN, GET_DATA, NODE_EXISTS, RECONFIG, SYNC
+from zk import DEADLINE_S, GET_CHILDREN, GET_DATA, NODE_EXISTS, RECONFIG, SYNC
 from zk import first_text, free_ports, mode, read_data, set_data, text
 
 # Each is what the member is doing while its calls fail.
@@ -25,7 +25,7 @@ FULL = {errno.ENOSPC, errno.EDQUOT}
 # An ensemble that grows old costs time: each round leaves znodes.
 ROUNDS_MAX = 100
 # What must happen happens within this time, in s, on a busy machine too.
-LIMIT = 20
+LIMIT = DEADLINE_S
 # How long calls fail when nothing comes of it, in s.
 FAILING = 0.6
 
@@ -60,10 +60,12 @@ class Ensemble:
         self.make(b"/large")
         self.large = 0
         requests = [create(b"/many/%d" % number, b"") for number in range(TXNS_BEFORE)]
+        self.writer.socket.settimeout(LIMIT)
         self.writer.send(*requests)
         for _ in requests:
             self.writer.frame()
         self.config = read_data(self.writer, b"/zookeeper/config")
+        self.writer = None
         self.wait_for_member()
 
     def write_settings(self, member):

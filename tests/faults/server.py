@@ -77,7 +77,7 @@ class Server:
         """Its exit code after SIGTERM."""
         self.terminate()
         try:
-            return self.process.wait(15)
+            return self.process.wait(zk.DEADLINE_S)
         except subprocess.TimeoutExpired:
             self.kill()
             raise Fault(f"it does not stop:\n{self.last_lines()}") from None

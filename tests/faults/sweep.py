@@ -25,6 +25,7 @@ import traceback
 from alone import Alone
 from member import SITUATIONS, Ensemble
 from server import FOREVER, HERE, Fault
+from zk import SEED
 
 # Names of calls, and the errors that their manual pages name. getaddrinfo: 3 is EAI_AGAIN. madvise: EFAULT is
 # a page that cannot be read, EINVAL a kernel before 5.14.
@@ -176,7 +177,7 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--seconds", type=int, default=60)
-    parser.add_argument("--seed", type=int, default=int(time.time()))
+    parser.add_argument("--seed", type=int, default=SEED)
     parser.add_argument("--in", dest="situations", action="append", choices=[ALONE, *SITUATIONS])
     parser.add_argument("--point", action="append")
     parser.add_argument("--threads", type=int, default=2)

@@ -21,6 +21,7 @@ import argparse
 import itertools
 import os
 import platform
+import re
 import shutil
 import subprocess
 import sys
@@ -158,10 +159,22 @@ def measure(binary):
     return list(zip(CASES, found[1:]))
 
 
-def compare(counts):
+def compiler(binary):
+    """The version of rustc, which it leaves in the section .comment."""
+    comment = subprocess.check_output(["readelf", "-p", ".comment", binary], text=True)
+    found = re.search(r"rustc version (\S+)", comment)
+    return found[1] if found else sys.exit(f"instructions: FAILED: {binary} names no compiler; is it stripped?")
+
+
+def compare(counts, rustc):
     """Prints each count beside the expected one, and returns the names of those that grew too much."""
     with open(EXPECTED) as file:
         expected = dict(line.split() for line in file if not line.startswith("#"))
+    if rustc != expected["rustc"]:
+        sys.exit(
+            f"instructions: FAILED: the counts are those of rustc {expected['rustc']}, but rustc {rustc} built the "
+            "server; use that compiler, or run count.py --write on unchanged code and commit the result"
+        )
     grown = []
     for name, found in counts:
         growth = found / int(expected[name]) - 1
@@ -177,19 +190,20 @@ def main():
     write = parser.parse_args().write
     binary = os.environ.get("ZK_AGENT_BIN") or sys.exit("instructions: set ZK_AGENT_BIN")
     if platform.machine() != "x86_64":
-        return print("instructions: skipped: the expected counts are those of x86-64")
+        sys.exit("instructions: FAILED: the expected counts are those of x86-64")
     if not shutil.which("valgrind"):
         sys.exit("instructions: FAILED: valgrind is missing; run tests/setup.sh")
+    rustc = compiler(binary)
     counts = measure(os.path.abspath(binary))
     if write:
         lines = "".join(f"{name} {found}\n" for name, found in counts)
         with open(EXPECTED, "w") as file:
-            file.write(f"# Instructions of the core for each operation: count.py --write\n{lines}")
+            file.write(f"# Instructions of the core for each operation: count.py --write\nrustc {rustc}\n{lines}")
         return print(lines, end="")
-    if grown := compare(counts):
+    if grown := compare(counts, rustc):
         sys.exit(
             f"instructions: FAILED: more than {GROWTH_MAX:.0%} above the expected count: "
-            f"{', '.join(grown)}; if that is intended, or the compiler is new, commit the result "
+            f"{', '.join(grown)}; if that is intended, commit the result "
             "of count.py --write"
         )
 

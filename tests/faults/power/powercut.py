@@ -23,7 +23,7 @@ import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../lib"))
-from zk import GET_CHILDREN, Client, create, delete, free_ports, mode, read_data, set_data, text, wait
+from zk import GET_CHILDREN, SEED, Client, create, delete, free_ports, mode, read_data, set_data, text, wait
 
 FS_IOC_SHUTDOWN = 0x8004587D
 NO_LOG_FLUSH = 2
@@ -196,11 +196,12 @@ def round_of(machine, number, rng, settled, totals):
     writers = [Writer(machine.port, b"/r%d-%d" % (number, c)) for c in range(CONNECTIONS)]
     for writer in writers:
         writer.start()
+    wait("the first answers", lambda: all(writer.acknowledged for writer in writers))
     time.sleep(rng.uniform(0.02, 0.6))
     machine.cut()
     code = machine.end()
     for writer in writers:
-        writer.join(10)
+        writer.join()
         if writer.refused:
             totals["refused"] += 1
     totals["exits"][code] = totals["exits"].get(code, 0) + 1
@@ -224,7 +225,7 @@ def round_of(machine, number, rng, settled, totals):
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--cuts", type=int, default=50)
-    parser.add_argument("--seed", type=int, default=int(time.time()))
+    parser.add_argument("--seed", type=int, default=SEED)
     options = parser.parse_args()
     binary = os.path.realpath(os.environ["ZK_AGENT_BIN"])
     print(f"powercut: seed {options.seed}", flush=True)

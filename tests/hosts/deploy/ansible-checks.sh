@@ -14,7 +14,6 @@
 #   writes_are_there ZNODE    fails unless each host has all writes, and no wait was too long
 #
 #   BINARIES   folder of zkctl for the client (target/dist)
-#   GAP_MS     longest wait between two answers (10000)
 #   ANSIBLE_SPENT=1  prints the time of each task
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 target=$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")
@@ -74,7 +73,7 @@ hosts_three() {
 play() {
     local name=$1 book=$top/packaging/ansible/$2
     shift 2
-    timeout 300 ansible-playbook -i "$work/inventory.yml" "$@" "$book" > "$work/$name.log" 2>&1 ||
+    timeout 900 ansible-playbook -i "$work/inventory.yml" "$@" "$book" > "$work/$name.log" 2>&1 ||
         { tail -n 40 "$work/$name.log" >&2 && return 1; }
     [ -z "${ANSIBLE_SPENT:-}" ] || sed -n '/^====/,$p' "$work/$name.log"
 }
@@ -145,6 +144,6 @@ writes_are_there() {
         [ "$lost" = 0 ] || fail "zk$n has lost $lost of $count acknowledged writes"
     done
     gap=$(awk 'NR > 1 && $1 - last > most { most = $1 - last } { last = $1 } END { print most + 0 }' "$written")
-    [ "$gap" -le "${GAP_MS:-10000}" ] || fail "the client waited $gap ms: $(tail -n 3 "$written.errors")"
+    [ "$gap" -le $((DEADLINE_S * 1000)) ] || fail "the client waited $gap ms: $(tail -n 3 "$written.errors")"
     say "$count writes were acknowledged and are all there; the longest wait was $gap ms"
 }

@@ -2,13 +2,13 @@
 # An ensemble of Debian's zookeeper becomes one of zk-agents by migrate.yml, and zookeeper's again.
 #
 # Goal: the playbook takes three servers over, the leader last, under a client that writes and another one
-# that holds an ephemeral: no acknowledged write is lost, the session lives on, nobody waits longer than a
-# failover takes. A setting that is not supported stops it before anything is changed on any host, also
+# that holds an ephemeral: no acknowledged write is lost, and the session lives on.
+# A setting that is not supported stops it before anything is changed on any host, also
 # at the next boot; run again it changes nothing; `zkctl migrate back-to-zookeeper` goes back.
 # Method: three hosts with systemd as PID 1 and Debian's packages zookeeper and zookeeperd, their settings
 # where Debian has them; the packages of this tree; clients on this machine.
 #   DEBS       folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
-#   BINARIES, GAP_MS, ANSIBLE_SPENT    as in ansible-checks.sh
+#   BINARIES, ANSIBLE_SPENT    as in ansible-checks.sh
 # Needs root.
 set -euo pipefail
 HOSTS_ROOT=java

@@ -9,7 +9,7 @@
 # provides what the host's C library does. Nothing of this is a Fedora host: not its systemd, not its
 # SELinux, not its repositories.
 #   RPMS       folder of zk-agent-*.rpm and zkctl-*.rpm (target/packages/rpm; made by cargo xtask rpm)
-#   BINARIES, GAP_MS, ANSIBLE_SPENT    as in ansible-checks.sh
+#   BINARIES, ANSIBLE_SPENT    as in ansible-checks.sh
 # Needs root.
 set -euo pipefail
 HOSTS_ROOT=rpm
@@ -94,7 +94,7 @@ is_at() { # is_at VERSION-RELEASE: installed as packed, and runs
 
 began=$SECONDS
 play make site.yml || fail "it was not made"
-"$zkctl" -s "$servers" --timeout 30 health > "$work/health" || fail "$(cat "$work/health")"
+"$zkctl" -s "$servers" --timeout "$DEADLINE_S" health > "$work/health" || fail "$(cat "$work/health")"
 is_at "$(of "$agent" '%{VERSION}-%{RELEASE}')"
 same_settings
 # dnf's history records the transactions.

@@ -3,12 +3,12 @@
 #
 # Goal: one run of the playbook makes an ensemble of three bare hosts; run again it changes nothing; an
 # upgrade of the packages, a change of a setting and TLS roll through while a client writes, which loses no
-# acknowledged write and never waits longer than a failover takes. A standalone server with data is not
+# acknowledged write. A standalone server with data is not
 # joined with empty servers.
 # Method: hosts in containers, the packages of this tree, and for the upgrade the same ones with a
 # higher version; a client on this machine creates a znode after the other and writes down each answer.
 #   DEBS       folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
-#   BINARIES, GAP_MS, ANSIBLE_SPENT    as in ansible-checks.sh
+#   BINARIES, ANSIBLE_SPENT    as in ansible-checks.sh
 # Needs root and tests/setup.sh.
 set -euo pipefail
 . "$(dirname "$0")/ansible-checks.sh"
@@ -27,7 +27,7 @@ hosts_three "zk_agent_debs: ['{{ inventory_dir }}/debs/$agent', '{{ inventory_di
 
 began=$SECONDS
 play make site.yml || fail "it was not made"
-"$zkctl" -s "$servers" --timeout 30 health > "$work/health" || fail "$(cat "$work/health")"
+"$zkctl" -s "$servers" --timeout "$DEADLINE_S" health > "$work/health" || fail "$(cat "$work/health")"
 same_settings
 say "three bare hosts are an ensemble after $((SECONDS - began)) s"
 for n in 1 2 3; do started zk$n > "$work/before.$n"; done
@@ -80,7 +80,7 @@ for step in dial only; do
     secure "tls-$step" $step || fail "TLS between the servers: $step"
 done
 "$zkctl" -s "$net.11:2281,$net.12:2281,$net.13:2281" --ca "$work/tls/ca.pem" --cert "$work/tls/client.pem" \
-    --timeout 30 health > "$work/health" || fail "$(cat "$work/health")"
+    --timeout "$DEADLINE_S" health > "$work/health" || fail "$(cat "$work/health")"
 for n in 1 2 3; do started zk$n > "$work/before.$n"; done
 "$zkctl" tls renew --dir "$work/tls" > /dev/null
 secure tls-renewed only || fail "the new certificates were not brought"

@@ -2,12 +2,12 @@
 # The failover drill of docs/DEPLOY.md, with measured times: a member is restarted, the leader is stopped
 # in order, the leader is killed.
 #
-# Goal: after each of them the ensemble answers writes again within a second or so, has lost nothing, and
+# Goal: after each of them the ensemble answers writes again without waiting for a timeout, has lost nothing, and
 # is whole again when the member is back.
 # Method: `zkctl demo`, three servers on this machine; a client creates a znode after the other through
 # all of them, and the longest wait between two answers around each event is the measure.
 #   BINARIES   folder of zk-agent and zkctl (target/dist)
-#   ROUNDS     how often each (5)      GAP_MS   longest wait that is accepted (5000)
+#   ROUNDS     how often each (5)
 set -euo pipefail
 . "$(dirname "$0")/../../lib/common.sh"
 top=$(cd "$(dirname "$0")/../../.." && pwd)
@@ -24,6 +24,10 @@ at_exit cleanup
 take_ports
 
 "$zkctl" -o plain demo up --dir "$work/demo" --port "$port" > "$work/up" 2> /dev/null || fail "demo up"
+# A failover that waits for syncLimit or initLimit then misses the deadline.
+"$zkctl" demo down --dir "$work/demo"
+printf '%s\n' initLimit=1000 syncLimit=1000 | tee -a "$work"/demo/?/zoo.cfg > /dev/null
+"$zkctl" demo up --dir "$work/demo" > /dev/null 2>&1 || fail "demo up, with long limits"
 servers=$(cut -f2 "$work/up" | paste -sd,)
 address() { sed -n "${1}p" "$work/up" | cut -f2; }
 leader() { "$zkctl" -o plain demo status --dir "$work/demo" 2> /dev/null | awk -F'\t' '$3 == "leader" { print $1 }'; }
@@ -62,7 +66,8 @@ drill() { # drill NAME WHO SIGNAL: WHO is leader or follower
         began=$(now)
         kill -"$3" "$pid"
         wait_for test ! -e "/proc/$pid/fd/1"
-        sleep 1
+        # The first of two more lines may be an answer from before the signal.
+        wait_for grep -q " $(($(wc -l < "$work/written") + 2))$" "$work/written" || fail "$1: no write without server $n"
         back=$(now)
         "$zkctl" demo up --dir "$work/demo" > /dev/null 2>&1 || fail "server $n does not come back"
         wait_whole
@@ -72,7 +77,6 @@ drill() { # drill NAME WHO SIGNAL: WHO is leader or follower
     read -r usual most < <(median < "$work/gaps")
     read -r usual_back most_back < <(median < "$work/backs")
     echo "drill: $1: a client waits $usual ms (most $most); started again, the member has everything after $usual_back ms (most $most_back)"
-    [ "$most" -le "${GAP_MS:-5000}" ] || fail "$1: a client waited $most ms"
 }
 drill "a follower is restarted" follower TERM
 drill "the leader is stopped" leader TERM

@@ -24,7 +24,7 @@ on() { host_exec h1 "$@"; }
 sh_on() { host_exec h1 sh -c "$1"; }
 property() { on systemctl show -P "$1" "${2:-zk-agent}"; }
 # The image holds zkctl, and the host has it from there.
-serves() { on zkctl -s here:2181 --timeout 2 ls /; }
+serves() { on zkctl -s here:2181 --timeout "$DEADLINE_S" ls /; }
 
 is_packed() {
     local i program
@@ -101,7 +101,7 @@ is_detached() {
     check "systemctl disable --now" on systemctl disable --now zk-agent
     refuses "... stops it" on pidof zk-agent
     check "portablectl detach" on portablectl detach zk-agent_0.1.1
-    refuses "... serves nobody" serves
+    DEADLINE_S=2 refuses "... serves nobody" serves
     check "... leaves no unit" sh_on '! find /etc/systemd /run/systemd/system* -name "zk-agent*" | grep .'
     check "... and the data" test -n "$(on ls /var/lib/zk-agent/zk-agent)"
     check "attached again" on portablectl attach --profile=trusted /srv/zk-agent_0.1.0.raw

@@ -24,7 +24,7 @@ on() { host_exec h1 "$@"; }
 sh_on() { host_exec h1 sh -c "$1"; }
 property() { on systemctl show -P "$1" "${2:-zk-agent}"; }
 journal() { on journalctl -u zk-agent --no-pager -o cat; }
-zkctl() { on podman exec systemd-zk-agent zkctl --timeout 2 "$@"; }
+zkctl() { on podman exec systemd-zk-agent zkctl --timeout "$DEADLINE_S" "$@"; }
 fact() { on podman inspect -f "{{$1}}" systemd-zk-agent; }
 health() { fact .State.Health.Status; }
 dry_run() { sh_on "QUADLET_UNIT_DIRS=$1 /usr/libexec/podman/quadlet -dryrun"; }

@@ -54,7 +54,7 @@ ensemble_by_one_line() { # ensemble_by_one_line NETWORK
         sh_on "$name" 'echo skipACL=yes >> /etc/zk-agent/zoo.cfg'
         check "one line makes $name a member" on "$name" zkctl cluster init --reconfig "$net.11" "$net.12" "$net.13"
     done
-    check "they have a quorum" on h1 zkctl wait --quorum --timeout 30
+    check "they have a quorum" on h1 zkctl wait --quorum --timeout "$DEADLINE_S"
     check "all three serve" wait_for on h1 zkctl -s "$net.12:2181" cluster status
     on h1 zkctl create /one line > /dev/null
     check "a member is taken out" on h1 zkctl cluster remove 3
@@ -63,7 +63,7 @@ ensemble_by_one_line() { # ensemble_by_one_line NETWORK
         grep -q "^server.2=" "$file" && ! grep -q "^server.3=" "$file"'
     check "... and which outlives a restart" on h2 systemctl restart zk-agent
     check "... without it" wait_for serves h2
-    check "it joins again by one line" on h3 zkctl -s "$net.11" --timeout 30 cluster join --id 3 --host "$net.13"
+    check "it joins again by one line" on h3 zkctl -s "$net.11" --timeout "$DEADLINE_S" cluster join --id 3 --host "$net.13"
     check "... and has the data" is line on h3 zkctl get /one
     check "... and is known to the others" wait_for says 'server.3=' on h1 zkctl config
     before=$(property h1 MainPID)
@@ -95,5 +95,5 @@ ensemble_is_restored() {
     check "without its disk the others go on" on h1 zkctl create /meanwhile x
     on h3 systemctl start zk-agent
     check "a new disk gets everything" wait_for is x on h3 zkctl get /meanwhile
-    check "... and is a member as before" on h3 zkctl --timeout 30 wait --synced
+    check "... and is a member as before" on h3 zkctl --timeout "$DEADLINE_S" wait --synced
 }

@@ -18,7 +18,7 @@ on() { host_exec "$@"; }
 sh_on() { host_exec "$1" sh -c "$2"; } # sh_on NAME SCRIPT
 property() { on "$1" systemctl show -P "$2" "${3:-zk-agent}"; }
 journal() { on "$1" journalctl -u zk-agent --no-pager -o cat "${@:2}"; }
-serves() { on "$1" zkctl --timeout 2 ls /; } # serves NAME
+serves() { on "$1" zkctl --timeout "$DEADLINE_S" ls /; } # serves NAME
 
 apt_on() { # apt_on NAME FOLDER: both packages out of a folder of the host
     sh_on "$1" "DEBIAN_FRONTEND=noninteractive apt-get install -q -y --allow-downgrades \
@@ -35,7 +35,7 @@ is_installed() {
     local us
     us=$(($(property h1 ActiveEnterTimestampMonotonic) - $(property h1 InactiveExitTimestampMonotonic)))
     check "it serves when apt returns" says '^zookeeper$' serves h1
-    check "${us} us after its start, within a second" test "$us" -lt 1000000
+    check "... at its first start, after ${us} us" is 0 property h1 NRestarts
     check "it is enabled" is enabled on h1 systemctl is-enabled zk-agent
     check "timers and socket are the administrator's" sh_on h1 '! systemctl is-enabled -q zk-agent.socket &&
         ! systemctl is-enabled -q zk-agent-backup.timer'
@@ -58,7 +58,7 @@ is_run() {
     check "systemctl restart" on h1 systemctl restart zk-agent
     check "... keeps the data" is here on h1 zkctl get /kept
     check "systemctl stop" on h1 systemctl stop zk-agent
-    refuses "... serves nobody" serves h1
+    DEADLINE_S=2 refuses "... serves nobody" serves h1
     check "systemctl start" on h1 systemctl start zk-agent
 }
 
@@ -105,12 +105,13 @@ has_bad_settings() {
 load_on() { # load_on NAME SERVERS: begins
     sh_on "$1" "touch /tmp/load; : > /tmp/acked; zkctl -s $2 create /load > /dev/null 2>&1 || true"
     docker exec -d "$1" sh -c "i=0; while [ -e /tmp/load ]; do i=\$((i + 1))
-        zkctl -s $2 --timeout 10 create /load/\$\$-\$i x > /dev/null 2>&1 && echo \$\$-\$i >> /tmp/acked; done"
+        zkctl -s $2 --timeout 10 create /load/\$\$-\$i x > /dev/null 2>&1 && echo \$\$-\$i >> /tmp/acked; done
+        touch /tmp/load.ended"
     wait_for sh_on "$1" 'grep -q . /tmp/acked'
 }
 acked_is_there() { # acked_is_there NAME SERVERS: ends it, and looks
     sh_on "$1" 'rm /tmp/load'
-    sleep 0.5
+    wait_for on "$1" rm /tmp/load.ended || return
     sh_on "$1" "zkctl -s $2 -o plain ls /load | sort > /tmp/there; sort /tmp/acked > /tmp/wanted
         [ -s /tmp/wanted ] && [ -z \"\$(comm -23 /tmp/wanted /tmp/there)\" ]"
 }

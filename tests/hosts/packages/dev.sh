@@ -56,7 +56,8 @@ the_drop_in_drops_in() {
         "! chroot '$root' ldd /usr/lib/zookeeper/bin/cli_mt | grep zkclient-compat"
     check "Debian's cli_mt takes it where it is told to" sh -c "LD_LIBRARY_PATH=$folder chroot '$root' \
         ldd /usr/lib/zookeeper/bin/cli_mt | grep $folder/libzookeeper_mt.so.2 > /dev/null"
-    check "... and runs" in_root sh -c "(sleep 1; echo create /cli; sleep 1; echo ls /; sleep 1; echo quit) |
+    check "... and runs" in_root sh -c "(for i in \$(seq $DEADLINE_S); do echo create /cli; echo ls /; sleep 1
+        if grep -qx '[[:space:]]*cli' /srv/cli; then break; fi; done; echo quit) |
         LD_LIBRARY_PATH=$folder /usr/lib/zookeeper/bin/cli_mt $address > /srv/cli 2>&1; grep -qw cli /srv/cli"
 }
 

@@ -50,7 +50,7 @@ runs() {
     echo '127.0.0.1 localhost' > "$root/etc/hosts"
     check "the server and its shell run" in_root sh -c 'ip link set lo up
         mkdir -p /srv/data; zk-agent -DdataDir=/srv/data > /tmp/log 2>&1 & server=$!
-        for i in 1 2 3 4 5 6 7 8 9 10; do zkctl --timeout 2 create /x here && break; sleep 0.2; done
+        zkctl --timeout 60 wait --quorum && zkctl create /x here
         [ "$(zkctl get /x)" = here ]; said=$?; kill $server; wait $server; exit $said'
     check "the units are good" in_root sh -c 'systemd-analyze verify --man=no zk-agent.service zk-agent.socket 2>&1 |
         grep zk-agent; [ $? = 1 ]'

@@ -22,7 +22,7 @@ def stop():
 
 while True:
     try:
-        with socket.create_connection((address, port), timeout=20) as connection:
+        with socket.create_connection((address, port), timeout=60) as connection:
             if not sum(counts.values()):
                 log.write("connected\n")
             connection.sendall(b"srvr")

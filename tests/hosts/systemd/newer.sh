@@ -20,7 +20,7 @@ on() { host_exec h1 "$@"; }
 sh_on() { host_exec h1 sh -c "$1"; }
 property() { on systemctl show -P "$1" "${2:-zk-agent}"; }
 journal() { on journalctl -u zk-agent --no-pager -o cat; }
-serves() { on zkctl --timeout 2 ls /; }
+serves() { on zkctl --timeout "$DEADLINE_S" ls /; }
 serves_as_another() { [ "$(property MainPID)" != "$1" ] && serves; } # serves_as_another PID
 
 boots() { # boots SUITE
