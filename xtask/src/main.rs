@@ -1,14 +1,12 @@
 //! Tasks for developers: releases, packages, the C libraries, benchmarks and long tests. `cargo
 //! xtask --help` lists them.
-//!
-//! The benchmark suite (generators, scripts, the null server) is outside the repository, in
-//! `ZK_BENCH` or `../shared/bench`. `bench` only builds the server and calls the suite.
 #![forbid(unsafe_code)]
 
 mod host;
 mod library;
 mod tools;
 
+mod bench;
 mod capi;
 mod changelog;
 mod deb;
@@ -27,7 +25,7 @@ mod static_zkctl;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-use host::{folder, run, write};
+use host::run;
 use library::release;
 
 const USAGE: &str = "\
@@ -72,57 +70,11 @@ usage: cargo xtask oci [--out FILE] [--binaries DIR] [--name NAME]
 
 Packs zk-agent and zkctl as an image for containers, target/oci/zk-agent.tar.
 
-usage: cargo xtask bench [--rounds N] [--seconds N] [--configs LIST] [--rows LIST] [--out FILE]
+usage: cargo xtask bench [--rounds N] [--seconds N] [--configs LIST] [--rows LIST] [--suites LIST] [--out FILE]
 
-Builds the server as it is packaged and runs the benchmark matrix; prints medians as Markdown.
-  --rounds   rounds of all configurations, interleaved (1)
-  --seconds  seconds of each row (3)
-  --configs  servers to measure (\"ours-1-pin zk39-1-pin null-1-pin\")
-  --rows     workloads, in the syntax of matrix.sh (\"get 1 1|get 100 10|set 100 1|...\")
-  --out      file for the raw results, overwritten (target/bench/matrix.txt)
+Builds the server as it is packaged, installs Apache's, measures both, and prints medians and ratios as Markdown.
+cargo xtask bench --help describes the options.
 ";
-
-/// The default rows of the benchmark.
-const ROWS: &str = "get 1 1|get 100 1|get 1 100|get 100 10|set 1 1|set 100 1|set 100 10|\
-    create 100 10|mixed 100 10";
-
-struct Bench {
-    rounds: String,
-    seconds: String,
-    configs: String,
-    rows: String,
-    out: PathBuf,
-}
-
-fn parse(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<Bench, String> {
-    let mut bench = Bench {
-        rounds: "1".to_owned(),
-        seconds: "3".to_owned(),
-        configs: "ours-1-pin zk39-1-pin null-1-pin".to_owned(),
-        rows: ROWS.to_owned(),
-        out: target(root).join("bench/matrix.txt"),
-    };
-    while let Some(name) = arguments.next() {
-        let value = arguments.next().ok_or_else(|| format!("{name} needs a value"))?;
-        let is_valid = match name.as_str() {
-            "--rounds" => value.parse::<u32>().is_ok(),
-            "--seconds" => value.parse::<f64>().is_ok_and(|s| s.is_finite() && s > 0.0),
-            _ => true,
-        };
-        if !is_valid {
-            return Err(format!("{name} {value}: not a number"));
-        }
-        match name.as_str() {
-            "--rounds" => bench.rounds = value,
-            "--seconds" => bench.seconds = value,
-            "--configs" => bench.configs = value,
-            "--rows" => bench.rows = value,
-            "--out" => bench.out = PathBuf::from(value),
-            _ => return Err(format!("unknown option {name}")),
-        }
-    }
-    Ok(bench)
-}
 
 /// The root of the workspace.
 fn root() -> PathBuf {
@@ -132,27 +84,6 @@ fn root() -> PathBuf {
 
 fn target(root: &Path) -> PathBuf {
     root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
-}
-
-fn bench(bench: &Bench, root: &Path) -> Result<(), String> {
-    let yardstick =
-        std::env::var_os("ZK_BENCH").map_or_else(|| root.join("../shared/bench"), PathBuf::from);
-    if !yardstick.join("matrix.sh").is_file() {
-        let place = yardstick.display();
-        return Err(format!("{place} holds no matrix.sh; set ZK_BENCH to the benchmark folder"));
-    }
-    let built = release(root, &target(root))?;
-    folder(bench.out.parent().ok_or("--out needs a file in a folder")?)?;
-    write(&bench.out, "")?;
-    run(Command::new("bash")
-        .arg(yardstick.join("matrix.sh"))
-        .args([bench.out.as_os_str()])
-        .args([&bench.rounds, &bench.seconds])
-        .env("OURS", built.join("zk-agent"))
-        .env("CONFIGS", &bench.configs)
-        .env("SUBSET", "")
-        .env("MODES_FULL", &bench.rows))?;
-    run(Command::new("python3").arg(yardstick.join("summarize.py")).arg(&bench.out))
 }
 
 fn sim(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), String> {
@@ -204,7 +135,7 @@ fn main() -> ExitCode {
     let root = root();
     let mut arguments = std::env::args().skip(1);
     let result = match arguments.next().as_deref() {
-        Some("bench") => parse(arguments, &root).and_then(|settings| bench(&settings, &root)),
+        Some("bench") => bench::run(arguments, &root, &target(&root)),
         Some("faults") => faults(arguments, &root),
         Some("sim") => sim(arguments, &root),
         Some("soak") => soak(arguments, &root),

@@ -1,0 +1,1 @@
+"""The benchmark: starts servers, runs the generators of ../load against them, and prints tables."""

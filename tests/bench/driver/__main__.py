@@ -1,0 +1,105 @@
+"""Installs what the run needs, gives each configuration its turn in each round, and prints the tables."""
+
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import TextIO
+
+from . import host, report, suites
+from .servers import Servers
+from .settings import Config, Settings, parse
+from .turn import Results, Turn
+
+NICENESS = -15
+Plan = list[tuple[str, Config]]
+
+
+def configs_of(suite: str, configs: list[Config]) -> list[Config]:
+    if suite == "matrix":
+        return configs
+    if suite == "library":
+        return [Config("ours", 1, is_pinned=False)]
+    standalone = [config for config in configs if config.size == 1 and not config.is_null]
+    if not standalone:
+        raise host.BenchError(f"--suites {suite}: add a standalone server to --configs, such as ours-1-pin")
+    if suite == "memory":
+        return [Config(config.server, 1, is_pinned=False) for config in standalone]
+    return standalone
+
+
+def require(path: Path, remedy: str) -> None:
+    if not path.is_file():
+        raise host.BenchError(f"{path} is missing; {remedy}")
+
+
+def install(settings: Settings, plan: Plan) -> None:
+    servers, programs = {config.server for _, config in plan}, ["all"]
+    if "ours" in servers:
+        require(host.AGENT, "run cargo xtask release, or set ZK_AGENT_BIN")
+    if "zk38" in servers:
+        require(host.ZK38_JAR, "install Debian's libzookeeper-java, or take zk38 out of --configs")
+    if "library" in settings.suites:
+        require(host.DROPIN / "libzookeeper_mt.so.2", "run cargo xtask dropin, or set DROPIN")
+        require(Path("/usr/include/zookeeper/zookeeper.h"), "install Debian's libzookeeper-mt-dev")
+        programs.append("zkload")
+    if "zk39" in servers:
+        environment = os.environ | {"ZKPEER": str(host.ZKPEER)}
+        subprocess.check_call([str(host.ROOT / "tests/setup.sh"), "apache"], env=environment, stdout=sys.stderr)
+    # The path is relative, because make splits names at spaces.
+    sources = host.ROOT / "tests/bench/load"
+    subprocess.check_call(["make", "-s", f"BIN={os.path.relpath(host.BIN, sources)}", *programs], cwd=sources)
+
+
+def open_raw(path: Path) -> TextIO:
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        return path.open("w", encoding="utf-8")
+    except OSError as error:
+        raise host.BenchError(f"--out {path}: {error.strerror}; give a file that can be written") from error
+
+
+def measure(settings: Settings, plan: Plan, results: Results) -> None:
+    for number in range(1, settings.rounds + 1):
+        for suite, config in plan:
+            print(f"round {number} of {settings.rounds}: {suite}, {config}", file=sys.stderr)
+            with (
+                tempfile.TemporaryDirectory(prefix="data-", dir=host.WORK) as home,
+                contextlib.closing(Servers(config, Path(home))) as servers,
+            ):
+                turn = Turn(settings, number, servers, results)
+                try:
+                    suites.BY_NAME[suite](turn)
+                except host.BenchError as error:
+                    turn.fail(error)
+
+
+def main() -> None:
+    settings = parse()
+    plan = [(suite, config) for suite in settings.suites for config in configs_of(suite, settings.configs)]
+    if settings.check:
+        return
+    install(settings, plan)
+    if not settings.smoke:
+        with contextlib.suppress(PermissionError):
+            os.nice(NICENESS)
+    with open_raw(settings.out) as raw:
+        results = Results(raw)
+        try:
+            measure(settings, plan, results)
+        finally:
+            print(report.markdown(results.samples), end="", flush=True)
+    if results.failures:
+        raise host.BenchError("\n".join(["these measurements failed:", *results.failures]))
+
+
+if __name__ == "__main__":
+    for ending in signal.SIGINT, signal.SIGTERM:
+        signal.signal(ending, lambda number, _: sys.exit(128 + number))
+    try:
+        main()
+    except (host.BenchError, OSError, subprocess.SubprocessError) as failure:
+        sys.exit(f"bench: {failure}")

@@ -1,0 +1,68 @@
+"""Paths, cores and processes of the machine that measures."""
+
+import contextlib
+import os
+import statistics
+import tempfile
+import time
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[3]
+TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+# The servers' data is here too: the temporary directory may be in memory, where a sync costs nothing.
+WORK = TARGET / "bench"
+BIN = WORK / "bin"
+AGENT = Path(os.environ.get("ZK_AGENT_BIN") or TARGET / "dist/zk-agent").absolute()
+DROPIN = Path(os.environ.get("DROPIN") or TARGET / "dropin")
+ZKPEER = Path(os.environ.get("ZKPEER") or ("/opt/zkpeer" if os.access("/opt/zkpeer", os.W_OK) else WORK))
+ZK38_JAR = Path("/usr/share/java/zookeeper.jar")
+
+ALL_CORES = sorted(os.sched_getaffinity(0))
+SERVER_CORE, GENERATOR_CORE = ALL_CORES[:1], ALL_CORES[1:2] or ALL_CORES
+QUIET_CORES_MAX = 0.25
+BLOCK_BYTES, PROBE_BLOCKS = 4096, 200
+
+
+class BenchError(Exception):
+    """A failure whose message is all that the user needs."""
+
+
+def on_cores(cores: list[int], *command: object) -> list[str]:
+    """Wraps a command so that it runs on these cores, and ends with this process even after a SIGKILL."""
+    return ["setpriv", "--pdeathsig", "KILL", "taskset", "-c", ",".join(map(str, cores)), *map(str, command)]
+
+
+def move_to_cores(cores: list[int], pid: int) -> None:
+    for thread in os.listdir(f"/proc/{pid}/task"):
+        with contextlib.suppress(ProcessLookupError):
+            os.sched_setaffinity(int(thread), cores)
+
+
+def resident_bytes(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGESIZE")
+
+
+def busy_s() -> float:
+    return sum(map(int, Path("/proc/stat").read_text().split()[1:4])) / os.sysconf("SC_CLK_TCK")
+
+
+def pause(seconds_max: int) -> None:
+    """Waits for a quiet second, so that one row's snapshot or garbage collection does not slow the next."""
+    for _ in range(seconds_max):
+        before_s = busy_s()
+        time.sleep(1)
+        if busy_s() - before_s < QUIET_CORES_MAX:
+            return
+
+
+def forced_write_us() -> float:
+    """Returns the median time to overwrite and sync one block."""
+    times_s = []
+    with tempfile.TemporaryFile(dir=WORK) as file:
+        # The first pass allocates the blocks.
+        for block in 2 * list(range(PROBE_BLOCKS)):
+            began_s = time.monotonic()
+            os.pwrite(file.fileno(), bytes(BLOCK_BYTES), block * BLOCK_BYTES)
+            os.fdatasync(file)
+            times_s.append(time.monotonic() - began_s)
+    return statistics.median(times_s[PROBE_BLOCKS:]) * 1e6

@@ -1,0 +1,106 @@
+"""Starts and stops the servers of one configuration."""
+
+import contextlib
+import subprocess
+import time
+from pathlib import Path
+
+import zk
+
+from . import host
+from .settings import Config
+
+START_S_MAX = 300
+# Apache's server may never answer a connection that it accepted while starting.
+PROBE_S_MAX = 0.25
+ZOO_CFG = """\
+tickTime=2000
+initLimit=10
+syncLimit=5
+clientPortAddress=127.0.0.1
+maxClientCnxns=0
+admin.enableServer=false
+"""
+JAVA_FLAGS = (
+    "-XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:+ParallelRefProcEnabled -XX:+ExitOnOutOfMemoryError -Dlog4j2.level=INFO"
+)
+JAVA_MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+
+
+def answers(port: int) -> bool:
+    try:
+        with contextlib.closing(zk.Client(port, PROBE_S_MAX)) as client:
+            return client.call(*zk.read(zk.EXISTS, "/"))[0] == 0
+    except OSError:
+        return False
+
+
+class Servers:
+    """A standalone server or an ensemble, with its data below `home`."""
+
+    def __init__(self, config: Config, home: Path) -> None:
+        self.config = config
+        self.home = home
+        self.ports = zk.free_ports(config.size)
+        self.processes: list[subprocess.Popen[bytes]] = []
+        self.zoo_cfg = ZOO_CFG
+        if config.size > 1:
+            for number in range(1, config.size + 1):
+                quorum, election = zk.free_ports(2)
+                self.zoo_cfg += f"server.{number}=127.0.0.1:{quorum}:{election}\n"
+
+    def start(self, setting: str = "") -> float:
+        """Starts with the data that is there. Returns the milliseconds until each server has answered a request."""
+        commands = [self._prepare(number, port, setting) for number, port in enumerate(self.ports, 1)]
+        cores = host.SERVER_CORE if self.config.is_pinned else host.ALL_CORES
+        began_s = time.monotonic()
+        with (self.home / "output").open("ab") as output:
+            for command in commands:
+                self.processes.append(subprocess.Popen(host.on_cores(cores, *command), stdout=output, stderr=output))
+        # The pauses of zk.wait are longer than a start.
+        while not all(map(answers, self.ports)):
+            if time.monotonic() - began_s > START_S_MAX or not self.are_running():
+                last_lines = (self.home / "output").read_text(errors="replace").splitlines()[-10:]
+                raise host.BenchError("\n".join(["the server did not start", *last_lines]))
+            time.sleep(0.001)
+        return (time.monotonic() - began_s) * 1e3
+
+    def stop(self) -> None:
+        for process in self.processes:
+            process.terminate()
+            process.wait(zk.DEADLINE_S)
+        self.processes.clear()
+
+    def close(self) -> None:
+        for process in self.processes:
+            process.kill()
+            process.wait()
+
+    def are_running(self) -> bool:
+        return all(process.poll() is None for process in self.processes)
+
+    def pin(self, cores: list[int]) -> None:
+        if self.config.is_pinned:
+            for process in self.processes:
+                host.move_to_cores(cores, process.pid)
+
+    def resident_mib(self) -> float:
+        return sum(host.resident_bytes(process.pid) for process in self.processes) / 2**20
+
+    def snapshots(self) -> set[Path]:
+        return {*self.home.rglob("snapshot-" + "[0-9a-f]" * 16), *self.home.rglob("version-2/snapshot.*")}
+
+    def _prepare(self, number: int, port: int, setting: str) -> list[object]:
+        """Writes the files of one server, and returns its command."""
+        data, zoo_cfg = self.home / str(number), self.home / f"{number}.cfg"
+        data.mkdir(parents=True, exist_ok=True)
+        if self.config.is_null:
+            log = ["-f", data / "log"] if self.config.server == "nullsync" else []
+            return [host.BIN / "nullserver", "-s", f"127.0.0.1:{port}", *log]
+        (data / "myid").write_text(f"{number}\n")
+        zoo_cfg.write_text(f"{self.zoo_cfg}dataDir={data}\nclientPort={port}\n{setting}\n")
+        if self.config.server == "ours":
+            return [host.AGENT, "--config", zoo_cfg]
+        heap = "4g" if self.config.size == 1 else "2g"
+        jars = host.ZKPEER / "zk39/*" if self.config.server == "zk39" else host.ZK38_JAR
+        return ["java", f"-Xms{heap}", f"-Xmx{heap}", *JAVA_FLAGS.split(), "-cp", jars, JAVA_MAIN, zoo_cfg]
