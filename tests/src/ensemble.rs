@@ -48,13 +48,11 @@ impl Ensemble {
     }
 
     /// Starts the members, each with the options that `with` adds for its index, and waits for nothing.
-    /// A single member gets no list, and is standalone.
     pub fn start_with(
         members: &[Member],
         mut with: impl FnMut(usize, Options) -> Options,
     ) -> Ensemble {
-        let list = if members.len() > 1 { members } else { &[] };
-        let spawn = |at: usize| members[at].spawn(list, |options| with(at, options));
+        let spawn = |at: usize| members[at].spawn(members, |options| with(at, options));
         let servers = (0..members.len()).map(spawn).collect();
         Ensemble { servers, members: members.to_vec(), witness: Witness::default() }
     }

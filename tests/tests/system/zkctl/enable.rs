@@ -84,6 +84,8 @@ impl Hosts {
         };
         let members: Vec<Member> = (1..=count).map(member).collect();
         let ensemble = Ensemble::start_with(&members, |at, mut options| {
+            // A standalone server has no list.
+            options.config.retain(|line| count > 1 || !line.starts_with("server."));
             let own = ["clientPortAddress", "secureClientPortAddress"];
             options.config.extend(own.map(|key| format!("{key}={}", host(at))));
             options.lines(&LINES)
