@@ -1,0 +1,160 @@
+"""Runs stages one after the other, goes on after a failure, and keeps logs and times."""
+
+import os
+import shutil
+import signal
+import subprocess
+import time
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from stages import Stage
+
+FIXED_SEED = 20260723
+# A budget is a plan, and a slow machine may exceed it. Only a stage that takes this much longer counts as hanging.
+HANG_FACTOR = 4
+HANG_EXTRA_S = 600
+CLEAN_UP_S = 30
+TAIL_LINES = 60
+
+
+@dataclass(frozen=True)
+class Result:
+    stage: Stage
+    outcome: str
+    seconds: int = 0
+    note: str = ""
+
+
+class Run:
+    """One call of .ci/run."""
+
+    def __init__(self, top: Path, target: Path) -> None:
+        self.top = top
+        self.target = target
+        self.logs = target / "ci"
+        self.began = time.monotonic()
+        self.stamp = time.strftime("%Y%m%d-%H%M%S")
+        self.fresh_seed = int(time.time())
+        self.results: dict[str, Result] = {}
+        self.running: set[subprocess.Popen[bytes]] = set()
+        self.interrupted = False
+        (self.logs / "failed").mkdir(parents=True, exist_ok=True)
+
+    def all(self, stages: list[Stage]) -> list[Result]:
+        """Runs the stages. Downloads run beside builds, and nothing runs beside a test."""
+        with ThreadPoolExecutor(1) as background:
+            downloads: dict[str, Future[None]] = {}
+            for stage in stages:
+                if stage.tier == "download":
+                    downloads[stage.name] = background.submit(self.one, stage)
+                    continue
+                for name, download in downloads.items():
+                    if stage.tier != "build" or name in stage.needs:
+                        download.result()
+                self.one(stage)
+        return [self.results[stage.name] for stage in stages]
+
+    def interrupt(self, *_: object) -> None:
+        """Ends the stages that run, by force at the second call, and starts no more."""
+        number = signal.SIGKILL if self.interrupted else signal.SIGTERM
+        self.interrupted = True
+        for process in list(self.running):
+            signal_group(process, number)
+
+    def one(self, stage: Stage) -> None:
+        missing = [name for name in stage.needs if self.results[name].outcome != "passed"]
+        if self.interrupted or missing:
+            note = "interrupted" if self.interrupted else f"needs {', '.join(missing)}"
+            self.results[stage.name] = Result(stage, "not run", note=note)
+            return
+        log, environment = self.logs / f"{stage.name}.log", self.environment(stage)
+        print(f"ci: {stage.name}: begins; log in {os.path.relpath(log)}")
+        began = time.monotonic()
+        fault = self.execute(stage, environment, log)
+        seconds = round(time.monotonic() - began)
+        if fault:
+            kept = shutil.copy(log, self.logs / "failed" / f"{self.stamp}-{log.name}")
+            print(excerpt(log.read_text(errors="replace")))
+            print(f"ci: to repeat it: CI_SEED={environment['CI_SEED']} .ci/run {stage.name}")
+            result = Result(stage, "FAILED", seconds, f"{fault}; {os.path.relpath(kept)}")
+        else:
+            result = Result(stage, "passed", seconds, f"budget {stage.budget}" if seconds > stage.budget else "")
+        print(f"ci: {stage.name}: {result.outcome} after {seconds} s")
+        self.results[stage.name] = result
+        with (self.logs / "history.tsv").open("a") as history:
+            print(self.stamp, stage.name, result.outcome, seconds, environment["CI_SEED"], sep="\t", file=history)
+
+    def environment(self, stage: Stage) -> dict[str, str]:
+        is_full = stage.tier == "full"
+        programs = self.target / ("dist" if is_full else "debug")
+        defaults = {"CI_SEED": str(self.fresh_seed if is_full else FIXED_SEED), "ZKPEER": "/opt/zkpeer"}
+        return {
+            **defaults,
+            **os.environ,
+            "CARGO_TARGET_DIR": str(self.target),
+            "CARGO_TERM_COLOR": "never",
+            "ZK_AGENT_BIN": str(programs / "zk-agent"),
+            "ZKCTL_BIN": str(programs / "zkctl"),
+            "ZK_C_LIBRARIES": str(programs / "c"),
+        }
+
+    def execute(self, stage: Stage, environment: dict[str, str], log: Path) -> str:
+        """Runs the stage's command. Returns what went wrong, or nothing."""
+        command = ["bash", "-euo", "pipefail", "-c", stage.command]
+        if stage.root and os.geteuid() != 0:
+            command = ["sudo", "--non-interactive", "--preserve-env", "env", f"PATH={environment['PATH']}", *command]
+        with log.open("wb") as out:
+            process = subprocess.Popen(
+                command,
+                cwd=self.top,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=out,
+                stderr=out,
+                process_group=0,
+            )
+        self.running.add(process)
+        try:
+            code = process.wait(stage.budget * HANG_FACTOR + HANG_EXTRA_S)
+            fault = "interrupted" if self.interrupted else f"exit code {code}" if code else ""
+        except subprocess.TimeoutExpired:
+            fault = "it hangs"
+        end_group(process)
+        self.running.remove(process)
+        return fault
+
+    def print_table(self, results: list[Result]) -> None:
+        print(f"\n{'stage':20} {'result':8} seconds")
+        for result in results:
+            print(f"{result.stage.name:20} {result.outcome:8} {result.seconds:7}  {result.note}".rstrip())
+        print(f"{'all':29} {time.monotonic() - self.began:7.0f}")
+        passed, failed, left = (sum(r.outcome == word for r in results) for word in ("passed", "FAILED", "not run"))
+        print(f"stages: {passed} passed, {failed} failed" + (f", {left} skipped" if left else ""))
+
+
+def signal_group(process: subprocess.Popen[bytes], number: int) -> bool:
+    """Signals all processes of a stage. Returns whether there were any."""
+    with suppress(ProcessLookupError, PermissionError):
+        os.killpg(process.pid, number)
+        return True
+    return False
+
+
+def end_group(process: subprocess.Popen[bytes]) -> None:
+    """Ends what is left of a stage, after scripts have had time to remove their hosts and mounts."""
+    deadline = time.monotonic() + CLEAN_UP_S
+    signal_group(process, signal.SIGTERM)
+    while (process.poll() is None or signal_group(process, 0)) and time.monotonic() < deadline:
+        time.sleep(0.05)
+    signal_group(process, signal.SIGKILL)
+
+
+def excerpt(log: str) -> str:
+    """The messages of Rust's failed tests, which the servers' logs follow, and the end of the log."""
+    lines = log.splitlines()
+    panics = [at for at, line in enumerate(lines[:-TAIL_LINES]) if " panicked at " in line]
+    shown = [line for at in panics for line in [*lines[at : at + 4], "..."]]
+    return "\n".join(line[:500] for line in shown + lines[-TAIL_LINES:])

@@ -1,0 +1,95 @@
+"""The runner on small tables of its own, and the limits of the real table."""
+
+import io
+import json
+import os
+import subprocess
+import tempfile
+import unittest
+from contextlib import redirect_stdout
+from fnmatch import fnmatch
+from pathlib import Path
+from unittest import mock
+
+import execute
+from main import TOP
+from stages import Stage, Table, UsageError, changed_paths
+
+TABLE = Table((TOP / ".ci/stages.toml").read_text())
+
+
+def names(stages):
+    return {stage.name for stage in stages}
+
+
+def minutes(stages):
+    return sum(stage.budget for stage in stages if stage.tier != "download") / 60
+
+
+class RealTable(unittest.TestCase):
+    def test_the_budgets_fit(self):
+        self.assertLessEqual(minutes(TABLE.gate(None)), 20)
+        for part in TABLE.parts:
+            self.assertLessEqual(minutes(TABLE.full([part])), 45, part)
+
+    def test_every_input_names_a_file(self):
+        files = subprocess.check_output(["git", "ls-files"], cwd=TOP, text=True).splitlines()
+        for pattern in {pattern for stage in TABLE.stages.values() for pattern in TABLE.patterns(stage)}:
+            self.assertTrue(any(fnmatch(file, pattern) for file in files), pattern)
+
+    def test_the_nightly_workflow_runs_every_part(self):
+        workflow = (TOP / ".github/workflows/ci.yml").read_text()
+        for call in [f"full {part}" for part in TABLE.parts] + TABLE.affected(["nightly"], None):
+            self.assertIn(json.dumps(call), workflow)
+
+    def test_a_change_chooses_its_stages(self):
+        always = names(TABLE.gate(["LICENSE"]))
+        self.assertLessEqual({"clippy", "scripts", "test", "differential-short", "mixed-short"}, always)
+        self.assertEqual(names(TABLE.gate(["agent/src/disk/writer.rs"])) - always, {"power-short", "faults-short"})
+        self.assertEqual(TABLE.gate(["Cargo.lock"]), TABLE.gate(None))
+        self.assertEqual(TABLE.affected(["full"], ["tests/clients/go/main.go"]), ["go"])
+
+    def test_unknown_names_are_refused(self):
+        self.assertRaisesRegex(UsageError, "no stage tset", TABLE.with_needs, ["tset"])
+        self.assertRaisesRegex(UsageError, "no part tset", TABLE.full, ["tset"])
+
+
+class Runs(unittest.TestCase):
+    def setUp(self):
+        self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def outcomes(self, *stages):
+        with redirect_stdout(io.StringIO()):
+            return [result.outcome for result in execute.Run(self.top, self.top).all(list(stages))]
+
+    def test_a_failure_keeps_its_log_and_stops_only_what_needs_it(self):
+        broken = Stage("a", "echo cause; false | cat; true", "build", 1)
+        found = self.outcomes(broken, Stage("b", "true", "gate", 1, needs=["a"]), Stage("c", "true", "gate", 1))
+        self.assertEqual(found, ["FAILED", "not run", "passed"])
+        self.assertEqual([log.read_text() for log in (self.top / "ci/failed").iterdir()], ["cause\n"])
+
+    def test_downloads_run_beside_builds_and_end_before_tests(self):
+        download = Stage("a", "until [ -e built ]; do sleep 0.01; done; sleep 0.2; touch got", "download", 1)
+        found = self.outcomes(download, Stage("b", "touch built", "build", 1), Stage("c", "test -e got", "gate", 1))
+        self.assertEqual(found, ["passed"] * 3)
+
+    def test_a_stage_that_hangs_fails(self):
+        with mock.patch.object(execute, "HANG_EXTRA_S", 0):
+            self.assertEqual(self.outcomes(Stage("a", "sleep 60", "gate", 0)), ["FAILED"])
+
+    def test_only_the_full_run_has_fresh_seeds_and_packaged_programs(self):
+        with mock.patch.dict(os.environ):
+            os.environ.pop("CI_SEED", None)
+            gate = Stage("a", f"[[ $CI_SEED = {execute.FIXED_SEED} && $ZKCTL_BIN = */debug/zkctl ]]", "gate", 1)
+            full = Stage("b", f"[[ $CI_SEED != {execute.FIXED_SEED} && $ZKCTL_BIN = */dist/zkctl ]]", "full", 1)
+            self.assertEqual(self.outcomes(gate, full), ["passed"] * 2)
+
+    def test_changes_include_new_files_and_both_ends_of_a_move(self):
+        def shell(line):
+            subprocess.run(line, shell=True, cwd=self.top, check=True)
+
+        shell("git init -q; echo 1 > old; git add .; git -c user.name=t -c user.email=t commit --no-gpg-sign -qm t")
+        self.assertIsNone(changed_paths(self.top, "HEAD"))
+        shell("git mv old moved; touch new")
+        self.assertEqual(changed_paths(self.top, "HEAD"), ["moved", "old", "new"])
+        self.assertIsNone(changed_paths(self.top, "unknown"))

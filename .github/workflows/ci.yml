@@ -1,0 +1,46 @@
+# Only calls .ci/run: the gate for each change, and everything else each night.
+name: ci
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    name: ${{ matrix.stages || 'gate' }}
+    strategy:
+      fail-fast: false
+      matrix:
+        stages: >-
+          ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[""]' ||
+          '["full rust", "full faults", "full clients", "full packages", "full deploy",
+          "oldest-rust", "advisories", "reproduce"]') }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: rust:1.95.0-bookworm
+      # The tests make namespaces, mount loop devices and boot hosts.
+      options: --privileged --init --volume /dev:/dev
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - run: |
+          git config --global safe.directory "$PWD"
+          rustup component add clippy rustfmt
+      - run: .ci/run ${{ matrix.stages }}
+        env:
+          CI_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs ${{ matrix.stages || 'gate' }}
+          path: target/ci
