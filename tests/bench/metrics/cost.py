@@ -235,9 +235,6 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     with contextlib.ExitStack() as stack:
         home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="zk-cost-")))
-        if rawload.endswith(".c"):
-            subprocess.run(["cc", "-O2", "-w", "-std=gnu11", "-o", home / "rawload", rawload], check=True)
-            rawload = home / "rawload"
         servers = [Server(stack, it, home / str(at), rawload, given.line) for at, it in enumerate(given.programs)]
         measure(servers, given)
 

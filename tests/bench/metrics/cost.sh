@@ -5,14 +5,10 @@
 #   --rounds N    rounds of each row (5)         --seconds S   length of one run (1); these two take 3 minutes
 #   --modes LIST  of together,alternating,flood  --rows LIST   such as "get 100 10,set 100 10"
 #   --line LINE   a further line of zoo.cfg
-#   RAWLOAD       the load generator of the benchmark suite, or its source rawload.c
 # It needs two idle cores: the servers get the first one, and everything else the second. Data goes to $TMPDIR.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-RAWLOAD=${RAWLOAD:-$(command -v rawload || true)}
-if [ ! -f "$RAWLOAD" ]; then
-    echo "cost.sh: no load generator; set RAWLOAD to rawload or rawload.c of the benchmark suite" >&2
-    exit 2
-fi
+make -s -C "$here/../load"
+RAWLOAD=$here/../../../target/bench/bin/rawload
 ulimit -n "$(ulimit -H -n)"
 RAWLOAD=$(realpath "$RAWLOAD") exec python3 -B "$here/cost.py" "$@"

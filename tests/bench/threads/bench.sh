@@ -1,19 +1,21 @@
 #!/usr/bin/env bash
 # bench.sh [THREADS [ROUNDS [SECONDS]]] - unpipelined reads and writes with ioThreads=1 and with THREADS (2), in turns.
 # Prints medians of the rate, and of the processor time per request of the loop and of all network threads.
-#   ZK_AGENT_BIN  the server (target/dist/zk-agent)      ZKPEER       directory above bin/rawload (/opt/zkpeer)
+#   ZK_AGENT_BIN  the server (target/dist/zk-agent)
 #   CONNECTIONS   of all generators together (1000)      GENERATORS   processes of rawload (1)
 #   LOOP_CPUS, THREAD_CPUS, LOAD_CPUS   lists of processors for taskset (0, 0, 1)
 # On a host with 16 cores: LOOP_CPUS=0 THREAD_CPUS=1-7 LOAD_CPUS=8-15 GENERATORS=8 tests/bench/threads/bench.sh 6
 set -euo pipefail
 export ZK_AGENT_BIN=${ZK_AGENT_BIN:-$(dirname "$0")/../../../target/dist/zk-agent}
+make -s -C "$(dirname "$0")/../load"
+export RAWLOAD=$(dirname "$0")/../../../target/bench/bin/rawload
 PYTHONPATH=$(dirname "$0")/../../lib exec python3 - "${1:-2}" "${2:-5}" "${3:-2}" << 'PY'
 import contextlib, glob, os, statistics, subprocess, sys, tempfile, time, zk
 
 threads, rounds, seconds = map(int, sys.argv[1:])
 env = os.environ.get
 generators, connections = int(env("GENERATORS", 1)), int(env("CONNECTIONS", 1000))
-rawload = ["taskset", "-c", env("LOAD_CPUS", "1"), env("ZKPEER", "/opt/zkpeer") + "/bin/rawload"]
+rawload = ["taskset", "-c", env("LOAD_CPUS", "1"), env("RAWLOAD")]
 
 
 def tasks(pid):
