@@ -80,9 +80,14 @@ def refusal_after_start(request, monkeypatch):
 @pytest.fixture(autouse=True)
 def sync_before_reads(request, monkeypatch):
     """Some tests write at one server and at once read at another, which ZooKeeper orders only after a sync."""
+    clients, start = set(), KazooClient.start_async
+    monkeypatch.setattr(KazooClient, "start_async", lambda client: clients.add(id(client)) or start(client))
+
     def synced(read):
         def sync_and_read(client, *arguments, **options):
-            client.sync_async("/")
+            # A single client must see its own writes without one.
+            if len(clients) > 1:
+                client.sync_async("/")
             return read(client, *arguments, **options)
 
         return sync_and_read

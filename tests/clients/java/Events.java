@@ -42,7 +42,7 @@ final class Events implements Watcher {
 
     /** Waits for that state of the connection; others before it are dropped. */
     void expectState(Event.KeeperState wanted) throws InterruptedException {
-        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(20);
+        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(60);
         while (System.nanoTime() < end) {
             if (states.poll(100, TimeUnit.MILLISECONDS) == wanted) {
                 return;

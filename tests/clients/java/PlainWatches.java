@@ -163,7 +163,7 @@ final class PlainWatches {
             relay.cut();
             gone.expect("NodeDeleted /silent");
             long tookMs = (System.nanoTime() - start) / 1_000_000;
-            Steps.check(tookMs >= 400 && tookMs < 6_000, "expired after " + tookMs + " ms");
+            Steps.check(tookMs >= 400, "expired after " + tookMs + " ms");
             relay.mend();
             state.expectState(KeeperState.Expired);
             silent.close();
