@@ -15,12 +15,17 @@ done < <(grep -v '^#' $exempt)
 while IFS= read -r -d '' file; do
     [ -f "$file" ] || continue
     read -r -n 80 first < "$file" || true
-    case $file:$first in
-        *.sh:* | *.bash:* | *:'#!/'*[/\ ]sh* | *:'#!/'*bash*) shell+=("$file") ;;
-        */test_*.py:*) python+=("$file") ;;
-        *.py:* | *:'#!/'*python*) python+=("$file") typed+=("$file") ;;
-        agent/src/admin/console/*.js:*) pages+=("$file") console+=("$file") ;;
-        *.js:* | *.[cm]js:* | *.html:*) pages+=("$file") ;;
+    case $first in
+        '#!/'*python*) name=$file.py ;;
+        '#!/'*sh*) name=$file.sh ;;
+        *) name=$file ;;
+    esac
+    case $name in
+        *.sh | *.bash) shell+=("$file") ;;
+        */test_*.py) python+=("$file") ;;
+        *.py) python+=("$file") typed+=("$file") ;;
+        agent/src/admin/console/*.js) pages+=("$file") console+=("$file") ;;
+        *.js | *.[cm]js | *.html) pages+=("$file") ;;
     esac
 done < <(git ls-files -z --cached --others --exclude-standard | grep -zvxFf $exempt)
 
