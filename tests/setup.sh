@@ -133,7 +133,7 @@ debs() { apt-get update -q && apt-get -o APT::Sandbox::User=root download -q "$@
 host_root() { # host_root SUITE PACKAGES
     unshare --mount debootstrap --variant=minbase --include="systemd,systemd-sysv,dbus,iproute2,python3,$2" \
         "$1" "$work/root" ${HOSTS_MIRROR:+"$HOSTS_MIRROR"} > "$work/log" 2>&1 || fail "$(tail -n 20 "$work/log")"
-    rm -f "$work"/root/var/cache/apt/archives/*.deb
+    rm -f "$work/root"/var/cache/apt/archives/*.deb
     : > "$work/root/etc/machine-id"
     tar -C "$work/root" -cf root.tar .
 }

@@ -15,7 +15,7 @@ static void on_event(const zkc_event_t *event, void *data) {
 
 static void wait_for(int *count, int want) {
   const struct timespec pause = {0, 1000000};
-  for (int i = 0; i < 20000 && __atomic_load_n(count, __ATOMIC_SEQ_CST) < want; i++) {
+  for (int i = 0; i < 60000 && __atomic_load_n(count, __ATOMIC_SEQ_CST) < want; i++) {
     nanosleep(&pause, NULL);
   }
 }

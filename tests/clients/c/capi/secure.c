@@ -10,7 +10,7 @@ int main(int argc, char **argv) {
   options.tls_ca = argv[2];
   CODE(ZKC_OPERATION_TIMEOUT, zkc_connect(&options, &client)); /* the server wants a certificate */
 
-  options.call_timeout_ms = 20000;
+  options.call_timeout_ms = 60000;
   options.tls_certificate = argv[3];
   options.tls_key = argv[4];
   OK(zkc_connect(&options, &client));

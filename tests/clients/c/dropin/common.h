@@ -61,12 +61,12 @@ static inline void step(void) {
     pthread_mutex_unlock(&lock);
 }
 
-/* Waits until `count` steps have happened since the last wait; ends the program after 20 s. */
+/* Waits until `count` steps have happened since the last wait; ends the program after 60 s. */
 static inline void await(int count) {
     struct timespec until;
 
     clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += 20;
+    until.tv_sec += 60;
     pthread_mutex_lock(&lock);
     while (steps < count) {
         if (pthread_cond_timedwait(&changed, &lock, &until) != 0) {

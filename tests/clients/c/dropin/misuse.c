@@ -75,7 +75,7 @@ static void nulls(void) {
     expect("count", zoo_multi(zh, -1, NULL, &result), ZBADARGUMENTS);
     expect("host", zookeeper_init(NULL, watcher, 1, NULL, NULL, 0) == NULL && errno == EINVAL, 1);
     expect("unknown host",
-           zookeeper_init("no-such-name.invalid:1", watcher, 1, NULL, NULL, 0) == NULL &&
+           zookeeper_init("no-such-name..invalid:1", watcher, 1, NULL, NULL, 0) == NULL &&
                errno == ENOENT, 1);
 }
 

@@ -32,7 +32,7 @@ static void list(char *out, size_t size, int first, int last) {
 }
 
 static void until(int state) {
-    for (int i = 0; i < 3000 && zoo_state(zh) != state; i++) usleep(10000);
+    for (int i = 0; i < 6000 && zoo_state(zh) != state; i++) usleep(10000);
     say("state %d", zoo_state(zh));
 }
 

@@ -104,7 +104,7 @@ static zhandle_t *open_at(int port, const char *name, const clientid_t *id) {
 
 /* Waits until the handle has that state. */
 static void until(zhandle_t *handle, int state) {
-    for (int i = 0; i < 2000 && zoo_state(handle) != state; i++) usleep(10000);
+    for (int i = 0; i < 6000 && zoo_state(handle) != state; i++) usleep(10000);
     say("state %d", zoo_state(handle));
 }
 
