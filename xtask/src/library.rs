@@ -34,6 +34,16 @@ pub fn build(
 ) -> Result<PathBuf, String> {
     let mut command = Command::new(cargo());
     command.args(["build", "--profile", profile]).current_dir(root);
+    // `cargo run` has set these for xtask. ring's build script watches them, so it and all that depends
+    // on it would be built again, here and by the next `cargo test`.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"]
+            .iter()
+            .any(|start| name.to_string_lossy().starts_with(start))
+        {
+            command.env_remove(name);
+        }
+    }
     for name in crates {
         command.args(["-p", name]);
     }
