@@ -45,7 +45,7 @@ static void *proxy(void *unused) {
             if (fds[0].revents && !pump(near, far)) break;
             if (!hold && fds[1].revents && !pump(far, near)) break;
         }
-        cut = 0;
+        cut = hold = 0;
         close(near);
         close(far);
     }
@@ -149,7 +149,6 @@ static void losses(int port) {
     zoo_check_op_init(&op, "/session", -1);
     zoo_amulti(zh, 1, &op, &result, on_void, "multi");
     usleep(50000);
-    hold = 0;
     cut = 1;
     /* Four watchers learn of the loss, five completions fail, four learn of the return. */
     await(13);
