@@ -8,7 +8,7 @@ pub mod compare;
 pub mod load;
 mod member;
 
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ pub use member::Member;
 
 use crate::fixture::Conn;
 use crate::history::{Entry, Promises, Summary};
-use crate::raw::{Reply, new_session};
+use crate::raw::Reply;
 use crate::server::{Kind, Options, Server};
 use crate::{record, wait, words};
 
@@ -183,8 +183,7 @@ impl Ensemble {
 
 /// Creates a znode over a connection of its own; `None` when the server doesn't serve or goes away.
 pub fn try_create(address: SocketAddr, path: &str, data: &[u8]) -> Option<Code> {
-    TcpStream::connect_timeout(&address, Duration::from_millis(500)).ok()?;
-    let mut conn = Conn::with(address, &new_session(10_000))?;
+    let mut conn = Conn::try_open(address)?;
     conn.send(Op::CREATE, &record::create(path, data, 0));
     let reply: Reply = conn.receive_or_end()?;
     Some(reply.header.code)

@@ -1,7 +1,7 @@
 //! A server and sessions on it, for tests that read like the checklist of the protocol.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
@@ -49,6 +49,13 @@ impl Conn {
     /// A new session of 30 s.
     pub fn open(address: SocketAddr) -> Conn {
         Conn::with(address, &new_session(30_000)).expect("a new session is granted")
+    }
+
+    /// A new session of 10 s; `None` when the server does not listen or does not serve.
+    pub fn try_open(address: SocketAddr) -> Option<Conn> {
+        let mut raw = Raw::over(TcpStream::connect(address).ok()?);
+        let session = raw.handshake(&new_session(10_000))?;
+        Some(Conn::over(raw, session))
     }
 
     /// A session by a handshake of one's own; `None` when the server closes without an answer.

@@ -1,7 +1,7 @@
 //! An ensemble of server processes that is changed while it runs, and a load of writes meanwhile.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
@@ -12,7 +12,7 @@ use zk_wire::{Code, Op, Reader};
 use crate::ensemble::Member;
 use crate::fixture::Conn;
 use crate::ports::free_address;
-use crate::raw::{Reply, new_session};
+use crate::raw::Reply;
 use crate::server::{Kind, Server};
 use crate::{record, wait, words};
 
@@ -83,16 +83,11 @@ impl Changing {
 
     /// The text of `/zookeeper/config`; `None` when the server doesn't serve.
     pub fn config(&self, sid: i64) -> Option<String> {
-        let mut conn = self.connect(sid)?;
+        let mut conn = Conn::try_open(self.address(sid))?;
         conn.send(Op::GET_DATA, &record::path_watch("/zookeeper/config", false));
         let body = conn.receive_or_end()?.record;
         let data = Reader::new(&body).buffer("data").ok()??.to_vec();
         String::from_utf8(data).ok()
-    }
-
-    fn connect(&self, sid: i64) -> Option<Conn> {
-        TcpStream::connect_timeout(&self.address(sid), Duration::from_millis(500)).ok()?;
-        Conn::with(self.address(sid), &new_session(10_000))
     }
 
     /// Waits until this holds.
@@ -103,7 +98,7 @@ impl Changing {
 
     /// Asks a server for another configuration.
     pub fn ask(&self, sid: i64, record: &[u8]) -> Option<Reply> {
-        let mut conn = self.connect(sid)?;
+        let mut conn = Conn::try_open(self.address(sid))?;
         conn.send(Op::RECONFIG, record);
         conn.receive_or_end()
     }
@@ -164,9 +159,7 @@ impl Load {
                     None => {
                         let all = places.lock().expect("nobody panics with it").clone();
                         let address = all[number % all.len()];
-                        let there =
-                            TcpStream::connect_timeout(&address, Duration::from_millis(200));
-                        conn = there.ok().and_then(|_| Conn::with(address, &new_session(10_000)));
+                        conn = Conn::try_open(address);
                         if conn.is_none() {
                             std::thread::sleep(Duration::from_millis(2));
                         }
