@@ -98,12 +98,14 @@ fn back(ensemble: &mut Ensemble, wiped: bool, number: usize) {
 }
 
 pub fn main() -> ExitCode {
-    let number =
-        |at: usize| std::env::args().nth(1 + at).map(|text| text.parse().expect("a number"));
-    let rounds = number(1).unwrap_or(20);
+    let number = |at, usual: usize| std::env::args().nth(at).map_or(Ok(usual), |text| text.parse());
+    let (Ok(rounds @ 1..), Ok(znodes)) = (number(2, 20), number(3, 0)) else {
+        eprintln!("usage: zk-test failover [ROUNDS [ZNODES]], with at least one round");
+        return ExitCode::from(2);
+    };
     let voter = (Kind::Ours, "participant");
     let mut ensemble = Ensemble::start(&[voter, voter, voter], &[]);
-    load(&mut ensemble, number(2).unwrap_or(0));
+    load(&mut ensemble, znodes);
     for end in [End::Kill, End::Terminate, End::Stop] {
         let mut took: Vec<f64> = (0..rounds).map(|n| round(&mut ensemble, end, n)).collect();
         took.sort_by(f64::total_cmp);

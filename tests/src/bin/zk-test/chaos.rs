@@ -13,7 +13,9 @@ pub fn main() -> ExitCode {
         seed: clock.as_secs(),
         duration: Duration::from_secs(60),
         servers: 3,
-        binary: PathBuf::from(std::env::var_os("ZK_AGENT_BIN").expect("ZK_AGENT_BIN is set")),
+        binary: std::env::var_os("ZK_AGENT_BIN")
+            .map(PathBuf::from)
+            .expect("start it by tests/faults/chaos/run.sh"),
         python: None,
     };
     options.python = std::env::var_os("KAZOO_VENV").map(|venv| Path::new(&venv).join("bin/python"));

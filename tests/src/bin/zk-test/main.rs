@@ -14,22 +14,37 @@ const USAGE: &str = "\
 usage: zk-test COMMAND [ARGUMENT]...
 
 Tests:
-  sim       simulated ensembles under faults
-  diff      the same requests to our server and to Apache's
-  soak      real servers at full speed, which must not grow
-  chaos     real servers under faults; tests/faults/chaos/run.sh starts it
-  corpus    writes the first inputs of the fuzz targets
+  sim [-v] [-j THREADS] [--bug NAME | --bugs] SEED [COUNT]
+      simulated ensembles under faults
+  diff [--seed N] [--requests N] [--episode N] [--mode pipeline|quota] [--kinds N] [--coverage]
+       [--reference KIND] [--subject KIND]
+      the same requests to two servers; KIND is ours, apache39 or apache38
+  soak [--seconds N] [--znodes N] [--servers 1|3] [--seed N]
+      real servers at full speed, which must not grow
+  chaos [--servers N] [--seconds N] [--seed N]
+      real servers under faults; start it by tests/faults/chaos/run.sh
+  corpus DIR
+      writes the first inputs of the fuzz targets
 
 Measurements:
-  crowd     many sessions whose leader is killed
-  failover  the time from the loss of a leader to the next write
-  size      a million znodes
-  storm     many TLS clients that reconnect at once
-  tls-cost  handshakes and records, without system calls
+  crowd [--sessions N] [--timeout-ms MS] [--nice] [--vanish] [--per-process N] [--rest-ms MS]
+      many sessions whose leader is killed
+  failover [ROUNDS [ZNODES]]
+      the time from the loss of a leader to the next write
+  size [ZNODES]
+      memory, starts and requests with a large tree
+  storm [CLIENTS]
+      many TLS clients that reconnect at once
+  tls-cost
+      handshakes and records, without system calls
 
 The server is $ZK_AGENT_BIN, or the zk-agent beside this program.";
 
 fn main() -> ExitCode {
+    if std::env::args().any(|word| word == "--help" || word == "-h") {
+        println!("{USAGE}");
+        return ExitCode::SUCCESS;
+    }
     match std::env::args().nth(1).unwrap_or_default().as_str() {
         "sim" => sim::main(),
         "diff" => diff::main(),
@@ -41,10 +56,6 @@ fn main() -> ExitCode {
         "size" => bench::size::main(),
         "storm" => bench::storm::main(),
         "tls-cost" => bench::tls_cost::main(),
-        "--help" | "-h" => {
-            println!("{USAGE}");
-            ExitCode::SUCCESS
-        }
         _ => {
             eprintln!("{USAGE}");
             ExitCode::from(2)
