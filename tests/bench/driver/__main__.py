@@ -80,6 +80,8 @@ def measure(settings: Settings, plan: Plan, results: Results) -> None:
 def main() -> None:
     settings = parse()
     plan = [(suite, config) for suite in settings.suites for config in configs_of(suite, settings.configs)]
+    if settings.out.is_dir():
+        raise host.BenchError(f"--out {settings.out}: it is a directory; give a file")
     if settings.check:
         return
     install(settings, plan)
@@ -88,8 +90,13 @@ def main() -> None:
             os.nice(NICENESS)
     with open_raw(settings.out) as raw:
         results = Results(raw)
+        if settings.smoke:
+            print("With --smoke the figures only show that the benchmark runs.")
         try:
             measure(settings, plan, results)
+        except SystemExit:
+            print("The run was interrupted, so the tables are incomplete.")
+            raise
         finally:
             print(report.markdown(results.samples), end="", flush=True)
     if results.failures:

@@ -110,14 +110,14 @@ def parse_suites(text: str) -> list[str]:
 def parse() -> Settings:
     parser = argparse.ArgumentParser(
         prog="cargo xtask bench",
-        description="Prints medians and ratios as Markdown. An empty list means all. See tests/bench/README.md.",
+        description="Prints medians and ratios as Markdown. See tests/bench/README.md.",
         formatter_class=argparse.ArgumentDefaultsHelpFormatter,
     )
     add = parser.add_argument
     add("--rounds", type=parse_rounds, default=1, help="rounds of all configurations, interleaved")
     add("--seconds", type=parse_seconds, default=3, help="seconds of each row of matrix and library")
-    add("--configs", type=parse_configs, default=CONFIGS, help="servers to measure")
-    add("--rows", type=parse_rows, default=ROWS, help="workloads of the matrix")
+    add("--configs", type=parse_configs, default=CONFIGS, help="servers to measure; '' means all")
+    add("--rows", type=parse_rows, default=ROWS, help="workloads of the matrix; '' means all")
     add("--suites", type=parse_suites, default="matrix", help=f"some of '{SUITES}'")
     add("--out", type=Path, default=host.WORK / "matrix.txt", help="file for the raw results, overwritten")
     add("--smoke", action="store_true", help=f"divide sizes and times by {SMOKE_DIVISOR}, to test the benchmark")

@@ -1,6 +1,7 @@
 """What is measured. Each suite gets servers without data, and starts them."""
 
 import shutil
+import sys
 import time
 
 import zk
@@ -51,6 +52,7 @@ def matrix(turn: Turn) -> None:
         servers.pin(host.SERVER_CORE)
     for row in turn.settings.rows:
         if servers.config.is_null and row.mode in MODES_WITH_STATE:
+            print(f"{row}: left out, because {servers.config} keeps no state", file=sys.stderr)
             continue
         turn.pause()
         data = WIDE_ZNODE if row.mode == "children" else znodes
