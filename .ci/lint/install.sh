@@ -2,7 +2,7 @@
 # Installs the pinned linters into the target folder, unless they are there.
 set -euo pipefail
 here=$(realpath "$(dirname "$0")")
-tools=$CARGO_TARGET_DIR/linters
+tools=${CARGO_TARGET_DIR:-$here/../../target}/linters
 pins() { cat "$here"/{requirements.txt,package-lock.json}; }
 
 if ! cmp -s <(pins) "$tools/installed"; then

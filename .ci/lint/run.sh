@@ -2,7 +2,7 @@
 # Lints and type-checks every script and page that exempt.txt does not list.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-tools=$CARGO_TARGET_DIR/linters
+tools=${CARGO_TARGET_DIR:-$PWD/target}/linters
 PATH=$tools/bin:$tools/node_modules/.bin:$PATH
 exempt=.ci/lint/exempt.txt
 status=0
@@ -32,7 +32,8 @@ done < <(git ls-files -z --cached --others --exclude-standard | grep -zvxFf $exe
 echo "${#shell[@]} shell scripts, ${#python[@]} Python files, ${#pages[@]} pages and their scripts"
 shellcheck --external-sources --source-path=SCRIPTDIR "${shell[@]}" || status=1
 ruff check --no-cache --config .ci/lint/ruff.toml "${python[@]}" || status=1
-ruff format --no-cache --config .ci/lint/ruff.toml --diff "${python[@]}" || status=1
+ruff format --no-cache --config .ci/lint/ruff.toml --diff "${python[@]}" ||
+    { echo "to apply it: $tools/bin/ruff format --config .ci/lint/ruff.toml FILE"; status=1; }
 eslint --config "$tools/eslint.config.mjs" --max-warnings 0 "${pages[@]}" || status=1
 
 # Folder by folder, because scripts in different folders may have the same name.

@@ -68,14 +68,16 @@ class Run:
         missing = [name for name in stage.needs if self.results[name].outcome != "passed"]
         if self.interrupted or missing:
             note = "interrupted" if self.interrupted else f"needs {', '.join(missing)}"
-            self.results[stage.name] = Result(stage, "not run", note=note)
+            self.results[stage.name] = Result(stage, "skipped", note=note)
             return
         log, environment = self.logs / f"{stage.name}.log", self.environment(stage)
         print(f"ci: {stage.name}: begins; log in {os.path.relpath(log)}")
         began = time.monotonic()
         fault = self.execute(stage, environment, log)
         seconds = round(time.monotonic() - began)
-        if fault:
+        if self.interrupted:
+            result = Result(stage, "skipped", seconds, "interrupted")
+        elif fault:
             kept = shutil.copy(log, self.logs / "failed" / f"{self.stamp}-{log.name}")
             print(excerpt(log.read_text(errors="replace")))
             print(f"ci: to repeat it: CI_SEED={environment['CI_SEED']} .ci/run {stage.name}")
@@ -119,7 +121,7 @@ class Run:
         self.running.add(process)
         try:
             code = process.wait(stage.budget * HANG_FACTOR + HANG_EXTRA_S)
-            fault = "interrupted" if self.interrupted else f"exit code {code}" if code else ""
+            fault = f"exit code {code}" if code else ""
         except subprocess.TimeoutExpired:
             fault = "it hangs"
         end_group(process)
@@ -131,7 +133,7 @@ class Run:
         for result in results:
             print(f"{result.stage.name:20} {result.outcome:8} {result.seconds:7}  {result.note}".rstrip())
         print(f"{'all':29} {time.monotonic() - self.began:7.0f}")
-        passed, failed, left = (sum(r.outcome == word for r in results) for word in ("passed", "FAILED", "not run"))
+        passed, failed, left = (sum(r.outcome == word for r in results) for word in ("passed", "FAILED", "skipped"))
         print(f"stages: {passed} passed, {failed} failed" + (f", {left} skipped" if left else ""))
 
 

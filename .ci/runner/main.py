@@ -2,6 +2,7 @@
        .ci/run full [PART...]   everything, with fresh seeds, on the programs as they are packaged
        .ci/run STAGE...         these stages, after the builds and downloads that they need
        .ci/run --list           all stages and parts
+       .ci/run --dry-run ...    only names the stages that would run
 
 CI_BASE  the commit from which the gate counts changes; by default the branch's upstream
 CI_SEED  the seed of all stages, to repeat a failure
@@ -26,12 +27,12 @@ def choose(table: Table, arguments: list[str]) -> tuple[list[Stage], str]:
     """The stages to run, and a remark to print with their results."""
     if arguments[:1] == ["full"]:
         return table.full(arguments[1:]), ""
-    if arguments:
+    if arguments not in ([], ["gate"]):
         return table.with_needs(arguments), ""
     base = os.environ.get("CI_BASE") or "@{upstream}"
     changed = changed_paths(TOP, base)
     if changed is None:
-        print(f"ci: git shows no change since {base}, so all paths count as changed")
+        print(f"ci: {base} is no commit here, or nothing has changed since, so all paths count as changed")
     affected = " ".join(table.affected(["full"], changed)) or "none"
     remark = f"Stages of the full run whose inputs changed: {affected}"
     return table.gate(changed), textwrap.fill(remark, 120, break_on_hyphens=False)
@@ -56,7 +57,10 @@ def main(arguments: list[str]) -> int:
         return 0
     if not (seed := os.environ.get("CI_SEED", "0")).isdecimal():
         raise UsageError(f"CI_SEED={seed} is not a whole number")
-    stages, remark = choose(table, arguments)
+    stages, remark = choose(table, [word for word in arguments if word != "--dry-run"])
+    if "--dry-run" in arguments:
+        print(*(stage.name for stage in stages), f"\n{remark}".rstrip())
+        return 0
     check_root(stages)
     run = Run(TOP, TOP / os.environ.get("CARGO_TARGET_DIR", "target"))
     for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
@@ -71,6 +75,6 @@ def main(arguments: list[str]) -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main(sys.argv[1:]))
-    except UsageError as error:
+    except (UsageError, OSError) as error:
         print(f"ci: {error}", file=sys.stderr)
         sys.exit(2)

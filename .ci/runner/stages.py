@@ -71,7 +71,9 @@ class Table:
     def with_needs(self, names: Iterable[str]) -> list[Stage]:
         wanted = set(names)
         if unknown := wanted - set(self.stages):
-            raise UsageError(f"no stage {', '.join(unknown)}; .ci/run --list shows all")
+            raise UsageError(
+                f"no stage {', '.join(unknown)}; .ci/run --list shows all, and a part runs by .ci/run full PART"
+            )
         for stage in reversed(self.stages.values()):
             if stage.name in wanted:
                 wanted.update(stage.needs)

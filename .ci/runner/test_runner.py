@@ -65,7 +65,7 @@ class Runs(unittest.TestCase):
     def test_a_failure_keeps_its_log_and_stops_only_what_needs_it(self):
         broken = Stage("a", "echo cause; false | cat; true", "build", 1)
         found = self.outcomes(broken, Stage("b", "true", "gate", 1, needs=["a"]), Stage("c", "true", "gate", 1))
-        self.assertEqual(found, ["FAILED", "not run", "passed"])
+        self.assertEqual(found, ["FAILED", "skipped", "passed"])
         self.assertEqual([log.read_text() for log in (self.top / "ci/failed").iterdir()], ["cause\n"])
 
     def test_downloads_run_beside_builds_and_end_before_tests(self):
