@@ -314,7 +314,7 @@ mod tests {
 
     /// Goal: answers are Apache's to the byte.
     /// Method: what a genuine 3.9.5 answered with this state; words that need connections
-    /// are tested in `tests/server.rs`.
+    /// are tested in `tests/system/event_loop.rs`.
     #[test]
     fn answers_are_apaches() {
         let srvr = "Latency min/avg/max: 0/0.0/0\nReceived: 23\nSent: 23\nConnections: 0\n\
