@@ -58,6 +58,13 @@ pub enum DiskError {
         /// What an operator can do.
         remedy: String,
     },
+    /// Our segments or snapshots are damaged so that they make no history.
+    Damaged {
+        /// What is damaged.
+        detail: String,
+        /// What the operator of a standalone server can do.
+        remedy: String,
+    },
     /// The core refused the data.
     Replay {
         /// The file that it came from.
@@ -81,43 +88,64 @@ impl DiskError {
     pub fn is_full(&self) -> bool {
         matches!(self, DiskError::Io { error, .. } if crate::sys::file::is_full(error))
     }
+
+    /// Whether our log or snapshots are damaged, which a member may repair from the leader. False for
+    /// identity, epochs, Apache's files, errors of the disk, and folders that are incomplete or mixed up.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            DiskError::Corrupt { path, .. } | DiskError::Replay { path, .. } => is_segment(path),
+            DiskError::Damaged { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// What is wrong, without the remedy. [`DiskError::Identity`] keeps its own, which suits any server.
+    pub fn cause(&self) -> String {
+        match self {
+            DiskError::Io { what, path, error } => {
+                format!("cannot {what} {}: {error}", path.display())
+            }
+            DiskError::Locked { path } => {
+                format!(
+                    "{} is locked: another zk-agent runs on this data directory",
+                    path.display()
+                )
+            }
+            DiskError::Identity { path, detail } => format!("{}: {detail}", path.display()),
+            DiskError::Corrupt { path, offset, last_good, detail } => format!(
+                "{} is damaged at offset {offset}: {detail}; everything up to zxid {last_good} is \
+                 fine",
+                path.display()
+            ),
+            DiskError::History { detail, .. } | DiskError::Damaged { detail, .. } => detail.clone(),
+            DiskError::Replay { path, detail } => {
+                format!("{} cannot be loaded: {detail}", path.display())
+            }
+        }
+    }
+}
+
+fn is_segment(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log-"))
 }
 
 impl std::fmt::Display for DiskError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.cause())?;
         match self {
-            DiskError::Io { what, path, error } => {
-                write!(f, "cannot {what} {}: {error}", path.display())
-            }
-            DiskError::Locked { path } => write!(
+            DiskError::Locked { .. } => f.write_str("; stop it or set another dataDir"),
+            // Only our own segments can be cut; Apache's files are never changed.
+            DiskError::Corrupt { path, offset, .. } if is_segment(path) => write!(
                 f,
-                "{} is locked: another zk-agent runs on this data directory; stop it or set \
-                 another dataDir",
+                "; restore the file from a copy, or give up what follows with `zk-agent log --cut \
+                 {offset} {}`",
                 path.display()
             ),
-            DiskError::Identity { path, detail } => write!(f, "{}: {detail}", path.display()),
-            DiskError::Corrupt { path, offset, last_good, detail } => {
-                let shown = path.display();
-                write!(
-                    f,
-                    "{shown} is damaged at offset {offset}: {detail}; everything up to zxid \
-                     {last_good} is fine; restore the file from a copy"
-                )?;
-                // Only our own segments can be cut; Apache's files are never changed.
-                let ours =
-                    path.file_name().is_some_and(|n| n.to_string_lossy().starts_with("log-"));
-                if ours {
-                    write!(
-                        f,
-                        ", or give up what follows with `zk-agent log --cut {offset} {shown}`"
-                    )?;
-                }
-                Ok(())
+            DiskError::Corrupt { .. } => f.write_str("; restore the file from a copy"),
+            DiskError::History { remedy, .. } | DiskError::Damaged { remedy, .. } => {
+                write!(f, "; {remedy}")
             }
-            DiskError::History { detail, remedy } => write!(f, "{detail}; {remedy}"),
-            DiskError::Replay { path, detail } => {
-                write!(f, "{} cannot be loaded: {detail}", path.display())
-            }
+            DiskError::Io { .. } | DiskError::Identity { .. } | DiskError::Replay { .. } => Ok(()),
         }
     }
 }

@@ -9,6 +9,8 @@
 //! ensemble=<32 hex digits>           once a leader has given it out
 //! agreed=1                           once every voter has it
 //! imported_zxid=0x100000002          only after a first start on Apache's files
+//! ended_import=0x100000002           in its place, once that history was replaced
+//! recovered_epoch=1005               only if `zk-agent recover` made the directory
 //! crc=<8 hex digits>                 crc32c of every byte before this line
 //! ```
 //! A file is written under another name, synced, renamed, and its directory synced.
@@ -21,7 +23,7 @@ use zk_core::Epochs;
 use zk_wire::Zxid;
 
 use super::error::{Context, DiskError, Result};
-use crate::sys::file::{random_u64, sync_dir};
+use crate::sys::file::random_u64;
 
 /// The only format this version writes and reads.
 pub const FORMAT: u32 = 1;
@@ -52,6 +54,10 @@ pub struct Identity {
     pub created_ms: i64,
     /// The zxid up to which Apache's files were read at the first start, if they were.
     pub imported_zxid: Option<Zxid>,
+    /// The former `imported_zxid`, once the history was replaced: Apache's files are never read again.
+    pub ended_import: Option<Zxid>,
+    /// The epoch that `zk-agent recover` began this directory with.
+    pub recovered_epoch: Option<i64>,
 }
 
 impl Identity {
@@ -61,7 +67,15 @@ impl Identity {
     /// When the kernel gives no random bytes.
     pub fn draw(server_id: i64, created_ms: i64) -> io::Result<Identity> {
         let cluster = (u128::from(random_u64()?) << 64) | u128::from(random_u64()?);
-        Ok(Identity { cluster, ensemble: None, server_id, created_ms, imported_zxid: None })
+        Ok(Identity {
+            cluster,
+            ensemble: None,
+            server_id,
+            created_ms,
+            imported_zxid: None,
+            ended_import: None,
+            recovered_epoch: None,
+        })
     }
 
     /// Reads it; `None` when there is no such file.
@@ -79,9 +93,8 @@ impl Identity {
                  format {FORMAT}; start that version, or move the directory away"
             )));
         }
-        let imported_zxid = match fields.get("imported_zxid") {
-            None => None,
-            Some(_) => Some(Zxid(fields.number("imported_zxid", 16).map_err(refuse)?)),
+        let optional = |key, radix| {
+            fields.get(key).map(|_| fields.number(key, radix)).transpose().map_err(refuse)
         };
         let ensemble = match fields.get("ensemble") {
             None => None,
@@ -95,7 +108,9 @@ impl Identity {
             cluster: fields.number("cluster", 16).map_err(refuse)?,
             server_id: fields.number("server", 10).map_err(refuse)?,
             created_ms: fields.number("created_ms", 10).map_err(refuse)?,
-            imported_zxid,
+            imported_zxid: optional("imported_zxid", 16)?.map(Zxid),
+            ended_import: optional("ended_import", 16)?.map(Zxid),
+            recovered_epoch: optional("recovered_epoch", 10)?,
         }))
     }
 
@@ -114,6 +129,12 @@ impl Identity {
         }
         if let Some(zxid) = self.imported_zxid {
             text.push_str(&format!("imported_zxid={zxid}\n"));
+        }
+        if let Some(zxid) = self.ended_import {
+            text.push_str(&format!("ended_import={zxid}\n"));
+        }
+        if let Some(epoch) = self.recovered_epoch {
+            text.push_str(&format!("recovered_epoch={epoch}\n"));
         }
         replace(path, &seal(text))
     }
@@ -219,18 +240,9 @@ pub(crate) fn read(path: &Path) -> Result<Option<String>> {
     Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
 }
 
-/// Replaces a file durably: temporary name in the same directory, sync, rename, directory sync.
+/// Replaces a file durably.
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
-    let dir = path.parent().expect("a file of ours has a directory");
-    let name = path.file_name().expect("a file of ours has a name");
-    let mut temporary_name = std::ffi::OsString::from("tmp-");
-    temporary_name.push(name);
-    let temporary = dir.join(temporary_name);
-    let mut file = File::create(&temporary).context("create", &temporary)?;
-    file.write_all(bytes).context("write", &temporary)?;
-    file.sync_all().context("sync", &temporary)?;
-    std::fs::rename(&temporary, path).context("rename", &temporary)?;
-    sync_dir(dir).context("sync", dir)
+    super::files::write(path, |file| file.write_all(bytes))
 }
 
 #[cfg(test)]
@@ -243,6 +255,8 @@ mod tests {
         let path = dir.path().join("identity");
         let mut identity = Identity::draw(3, 1_700_000_000_000).unwrap();
         identity.imported_zxid = Some(Zxid::new(5, 0x2a));
+        identity.ended_import = Some(Zxid(7));
+        identity.recovered_epoch = Some(1005);
         identity.ensemble = Some((0x1234, true));
         identity.save(&path).unwrap();
         assert_eq!(Identity::load(&path).unwrap(), Some(identity.clone()));

@@ -22,16 +22,17 @@ use std::time::Duration;
 
 use zk_wire::Zxid;
 
+use super::aside;
 use super::error::{Context, DiskError, Result};
+use super::files::TEMPORARY_PREFIX;
+pub use super::files::temporary_path;
+use super::folders::Folders;
 use super::identity::Identity;
-use crate::sys::file::{FileLock, sync_dir, try_lock};
+use crate::sys::file::FileLock;
 
-const OURS: &str = "zk-agent";
-const APACHES: &str = "version-2";
-const LOG_PREFIX: &str = "log-";
-const SNAPSHOT_PREFIX: &str = "snapshot-";
+pub(crate) const LOG_PREFIX: &str = "log-";
+pub(crate) const SNAPSHOT_PREFIX: &str = "snapshot-";
 const SPARE_PREFIX: &str = "spare-";
-const TEMPORARY_PREFIX: &str = "tmp-";
 
 /// How often a starting server asks for the lock, and the pause between: 10 s in all.
 pub const LOCK_ATTEMPTS: u32 = 100;
@@ -41,10 +42,7 @@ pub const LOCK_PAUSE: Duration = Duration::from_millis(100);
 /// The directories of one server, locked for this process.
 #[derive(Debug)]
 pub struct DataDir {
-    data: PathBuf,
-    logs: PathBuf,
-    apache_data: PathBuf,
-    apache_logs: PathBuf,
+    folders: Folders,
     identity: Identity,
     _locks: Vec<FileLock>,
 }
@@ -64,13 +62,10 @@ impl DataDir {
         server_id: i64,
         wall_ms: i64,
     ) -> Result<DataDir> {
-        let log_dir = log_dir.unwrap_or(data_dir);
-        let (data, logs) = (data_dir.join(OURS), log_dir.join(OURS));
-        let mut locks = vec![prepare(&data)?];
-        let split = !same_place(&data, &logs)?;
-        if split {
-            locks.push(prepare(&logs)?);
-        }
+        let folders = Folders::new(data_dir, log_dir);
+        let locks = folders.lock()?;
+        aside::finish(&folders)?;
+        let Folders { data, logs, .. } = &folders;
         let path = data.join("identity");
         let found = Identity::load(&path)?;
         let mut identity = match found {
@@ -94,19 +89,12 @@ impl DataDir {
             );
             return Err(DiskError::Identity { path, detail });
         }
-        if split {
+        if folders.is_split() {
             check_log_identity(&logs.join("identity"), &identity)?;
         }
-        remove_temporaries(&data)?;
-        remove_temporaries(&logs)?;
-        Ok(DataDir {
-            data,
-            logs,
-            apache_data: data_dir.join(APACHES),
-            apache_logs: log_dir.join(APACHES),
-            identity,
-            _locks: locks,
-        })
+        remove_temporaries(data)?;
+        remove_temporaries(logs)?;
+        Ok(DataDir { folders, identity, _locks: locks })
     }
 
     /// As [`DataDir::open`], for a server: a predecessor that was killed may hold the lock until its
@@ -135,24 +123,29 @@ impl DataDir {
         DataDir::open(data_dir, log_dir, server_id, wall_ms)
     }
 
+    /// All its folders.
+    pub fn folders(&self) -> &Folders {
+        &self.folders
+    }
+
     /// Where our snapshots are.
     pub fn data(&self) -> &Path {
-        &self.data
+        &self.folders.data
     }
 
     /// Where our log segments are.
     pub fn logs(&self) -> &Path {
-        &self.logs
+        &self.folders.logs
     }
 
     /// Where Apache's snapshots and epoch files would be.
     pub fn apache_data(&self) -> &Path {
-        &self.apache_data
+        &self.folders.apache_data
     }
 
     /// Where Apache's logs would be.
     pub fn apache_logs(&self) -> &Path {
-        &self.apache_logs
+        &self.folders.apache_logs
     }
 
     /// The identity of the directory.
@@ -165,10 +158,13 @@ impl DataDir {
     /// # Errors
     /// An error of the operating system.
     pub fn save_imported(&mut self, zxid: Zxid) -> Result<()> {
-        let identity = Identity { imported_zxid: Some(zxid), ..self.identity.clone() };
-        identity.save(&self.data.join("identity"))?;
-        self.identity = identity;
-        Ok(())
+        self.save(Identity { imported_zxid: Some(zxid), ..self.identity.clone() })
+    }
+
+    /// Saves durably that the history no longer continues Apache's files.
+    pub(super) fn end_import(&mut self) -> Result<()> {
+        let ended_import @ Some(_) = self.identity.imported_zxid else { return Ok(()) };
+        self.save(Identity { imported_zxid: None, ended_import, ..self.identity.clone() })
     }
 
     /// Saves the id of the ensemble durably; `agreed`: all of its voters have the id.
@@ -176,15 +172,18 @@ impl DataDir {
     /// # Errors
     /// An error of the operating system.
     pub fn save_ensemble(&mut self, id: u128, agreed: bool) -> Result<()> {
-        let identity = Identity { ensemble: Some((id, agreed)), ..self.identity.clone() };
-        identity.save(&self.data.join("identity"))?;
+        self.save(Identity { ensemble: Some((id, agreed)), ..self.identity.clone() })
+    }
+
+    fn save(&mut self, identity: Identity) -> Result<()> {
+        identity.save(&self.data().join("identity"))?;
         self.identity = identity;
         Ok(())
     }
 
     /// The file of the epochs.
     pub fn epochs_path(&self) -> PathBuf {
-        self.data.join("epochs")
+        self.data().join("epochs")
     }
 }
 
@@ -228,12 +227,6 @@ pub fn snapshot_path(dir: &Path, zxid: Zxid) -> PathBuf {
     dir.join(format!("{SNAPSHOT_PREFIX}{:016x}", zxid.0))
 }
 
-/// The name a file has while it is written.
-pub fn temporary_path(path: &Path) -> PathBuf {
-    let name = path.file_name().expect("a file of ours has a name").to_string_lossy();
-    path.with_file_name(format!("{TEMPORARY_PREFIX}{name}"))
-}
-
 fn list(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
@@ -252,30 +245,6 @@ fn list(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>> {
     }
     found.sort();
     Ok(found)
-}
-
-/// Makes one of our directories and takes its lock before anything in it is read.
-fn prepare(dir: &Path) -> Result<FileLock> {
-    if !dir.is_dir() {
-        fs::create_dir_all(dir).context("create", dir)?;
-        if let Some(parent) = dir.parent() {
-            sync_dir(parent).context("sync", parent)?;
-        }
-    }
-    let path = dir.join("lock");
-    match try_lock(&path).context("lock", &path)? {
-        Some(lock) => Ok(lock),
-        None => Err(DiskError::Locked { path }),
-    }
-}
-
-fn same_place(a: &Path, b: &Path) -> Result<bool> {
-    if a == b {
-        return Ok(true);
-    }
-    // A directory that does not exist yet cannot be the same as `a`.
-    let Ok(b) = b.canonicalize() else { return Ok(false) };
-    Ok(a.canonicalize().context("find", a)? == b)
 }
 
 fn check_log_identity(path: &Path, expected: &Identity) -> Result<()> {

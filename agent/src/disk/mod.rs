@@ -7,7 +7,10 @@
 //! The order of the modules below is the floor plan: a module uses only those above it.
 
 pub mod error;
+pub mod files;
+pub mod folders;
 pub mod identity;
+pub mod aside;
 pub mod layout;
 pub mod report;
 pub mod record;

@@ -6,7 +6,7 @@
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use zk_core::Epochs;
 use zk_wire::Zxid;
@@ -15,12 +15,15 @@ use super::ahead::each_piece;
 use super::apache::import::import;
 use super::apache::names::ApacheFiles;
 use super::error::{Context, DiskError, Result};
+use super::files::remove;
 use super::identity::{check_epoch, load_epochs, save_epochs};
 use super::layout::{DataDir, list_segments, list_snapshots, list_spares, spare_path};
 use super::replay::Replay;
 use super::rewrite::Rewrite;
-use super::scan::{End, Outcome, Part, first_zxid, part_above, record_at, scan_through};
-use super::segment::{Header, RECORDS_START, SegmentInfo};
+use super::scan::{
+    End, Outcome, Part, first_watermark, first_zxid, part_above, record_at, scan_through,
+};
+use super::segment::{Header, RECORDS_START, SegmentInfo, UNKNOWN_FORMAT};
 use super::segment_allocator::SegmentDir;
 use super::snapshot::{SnapshotError, SnapshotReader};
 use super::source::{MappedFile, Window};
@@ -49,16 +52,16 @@ pub struct Recovery {
 /// Reads back everything the directory holds and leaves it ready for new txns.
 ///
 /// # Errors
-/// See [`DiskError`]; nothing was changed unless an unfinished batch had to be wiped.
+/// See [`DiskError`]; files that are refused stay as they are.
 pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
     let mut notes = Vec::new();
     let rewrite = Rewrite::load(dir)?;
-    match rewrite {
-        Some(rewrite) => rewrite.perform(dir)?,
-        None => Rewrite::forget_received(dir)?,
+    let stored = load_epochs(&dir.epochs_path())?;
+    if let Some(rewrite) = rewrite {
+        rewrite.perform(dir)?;
     }
     let cut = rewrite.and_then(Rewrite::cut);
-    let segments = open_segments(dir)?;
+    let (segments, unfinished) = open_segments(dir)?;
     let (cluster, mut unread) = (dir.identity().cluster, None);
     let loaded = load_newest(dir.data(), cluster, cut, replay, &mut notes, &mut unread)?;
     let FirstBase { base, wants_snapshot, epochs } = match loaded {
@@ -82,8 +85,17 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
         }
         notes.push(format!("the log is cut to {cut} as the leader ordered, it ends at {last}"));
     }
+    let epochs = proven_epochs(dir, last, stored.unwrap_or(epochs), &mut notes)?;
+    // Everything is checked; only now do files change.
+    Rewrite::forget_received(dir)?;
+    unfinished.as_deref().map_or(Ok(()), remove)?;
+    if wants_snapshot && dir.identity().imported_zxid.is_none() {
+        dir.save_imported(base)?;
+    }
     let log = settle(dir, segments, &outcome, base, cut, &mut notes)?;
-    let epochs = recover_epochs(dir, last, epochs, &mut notes)?;
+    if Some(epochs) != stored && epochs != Epochs::default() {
+        save_epochs(&dir.epochs_path(), epochs)?;
+    }
     if let Some(rewrite) = rewrite {
         rewrite.finish(dir)?;
     }
@@ -103,19 +115,20 @@ impl Opened {
     }
 }
 
-fn open_segments(dir: &DataDir) -> Result<Vec<Opened>> {
+/// Also returns the newest file if it is empty.
+fn open_segments(dir: &DataDir) -> Result<(Vec<Opened>, Option<PathBuf>)> {
+    let mut unfinished = None;
     let mut listed = list_segments(dir.logs())?;
     if let Some((_, path)) = listed.last() {
         // An empty file holds no record.
         if std::fs::metadata(path).context("read", path)?.len() == 0 {
-            std::fs::remove_file(path).context("remove", path)?;
-            listed.pop();
+            unfinished = listed.pop().map(|(_, path)| path);
         }
     }
     let mut opened: Vec<Opened> = Vec::new();
     for (serial, path) in listed {
         if let Some(before) = opened.last().filter(|before| before.header.serial + 1 != serial) {
-            return Err(DiskError::History {
+            return Err(DiskError::Damaged {
                 detail: format!(
                     "{} is followed by {}: the log segments between are missing",
                     before.source.path.display(),
@@ -132,7 +145,13 @@ fn open_segments(dir: &DataDir) -> Result<Vec<Opened>> {
             detail,
         };
         let source = MappedFile::new(file, &path);
-        let header = Header::read(&source).context("read", &path)?.map_err(refuse)?;
+        let header = match Header::read(&source).context("read", &path)? {
+            Err(detail) if detail.ends_with(UNKNOWN_FORMAT) => {
+                let detail = format!("{detail}; start the version that wrote it");
+                return Err(DiskError::Identity { path, detail });
+            }
+            other => other.map_err(refuse)?,
+        };
         if header.serial != serial || header.cluster != dir.identity().cluster {
             let detail = "this segment belongs elsewhere: its header has another serial number \
                           or cluster id than its place";
@@ -147,7 +166,7 @@ fn open_segments(dir: &DataDir) -> Result<Vec<Opened>> {
         segment.first = first_zxid(&segment.part())?;
     }
     sync_dir(dir.logs()).context("sync", dir.logs())?;
-    Ok(opened)
+    Ok((opened, unfinished))
 }
 
 /// Loads the newest good snapshot in `data`, if there is one, and notes the bad ones. Snapshots
@@ -214,13 +233,14 @@ struct FirstBase {
 
 /// Empty, or what Apache's server left, if the log begins there.
 fn first_base(
-    dir: &mut DataDir,
+    dir: &DataDir,
     segments: &[Opened],
     replay: &mut dyn Replay,
     notes: &mut Vec<String>,
 ) -> Result<FirstBase> {
-    let first = segments.iter().find_map(|segment| segment.first);
-    let ours = first.is_some() || !list_snapshots(dir.data())?.is_empty();
+    let first = segments.iter().find(|segment| segment.first.is_some());
+    let has_snapshots = !list_snapshots(dir.data())?.is_empty();
+    let ours = first.is_some() || has_snapshots || dir.identity().ended_import.is_some();
     let imported = dir.identity().imported_zxid;
     let mut found =
         FirstBase { base: Zxid::ZERO, wants_snapshot: false, epochs: Epochs::default() };
@@ -239,7 +259,6 @@ fn first_base(
             found = FirstBase { base: read.last, wants_snapshot: true, epochs: read.epochs };
         }
         match imported {
-            None if found.wants_snapshot => dir.save_imported(found.base)?,
             None => {}
             Some(zxid) if zxid == found.base => {}
             Some(zxid) => {
@@ -259,16 +278,17 @@ fn first_base(
             }
         }
     }
-    // An ensemble's first txn is the first one of its epoch.
-    let follows = |first: Zxid| first.counter() == 1 || imported.is_some();
-    if ours && !first.is_some_and(follows) {
-        return Err(DiskError::History {
-            detail: format!(
-                "{} holds no snapshot that can be read, and the log does not begin at the first \
-                 txn",
-                dir.data().display()
-            ),
-            remedy: "restore a snapshot from a copy".into(),
+    // The watermark of a log's first record is the state that the log began with.
+    let began = first.map(|segment| first_watermark(&segment.part())).transpose()?.flatten();
+    if ours && began != Some(found.base) {
+        let detail = format!(
+            "{} holds no snapshot that can be read, and the log does not begin at the first txn",
+            dir.data().display()
+        );
+        let remedy = "restore a snapshot from a copy".into();
+        return Err(match has_snapshots {
+            true => DiskError::Damaged { detail, remedy },
+            false => DiskError::History { detail, remedy },
         });
     }
     Ok(found)
@@ -280,7 +300,7 @@ fn warn_of_newer(dir: &DataDir, notes: &mut Vec<String>) {
         .into_iter()
         .filter_map(|path| ApacheFiles::list(path).ok()?.newest_name())
         .max();
-    if newest > dir.identity().imported_zxid {
+    if newest > dir.identity().imported_zxid.or(dir.identity().ended_import) {
         notes.push(format!(
             "{} holds files of an Apache server that are not part of this state and are not read; \
              to start from them, move {} away",
@@ -395,28 +415,23 @@ pub(crate) fn wipe(file: &File, from: u64, size: u64) -> std::io::Result<()> {
 
 /// The saved epochs, raised to what the order of writes proves: a txn of an epoch is only logged
 /// after that epoch was accepted and followed.
-fn recover_epochs(
+fn proven_epochs(
     dir: &DataDir,
     last: Zxid,
-    imported: Epochs,
+    saved: Epochs,
     notes: &mut Vec<String>,
 ) -> Result<Epochs> {
-    let stored = load_epochs(&dir.epochs_path())?;
-    let saved = stored.unwrap_or(imported);
     let current = saved.current.max(last.epoch());
     let epochs = Epochs { accepted: saved.accepted.max(current), current };
     check_epoch(epochs.accepted).map_err(|detail| DiskError::History {
         detail: format!("the newest txn is {last}: {detail}"),
         remedy: format!("restore {} from a copy", dir.data().display()),
     })?;
-    if Some(epochs) != stored && epochs != Epochs::default() {
-        if saved != Epochs::default() && saved != epochs {
-            notes.push(format!(
-                "epochs raised from accepted={} current={} to accepted={} current={} by the log",
-                saved.accepted, saved.current, epochs.accepted, epochs.current
-            ));
-        }
-        save_epochs(&dir.epochs_path(), epochs)?;
+    if saved != Epochs::default() && saved != epochs {
+        notes.push(format!(
+            "epochs raised from accepted={} current={} to accepted={} current={} by the log",
+            saved.accepted, saved.current, epochs.accepted, epochs.current
+        ));
     }
     Ok(epochs)
 }

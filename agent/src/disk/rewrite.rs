@@ -5,15 +5,17 @@
 //! the new one, never a mixture. Nothing is removed before its replacement was found on this disk.
 
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
 use super::error::{Context, DiskError, Result};
+use super::files::{copy, exists, make_dir, move_all, remove};
+use super::folders::dated;
 use super::identity::{Fields, read, replace, seal};
 use super::layout::{
-    DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
+    DataDir, LOG_PREFIX, SNAPSHOT_PREFIX, list_segments, list_snapshots, list_spares,
+    snapshot_path, spare_path,
 };
 use super::scan::{SegmentFile, first_watermark};
 use super::segment_allocator::SegmentDir;
@@ -21,6 +23,7 @@ use super::snapshot::looks_complete;
 use super::writer::LogPosition;
 use crate::sys::file::sync_dir;
 
+const DAMAGED_PREFIX: &str = "damaged-";
 const TITLE: &str = "zk-agent rewrite";
 const REMEDY: &str = "restore the file from a copy, or remove it to start from the data as it is";
 
@@ -31,6 +34,8 @@ pub enum Rewrite {
     Cut(Zxid),
     /// The snapshot in [`received_path`], at this zxid, replaces all data.
     Replace(Zxid),
+    /// As `Replace`, but the old files move into the folder `damaged-TIME` of this time in ms.
+    Repair(Zxid, i64),
 }
 
 fn path(dir: &DataDir) -> PathBuf {
@@ -56,7 +61,10 @@ impl Rewrite {
         match fields.get("kind") {
             Some("cut") => Ok(Some(Rewrite::Cut(zxid))),
             Some("replace") => Ok(Some(Rewrite::Replace(zxid))),
-            other => Err(refuse(format!("kind={other:?} is neither cut nor replace; {REMEDY}"))),
+            Some("repair") => {
+                Ok(Some(Rewrite::Repair(zxid, fields.number("time_ms", 10).map_err(refuse)?)))
+            }
+            other => Err(refuse(format!("kind={other:?} is not known; {REMEDY}"))),
         }
     }
 
@@ -84,18 +92,19 @@ impl Rewrite {
     /// # Errors
     /// An error of the operating system.
     pub fn save(self, dir: &DataDir) -> Result<()> {
-        let (kind, zxid) = match self {
-            Rewrite::Cut(zxid) => ("cut", zxid),
-            Rewrite::Replace(zxid) => ("replace", zxid),
+        let fields = match self {
+            Rewrite::Cut(zxid) => format!("kind=cut\nzxid={zxid}"),
+            Rewrite::Replace(zxid) => format!("kind=replace\nzxid={zxid}"),
+            Rewrite::Repair(zxid, ms) => format!("kind=repair\nzxid={zxid}\ntime_ms={ms}"),
         };
-        replace(&path(dir), &seal(format!("{TITLE}\nkind={kind}\nzxid={zxid}\n")))
+        replace(&path(dir), &seal(format!("{TITLE}\n{fields}\n")))
     }
 
     /// The txn after which the log is cut, if it is.
     pub fn cut(self) -> Option<Zxid> {
         match self {
             Rewrite::Cut(zxid) => Some(zxid),
-            Rewrite::Replace(_) => None,
+            Rewrite::Replace(_) | Rewrite::Repair(..) => None,
         }
     }
 
@@ -105,11 +114,11 @@ impl Rewrite {
     /// # Errors
     /// [`DiskError::History`] when the received database is not there; or an error of the operating
     /// system.
-    pub fn perform(self, dir: &DataDir) -> Result<()> {
-        let Rewrite::Replace(zxid) = self else { return Ok(()) };
+    pub fn perform(self, dir: &mut DataDir) -> Result<()> {
+        let (Rewrite::Replace(zxid) | Rewrite::Repair(zxid, _)) = self else { return Ok(()) };
         let (received, place) = (received_path(dir.data()), snapshot_path(dir.data(), zxid));
         // When this step is repeated, the file has its new name already.
-        let found = if received.exists() { &received } else { &place };
+        let found = if exists(&received)? { &received } else { &place };
         if !looks_complete(found) {
             return Err(DiskError::History {
                 detail: format!(
@@ -123,9 +132,14 @@ impl Rewrite {
             });
         }
         if *found == received {
+            // Before the rename, because an old snapshot may have the name of the new one.
+            if let Rewrite::Repair(_, time_ms) = self {
+                keep_damaged(dir, &dated(DAMAGED_PREFIX, time_ms))?;
+            }
             fs::rename(&received, &place).context("rename", &received)?;
             sync_dir(dir.data()).context("sync", dir.data())?;
         }
+        dir.end_import()?;
         remove_snapshots(dir, |other| other != zxid)?;
         for (serial, path) in list_segments(dir.logs())? {
             let spare = spare_path(dir.logs(), serial);
@@ -152,14 +166,23 @@ impl Rewrite {
     /// # Errors
     /// An error of the operating system.
     pub fn forget_received(dir: &DataDir) -> Result<()> {
-        let path = received_path(dir.data());
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(error).context("remove", &path)
-            }
-            _ => Ok(()),
-        }
+        remove(&received_path(dir.data()))
     }
+}
+
+/// Moves snapshots and segments into a folder beside them, with copies of the files that describe them.
+fn keep_damaged(dir: &DataDir, name: &str) -> Result<()> {
+    for (from, prefix) in [(dir.data(), SNAPSHOT_PREFIX), (dir.logs(), LOG_PREFIX)] {
+        let to = from.join(name);
+        make_dir(&to)?;
+        for file in ["identity", "epochs", "provenance"] {
+            if !exists(&to.join(file))? {
+                copy(&from.join(file), &to.join(file))?;
+            }
+        }
+        move_all(from, &to, |file| file.starts_with(prefix))?;
+    }
+    Ok(())
 }
 
 fn remove_snapshots(dir: &DataDir, goes: impl Fn(Zxid) -> bool) -> Result<()> {
@@ -173,8 +196,25 @@ fn remove_snapshots(dir: &DataDir, goes: impl Fn(Zxid) -> bool) -> Result<()> {
 ///
 /// # Errors
 /// An error of the operating system; a restart then goes on where this stopped.
-pub fn replace_history(dir: &DataDir, zxid: Zxid) -> Result<LogPosition> {
-    let rewrite = Rewrite::Replace(zxid);
+pub fn replace_history(dir: &mut DataDir, zxid: Zxid) -> Result<LogPosition> {
+    install(dir, Rewrite::Replace(zxid), zxid)
+}
+
+/// As [`replace_history`], but keeps the old files, and also returns their folder. Segments in a
+/// `dataLogDir` get a folder of the same name there.
+///
+/// # Errors
+/// An error of the operating system; another call or a restart goes on where this stopped.
+pub fn replace_and_set_aside(dir: &mut DataDir, zxid: Zxid) -> Result<(LogPosition, PathBuf)> {
+    let time_ms = match Rewrite::load(dir)? {
+        Some(Rewrite::Repair(begun, time_ms)) if begun == zxid => time_ms,
+        _ => dir.folders().free_time(DAMAGED_PREFIX, crate::sys::clock::now().wall_ms),
+    };
+    let position = install(dir, Rewrite::Repair(zxid, time_ms), zxid)?;
+    Ok((position, dir.data().join(dated(DAMAGED_PREFIX, time_ms))))
+}
+
+fn install(dir: &mut DataDir, rewrite: Rewrite, zxid: Zxid) -> Result<LogPosition> {
     rewrite.save(dir)?;
     rewrite.perform(dir)?;
     rewrite.finish(dir)?;
@@ -187,7 +227,7 @@ pub fn replace_history(dir: &DataDir, zxid: Zxid) -> Result<LogPosition> {
 #[cfg(test)]
 mod tests {
     use super::super::snapshot::SnapshotFile;
-    use super::super::testing::{Log, assert_txns, recover_all};
+    use super::super::testing::{Collect, Log, assert_txns, recover_all};
     use super::*;
 
     fn names(dir: &DataDir) -> Vec<i64> {
@@ -346,7 +386,7 @@ mod tests {
     fn a_received_database_replaces_everything_or_nothing() {
         for step in 0..5 {
             let test = tempfile::tempdir().unwrap();
-            let (dir, recovery, _) = recover_all(test.path()).unwrap();
+            let (mut dir, recovery, _) = recover_all(test.path()).unwrap();
             let cluster = dir.identity().cluster;
             SnapshotFile::create(dir.data(), Zxid(15), cluster).unwrap().finish().unwrap();
             let mut log = Log::start(recovery);
@@ -366,10 +406,10 @@ mod tests {
                 }
                 3 => {
                     rewrite.save(&dir).unwrap();
-                    rewrite.perform(&dir).unwrap();
+                    rewrite.perform(&mut dir).unwrap();
                 }
                 _ => {
-                    let position = replace_history(&dir, zxid).unwrap();
+                    let position = replace_history(&mut dir, zxid).unwrap();
                     let mut log = Log::start_at(position);
                     log.write(zxid.0 + 1..=zxid.0 + 4, 100);
                 }
@@ -382,6 +422,39 @@ mod tests {
                 4 => assert_eq!((recovery.last, names(&dir)), (Zxid(zxid.0 + 4), vec![zxid.0])),
                 _ => assert_eq!((recovery.last, names(&dir)), (zxid, vec![zxid.0]), "step {step}"),
             }
+        }
+    }
+
+    /// Goal: a repair keeps every old file, also a snapshot with the name of the new one.
+    /// Method: the steps are stopped after each one, and a start follows.
+    #[test]
+    fn a_repair_keeps_the_old_files_wherever_it_stops() {
+        for step in 0..4 {
+            let test = tempfile::tempdir().unwrap();
+            let (mut dir, recovery, _) = recover_all(test.path()).unwrap();
+            Log::start(recovery).write(1..=20, 100);
+            let (zxid, name) = (Zxid(20), dated(DAMAGED_PREFIX, 0));
+            fs::write(snapshot_path(dir.data(), zxid), "damaged").unwrap();
+            change(&list_segments(dir.logs()).unwrap()[0].1, 4400, &[0xff; 3]);
+            let before = files(dir.data());
+            let error = super::super::recover(&mut dir, &mut Collect::default()).unwrap_err();
+            assert!(error.is_damage() && !error.cause().contains("--cut"), "{error}");
+            assert!(files(dir.data()) == before);
+            let (received, cluster) = (received_path(dir.data()), dir.identity().cluster);
+            SnapshotFile::create_as(received, zxid, cluster).unwrap().finish().unwrap();
+            Rewrite::Repair(zxid, 0).save(&dir).unwrap();
+            match step {
+                0 => {}
+                1 => keep_damaged(&dir, &name).unwrap(),
+                2 => Rewrite::Repair(zxid, 0).perform(&mut dir).unwrap(),
+                _ => assert!(replace_and_set_aside(&mut dir, zxid).unwrap().1.ends_with(&name)),
+            }
+            drop(dir);
+            let (dir, recovery, _) = recover_all(test.path()).unwrap();
+            assert_eq!((recovery.snapshot, recovery.txns), (Some(zxid), 0));
+            let kept = files(&dir.data().join(&name));
+            assert_eq!(kept.len(), 4, "the identity, two segments and the snapshot");
+            assert!(kept.iter().all(|(_, bytes)| before.iter().any(|(_, old)| old == bytes)));
         }
     }
 }

@@ -417,7 +417,7 @@ impl Disk {
     }
 
     fn replace(&mut self, zxid: Zxid) -> Result<(), DiskError> {
-        let position = replace_history(&self.dir, zxid)?;
+        let position = replace_history(&mut self.dir, zxid)?;
         self.open_log(position)
     }
 

@@ -34,6 +34,9 @@ pub const SEGMENT_BYTES_MIN: u64 = 1 << 20;
 /// Size up to which segments grow.
 pub const SEGMENT_BYTES_MAX: u64 = 64 << 20;
 
+/// How the error about a header of another format ends. That is no damage.
+pub const UNKNOWN_FORMAT: &str = "is not known to this version";
+
 const MAGIC: &[u8; 8] = b"zkag.log";
 const FORMAT: u32 = 1;
 /// Bytes of a batch that leave in one write; a larger batch takes several. Whole blocks.
@@ -87,7 +90,7 @@ impl Header {
         }
         let format = u32_at(&bytes, 8);
         if format != FORMAT {
-            return Ok(Err(format!("format {format} is not known to this version")));
+            return Ok(Err(format!("format {format} {UNKNOWN_FORMAT}")));
         }
         let header = Header {
             serial: u64_at(&bytes, 16),

@@ -1,0 +1,138 @@
+//! Makes, copies, moves and removes files durably. Each step can be repeated after an interruption.
+//!
+//! What root makes here belongs to the owner of the directory that holds it.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, lchown};
+use std::path::{Path, PathBuf};
+
+use super::error::{Context, Result};
+use crate::sys::file::sync_dir;
+
+/// What the name of an unfinished file begins with.
+pub const TEMPORARY_PREFIX: &str = "tmp-";
+
+/// The name a file has while it is written.
+pub fn temporary_path(path: &Path) -> PathBuf {
+    let name = path.file_name().expect("a file of ours has a name").to_string_lossy();
+    path.with_file_name(format!("{TEMPORARY_PREFIX}{name}"))
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn sync_parent(path: &Path) -> Result<()> {
+    sync_dir(parent(path)).context("sync", parent(path))
+}
+
+/// Whether it exists. An error of the disk is not taken for a missing file.
+pub(crate) fn exists(path: &Path) -> Result<bool> {
+    path.try_exists().context("find", path)
+}
+
+/// The names of the files of a directory, sorted, without folders. A missing directory is empty.
+pub(crate) fn names(dir: &Path) -> Result<Vec<String>> {
+    let entries = match fs::read_dir(dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        other => other.context("list", dir)?,
+    };
+    let mut names = Vec::new();
+    for entry in entries {
+        let entry = entry.context("list", dir)?;
+        if !entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            names.extend(entry.file_name().into_string());
+        }
+    }
+    names.sort();
+    Ok(names)
+}
+
+/// The user and group of a path, if root runs this and the path is another user's.
+fn other_owner(path: &Path) -> Result<Option<(u32, u32)>> {
+    if !nix::unistd::geteuid().is_root() {
+        return Ok(None);
+    }
+    let found = path.metadata().context("find", path)?;
+    Ok((found.uid() != 0).then(|| (found.uid(), found.gid())))
+}
+
+/// As root, gives `path` to the owner of `model`.
+pub(crate) fn own_like(path: &Path, model: &Path) -> Result<()> {
+    let Some((user, group)) = other_owner(model)? else { return Ok(()) };
+    match lchown(path, Some(user), Some(group)) {
+        // In a container or on NFS, root may be an ordinary user.
+        Err(error) if matches!(error.raw_os_error(), Some(libc::EPERM | libc::EINVAL)) => Ok(()),
+        other => other.context("change the owner of", path),
+    }
+}
+
+/// Makes a directory and its parents, where they are missing.
+pub(crate) fn make_dir(dir: &Path) -> Result<()> {
+    if dir.is_dir() {
+        return Ok(());
+    }
+    fs::create_dir_all(dir).context("create", dir)?;
+    own_like(dir, parent(dir))?;
+    sync_parent(dir)
+}
+
+/// Replaces a file: temporary name in the same directory, sync, rename, directory sync.
+pub(crate) fn write(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> Result<()> {
+    let temporary = temporary_path(path);
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true);
+    if other_owner(parent(path))?.is_some() {
+        // That user could lead root to any file by a link.
+        options.custom_flags(libc::O_NOFOLLOW);
+    }
+    let mut file = options.open(&temporary).context("create", &temporary)?;
+    own_like(&temporary, parent(path))?;
+    fill(&mut file).context("write", &temporary)?;
+    file.sync_all().context("sync", &temporary)?;
+    fs::rename(&temporary, path).context("rename", &temporary)?;
+    sync_parent(path)
+}
+
+/// Copies a file with its mode, if it exists.
+pub(crate) fn copy(from: &Path, to: &Path) -> Result<()> {
+    let mut source = match File::open(from) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        other => other.context("open", from)?,
+    };
+    write(to, |file| {
+        file.set_permissions(source.metadata()?.permissions())?;
+        io::copy(&mut source, file).map(drop)
+    })
+}
+
+/// Removes a file, if it exists.
+pub(crate) fn remove(path: &Path) -> Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        other => other.context("remove", path).and_then(|()| sync_parent(path)),
+    }
+}
+
+/// Moves the chosen files into another directory, which is made for them; also to another filesystem.
+pub(crate) fn move_all(from: &Path, to: &Path, chosen: impl Fn(&str) -> bool) -> Result<()> {
+    for name in names(from)?.iter().filter(|name| chosen(name)) {
+        make_dir(to)?;
+        let (old, new) = (from.join(name), to.join(name));
+        match fs::rename(&old, &new) {
+            Err(error) if error.kind() == ErrorKind::CrossesDevices => {
+                copy(&old, &new)?;
+                remove(&old)?;
+            }
+            other => other.context("move", &old)?,
+        }
+    }
+    // Also when nothing was left to move: an earlier attempt may have ended before its syncs.
+    for dir in [to, from] {
+        if exists(dir)? {
+            sync_dir(dir).context("sync", dir)?;
+        }
+    }
+    Ok(())
+}
