@@ -1,28 +1,21 @@
 //! Starts a server in the order that gives each step a clear error: settings, log, limits, ports,
 //! recovery, loop.
 
+mod data;
 mod directories;
 mod ports;
 
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
 
 use log::LevelFilter;
 use mio::{Poll, Waker};
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
-use zk_core::Replica;
-use zk_core::{Cluster, Config, EmptyDisk, Epochs, Recovered};
-use zk_wire::Zxid;
 
 use crate::admin::{self, Facts};
 use crate::audit::AuditLog;
-use crate::disk::identity::Identity;
-use crate::disk::layout::LOCK_PAUSE;
-use crate::disk::running::{Loaded, load};
-use crate::disk::{DataDir, Disk, DiskError};
 use crate::dynamic::DynamicFiles;
 use crate::memory;
 use crate::meters::Meters;
@@ -211,7 +204,7 @@ pub fn assemble(source: &Source, settings: Settings, signals: Signals) -> Result
     let admin = open_admin(&settings, wake)?;
     directories::check(&settings)?;
     let members = membership(&settings, wake)?;
-    let (core, disk, loaded, epoch) = recover(&settings, wake)?;
+    let (core, disk, loaded, epoch) = data::recover(&settings, wake)?;
     let mut clients = Clients::new(settings.limits.clone(), descriptors as usize);
     clients.start_threads(poll.registry(), wake).map_err(system("start the network threads"))?;
     let certificates = open_entrance(&settings, &mut clients, wake);
@@ -245,6 +238,7 @@ pub fn assemble(source: &Source, settings: Settings, signals: Signals) -> Result
         settings.log_dir.display(),
         now.mono_ms - started.mono_ms
     );
+    server.on_list_read();
     server.announce();
     Ok(server)
 }
@@ -255,34 +249,6 @@ fn descriptors_for_clients(settings: &Settings) -> u64 {
     let reserved = DESCRIPTORS_RESERVED + if has_http { admin::port::DESCRIPTORS_MAX } else { 0 };
     let threads = Threads::descriptors(settings.limits.io_threads);
     limits::raise_open_files().saturating_sub(reserved + threads).max(1)
-}
-
-/// Locks the data directory and loads it. Returns the core, the disk, how the loading went, and the current
-/// epoch.
-fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loaded, i64), Failure> {
-    let data_failure = |error: DiskError| Failure::Data(error.exit_code(), error.to_string());
-    let mut config = Config { seed: chance(), ..settings.core.clone() };
-    let logs = (settings.log_dir != settings.data_dir).then_some(settings.log_dir.as_path());
-    // A standalone server has no id; Apache's server shows 0 for it.
-    let server_id = config.ensemble.as_ref().map_or(0, |ensemble| ensemble.me);
-    let (wall_ms, pause) = (clock::now().wall_ms, || std::thread::sleep(LOCK_PAUSE));
-    let opened = DataDir::open_waiting(&settings.data_dir, logs, server_id, wall_ms, pause);
-    let mut dir = opened.map_err(data_failure)?;
-    let (recovered, position, loaded) = load(&mut dir, &config).map_err(data_failure)?;
-    let Recovered { tree, epochs, .. } = &recovered;
-    if let Some(ensemble) = &mut config.ensemble {
-        let is_empty = tree.last_zxid() == Zxid::ZERO && *epochs == Epochs::default();
-        if is_empty && take_initialize(&settings.log_dir)? {
-            ensemble.empty_disk = EmptyDisk::Votes;
-        }
-        let (id, agreed) = dir.identity().ensemble.unwrap_or_default();
-        ensemble.cluster = Cluster { id, agreed };
-        let fresh = Identity::draw(server_id, wall_ms).map_err(system("draw an id"))?;
-        ensemble.fresh_cluster = fresh.cluster;
-    }
-    let epoch = epochs.current;
-    let disk = Disk::start(dir, position, settings, config.clone(), wake).map_err(data_failure)?;
-    Ok((Replica::new(config, recovered, clock::now()), disk, loaded, epoch))
 }
 
 /// With `reconfigEnabled`, configurations are saved beside the settings file.
@@ -302,7 +268,9 @@ fn membership(settings: &Settings, wake: &Wake) -> Result<Option<Membership>, Fa
         }
         files = Some(beside);
     }
-    Ok(Some(Membership::new(ensemble.me, files, settings.backlog, Resolver::new(wake))))
+    let mut members = Membership::new(ensemble.me, files, settings.backlog, Resolver::new(wake));
+    members.moves_ports = settings.core.reconfig_enabled;
+    Ok(Some(members))
 }
 
 fn system(what: &str) -> impl FnOnce(io::Error) -> Failure + use<> {
@@ -313,18 +281,4 @@ fn system(what: &str) -> impl FnOnce(io::Error) -> Failure + use<> {
 /// A number that differs from start to start.
 fn chance() -> u64 {
     RandomState::new().hash_one(0)
-}
-
-/// Removes the file `initialize`, by which the operator marks an empty directory as that of a new
-/// ensemble. True when it existed.
-fn take_initialize(log_dir: &Path) -> Result<bool, Failure> {
-    let path = log_dir.join("initialize");
-    match std::fs::remove_file(&path) {
-        Ok(()) => {
-            log::info!("start: initialize file={}", path.display());
-            Ok(true)
-        }
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(Failure::System(format!("remove {}", path.display()), error)),
-    }
 }

@@ -51,6 +51,16 @@ pub enum Bug {
     EmptyDiskVotes,
     TxnTwice,
     TtlIgnored,
+    ZxidsTrusted,
+    FloorIgnored,
+    FileTrusted,
+    MemberRunsAlone,
+    ShortLogServed,
+    EpochBelowVersion,
+    WrongTreeReady,
+    VoteInRepair,
+    FilesMovedFirst,
+    LeaderAlwaysRight,
 }
 
 /// Every bug, with its name on the command line and what it does.
@@ -97,6 +107,16 @@ pub const ALL: &[(Bug, &str, &str)] = &[
     (Bug::EmptyDiskVotes, "empty-disk-votes", "a server that lost its disk votes at once"),
     (Bug::TxnTwice, "txn-twice", "the last txn of a database is sent again after it"),
     (Bug::TtlIgnored, "ttl-ignored", "a znode with a TTL is deleted at the next scan"),
+    (Bug::ZxidsTrusted, "zxids-trusted", "equal zxids are taken for equal histories"),
+    (Bug::FloorIgnored, "floor-ignored", "a database replaces committed txns that it lacks"),
+    (Bug::FileTrusted, "file-trusted", "the list of an edited file is in force at once"),
+    (Bug::MemberRunsAlone, "member-runs-alone", "a member's data is served by a standalone server"),
+    (Bug::ShortLogServed, "short-log-served", "a server starts although its log is gone"),
+    (Bug::EpochBelowVersion, "epoch-below-version", "after a restore a reconfig has no effect"),
+    (Bug::WrongTreeReady, "wrong-tree-ready", "a tree that differs is only logged"),
+    (Bug::VoteInRepair, "vote-in-repair", "a server votes while it repairs itself"),
+    (Bug::FilesMovedFirst, "files-moved-first", "a repair begins by moving the damaged files away"),
+    (Bug::LeaderAlwaysRight, "leader-always-right", "a tree is repaired on the leader's word"),
 ];
 
 /// The bug of that name.

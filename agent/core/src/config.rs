@@ -2,6 +2,7 @@
 
 use crate::ids::Cluster;
 use crate::members::Members;
+use crate::provenance::{Provenance, StoredList};
 
 /// Turns `user:password` into the base64 text after `user:` in a digest id. It must be pure. It is
 /// a function so that the core needs no hash library.
@@ -84,6 +85,8 @@ pub struct Config {
     pub log_sync_permille: Option<u32>,
     /// Txns of an epoch above which a leader begins the next one.
     pub epoch_txns_max: u32,
+    /// Whether a member with damaged files or a wrong tree fetches the data again (`agent.repair`).
+    pub repair: bool,
     /// The ensemble; `None` for a standalone server.
     pub ensemble: Option<EnsembleConfig>,
     /// How servers are treated whose certificates do not name their hosts (`ssl.quorum.members`).
@@ -144,6 +147,7 @@ impl Default for Config {
             history_bytes_max: 32 << 20,
             history_pinned_bytes_max: 128 << 20,
             log_sync_permille: Some(330),
+            repair: true,
             ensemble: None,
             peer_names: PeerNames::Required,
             local_sessions: LocalSessions::Off,
@@ -197,10 +201,14 @@ pub enum LocalSessions {
 pub struct EnsembleConfig {
     /// This server's id.
     pub me: i64,
-    /// All servers, this one included: the configuration in force.
+    /// All servers, this one included: the list of the settings.
     pub members: Members,
     /// A newer one that was proposed before this start ([`crate::Effect::MembersProposed`]).
     pub proposed: Option<Members>,
+    /// The list that is stored with the data ([`crate::Effect::SaveList`]).
+    pub list: Option<StoredList>,
+    /// Where the data comes from ([`crate::Effect::SaveProvenance`]).
+    pub provenance: Provenance,
     /// Ticks that discovery and synchronisation may take (`initLimit`).
     pub init_ticks: u32,
     /// Ticks after which a silent server counts as gone (`syncLimit`).
@@ -209,7 +217,7 @@ pub struct EnsembleConfig {
     pub settle_ms: i64,
     /// The id of the ensemble whose data this server has.
     pub cluster: Cluster,
-    /// A random id, in case this server must hand one out; not 0.
+    /// A new random number for each start, for the ids of the ensemble and of epochs; not 0.
     pub fresh_cluster: u128,
     /// What this server does while its disk is empty.
     pub empty_disk: EmptyDisk,

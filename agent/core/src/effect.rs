@@ -7,6 +7,7 @@ use zk_wire::Zxid;
 use crate::audit::Audit;
 use crate::ids::{Cluster, ConnId, Epochs, PeerId, Port};
 use crate::members::Members;
+use crate::provenance::{Provenance, StoredList};
 
 /// One thing to do. Byte ranges point into [`Effects::bytes`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,6 +110,22 @@ pub enum Effect {
         /// What to write, with an id.
         cluster: Cluster,
     },
+    /// Store the provenance durably, BEFORE later txns, epochs and received databases.
+    SaveProvenance {
+        /// What to write.
+        provenance: Box<Provenance>,
+        /// Only the commit floor has risen, so nothing need wait.
+        lazily: bool,
+    },
+    /// Store the list of members in the same way.
+    SaveList {
+        /// What to write.
+        list: Box<StoredList>,
+    },
+    /// The files that the next received database replaces are set aside, not removed.
+    SetAside,
+    /// A repair has ended.
+    Repaired,
     /// Durably remove all txns and snapshots after a zxid, then load the state again; answered by
     /// `Reloaded`. Nothing is removed without a zxid, or if no older state reaches that zxid.
     Reload {

@@ -7,6 +7,8 @@ use zk_wire::Zxid;
 use crate::history::LogPiece;
 use crate::ids::{ConnId, Epochs, PeerId, Port};
 use crate::load::Recovered;
+use crate::members::Members;
+use crate::order::Order;
 
 /// How far a client has proven its identity by SASL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +85,18 @@ pub enum Event<'a> {
     SnapshotFailed,
     /// The operator or the shell asks for a snapshot now. Ignored while one runs.
     SnapshotWanted,
+    /// An operator's order for the leader; see [`Replica::answer`](crate::Replica::answer).
+    Order {
+        /// No other order of this process has it.
+        number: i64,
+        /// What to do.
+        order: &'a Order,
+    },
+    /// The file of settings was read again.
+    FileRead {
+        /// Its list.
+        members: &'a Members,
+    },
     /// This server is about to stop, and begins nothing new. The shell goes on stepping until
     /// [`Replica::is_idle`](crate::Replica::is_idle).
     Stopping,

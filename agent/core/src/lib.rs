@@ -12,6 +12,8 @@ pub mod hash;
 pub mod slots;
 pub mod members;
 pub mod ids;
+pub mod provenance;
+pub mod order;
 pub mod histogram;
 pub mod measures;
 pub mod config;
@@ -27,6 +29,7 @@ pub mod history;
 pub mod load;
 pub mod event;
 pub mod zab;
+pub mod start;
 pub mod replica;
 
 pub use config::{Config, EmptyDisk, EnsembleConfig, LocalSessions, PeerNames, SaslConfig};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::bugs::{self, Bug};
-use zk_wire::ensemble::{ConfigError, Ensemble, HostPort, Rules};
+use zk_wire::ensemble::{ConfigError, Ensemble, HostPort, Rules, Server};
 
 /// A server's id (`myid`).
 pub type Sid = i64;
@@ -84,6 +84,38 @@ impl Members {
             && self.weights == other.weights
     }
 
+    /// Whether the same sets of servers are a quorum.
+    pub fn same_quorums(&self, other: &Members) -> bool {
+        self.voters().eq(other.voters())
+            && self.groups == other.groups
+            && self.weights == other.weights
+    }
+
+    /// Whether the observers are the same too.
+    pub fn same_roles(&self, other: &Members) -> bool {
+        self.same_quorums(other) && self.servers.keys().eq(other.servers.keys())
+    }
+
+    /// A server's line.
+    pub fn line(&self, sid: Sid) -> Option<&str> {
+        let key = format!("server.{sid}=");
+        self.text.lines().find(|line| line.starts_with(&key))
+    }
+
+    /// The same list, in which the `chosen` servers have their addresses in `other`.
+    pub fn with_addresses(&self, other: &Members, chosen: impl Fn(Sid) -> bool) -> Members {
+        let [Ok(mut list), Ok(from)] = [self, other].map(|it| Ensemble::parse(&it.text, &LENIENT))
+        else {
+            return self.clone();
+        };
+        for (sid, server) in from.servers.into_iter().filter(|(sid, _)| chosen(*sid)) {
+            list.servers
+                .entry(sid)
+                .and_modify(|it| *it = Server { observer: it.observer, ..server });
+        }
+        Members::of(&list)
+    }
+
     /// A voter's quorum addresses.
     pub fn voter_place(&self, sid: Sid) -> Option<&[(String, u16)]> {
         self.servers.get(&sid).filter(|member| !member.observer).map(|member| &member.quorum[..])
@@ -141,6 +173,9 @@ pub struct Known {
     pub committed: Members,
     /// One that was proposed and is newer.
     pub proposed: Option<Members>,
+    /// The list of this server's file, if that was edited and is not in force yet. It decides nothing, but
+    /// its servers are admitted, and asked for the leader.
+    pub edited: Option<Members>,
 }
 
 impl Known {
@@ -164,18 +199,18 @@ impl Known {
         self.both().flat_map(Members::voters).collect()
     }
 
-    /// The hosts of a server, or of all servers, in either configuration.
+    /// The hosts of a server, or of all servers, in any of the lists.
     pub fn hosts(&self, sid: Option<Sid>) -> BTreeSet<&str> {
-        let members = self.both().flat_map(|members| &members.servers);
+        let members = self.both().chain(&self.edited).flat_map(|members| &members.servers);
         let members = members.filter(|(of, _)| sid.is_none_or(|sid| sid == **of));
         let places = members.flat_map(|(_, member)| member.quorum.iter().chain(&member.election));
         places.map(|(host, _)| host.as_str()).collect()
     }
 
-    /// A server's election addresses in both configurations, without duplicates.
+    /// A server's election addresses in all lists, without duplicates.
     pub fn election_places(&self, sid: Sid) -> Vec<(String, u16)> {
         let mut places = Vec::new();
-        for members in self.both() {
+        for members in self.both().chain(&self.edited) {
             for place in members.servers.get(&sid).map_or(&[][..], |member| &member.election) {
                 if !places.contains(place) {
                     places.push(place.clone());
@@ -280,7 +315,11 @@ mod tests {
     /// Goal: while a configuration is on its way, both decide, and each one counts its own voters.
     #[test]
     fn two_configurations_want_two_quorums() {
-        let known = Known { committed: members(&[1, 2, 3]), proposed: Some(members(&[3, 4, 5])) };
+        let known = Known {
+            committed: members(&[1, 2, 3]),
+            proposed: Some(members(&[3, 4, 5])),
+            edited: None,
+        };
         let electorate = known.electorate();
         assert!(!electorate.is_quorum(&set(&[1, 2, 3])));
         assert!(!electorate.is_quorum(&set(&[3, 4, 5])));

@@ -34,6 +34,8 @@ pub struct EnsembleFacts {
     pub proposals: Sizes,
     /// When the server last began or ceased to serve, `Now::mono_ms`.
     pub since_ms: i64,
+    /// Repairs that this process has completed.
+    pub repairs: i64,
 }
 
 impl EnsembleFacts {
@@ -58,6 +60,7 @@ impl EnsembleFacts {
             conf: String::new(),
             proposals: Sizes::default(),
             since_ms: now_ms,
+            repairs: 0,
         };
         facts.describe(&ensemble.members, &peers.election, &peers.quorum);
         Some(facts)
@@ -191,6 +194,7 @@ mod tests {
             conf: String::new(),
             proposals: Sizes::default(),
             since_ms: 1000,
+            repairs: 0,
         };
         let leading = LeadingStatus { epoch: 7, synced_followers: 2, ..LeadingStatus::default() };
         let leading = ServerRole::Leading(leading);

@@ -273,6 +273,7 @@ fn own_numbers(view: &mut View<'_>) -> Values {
         ("epoch", facts.map_or(0, |facts| facts.epoch)),
         ("log_queue_bytes", log_queue as i64),
         ("slow_requests", (view.core.measures().slow_writes + view.meters.slow.reads) as i64),
+        ("repairs", view.facts.ensemble.as_ref().map_or(0, |facts| facts.repairs)),
         ("snapshot_failures", view.meters.snapshots.failures as i64),
     ]);
     all.push(("memory_bytes", Value::Keyed(memory.collect())));

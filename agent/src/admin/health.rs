@@ -2,7 +2,7 @@
 //!
 //! A server is live unless a restart could help. It is ready when clients can read and write through it.
 
-use zk_core::replica::ServerRole;
+use zk_core::replica::{ServerRole, Trouble};
 
 use crate::admin::desk::{Asker, Unanswered};
 use crate::admin::view::View;
@@ -34,13 +34,22 @@ pub fn of_view(view: &View<'_>) -> Vec<Check> {
     let quorum =
         view.facts.ensemble.as_ref().zip(view.peers).filter(|_| apart).map(|(facts, peers)| {
             let apart_s = (view.now.mono_ms - facts.since_ms) / 1000;
-            format!("no quorum for {apart_s} s: {}", facts.unreachable(peers))
+            let notes = view.core.warnings(view.now).into_iter().map(|note| format!("; {note}"));
+            format!(
+                "no quorum for {apart_s} s: {}{}",
+                facts.unreachable(peers),
+                String::from_iter(notes)
+            )
         });
     let full = "the log's disk is full, and writes are refused; free some space";
+    let trouble = |kind| view.core.trouble().filter(|(of, _)| *of == kind).map(|(_, why)| why);
     vec![
         check("loop", true, None),
         check("log", true, log),
         check("started", false, None),
+        check("history", false, trouble(Trouble::Diverged)),
+        check("repair", false, trouble(Trouble::Repairing)),
+        check("tree", false, trouble(Trouble::WrongTree)),
         check("quorum", false, quorum),
         check("disk", false, (!view.core.status().disk_has_room).then(|| full.to_owned())),
         check("running", false, view.is_stopping.then(|| "the server is stopping".to_owned())),

@@ -50,6 +50,7 @@ pub fn write(out: &mut Exposition, figures: &Figures) {
     }
     for (name, help) in [
         ("slow_requests", "Requests that took agent.slowRequestMs or longer."),
+        ("repairs", "Times that this server has replaced damaged files or a wrong tree."),
         ("snapshot_failures", "Snapshots that could not be written."),
     ] {
         counter(out, name, help).sample(&[], figures.int(name) as f64);

@@ -19,6 +19,8 @@ pub enum Order {
     Snapshot,
     /// Replaces the state of a standalone server. The same state is in the file `received`.
     Restore(Box<Recovered>),
+    /// Passes an order with this number to the leader.
+    Leader(i64, zk_core::order::Order),
     /// Takes a socket as the connection of a client with this address and this x509 id.
     Admit(TcpStream, SocketAddr, Option<String>),
 }

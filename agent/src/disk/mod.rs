@@ -21,6 +21,8 @@ pub mod scan;
 pub mod reader;
 pub mod segment_allocator;
 pub mod epoch_writer;
+pub mod provenance;
+pub mod provenance_writer;
 pub mod busy;
 pub mod writer;
 pub mod snapshot;
@@ -32,6 +34,7 @@ pub mod replay;
 pub mod loading;
 pub mod apache;
 pub mod recover;
+pub mod load;
 pub mod restore;
 pub mod running;
 

@@ -5,31 +5,30 @@
 //! `reload`, `restore` and the switch to a received database wait for the disk.
 
 use std::collections::VecDeque;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use zk_core::provenance::{Provenance, StoredList};
+use zk_core::zab::epoch::first_zxid;
 use zk_core::{Cluster, Config, Epochs, PeerId, Recovered};
 use zk_wire::Zxid;
 
 use super::epoch_writer::EpochWriter;
 use super::error::{Context, DiskError};
 use super::layout::DataDir;
-use super::loading::Loading;
+use super::load::{load, without_data};
+use super::provenance::{Encoded, encode_list, encode_provenance};
+use super::provenance_writer::ProvenanceWriter;
 use super::reader::{Answer, Ask, CatchUpReader};
-use super::recover::recover;
 use super::report::Report;
-use super::rewrite::{Rewrite, replace_history};
+use super::rewrite::{Rewrite, replace_and_set_aside, replace_history};
 use super::segment_allocator::RETRY;
 use super::snapshotter::{SnapshotEnd, SnapshotOptions, SnapshotWriter};
 use super::writer::{LogPosition, LogStats, LogWriter};
 use crate::settings::Settings;
-use crate::sys::clock;
 use crate::sys::file::dir_bytes;
-use crate::systemd::Systemd;
 use crate::worker::{Wake, Worker};
-
-/// A start takes a snapshot when it has replayed more bytes of txns than this.
-const REPLAYED_BYTES_MAX: u64 = 16 << 20;
 
 /// What the disk reports to the loop.
 #[derive(Debug)]
@@ -52,6 +51,8 @@ pub enum DiskReport {
 enum Log {
     /// It takes txns.
     Open(LogWriter),
+    /// The files are damaged, and stay as they are until a received database replaces them.
+    Damaged,
     /// The history is being changed, within one call.
     Closed,
     /// The disk has failed, and the process ends. The reason stays here until the loop takes it as
@@ -94,6 +95,11 @@ pub struct Disk {
     /// Takes the pieces of snapshots.
     pub snapshots: SnapshotWriter,
     epochs: EpochWriter,
+    provenance: ProvenanceWriter,
+    /// The next received database keeps the old files.
+    pub sets_aside: bool,
+    /// The folder of the files that were kept last.
+    pub aside: Option<PathBuf>,
     /// While set, appended txns are not handed to the log writer, and epochs wait in `epochs_held`.
     held: bool,
     epochs_held: Option<Epochs>,
@@ -117,13 +123,13 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Starts the threads, with the log at the position that [`load`] returned.
+    /// Starts the threads, with the log at the position that [`load`] returned; `None` if it is damaged.
     ///
     /// # Errors
     /// When the log cannot be opened, or a thread cannot be started.
     pub fn start(
         dir: DataDir,
-        position: LogPosition,
+        position: Option<LogPosition>,
         settings: &Settings,
         config: Config,
         wake: &Wake,
@@ -137,8 +143,11 @@ impl Disk {
         let mut disk = Disk {
             snapshots: snapshots.context("start a thread for", dir.data())?,
             epochs: EpochWriter::new(dir.epochs_path(), Arc::clone(wake)),
+            provenance: ProvenanceWriter::new(dir.data().to_owned(), Arc::clone(wake)),
+            sets_aside: false,
+            aside: None,
             dir,
-            log: Log::Closed,
+            log: Log::Damaged,
             held: false,
             epochs_held: None,
             reader: None,
@@ -153,7 +162,7 @@ impl Disk {
             wake: Arc::clone(wake),
             config,
         };
-        disk.open_log(position)?;
+        position.map_or(Ok(()), |position| disk.open_log(position))?;
         Ok(disk)
     }
 
@@ -165,11 +174,44 @@ impl Disk {
         }
     }
 
-    /// Hands the batch to the log writer, unless it is held.
+    fn is_held(&self) -> bool {
+        self.held || self.provenance.is_urgent()
+    }
+
+    /// Hands the batch to the log writer, and epochs to theirs, unless they are held.
     pub fn submit(&mut self) {
-        if let (Log::Open(log), false) = (&mut self.log, self.held) {
+        if !self.provenance.is_idle()
+            && !matches!(self.log, Log::Failed(_))
+            && let Err(error) = self.provenance.advance()
+        {
+            self.fail(error.to_string());
+            return (self.wake)();
+        }
+        if self.is_held() {
+            return;
+        }
+        if let Log::Open(log) = &mut self.log {
             log.submit();
         }
+        if let Some(epochs) = self.epochs_held.take() {
+            self.epochs.save(epochs);
+        }
+    }
+
+    /// Saves the provenance. Unless it is saved `lazily`, later txns and epochs wait for it.
+    pub fn save_provenance(&mut self, provenance: &Provenance, lazily: bool) {
+        self.save_first(encode_provenance(provenance), !lazily);
+    }
+
+    /// Saves the list of members. Later txns and epochs wait for it.
+    pub fn save_list(&mut self, list: &StoredList) {
+        self.save_first(encode_list(list), true);
+    }
+
+    fn save_first(&mut self, file: Encoded, is_urgent: bool) {
+        self.submit();
+        self.provenance.save(file, is_urgent);
+        self.submit();
     }
 
     /// Holds back, or releases, all later txns and epochs, while a file that must be on disk
@@ -178,9 +220,6 @@ impl Disk {
         self.submit();
         self.held = on;
         self.submit();
-        if let Some(epochs) = self.epochs_held.take_if(|_| !on) {
-            self.epochs.save(epochs);
-        }
     }
 
     /// Bytes that were appended and are not durable yet.
@@ -209,7 +248,7 @@ impl Disk {
 
     /// Saves the epochs; answered by [`DiskReport::EpochsSaved`].
     pub fn save_epochs(&mut self, epochs: Epochs) {
-        match self.held {
+        match self.is_held() {
             true => self.epochs_held = Some(epochs),
             false => self.epochs.save(epochs),
         }
@@ -224,7 +263,8 @@ impl Disk {
 
     /// Cuts the log and loads the state again. Waits for the disk; no client is served then.
     pub fn reload(&mut self, cut: Option<Zxid>) {
-        if self.log.writer().is_none() {
+        self.sets_aside = false;
+        if matches!(self.log, Log::Closed | Log::Failed(_)) {
             return;
         }
         match self.close_log() {
@@ -286,6 +326,8 @@ impl Disk {
     /// Replaces all data by the snapshot in the file `received`, and waits for the disk. Returns false if the
     /// disk has failed; the next start then finds the old data, or completes the change.
     pub fn restore(&mut self, zxid: Zxid) -> bool {
+        let standalone_after = Some(first_zxid(zxid.epoch()));
+        self.save_provenance(&Provenance { standalone_after, ..Provenance::default() }, true);
         let replaced = self.close_log().and_then(|()| {
             self.end_snapshots()
                 .and_then(|()| self.replace(zxid))
@@ -303,8 +345,10 @@ impl Disk {
 
     /// The next report of one of the threads.
     fn next_of_threads(&mut self) -> Option<DiskReport> {
-        let Log::Open(log) = &mut self.log else { return None };
-        if self.reports.is_empty() {
+        if matches!(self.log, Log::Closed) {
+            return None;
+        }
+        if let (Log::Open(log), true) = (&mut self.log, self.reports.is_empty()) {
             log.take_reports(&mut self.reports);
             let stats = log.stats();
             self.warn_of_slow_syncs(stats);
@@ -348,13 +392,18 @@ impl Disk {
         self.reader = None;
         match std::mem::replace(&mut self.log, Log::Closed) {
             Log::Open(writer) => self.close_writer(writer),
-            Log::Closed | Log::Failed(_) => Ok(()),
+            other => {
+                self.log = other;
+                Ok(())
+            }
         }
     }
 
     /// Ends the writer's thread. Held txns are never written.
-    fn close_writer(&self, mut writer: LogWriter) -> Result<(), String> {
-        if self.held {
+    fn close_writer(&mut self, mut writer: LogWriter) -> Result<(), String> {
+        // On a full disk the txns stay held. Another error is reported with the next attempt.
+        let _written = self.provenance.flush();
+        if self.is_held() {
             writer.discard();
         }
         writer.close()
@@ -417,7 +466,15 @@ impl Disk {
     }
 
     fn replace(&mut self, zxid: Zxid) -> Result<(), DiskError> {
-        let position = replace_history(&mut self.dir, zxid)?;
+        self.provenance.flush()?;
+        let position = if self.sets_aside {
+            let (position, folder) = replace_and_set_aside(&mut self.dir, zxid)?;
+            log::warn!("disk: set_aside folder={}", folder.display());
+            (self.sets_aside, self.aside) = (false, Some(folder));
+            position
+        } else {
+            replace_history(&mut self.dir, zxid)?
+        };
         self.open_log(position)
     }
 
@@ -431,6 +488,9 @@ impl Disk {
 
     fn load_anew(&mut self, cut: Option<Zxid>) -> Result<Recovered, DiskError> {
         self.end_snapshots()?;
+        if matches!(self.log, Log::Damaged) {
+            return without_data(&self.dir, &self.config);
+        }
         if let Some(cut) = cut
             && Rewrite::can_cut(&self.dir, cut)?
         {
@@ -460,59 +520,4 @@ impl Drop for Disk {
             log::error!("disk: log_not_closed error={error:?}");
         }
     }
-}
-
-/// How a directory was loaded.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Loaded {
-    /// Whether a snapshot should be taken soon.
-    pub wants_snapshot: bool,
-    /// The whole time, in ms.
-    pub took_ms: i64,
-    /// The part of it until the snapshot was read.
-    pub snapshot_ms: i64,
-    /// Txns that were replayed after it.
-    pub txns: u64,
-}
-
-/// Loads the directory. Returns the state, where the log continues, and how it went.
-/// Progress goes to the service manager's watchdog, because the loop does not turn.
-pub fn load(
-    dir: &mut DataDir,
-    config: &Config,
-) -> Result<(Recovered, LogPosition, Loaded), DiskError> {
-    let (began_ms, systemd) = (clock::now().mono_ms, Systemd::from_environment());
-    let mut progress = systemd.progress(began_ms);
-    let mut loading = Loading::new(config, Some(Box::new(move |bytes| progress.add(bytes))));
-    let found = recover(dir, &mut loading)?;
-    for note in &found.notes {
-        log::warn!("disk: {note}");
-    }
-    let replayed_bytes = loading.replayed_bytes;
-    let snapshot_ms = loading.snapshot_end_ms.map_or(0, |end_ms| end_ms - began_ms);
-    let without_acl = loading.loader.without_acl();
-    if let Some(first) = without_acl.first() {
-        log::error!(
-            "disk: acl_missing znodes={} first={first:?} (neither the snapshot of Apache's server nor \
-             its log holds their ACL; only the super user can use them: set an ACL)",
-            without_acl.len()
-        );
-    }
-    let mut recovered = loading.loader.finish();
-    recovered.epochs = found.epochs;
-    if let Some((first, count)) = recovered.mismatches {
-        log::warn!("disk: digest_mismatch first_zxid={first} txns={count}");
-    }
-    let took_ms = clock::now().mono_ms - began_ms;
-    log::info!(
-        "disk: recovered zxid={} snapshot={} txns={} znodes={} sessions={} took_ms={took_ms}",
-        found.last,
-        found.snapshot.map_or("none".to_owned(), |zxid| zxid.to_string()),
-        found.txns,
-        recovered.tree.len(),
-        recovered.sessions.len(),
-    );
-    // A snapshot spares the next start a long replay.
-    let wants_snapshot = found.wants_snapshot || replayed_bytes > REPLAYED_BYTES_MAX;
-    Ok((recovered, found.log, Loaded { wants_snapshot, took_ms, snapshot_ms, txns: found.txns }))
 }

@@ -15,7 +15,7 @@ use zk_core::replica::ZabPhase;
 use zk_core::{Now, Replica};
 use zk_wire::Zxid;
 
-use crate::disk::running::Loaded;
+use crate::disk::load::Loaded;
 use crate::disk::writer::LogStats;
 use crate::net::Clients;
 use crate::sys::clock;

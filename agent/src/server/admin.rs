@@ -22,12 +22,18 @@ impl Server {
         let asked = Asked { word, mask, whitelist, now, stepped_ms, sizes: &|| disk.sizes() };
         clients.count_word(slot);
         let mut text = admin::answer(asked, core, clients, facts);
+        let trouble = core.trouble().filter(|_| whitelist.allows(word));
         if whitelist.allows(word) && self.view().serves() {
             match word {
                 Word::Srst => self.view().reset_metrics(),
                 Word::Mntr => complete_mntr(&mut text, &Figures::of_view(&mut self.view())),
                 _ => {}
             }
+        }
+        match (word, trouble) {
+            (Word::Srvr, Some((_, why))) => text += &format!("Trouble: {why}\n"),
+            (Word::Mntr, Some((_, why))) => text += &format!("zk_agent_trouble\t{why}\n"),
+            _ => {}
         }
         self.parts.clients.send(slot, text.as_bytes());
         self.parts.clients.close(slot, self.now.mono_ms);
@@ -62,6 +68,12 @@ impl Server {
         match order {
             None => {}
             Some(Order::Snapshot) => self.step(Event::SnapshotWanted),
+            Some(Order::Leader(number, order)) => {
+                self.step(Event::Order { number, order: &order });
+                // The turn has passed these steps.
+                self.parts.disk.submit();
+                self.flush_peers();
+            }
             Some(Order::Restore(state)) => self.restore(*state),
             Some(Order::Admit(socket, peer, certificate)) => {
                 self.admit(socket, peer, certificate.as_deref())

@@ -5,6 +5,8 @@ use zk_core::{Effect, Effects};
 
 use super::members;
 use super::peers::Ensemble;
+use crate::admin::Facts;
+use crate::disk::Disk;
 use crate::server::{End, Parts, Server};
 
 /// Memory of effects that is kept for the next turn.
@@ -49,6 +51,12 @@ impl Server {
                 Effect::SnapshotAbandon => disk.snapshots.abandon(),
                 Effect::SaveEpochs { epochs } => disk.save_epochs(epochs),
                 Effect::SaveCluster { cluster } => disk.save_cluster(cluster),
+                Effect::SaveProvenance { provenance, lazily } => {
+                    disk.save_provenance(&provenance, lazily)
+                }
+                Effect::SaveList { list } => disk.save_list(&list),
+                Effect::SetAside => disk.sets_aside = true,
+                Effect::Repaired => on_repaired(facts, disk),
                 Effect::Reload { cut } => disk.reload(cut),
                 Effect::ReadLog { peer, after, through, bytes_max } => {
                     disk.read_log(peer, after, through, bytes_max);
@@ -86,6 +94,13 @@ impl Server {
             *bytes = Vec::new();
         }
     }
+}
+
+fn on_repaired(facts: &mut Facts, disk: &Disk) {
+    facts.ensemble.iter_mut().for_each(|facts| facts.repairs += 1);
+    // An earlier process may have moved the files.
+    let folder = disk.aside.clone().unwrap_or_else(|| disk.dir().data().join("damaged-*"));
+    log::warn!("repair: done folder={}", folder.display());
 }
 
 fn log_line(level: Level, line: &str) {

@@ -1,7 +1,7 @@
 //! The loop's side of the service manager and of signals: readiness, the line of `systemctl
 //! status`, the watchdog, reload and stop.
 
-use zk_core::replica::ServerRole;
+use zk_core::replica::{ServerRole, Trouble};
 use zk_core::{Event, Port};
 
 use crate::admin::ensemble::role_line;
@@ -91,7 +91,11 @@ impl Server {
             )
         };
         let scarce = memory.scarce().map(|percent| format!("MEMORY {percent} % of the limit"));
-        let warnings = scarce.into_iter().chain(facts.secured.warning(self.now));
+        let trouble = core.trouble().map(|(kind, why)| match kind {
+            Trouble::Repairing => format!("REPAIRING: {why}"),
+            Trouble::Diverged | Trouble::WrongTree => format!("DIVERGED: {why}"),
+        });
+        let warnings = trouble.into_iter().chain(scarce).chain(facts.secured.warning(self.now));
         systemd.status(&(warnings.map(|warning| warning + ". ").collect::<String>() + &line));
         if apart {
             systemd.status_is_bad(now_ms);

@@ -26,6 +26,8 @@ pub struct Membership {
     me: i64,
     /// `None` without a settings file, or without `reconfigEnabled`.
     files: Option<DynamicFiles>,
+    /// Without `reconfigEnabled` the ports are those of the settings at the start.
+    pub moves_ports: bool,
     backlog: Option<i32>,
     /// The client address that is still to be bound, and when to try.
     client: Option<(SocketAddr, i64)>,
@@ -52,6 +54,7 @@ impl Membership {
         Membership {
             me,
             files,
+            moves_ports: true,
             backlog,
             client: None,
             resolver,
@@ -156,7 +159,7 @@ impl Membership {
         if let Some(facts) = &mut facts.ensemble {
             facts.set_members(members);
         }
-        let own = members.servers.get(&self.me);
+        let own = members.servers.get(&self.me).filter(|_| self.moves_ports);
         if let Some(peers) = peers {
             peers.know_members(members, true);
             if let Some(own) = own {
@@ -257,6 +260,20 @@ pub(super) fn propose(
 }
 
 impl Server {
+    /// The core has been given the list of the settings. Goes by the list that it has put into force.
+    pub fn on_list_read(&mut self) {
+        let Parts { core, facts, peers, .. } = &mut self.parts;
+        let (Some(overview), Some(facts), Some(peers)) =
+            (core.overview(), &mut facts.ensemble, peers)
+        else {
+            return;
+        };
+        facts.set_members(&overview.members);
+        peers.know_members(&overview.members, true);
+        overview.proposed.or(overview.edited).inspect(|next| peers.know_members(next, false));
+        core.warnings(self.now).iter().for_each(|warning| log::warn!("ensemble: note {warning}"));
+    }
+
     /// Tries again to write the files of the configuration, if there is need.
     pub(super) fn write_members(&mut self) {
         let Parts { members, disk, .. } = &mut self.parts;

@@ -60,6 +60,10 @@ impl Server {
 
     /// Applies the settings that can change at run time. Returns `changes` with further lines.
     fn apply(&mut self, new: Settings, mut changes: Vec<String>) -> Vec<String> {
+        if let Some(ensemble) = &new.core.ensemble {
+            self.step(zk_core::Event::FileRead { members: &ensemble.members });
+            self.on_list_read();
+        }
         let Parts { reloader, sasl, whitelist, clients, peers, certificates, .. } = &mut self.parts;
         reloader.current = new.to_string();
         changes.extend(sasl.replace(new.sasl));
@@ -140,7 +144,10 @@ fn read_again(source: &Source, before: &str) -> Reloaded {
         if listed && settings.core.reconfig_enabled {
             continue;
         }
-        if takes_effect(line) {
+        let own =
+            settings.core.ensemble.as_ref().map(|ensemble| format!("server.{}=", ensemble.me));
+        let is_another = own.is_some_and(|own| before.contains(&own) && !line.starts_with(&own));
+        if takes_effect(line) || (listed && is_another) {
             log::info!("settings: reloaded {line}");
             changes.push(line.to_owned());
         } else {

@@ -236,6 +236,8 @@ pub fn ensemble(
             sync_ticks: keys.sync_ticks as u32,
             settle_ms: SETTLE_MS,
             // Filled in later from the data directory.
+            list: None,
+            provenance: Default::default(),
             cluster: Default::default(),
             fresh_cluster: 0,
             empty_disk: keys.empty_disk,

@@ -176,6 +176,7 @@ pub const KEYS: &[Key] = &[
     key("agent.slowRequestMs", Int, Honoured),
     key("agent.adminSocket", Text, Honoured),
     key("agent.epochTxnsMax", Int, Honoured),
+    key("agent.repair", Flag, Honoured),
     // Ensembles.
     key("dynamicConfigFile", Text, Honoured),
     key("standaloneEnabled", Flag, Honoured),

@@ -313,6 +313,7 @@ fn core(
         enforce_quota: values.flag("enforceQuota", false),
         // Any other value leaves it on, as in Apache's server.
         leader_serves: values.text("leaderServes") != Some("no"),
+        repair: values.flag("agent.repair", true),
         reconfig_enabled: values.flag("reconfigEnabled", false),
         standalone_enabled: values.flag("standaloneEnabled", true),
         several_addresses: values.flag("multiAddress.enabled", false),

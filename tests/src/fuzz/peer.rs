@@ -8,8 +8,8 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 
 use zk_core::{
-    Config, ConnId, Effect, Effects, EmptyDisk, EnsembleConfig, Event, Member, Members, Now,
-    PeerId, Port, Replica,
+    Config, ConnId, Effect, Effects, EmptyDisk, EnsembleConfig, Event, Members, Now, PeerId, Port,
+    Replica,
 };
 use zk_wire::Op;
 use zk_wire::header::RequestHeader;
@@ -56,14 +56,9 @@ struct Server {
     out: Vec<Out>,
 }
 
-fn member(number: usize) -> Member {
-    let place = |port| vec![(format!("host{number}"), port)];
-    Member { quorum: place(2888), election: place(3888), observer: false }
-}
-
 impl Server {
     fn new(number: usize) -> Server {
-        let servers = (1..=COUNT).map(|at| (at as i64, member(at))).collect();
+        let lines = Vec::from_iter((0..COUNT).map(|server| crate::sim::line(server, false)));
         let config = Config {
             session_tag: number as u8,
             tick_ms: 1000,
@@ -71,11 +66,13 @@ impl Server {
             session_timeout_max_ms: 20_000,
             ensemble: Some(EnsembleConfig {
                 me: number as i64,
-                members: Members { servers, text: "version=0".to_owned(), ..Members::default() },
+                members: Members::parse(&lines.join("\n")).expect("the lines are right"),
                 proposed: None,
                 init_ticks: 10,
                 sync_ticks: 5,
                 settle_ms: 25,
+                list: None,
+                provenance: Default::default(),
                 cluster: Default::default(),
                 fresh_cluster: 1,
                 empty_disk: EmptyDisk::Votes,

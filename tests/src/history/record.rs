@@ -163,6 +163,8 @@ pub enum Kind {
     End,
     /// The server deleted this container or TTL znode by itself.
     Reaped(String),
+    /// A reconfig that an operator has asked for.
+    Members,
 }
 
 /// A txn from the logs of the members, which must agree about it.

@@ -73,6 +73,7 @@ impl World {
                     Some(code) => Kind::Refused(code),
                     None => Kind::Write,
                 },
+                _ if header.op == Op::RECONFIG && header.session == 0 => Kind::Members,
                 _ => Kind::Write,
             };
             let (session, cxid) = (header.session, header.cxid);

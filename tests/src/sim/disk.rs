@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use zk_core::bugs::{self, Bug};
+use zk_core::start::Stored;
 use zk_core::tree::DataTree;
 use zk_core::{Config, Effect, Epochs, Event, Loader, LogPiece, PeerId, Recovered};
 use zk_wire::Zxid;
@@ -104,6 +105,8 @@ impl Done {
 /// A disk.
 #[derive(Debug)]
 pub struct Disk {
+    /// The provenance and the list of members.
+    pub stored: Stored,
     log: Vec<Logged>,
     durable: usize,
     epochs: Epochs,
@@ -125,6 +128,7 @@ impl Disk {
     /// An empty disk.
     pub fn new(salt: u64) -> Disk {
         Disk {
+            stored: Stored::default(),
             log: Vec::new(),
             durable: 0,
             epochs: Epochs::default(),

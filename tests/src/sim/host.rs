@@ -42,6 +42,7 @@ impl World {
         self.hold(held);
         self.note(|| format!("S{} starts {epochs:?} {last}", server + 1));
         let state = &mut self.servers[server];
+        state.disk.stored.configure(&mut state.config);
         planted::at_start(&mut state.config, &mut now);
         state.replica = Some(Replica::new(state.config.clone(), recovered, now));
         self.step(server, Event::Tick);
@@ -171,15 +172,12 @@ impl World {
                     let held = self.monitor.on_log(server, line, self.now_ms);
                     self.hold(held);
                 }
-                // Durable at once: the contract is "before any later effect".
-                Effect::MembersProposed { members } => {
-                    let told = self.servers[server].config.ensemble.as_mut();
-                    told.expect("it is in an ensemble").proposed = Some((**members).clone());
-                }
-                Effect::SaveCluster { cluster } => {
-                    let told = self.servers[server].config.ensemble.as_mut();
-                    told.expect("it is in an ensemble").cluster = *cluster;
-                }
+                Effect::MembersProposed { .. }
+                | Effect::SaveCluster { .. }
+                | Effect::SaveProvenance { .. }
+                | Effect::SaveList { .. }
+                | Effect::SetAside
+                | Effect::Repaired => self.store(server, effect),
                 Effect::MembersInForce { members, kept } => {
                     self.take_members(server, members, *kept);
                 }
@@ -192,6 +190,19 @@ impl World {
         }
         self.flush(server);
         true
+    }
+
+    /// Writes one of the small files. It is durable at once: the contract is "before later effects".
+    fn store(&mut self, server: usize, effect: &Effect) {
+        let Server { config, disk, .. } = &mut self.servers[server];
+        let member = config.ensemble.as_mut().expect("it is in an ensemble");
+        match effect.clone() {
+            Effect::MembersProposed { members } => member.proposed = Some(*members),
+            Effect::SaveCluster { cluster } => member.cluster = cluster,
+            Effect::SaveProvenance { provenance, .. } => disk.stored.provenance = Some(*provenance),
+            Effect::SaveList { list } => disk.stored.list = Some(*list),
+            _ => {}
+        }
     }
 
     /// A configuration is in force at a server.

@@ -29,7 +29,7 @@ pub mod trial;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zk_core::config::EmptyDisk;
-use zk_core::{Config, Effects, EnsembleConfig, LocalSessions, Member, Members, Now, Replica};
+use zk_core::{Config, Effects, EnsembleConfig, LocalSessions, Members, Now, Replica};
 use zk_wire::Zxid;
 
 use crate::rng::Rng;
@@ -145,24 +145,15 @@ pub fn line(server: usize, observer: bool) -> String {
 
 /// The members of a plan: those with which it begins.
 pub fn members(plan: &Plan) -> Members {
-    if plan.reconfigs {
-        let lines = (0..plan.voters + plan.observers).map(|n| line(n, n >= plan.voters));
-        let lines: Vec<String> = lines.collect();
-        return Members::parse(&lines.join("\n")).expect("the lines are right");
-    }
-    let member = |number: usize| Member {
-        quorum: vec![(format!("host{number}"), 2888)],
-        election: vec![(format!("host{number}"), 3888)],
-        observer: number > plan.voters,
-    };
-    let count = plan.voters + plan.observers;
-    let servers = (1..=count).map(|number| (number as i64, member(number))).collect();
-    let mut members = Members { servers, text: "version=0".to_owned(), ..Members::default() };
+    let mut lines =
+        Vec::from_iter((0..plan.voters + plan.observers).map(|n| line(n, n >= plan.voters)));
     if plan.groups {
-        let voters = 1..=plan.voters as i64;
-        members.groups = voters.map(|sid| (sid, (sid - 1) / 2)).collect();
+        let sids = Vec::from_iter((1..=plan.voters).map(|sid| sid.to_string()));
+        lines.extend(
+            sids.chunks(2).enumerate().map(|(n, sids)| format!("group.{n}={}", sids.join(":"))),
+        );
     }
-    members
+    Members::parse(&lines.join("\n")).expect("the lines are right")
 }
 
 /// The server list of a server that is in no configuration: the members, and itself. Every second
@@ -207,6 +198,8 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
             init_ticks: 10,
             sync_ticks: 5,
             settle_ms: 25,
+            list: None,
+            provenance: Default::default(),
             cluster: Default::default(),
             fresh_cluster: 1 + server as u128,
             empty_disk: if plan.wipes { EmptyDisk::Asks } else { EmptyDisk::Votes },

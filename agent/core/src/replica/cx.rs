@@ -9,6 +9,7 @@ use crate::effect::{Effect, Effects, Level};
 use crate::ids::PeerId;
 use crate::measures::Measures;
 use crate::time::Now;
+use crate::zab::message::Message;
 use crate::zab::packet;
 
 /// The context of one step.
@@ -43,6 +44,10 @@ impl Cx<'_> {
     pub fn send_peer(&mut self, peer: PeerId, encode: impl FnOnce(&mut Vec<u8>)) {
         let start = self.encode(encode).start;
         self.effects.send_peer(peer, start);
+    }
+
+    pub fn send_message(&mut self, peer: PeerId, message: &Message) {
+        self.send_packet(peer, packet::kind::MESSAGE, Zxid::NONE, Some(&message.encode()));
     }
 
     pub fn send_packet(&mut self, peer: PeerId, kind: i32, zxid: Zxid, data: Option<&[u8]>) {

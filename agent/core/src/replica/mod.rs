@@ -29,7 +29,7 @@ use clients::{Clients, Upstream};
 pub use clients::{ConnStatus, ServerStats, is_write};
 use cx::Cx;
 use ensemble::Ensemble;
-pub use ensemble::{LeadingStatus, LearnerStatus, Overview, ServerRole, ZabPhase};
+pub use ensemble::{LeadingStatus, LearnerStatus, Overview, ServerRole, Trouble, ZabPhase};
 use pipeline::{Duty, Pipeline};
 pub use status::{SessionStatus, Status};
 
@@ -51,7 +51,7 @@ impl Replica {
         let mut pipeline = Pipeline::new(&config, tree, sessions, txns_replayed, now);
         let member = config.ensemble.as_ref();
         let ensemble = member.map(|member| {
-            Box::new(Ensemble::new(member, config.tick_ms, epochs, history, &mut pipeline, now))
+            Box::new(Ensemble::new(&config, member, epochs, history, &mut pipeline, now))
         });
         let (clients, measures) = (Clients::new(&config, now), Measures::default());
         Replica { config, pipeline, clients, ensemble, measures }
@@ -96,7 +96,8 @@ impl Replica {
                     ensemble.step(cx, pipeline, clients, event);
                 }
             }
-            Event::Stopping | Event::Stopped if ensemble.is_none() => {}
+            Event::Stopping | Event::Stopped | Event::Order { .. } | Event::FileRead { .. }
+                if ensemble.is_none() => {}
             Event::Durable { zxid } => self.on_durable(now, zxid, effects),
             Event::Tick => self.on_tick(now, effects),
             other => {

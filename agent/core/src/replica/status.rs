@@ -6,10 +6,12 @@ use zk_wire::Zxid;
 
 use super::Replica;
 use super::clients::{ConnStatus, ServerStats};
-use super::ensemble::{Ensemble, Overview, ServerRole, ZabPhase};
+use super::ensemble::{Ensemble, Overview, ServerRole, Trouble, ZabPhase};
 use crate::config::Config;
 use crate::ids::ConnId;
 use crate::measures::Measures;
+use crate::order::Answer;
+use crate::time::Now;
 use crate::tree::watch_table::mark;
 use crate::tree::{DataTree, WatchTable};
 
@@ -94,6 +96,21 @@ impl Replica {
     /// What a member knows of the others.
     pub fn overview(&self) -> Option<Overview> {
         self.ensemble.as_deref().map(Ensemble::overview)
+    }
+
+    /// Why this member's data must not be served.
+    pub fn trouble(&self) -> Option<(Trouble, String)> {
+        self.ensemble.as_ref()?.trouble(&self.pipeline)
+    }
+
+    /// What an operator should know about this member's data and list.
+    pub fn warnings(&self, now: Now) -> Vec<String> {
+        self.ensemble.as_ref().map_or_else(Vec::new, |ensemble| ensemble.warnings(now))
+    }
+
+    /// The leader's answer to one of the last orders. None comes if there is no leader, or it is lost.
+    pub fn answer(&self, number: i64) -> Option<&Answer> {
+        self.ensemble.as_ref()?.answer(number)
     }
 
     /// Resets a leader's counts of its observers' packets.

@@ -77,7 +77,7 @@ fn places(server: &Server) -> Vec<(&str, u16)> {
 }
 
 /// Whether a host means a different machine for each server.
-fn is_special(host: &str) -> bool {
+pub fn is_special(host: &str) -> bool {
     let special = |ip: IpAddr| ip.is_unspecified() || ip.is_loopback();
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(special)
 }

@@ -307,7 +307,7 @@ impl Election {
             if !std::mem::take(&mut self.heard_since) {
                 out.push(ElectionAction::Redial);
             }
-            if self.abstains() {
+            if self.abstains() && self.own.epoch == 0 {
                 out.push(ElectionAction::Waits);
             }
             out.push(ElectionAction::All(self.proposal));
@@ -381,7 +381,9 @@ impl Election {
             return;
         }
         self.heard_since = true;
-        if heard.state == State::Looking && !heard.vote.is_for_stranger(electorate) {
+        // A server that repairs itself does not know what it had, so an empty one goes on waiting.
+        let repairs = heard.vote.zxid == Zxid::NONE && heard.vote.epoch > 0;
+        if heard.state == State::Looking && !heard.vote.is_for_stranger(electorate) && !repairs {
             self.note(&heard, electorate, out);
         }
         if heard.state == State::Looking && heard.vote.round < self.round {

@@ -1,7 +1,7 @@
 //! Our extensions of the quorum protocol, and how our servers recognise each other.
 //!
-//! Apache's servers ignore extra bytes at the end of LearnerInfo and LEADERINFO. Our learner adds a
-//! mark to the first, and our leader answers it in the second.
+//! Apache's servers ignore extra bytes at the end of LearnerInfo, LEADERINFO and notifications. Our
+//! servers add a mark to each.
 //!
 //! ```text
 //! mark = "zkag", u32 with the bits below; with CLUSTER also the ensemble's id as u128 (0 for none)
@@ -20,6 +20,8 @@ pub const CLUSTER: u32 = 4;
 pub const DUPLICATES: u32 = 8;
 /// The leader refuses: another server has the learner's id.
 pub const DUPLICATE: u32 = 16;
+/// The sender stores its provenance and its list. The records of [`message`](super::message) follow the id.
+pub const PROVENANCE: u32 = 32;
 /// Pause between two pings of a leader to a learner of ours, in ms.
 pub const PING_MS: i64 = 200;
 /// A leader of ours that is silent this long is considered hung, in ms.
@@ -29,7 +31,9 @@ pub const LATE_MS: i64 = 300;
 
 const MAGIC: &[u8; 4] = b"zkag";
 /// The extensions of this version.
-const SUPPORTED: u32 = PINGS | EPOCHS | CLUSTER | DUPLICATES;
+const SUPPORTED: u32 = PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE;
+/// Bytes of a mark with an id.
+const MARK_BYTES: usize = 25;
 
 /// Adds the mark of this version.
 pub fn put(cluster: Cluster, out: &mut Vec<u8>) {
@@ -60,6 +64,11 @@ pub fn read_cluster(bytes: &[u8]) -> Option<Cluster> {
 /// The ensemble's id in a mark; `None` if the sender's version has no such ids.
 pub fn cluster(rest: &[u8]) -> Option<Cluster> {
     read_cluster(rest.get(8..)?).filter(|_| supported(rest) & CLUSTER != 0)
+}
+
+/// The bytes after a mark; `None` without [`PROVENANCE`].
+pub fn after_mark(rest: &[u8]) -> Option<&[u8]> {
+    rest.get(MARK_BYTES..).filter(|_| supported(rest) & PROVENANCE != 0)
 }
 
 /// The extensions in a mark; 0 for Apache's servers, which send none.

@@ -6,6 +6,7 @@ pub mod election;
 pub mod packet;
 pub mod epoch;
 pub mod extension;
+pub mod message;
 pub mod notification;
 pub mod links;
 pub mod stream;

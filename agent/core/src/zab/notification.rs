@@ -5,6 +5,8 @@ use zk_wire::{Writer, Zxid};
 
 use super::Sid;
 use super::election::{Heard, State, Vote};
+use super::extension;
+use crate::ids::Cluster;
 
 /// Version of the notifications that carry a configuration.
 const VERSION: i32 = 2;
@@ -40,10 +42,41 @@ pub fn decode(from: Sid, payload: &[u8]) -> Option<Heard> {
 
 /// The text of the sender's configuration, if the notification has one.
 pub fn config(payload: &[u8]) -> Option<&str> {
+    std::str::from_utf8(config_and_rest(payload)?.0).ok()
+}
+
+fn config_and_rest(payload: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut reader = Reader::new(payload.get(36..).filter(|_| payload.len() >= 44)?);
     let version = reader.int("version").ok()?;
-    let text = reader.buffer("config").ok()?.filter(|_| version > 1)?;
-    std::str::from_utf8(text).ok()
+    Some((reader.buffer("config").ok()?.filter(|_| version > 1)?, reader.rest()))
+}
+
+/// What our servers add to a notification.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Trailer {
+    /// The id of the sender's ensemble.
+    pub cluster: Cluster,
+    /// The version of its list. Without `reconfigEnabled` the text has that of its file.
+    pub version: i64,
+    /// Its list decides, and not each server's file.
+    pub binds: bool,
+}
+
+impl Trailer {
+    /// Adds it to a notification.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        extension::put(self.cluster, out);
+        out.put_long(self.version);
+        out.put_boolean(self.binds);
+    }
+
+    /// That of a notification; `None` from Apache's servers and earlier releases.
+    pub fn of(payload: &[u8]) -> Option<Trailer> {
+        let (_, mark) = config_and_rest(payload)?;
+        let mut reader = Reader::new(extension::after_mark(mark)?);
+        let (version, binds) = (reader.long("version").ok()?, reader.boolean("binds").ok()?);
+        Some(Trailer { cluster: extension::cluster(mark)?, version, binds })
+    }
 }
 
 #[cfg(test)]

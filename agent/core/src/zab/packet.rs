@@ -47,6 +47,8 @@ pub mod kind {
     pub const ACKEPOCH: i32 = 18;
     /// A committed reconfig, for observers.
     pub const INFORMANDACTIVATE: i32 = 19;
+    /// Between our servers: a [`Message`](crate::zab::message::Message).
+    pub const MESSAGE: i32 = 1000;
 }
 
 /// Version of the protocol that every server since 3.4 names.

@@ -11,6 +11,7 @@ mod backup;
 mod ensemble;
 mod commands;
 mod members;
+mod orders;
 mod status;
 mod sessions;
 mod tree;

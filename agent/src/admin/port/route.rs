@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::access::{Caller, Origin, names_this_host};
 use super::shared::{Outcome, Shared};
-use super::{commands, members, sessions, status, tree, writes};
+use super::{commands, members, orders, sessions, status, tree, writes};
 use crate::admin::desk::lock;
 use crate::admin::exposition::{Exposition, Kind};
 use crate::admin::http::body::Body;
@@ -19,9 +19,12 @@ pub const COST: Duration = Duration::from_millis(4);
 /// The same for a scrape, which formats 40 KB.
 const SCRAPE_COST: Duration = Duration::from_millis(40);
 const METHODS: &str = "GET, HEAD, POST, OPTIONS";
-const API: [&str; 17] = [
+const API: [&str; 20] = [
     "/api/status",
     "/api/members",
+    "/api/ensemble",
+    "/api/ensemble/members",
+    "/api/ensemble/leader",
     "/api/whoami",
     "/api/sessions",
     "/api/session",
@@ -180,6 +183,10 @@ fn probe(shared: &Shared, request: &Request, only_vital: bool) -> Response {
             Some(reason) => format!("[-]{} failed: {reason}\n", check.name),
         };
     }
+    if request.argument("verbose").is_some() && !only_vital {
+        let warnings = shared.asker.ask_at_once(|view| view.core.warnings(view.now));
+        text.extend(warnings.iter().flatten().map(|warning| format!("warning: {warning}\n")));
+    }
     let (status, word) = if passes { (200, "ok\n") } else { (503, "failing\n") };
     Response::text(status, "text/plain; charset=utf-8", text + word)
 }
@@ -235,7 +242,8 @@ fn api(
     body: &mut Body<'_, Link>,
 ) -> Outcome<Json> {
     let name = &request.path["/api/".len()..];
-    let changes = matches!(name, "log-level" | "create" | "set" | "delete");
+    let changes =
+        matches!(name, "log-level" | "create" | "set" | "delete") || name.starts_with("ensemble/");
     if changes != (request.method == "POST") {
         let allowed = if changes { "POST" } else { "GET, HEAD" };
         return Err(Response::error(405, format!("this takes {allowed}")).with("Allow", allowed));
@@ -252,11 +260,15 @@ fn api(
         "log" | "log-level" => caller.refusal_for_the_log()?.map_or(Ok(()), refuse)?,
         "whoami" => caller.check_console()?,
         "status" | "members" | "slow" | "top" | "settings" => as_reader(caller)?,
+        _ if name.starts_with("ensemble") => as_reader(caller)?,
         _ => caller.check_tree().and_then(|()| as_reader(caller))?,
     }
     match name {
         "status" => status::status(shared),
         "members" => members::members(shared),
+        "ensemble" => orders::show(shared),
+        "ensemble/members" => orders::change_members(shared, caller, request, body),
+        "ensemble/leader" => orders::move_leader(shared, caller, request),
         "slow" => status::slow(shared, caller),
         "top" => status::top(shared, caller),
         "settings" => {

@@ -22,7 +22,7 @@ use crate::{logging, memory};
 const TOP_MAX: usize = 100;
 
 pub fn status(shared: &Shared) -> Outcome<Json> {
-    let (fields, times, now) = shared.asker.ask(|view| {
+    let (fields, times, now, of_data) = shared.asker.ask(|view| {
         let meters = &*view.meters;
         let all: [(_, &Histogram); 4] = [
             ("read", &meters.read_us),
@@ -31,7 +31,9 @@ pub fn status(shared: &Shared) -> Outcome<Json> {
             ("turn", &meters.turn_us),
         ];
         let times = BTreeMap::from(all.map(|(name, times)| (name, Value::of(times))));
-        (of_loop(view), times, view.now)
+        let mut of_data = view.core.warnings(view.now);
+        of_data.extend(view.core.trouble().map(|(_, why)| why));
+        (of_loop(view), times, view.now, of_data)
     })?;
     let mut window = lock(&shared.glances);
     window.advance(&times, now.mono_ms);
@@ -52,7 +54,7 @@ pub fn status(shared: &Shared) -> Outcome<Json> {
         "writes_enabled": shared.settings.console_writes,
         "log_level": level_name(),
         "latency_ms": Json::map(latencies),
-        "warnings": Json::list(scarce.into_iter().chain(shared.secured.warning(now))),
+        "warnings": Json::list(scarce.into_iter().chain(shared.secured.warning(now)).chain(of_data)),
     }))
 }
 

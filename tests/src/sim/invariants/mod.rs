@@ -140,7 +140,8 @@ impl Monitor {
         recovered: &Recovered,
         disk: &Disk,
     ) -> Held {
-        let version = config.ensemble.as_ref().map_or(0, |own| own.members.version);
+        let stored = disk.stored.list.as_ref().map_or(0, |list| list.committed.version);
+        let version = config.ensemble.as_ref().map_or(0, |own| own.members.version).max(stored);
         self.servers[server].version = version;
         self.i01_epochs_never_decrease(server, disk)?;
         self.i20_a_received_database_stays(server, recovered.tree.last_zxid())?;
@@ -298,7 +299,7 @@ impl Monitor {
         let sids: BTreeSet<i64> = servers.map(|server| server as i64 + 1).collect();
         let mut groups: BTreeMap<i64, (usize, usize)> = BTreeMap::new();
         for sid in members.voters() {
-            assert!(!members.weights.contains_key(&sid));
+            assert!(members.weights.get(&sid).is_none_or(|weight| *weight == 1));
             let group = members.groups.get(&sid).copied().unwrap_or(0);
             let (have, all) = groups.entry(group).or_default();
             *all += 1;

@@ -14,6 +14,7 @@ const NEW: Epochs = Epochs { accepted: 0, current: 0 };
 fn info(sid: i64) -> Vec<u8> {
     let mut info = learner_info(sid, 20);
     extension::put(Cluster::default(), &mut info);
+    zk_core::zab::message::put_claim(0, &Default::default(), &mut info);
     info
 }
 

@@ -31,6 +31,24 @@ impl Host<'_> {
         self.peers.members.activate(&mut self.cx, &mut self.peers.voting, members, leader)
     }
 
+    /// This server takes part in an epoch, so its list belongs to its data from now on.
+    pub fn store_list(&mut self) {
+        self.peers.members.store(&mut self.cx, &mut self.peers.voting);
+    }
+
+    /// A leader's database has replaced the data on disk.
+    pub fn on_database_written(&mut self) {
+        let Peers { attempts, custody, .. } = self.peers;
+        attempts.sender = None;
+        if std::mem::take(&mut attempts.sets_aside) {
+            custody.on_set_aside(&mut self.cx);
+        }
+        if let Some(lineage) = attempts.lineage.take() {
+            custody.set_lineage(&mut self.cx, lineage);
+        }
+        custody.on_database_written(&mut self.cx);
+    }
+
     pub fn show_members(&mut self) {
         self.pipeline.show_members(&self.peers.known().committed, self.cx.now);
     }

@@ -8,16 +8,20 @@ mod apache;
 mod certificates;
 mod voting;
 mod membership;
+mod custody;
 pub mod peers;
 mod host;
 mod leader;
 mod learner;
 mod role;
 
-use crate::config::EnsembleConfig;
+use crate::config::{Config, EnsembleConfig};
 use crate::event::Event;
 use crate::history::History;
 use crate::ids::Epochs;
+use crate::members::Known;
+use crate::order::Answer;
+use crate::provenance::Repair;
 use crate::replica::clients::{Clients, Upstream};
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
@@ -28,7 +32,7 @@ use leader::Leading;
 pub use leader::LeadingStatus;
 use learner::Following;
 use peers::Peers;
-pub use report::{LearnerStatus, Overview, ZabPhase};
+pub use report::{LearnerStatus, Overview, Trouble, ZabPhase};
 use role::Role;
 
 /// A server's role, for operators.
@@ -57,14 +61,14 @@ pub struct Ensemble {
 
 impl Ensemble {
     pub fn new(
-        config: &EnsembleConfig,
-        tick_ms: i32,
+        config: &Config,
+        member: &EnsembleConfig,
         epochs: Epochs,
         history: History,
         pipeline: &mut Pipeline,
         now: Now,
     ) -> Ensemble {
-        let mut peers = Peers::new(config, tick_ms, epochs, history);
+        let mut peers = Peers::new(config, member, epochs, history);
         peers.members.on_loaded(pipeline, now);
         Ensemble { role: Role::Flushing, peers }
     }
@@ -79,8 +83,14 @@ impl Ensemble {
         event: Event<'_>,
     ) {
         let host = &mut Host { cx: cx.reborrow(), peers: &mut self.peers, pipeline, clients };
+        let has_stopped = matches!(event, Event::Stopped);
+        host.peers.members.save_if_changed(&mut host.cx);
         let result = self.role.on_event(host, event);
+        if host.clients.are_served() {
+            host.peers.custody.on_served(host.peers.history.last());
+        }
         self.role.leave_if_asked(host, result);
+        host.peers.custody.save_floor_if_due(&mut host.cx, has_stopped);
         if matches!(self.role, Role::Looking) {
             role::hasten_election(host);
         }
@@ -144,7 +154,8 @@ impl Ensemble {
     }
 
     pub fn overview(&self) -> Overview {
-        let (me, members) = (self.peers.me, self.peers.known().committed.clone());
+        let (me, accepted_epoch) = (self.peers.me, self.peers.epochs.saved.accepted);
+        let Known { committed: members, proposed, edited } = self.peers.known().clone();
         let (leader, learners) = match &self.role {
             Role::Flushing | Role::Looking => (None, Vec::new()),
             Role::Leading(leader) => (Some(me), leader.learner_statuses()),
@@ -152,7 +163,38 @@ impl Ensemble {
         };
         let all = members.servers.keys().copied();
         let linked = all.filter(|sid| self.peers.voting.links.is_up(*sid)).collect();
-        Overview { me, members, phase: self.phase(), leader, linked, learners }
+        let phase = self.phase();
+        Overview { me, members, proposed, edited, accepted_epoch, phase, leader, linked, learners }
+    }
+
+    pub fn trouble(&self, pipeline: &Pipeline) -> Option<(Trouble, String)> {
+        let (custody, compared) = (&self.peers.custody, pipeline.comparison());
+        let (trouble, text) = match (custody.diverged(), custody.repair()) {
+            (Some(why), _) => (Trouble::Diverged, why),
+            (_, Some(Repair::Waiting | Repair::Fetching)) => (
+                Trouble::Repairing,
+                "this server's data is damaged, and it waits for the database of a leader that a quorum \
+                 of the others follows; if there can be none, see `zkctl cluster recover`",
+            ),
+            (_, Some(Repair::CatchingUp)) => {
+                (Trouble::Repairing, "this server has repaired its data, and catches up")
+            }
+            _ if compared.difference != 0 => (
+                Trouble::WrongTree,
+                "digest mismatch: this server's tree is not the leader's; unless it repairs itself, find \
+                 out which is right, and run `zkctl cluster replace` on the other",
+            ),
+            _ => return None,
+        };
+        Some((trouble, text.to_owned()))
+    }
+
+    pub fn warnings(&self, now: Now) -> Vec<String> {
+        self.peers.custody.warnings(now).chain(self.peers.members.warning()).collect()
+    }
+
+    pub fn answer(&self, number: i64) -> Option<&Answer> {
+        self.peers.answers.get(&number)
     }
 
     pub fn reset_observer_counts(&mut self) {

@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 
 use super::apache::{Kinds, Suspect};
 use super::certificates::Certificates;
+use super::custody::Custody;
 use super::membership::Membership;
 use super::voting::Voting;
-use crate::config::EnsembleConfig;
+use crate::config::{Config, EnsembleConfig};
 use crate::effect::{Effect, Level};
 use crate::history::History;
 use crate::ids::{Cluster, Epochs, PeerId};
 use crate::members::{Electorate, Known, Sid};
+use crate::order::Answer;
+use crate::provenance::Lineage;
 use crate::replica::cx::Cx;
 use crate::time::Now;
 use crate::zab::epoch;
@@ -18,6 +21,8 @@ use crate::zab::epoch;
 /// How long the votes of a server with another ensemble's data, or an impossible epoch, are ignored,
 /// in ms. It could win every election and then have no followers.
 const IGNORED_MS: i64 = 10_000;
+/// Answers to orders that are kept; more than the admin port has connections.
+const ANSWERS_MAX: usize = 128;
 
 /// `tickTime`, `initLimit` and `syncLimit`, in ms.
 #[derive(Clone, Copy, Debug)]
@@ -59,6 +64,10 @@ pub struct Attempts {
     pub sender: Option<Sid>,
     /// The log could not be cut as a leader asked, so the next leader must send its database.
     pub needs_database: bool,
+    /// The lineage of the database that is being written, if its leader has one.
+    pub lineage: Option<Lineage>,
+    /// That database replaces what may be another history.
+    pub sets_aside: bool,
 }
 
 #[derive(Debug)]
@@ -66,6 +75,7 @@ pub struct Peers {
     pub me: Sid,
     pub limits: Limits,
     pub members: Membership,
+    pub custody: Custody,
     pub voting: Voting,
     pub epochs: EpochFile,
     pub attempts: Attempts,
@@ -81,20 +91,26 @@ pub struct Peers {
     pub stopping: bool,
     /// The connections of the quorum port, with the bytes that are not handled yet.
     pub inbox: BTreeMap<PeerId, Vec<u8>>,
+    /// The answers to the newest orders, by their numbers.
+    pub answers: BTreeMap<i64, Answer>,
     /// Odd; the election port has the even numbers.
     last_dialed: u64,
 }
 
 impl Peers {
-    pub fn new(config: &EnsembleConfig, tick_ms: i32, epochs: Epochs, history: History) -> Peers {
-        let tick_ms = i64::from(tick_ms.max(1));
+    pub fn new(all: &Config, config: &EnsembleConfig, epochs: Epochs, history: History) -> Peers {
+        let tick_ms = i64::from(all.tick_ms.max(1));
         let [init_ms, sync_ms] =
             [config.init_ticks, config.sync_ticks].map(|n| tick_ms * i64::from(n));
+        let members = Membership::new(config, all.reconfig_enabled);
+        let mut voting = Voting::new(config);
+        members.announce(&mut voting);
         Peers {
             me: config.me,
             limits: Limits { tick_ms, init_ms, sync_ms },
-            members: Membership::new(config),
-            voting: Voting::new(config),
+            members,
+            custody: Custody::new(config.provenance.clone()),
+            voting,
             epochs: EpochFile { saved: epochs, saving: false, heard: 0 },
             attempts: Attempts::default(),
             kinds: Kinds::default(),
@@ -104,6 +120,7 @@ impl Peers {
             reloading: false,
             stopping: false,
             inbox: BTreeMap::new(),
+            answers: BTreeMap::new(),
             last_dialed: 1,
         }
     }
@@ -118,6 +135,13 @@ impl Peers {
 
     pub fn apache_member(&self) -> Option<Suspect> {
         self.kinds.find_apache(self.me, self.known(), self.id.agreed)
+    }
+
+    pub fn keep_answer(&mut self, number: i64, answer: Answer) {
+        if self.answers.len() == ANSWERS_MAX {
+            self.answers.pop_first();
+        }
+        self.answers.insert(number, answer);
     }
 
     /// A number for a connection to a leader.
@@ -192,7 +216,7 @@ impl Peers {
 
     pub fn save_id(&mut self, cx: &mut Cx, cluster: Cluster) {
         assert!(cluster.id != 0, "0 means that there is no id");
-        self.id = cluster;
+        (self.id, self.voting.trailer.cluster) = (cluster, cluster);
         if cluster.agreed {
             cx.log(Level::Info, format!("ensemble: id={:032x}", cluster.id));
         }

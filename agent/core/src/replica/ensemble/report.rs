@@ -18,6 +18,17 @@ pub enum ZabPhase {
     Broadcast,
 }
 
+/// Why a member's data must not be served.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    /// It has committed txns that the leader lacks.
+    Diverged,
+    /// It repairs itself.
+    Repairing,
+    /// Its tree is not the leader's.
+    WrongTree,
+}
+
 /// A learner as its leader sees it.
 #[derive(Clone, Debug)]
 pub struct LearnerStatus {
@@ -48,6 +59,12 @@ pub struct Overview {
     pub me: Sid,
     /// The configuration in force.
     pub members: Members,
+    /// One that a leader has proposed.
+    pub proposed: Option<Members>,
+    /// The list of this server's file, if that was edited and is not in force yet.
+    pub edited: Option<Members>,
+    /// The newest epoch that this server has accepted.
+    pub accepted_epoch: i64,
     /// This server's phase.
     pub phase: ZabPhase,
     /// The leader that was elected.

@@ -15,10 +15,12 @@ use crate::config::EmptyDisk;
 use crate::effect::{Effect, Level};
 use crate::event::Event;
 use crate::ids::{PeerId, Port};
-use crate::members::Sid;
+use crate::members::{Members, Sid};
+use crate::order::Order;
 use crate::replica::pipeline::Pipeline;
 use crate::zab::election::Candidate;
-use crate::zab::notification;
+use crate::zab::message::Message;
+use crate::zab::notification::{self, Trailer};
 
 /// Connections of the quorum port that may wait for this server to lead.
 const WAITING_PEERS_MAX: usize = 64;
@@ -63,9 +65,43 @@ impl Role {
                 }
                 Ok(())
             }
+            Event::Order { number, order } => self.on_order(host, number, order),
+            Event::FileRead { members } => self.on_file_read(host, members),
             Event::Stopped => leave("this server stops"),
             Event::SnapshotFailed => Role::on_database_refused(host),
             other => self.on_progress(host, other),
+        }
+    }
+
+    fn on_order(&mut self, host: &mut Host, number: i64, order: &Order) -> RoleResult {
+        match self {
+            Role::Leading(leader) if leader.established().is_some() => {
+                leader.on_order(host, order, |host, answer| host.peers.keep_answer(number, answer))
+            }
+            Role::Learning(learner) if learner.serves() => {
+                if !learner.send_message(host, &Message::Order(number, order.clone())) {
+                    let why =
+                        "the leader runs Apache's server or an earlier release; upgrade it first";
+                    host.peers.keep_answer(number, Err(why.to_owned()));
+                }
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn on_file_read(&mut self, host: &mut Host, file: &Members) -> RoleResult {
+        let before = host.peers.known().committed.clone();
+        host.peers.members.on_file_read(&mut host.cx, &mut host.peers.voting, file);
+        if before != host.peers.known().committed {
+            host.show_members();
+        }
+        if let Role::Learning(learner) = self {
+            learner.send_file(host);
+        }
+        match before.same_roles(&host.peers.known().committed) {
+            true => Ok(()),
+            false => leave("the list of a new ensemble was edited"),
         }
     }
 
@@ -79,7 +115,7 @@ impl Role {
                 host.peers.reloading = false;
                 host.install(*recovered.take().expect("a reload brings a state"));
             }
-            Event::SnapshotTaken { .. } => host.peers.attempts.sender = None,
+            Event::SnapshotTaken { .. } => host.on_database_written(),
             _ => {}
         }
         match (&mut *self, event) {
@@ -132,7 +168,9 @@ impl Role {
         }
         *self = Role::Looking;
         host.peers.members.forget_lost_proposal(&mut host.cx, host.pipeline.logged());
-        host.clients.on_election_begun(&host.cx);
+        if host.peers.custody.may_serve_readers() && host.pipeline.comparison().difference == 0 {
+            host.clients.on_election_begun(&host.cx);
+        }
         let (now_ms, candidate) = (host.now_ms(), candidate(host));
         let Peers { me, voting, members, .. } = &mut *host.peers;
         if let Some(leader) = voting.designated.take() {
@@ -149,6 +187,9 @@ impl Role {
 
     /// Begins to lead or to follow. `designated`: a reconfig has named the leader, without an election.
     fn enter(&mut self, host: &mut Host, leader: Sid, designated: bool) -> RoleResult {
+        if leader == host.peers.me && host.peers.custody.abstains() {
+            return leave("it cannot lead while it repairs itself");
+        }
         host.cx.log(Level::Info, format!("ensemble: elected leader={leader}"));
         host.clients.on_election_ended(&mut host.cx, host.pipeline);
         host.peers.voting.links.forget_votes();
@@ -181,11 +222,14 @@ impl Role {
         else {
             return Ok(());
         };
-        let Peers { voting, members, .. } = peers;
+        let (Peers { voting, members, id, .. }, trailer) = (peers, Trailer::of(payload));
+        // The list of another ensemble is not taken. Discovery refuses its servers, and logs the reason.
+        let is_foreign = trailer.is_some_and(|it| id.clashes(it.cluster));
+        members.meet(cx, voting, from, trailer.is_some());
         match self {
             Role::Flushing => return Ok(()),
             Role::Looking => {
-                if members.adopt(cx, voting, host.pipeline, payload) {
+                if !is_foreign && members.adopt(cx, voting, host.pipeline, payload) {
                     // The election begins again, with the new voters.
                     *self = Role::Flushing;
                     return self.elect_if_flushed(host);
@@ -304,5 +348,10 @@ fn candidate(host: &Host) -> Candidate {
     // If the first epoch was accepted and never entered, the log may hold only a part of a history.
     let is_empty = epoch == 0 && (zxid == Zxid::ZERO || epochs.accepted > 0);
     let settings = host.cx.config.ensemble.as_ref().filter(|_| is_empty);
-    Candidate { zxid, epoch, disk: settings.map_or(EmptyDisk::Votes, |it| it.empty_disk) }
+    let disk = settings.map_or(EmptyDisk::Votes, |it| it.empty_disk);
+    Candidate {
+        zxid,
+        epoch,
+        disk: if host.peers.custody.abstains() { EmptyDisk::Abstains } else { disk },
+    }
 }

@@ -10,7 +10,7 @@ use crate::replica::cx::Cx;
 use crate::time::Now;
 use crate::zab::election::{Election, ElectionAction, State, Vote};
 use crate::zab::links::{LinkAction, Links};
-use crate::zab::notification;
+use crate::zab::notification::{self, Trailer};
 
 #[derive(Debug)]
 pub struct Voting {
@@ -19,6 +19,9 @@ pub struct Voting {
     pub links: Links,
     /// The next leader, if a reconfig has named one. Then no election is held.
     pub designated: Option<Sid>,
+    /// The list that notifications show, and what follows it.
+    pub list: String,
+    pub trailer: Trailer,
     /// Servers whose votes are ignored and that get no vote, and until when.
     ignored: BTreeMap<Sid, i64>,
 }
@@ -34,7 +37,9 @@ impl Voting {
         let me = config.me;
         let links = Links::new(me, own_address(me, &config.members).unwrap_or_default());
         let election = Election::new(me, config.settle_ms);
-        Voting { me, election, links, designated: None, ignored: BTreeMap::new() }
+        let (list, trailer) =
+            (String::new(), Trailer { cluster: config.cluster, ..Trailer::default() });
+        Voting { me, election, links, designated: None, list, trailer, ignored: BTreeMap::new() }
     }
 
     pub fn ignore(&mut self, sid: Sid, until_ms: i64) {
@@ -59,7 +64,9 @@ impl Voting {
             match action {
                 ElectionAction::To(sid, state, vote) => self.notify(cx, known, sid, state, vote),
                 ElectionAction::All(vote) => {
-                    for sid in known.voters().into_iter().filter(|sid| *sid != me) {
+                    let mut voters = known.voters();
+                    voters.extend(known.edited.iter().flat_map(Members::voters));
+                    for sid in voters.into_iter().filter(|sid| *sid != me) {
                         self.notify(cx, known, sid, State::Looking, vote);
                     }
                 }
@@ -83,7 +90,8 @@ impl Voting {
 
     fn notify(&mut self, cx: &mut Cx, known: &Known, sid: Sid, state: State, vote: Vote) {
         let mut payload = Vec::new();
-        notification::put(state, vote, &known.committed.text, &mut payload);
+        notification::put(state, vote, &self.list, &mut payload);
+        self.trailer.encode(&mut payload);
         self.with_links(cx, known, |links, actions| links.send(sid, &payload, actions));
     }
 

@@ -15,6 +15,7 @@ use crate::pending::{Pending, Request};
 use crate::replica::cx::Cx;
 use crate::tree::{DataTree, Warmer};
 use crate::txn::{Body, Txn, TxnHeader};
+use crate::zab::message::Comparison;
 
 /// Zxids between two digests that are kept for the command `hash`.
 const DIGEST_EVERY: i64 = 128;
@@ -98,6 +99,14 @@ impl Pipeline {
             if cx.config.digest_enabled {
                 self.on_mismatch(cx, duty, zxid);
             }
+        }
+        if duty == Duty::Follows
+            && let Some(digest) = txn.digest.filter(|_| cx.config.digest_enabled)
+            && zxid >= self.compare_from
+            && !bugs::on(Bug::WrongTreeReady)
+        {
+            self.comparison =
+                Comparison { zxid, difference: self.tree.digest().wrapping_sub(digest) };
         }
         // The digest of a fuzzy tree means nothing.
         if zxid.0 % DIGEST_EVERY == 0 && cx.config.digest_enabled && duty != Duty::CatchesUp {

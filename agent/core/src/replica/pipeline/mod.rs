@@ -24,6 +24,7 @@ use crate::request::prepare::CONFIG_PATH;
 use crate::session::SessionTable;
 use crate::time::Now;
 use crate::tree::DataTree;
+use crate::zab::message::Comparison;
 
 pub use apply::{Change, Watchers};
 pub use sequencer::{Duty, Sequencer};
@@ -55,6 +56,9 @@ pub struct Pipeline {
     digests: VecDeque<(Zxid, u64)>,
     /// A difference from the leader's tree is logged only once.
     mismatch_logged: bool,
+    comparison: Comparison,
+    /// Older txns have the digests of earlier leaders, and are not part of a comparison.
+    compare_from: Zxid,
     snapshots: snapshots::Snapshots,
     reaper: reaper::Reaper,
 }
@@ -92,6 +96,8 @@ impl Pipeline {
             disk_has_room: true,
             digests: VecDeque::new(),
             mismatch_logged: false,
+            comparison: Comparison::default(),
+            compare_from: Zxid::ZERO,
             snapshots: snapshots::Snapshots::new(config, replayed),
             reaper: reaper::Reaper::default(),
         }
@@ -124,6 +130,19 @@ impl Pipeline {
 
     pub fn digests(&self) -> impl Iterator<Item = (Zxid, u64)> + '_ {
         self.digests.iter().copied()
+    }
+
+    pub fn comparison(&self) -> Comparison {
+        self.comparison
+    }
+
+    /// A quorum has found by how much this tree's digest is wrong.
+    pub fn set_difference(&mut self, difference: u64) {
+        self.comparison.difference = difference;
+    }
+
+    pub fn compare_from(&mut self, zxid: Zxid) {
+        self.compare_from = zxid;
     }
 
     pub fn logged(&self) -> Zxid {
@@ -227,6 +246,7 @@ impl Pipeline {
         self.pending = PendingQueue::default();
         self.outstanding = Outstanding::default();
         self.digests.clear();
+        (self.comparison, self.mismatch_logged) = (Comparison::default(), false);
         self.reaper.found.clear();
     }
 

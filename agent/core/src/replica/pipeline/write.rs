@@ -2,6 +2,7 @@
 //!
 //! Every txn that this server makes is made here, also those that no client has asked for.
 
+use zk_wire::ensemble::Ensemble;
 use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
 use zk_wire::multi::SubRequests;
@@ -135,6 +136,24 @@ impl Pipeline {
             Ok(_) if !cx.config.reconfig_enabled => Err(Code::RECONFIG_DISABLED),
             Ok(request) => refused.map_or_else(|| sequencer.plan_members(cx.config, &request), Err),
         };
+        self.make_reconfig(cx, sequencer, write, planned)
+    }
+
+    /// Makes the reconfig that an operator has asked for.
+    pub fn reconfigure(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, next: Ensemble) {
+        let write =
+            Write { ids: &[Id::new("super", "")], ..Write::of_server(Op::RECONFIG, 0, cx.now) };
+        self.make_reconfig(cx, sequencer, write, Ok(next))
+            .expect("a reconfig always becomes a txn");
+    }
+
+    fn make_reconfig(
+        &mut self,
+        cx: &mut Cx,
+        sequencer: &mut dyn Sequencer,
+        write: Write<'_>,
+        planned: Result<Ensemble, Code>,
+    ) -> Result<(), Request> {
         let (at, mut next) = (cx.effects.list.len(), None);
         self.make(cx, sequencer, write, |preparer, out| {
             match planned.and_then(|list| preparer.reconfig(list, out)) {

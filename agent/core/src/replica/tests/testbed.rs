@@ -56,6 +56,10 @@ pub(super) struct Node {
 }
 
 impl Node {
+    fn stored(&mut self) -> &mut EnsembleConfig {
+        self.config.ensemble.as_mut().unwrap()
+    }
+
     fn recover(&self) -> Recovered {
         let mut loader = Loader::new(&self.config);
         if let Some((zxid, pieces)) = &self.base {
@@ -218,6 +222,8 @@ impl Testbed {
             init_ticks: 5,
             sync_ticks: 3,
             settle_ms: 25,
+            list: None,
+            provenance: Default::default(),
             cluster: Default::default(),
             fresh_cluster: 100 + sid as u128,
             empty_disk: EmptyDisk::Votes,
@@ -357,15 +363,11 @@ impl Testbed {
                 node.epochs = epochs;
                 done.push_back(Done::Epochs(epochs));
             }
-            Effect::SaveCluster { cluster } => {
-                node.config.ensemble.as_mut().unwrap().cluster = cluster;
-            }
-            Effect::MembersProposed { members } => {
-                node.config.ensemble.as_mut().unwrap().proposed = Some(*members);
-            }
-            Effect::MembersInForce { members, kept } if kept => {
-                node.config.ensemble.as_mut().unwrap().members = *members;
-            }
+            Effect::SaveCluster { cluster } => node.stored().cluster = cluster,
+            Effect::SaveList { list } => node.stored().list = Some(*list),
+            Effect::SaveProvenance { provenance, .. } => node.stored().provenance = *provenance,
+            Effect::MembersProposed { members } => node.stored().proposed = Some(*members),
+            Effect::MembersInForce { members, kept } if kept => node.stored().members = *members,
             Effect::ReadLog { peer, after, through, .. } => {
                 done.push_back(Done::Read(peer, after, node.read_log(after, through)));
             }

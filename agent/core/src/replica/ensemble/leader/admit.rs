@@ -25,6 +25,14 @@ use crate::zab::packet::{PROTOCOL, kind};
 /// A learner that has sent something this recently is active, in ms; see [`extension::PING_MS`].
 const ACTIVE_MS: i64 = 1_000;
 
+/// Whether a learner has sent something just now. Apache's are pinged only every half tick.
+pub(super) fn is_active(host: &Host, follower: &Follower) -> bool {
+    let apache_ms = ACTIVE_MS.max(host.peers.limits.tick_ms / 2 + ACTIVE_MS / 2);
+    host.now_ms()
+        < follower.heard_ms
+            + if follower.supports(extension::PINGS) { ACTIVE_MS } else { apache_ms }
+}
+
 impl Leader {
     /// Refuses a learner of another ensemble, and sends it our id so that it can log the reason.
     pub(super) fn check_ensemble(
@@ -51,13 +59,7 @@ impl Leader {
         extensions: u32,
     ) -> PacketResult {
         let older = self.peers_where(|f| f.sid == sid && sid >= 0);
-        // Apache's learners are pinged only every half tick.
-        let apache_ms = ACTIVE_MS.max(host.peers.limits.tick_ms / 2 + ACTIVE_MS / 2);
-        let is_active = |f: &Follower| {
-            host.now_ms()
-                < f.heard_ms + if f.supports(extension::PINGS) { ACTIVE_MS } else { apache_ms }
-        };
-        if sid == self.me || older.iter().any(|other| is_active(&self.learners[other])) {
+        if sid == self.me || older.iter().any(|other| is_active(host, &self.learners[other])) {
             if extensions & extension::DUPLICATES != 0 {
                 let mut data = PROTOCOL.to_be_bytes().to_vec();
                 extension::put_refusal(&mut data);

@@ -24,10 +24,12 @@ use super::{Leader, Phase};
 use crate::bugs::{self, Bug};
 use crate::effect::Level;
 use crate::ids::PeerId;
+use crate::provenance::Verdict;
 use crate::replica::ensemble::host::Host;
 use crate::replica::ensemble::peers::Peers;
 use crate::replica::pipeline::Pipeline;
 use crate::zab::epoch::first_zxid;
+use crate::zab::extension;
 use crate::zab::packet::{self, kind};
 
 enum SyncMethod {
@@ -68,6 +70,9 @@ impl Leader {
         let (follower, history) = (&self.learners[&peer], &host.peers.history);
         let (position, top) = (follower.position, self.top(host.pipeline));
         let begins_epoch = position.counter() == 0;
+        if follower.verdict != Verdict::Continues {
+            return SyncMethod::Snap;
+        }
         if position >= top {
             return if position == top || begins_epoch {
                 SyncMethod::Diff
@@ -138,6 +143,10 @@ impl Leader {
         // A serving leader sends a proposed configuration with its txn, after UPTODATE.
         let known = host.peers.known();
         let members = if self.serves() { &known.committed } else { known.newest() };
+        let members = match self.learners[&peer].supports(extension::PROVENANCE) {
+            true => members,
+            false => &host.peers.members.disguised(members),
+        };
         let txns = txns_after(host.peers, host.pipeline, from).take_while(|(zxid, _)| *zxid <= top);
         host.cx.send_peer(peer, |out| {
             txns.for_each(|(zxid, txn)| packet::put_committed(zxid, txn, out));

@@ -6,6 +6,7 @@ use zk_wire::Zxid;
 use zk_wire::jute::Reader;
 
 use super::follower::Stage;
+use super::lineage::leader_info;
 use super::pings::Clock;
 use super::{Leader, Phase};
 use crate::bugs::{self, Bug};
@@ -13,8 +14,9 @@ use crate::effect::Level;
 use crate::ids::PeerId;
 use crate::members::{Electorate, Known, Sid};
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
-use crate::zab::epoch::first_zxid;
+use crate::zab::epoch::{first_zxid, is_credible};
 use crate::zab::extension;
+use crate::zab::message::read_claim;
 use crate::zab::packet::{PROTOCOL, Packet, kind};
 
 /// How long a leader waits for its first learner, in ms: the others may have elected another server.
@@ -42,7 +44,8 @@ impl Quorums {
     /// them they were never committed, and the learner truncates them.
     fn is_ahead(&mut self, known: &Known, sid: Sid, history: (i64, Zxid)) -> bool {
         if history <= self.own {
-            self.covered.insert(sid);
+            // A learner that reports no zxid does not know what it has acknowledged.
+            self.covered.extend((history.1 != Zxid::NONE).then_some(sid));
             return false;
         }
         known.electorate().is_quorum(&(&known.voters() - &self.covered))
@@ -69,13 +72,16 @@ impl Leader {
         let (me, epochs, now_ms) = (host.peers.me, &host.peers.epochs, host.now_ms());
         let last = host.pipeline.logged();
         let (own, reported, covered) = ((epochs.saved.current, last), [me].into(), [me].into());
+        // The file of epochs may be an old copy, and a restore leaves the list's version as it was.
+        let known = epochs.saved.accepted.max(epochs.heard).max(last.epoch());
+        let listed = Zxid(host.peers.known().newest().version).epoch();
+        let counts = is_credible(0, listed) && !bugs::on(Bug::EpochBelowVersion);
         Leader {
             me,
             phase: Phase::Discovery,
             phase_due_ms: now_ms + host.peers.limits.init_ms.min(ALONE_MS),
             deserted_due_ms: None,
-            // The file of epochs may be an old copy, so the log counts too.
-            epoch: epoch_after(epochs.saved.accepted.max(epochs.heard).max(last.epoch())),
+            epoch: epoch_after(if counts { known.max(listed) } else { known }),
             quorums: Quorums { own, elected_ms: now_ms, reported, covered, ..Quorums::default() },
             learners: BTreeMap::new(),
             clock: Clock::new(now_ms),
@@ -84,6 +90,9 @@ impl Leader {
             has_new_acks: false,
             unreadable: Zxid::NONE,
             rollover: None,
+            empty: BTreeSet::new(),
+            elected_by_empty: None,
+            next_repair_ms: now_ms,
         }
     }
 
@@ -120,7 +129,15 @@ impl Leader {
                 host.save_epochs(epoch, host.peers.epochs.saved.current);
             }
             Phase::EpochAck if electorate.is_quorum(&self.quorums.promised) => {
+                let lineage = self.offered_lineage(host);
+                let had_data = &self.quorums.promised - &self.empty;
+                if host.peers.members.binds() && !electorate.is_quorum(&had_data) {
+                    let last = lineage.txn_through(host.pipeline.logged());
+                    self.elected_by_empty = Some(last).filter(|last| last.epoch() > 0);
+                }
                 self.enter(host, Phase::Entering);
+                host.store_list();
+                host.peers.custody.set_lineage(&mut host.cx, lineage);
                 host.save_epochs(epoch, epoch);
             }
             Phase::Synchronizing if host.pipeline.is_all_durable() => {
@@ -157,12 +174,8 @@ impl Leader {
     }
 
     fn send_epoch(&mut self, host: &mut Host, peer: PeerId) {
-        let mut data = PROTOCOL.to_be_bytes().to_vec();
-        let follower = self.follower(peer);
-        follower.stage = Stage::EpochSent;
-        if follower.supports(extension::PINGS) {
-            extension::put(host.peers.id, &mut data);
-        }
+        self.follower(peer).stage = Stage::EpochSent;
+        let data = leader_info(host, &self.learners[&peer], self.offered_lineage(host));
         host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
     }
 
@@ -186,18 +199,25 @@ impl Leader {
             return Ok(());
         }
         host.peers.certificates.forget(peer);
-        let config = reader.long("LearnerInfo.configVersion").unwrap_or(0);
-        if config > host.peers.known().newest().version {
-            return refuse(format!("server {sid} has a newer configuration, {config:#x}"));
-        }
+        let mut config = reader.long("LearnerInfo.configVersion").unwrap_or(0);
         let (extensions, id) =
             (extension::supported(reader.rest()), extension::cluster(reader.rest()));
         host.peers.check_epoch(host.cx.now, sid, accepted)?;
         self.check_ensemble(host, peer, sid, id.unwrap_or_default())?;
+        self.follower(peer).extensions = extensions;
+        if let Some((version, claim)) =
+            extension::after_mark(reader.rest()).map(read_claim).transpose()?
+        {
+            config = version;
+            self.check_claim(host, peer, sid, &claim)?;
+        }
+        if config > host.peers.known().newest().version {
+            return refuse(format!("server {sid} has a newer configuration, {config:#x}"));
+        }
         self.check_duplicate(host, peer, sid, extensions)?;
         host.peers.kinds.meet(sid, extensions & extension::PINGS != 0);
         let follower = self.follower(peer);
-        (follower.sid, follower.extensions, follower.id) = (sid, extensions, id);
+        (follower.sid, follower.id) = (sid, id);
         (follower.observer, follower.stage) =
             (packet.kind == kind::OBSERVERINFO, Stage::Introduced);
         if self.has_quorum_connected(host) {
@@ -243,13 +263,13 @@ impl Leader {
         let (follower, last) = (self.follower(peer), packet.zxid);
         (follower.position, follower.stage) = (last, Stage::Promised);
         let sid = follower.sid;
-        if self.phase == Phase::EpochAck && current != -1 {
-            if self.quorums.is_ahead(host.peers.known(), sid, (current, last)) {
-                return refuse(format!("server {sid} has more: epoch {current}, {last}"));
-            }
-            if last != Zxid::NONE && host.peers.electorate().counts(sid) {
-                self.quorums.promised.insert(sid);
-            }
+        let counts = self.phase == Phase::EpochAck && current != -1;
+        if counts && self.quorums.is_ahead(host.peers.known(), sid, (current, last)) {
+            return refuse(format!("server {sid} has more: epoch {current}, {last}"));
+        }
+        self.check_position(host, peer)?;
+        if counts && last != Zxid::NONE && host.peers.electorate().counts(sid) {
+            self.quorums.promised.insert(sid);
         }
         if self.phase >= Phase::Synchronizing {
             self.bring_up(host, peer);
@@ -302,5 +322,23 @@ impl Leader {
         }
         host.clients.begin_serving(&mut host.cx);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::Members;
+
+    #[test]
+    fn a_learner_without_a_zxid_may_have_had_what_the_leader_lacks() {
+        let committed = Members::parse("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2").unwrap();
+        let known = Known { committed, proposed: None, edited: None };
+        for (reported, is_refused) in [(Zxid::new(1, 4), false), (Zxid::NONE, true)] {
+            let (own, covered) = ((1, Zxid::new(1, 5)), [1].into());
+            let mut quorums = Quorums { own, covered, ..Quorums::default() };
+            assert!(!quorums.is_ahead(&known, 2, (1, reported)));
+            assert_eq!(quorums.is_ahead(&known, 3, (1, Zxid::new(1, 6))), is_refused);
+        }
     }
 }

@@ -6,7 +6,10 @@ use zk_wire::Zxid;
 
 use crate::ids::Cluster;
 use crate::measures::Queued;
-use crate::members::Sid;
+use crate::members::{Members, Sid};
+use crate::provenance::Verdict;
+use crate::zab::extension;
+use crate::zab::message::Comparison;
 
 /// How far a learner has come. `bring_up.rs` has the diagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +48,17 @@ pub struct Follower {
     pub id: Option<Cluster>,
     /// The id that it was sent, and how many pings it must answer until it has stored that id.
     pub id_sent: Option<(Cluster, usize)>,
+    /// How its history relates to the leader's.
+    pub verdict: Verdict,
+    /// The list of its file. It is sent once the learner serves and does not repair itself.
+    pub file: Option<Members>,
+    /// That list is an edit which waits for a reconfig.
+    pub has_edit: bool,
+    /// The newest comparison of digests that it has reported.
+    pub compared: Option<Comparison>,
+    /// The first reported txn since which its tree is not the leader's.
+    pub differs_since: Option<Zxid>,
+    pub may_repair: bool,
     /// The last zxid that it has reported, or through which it was sent the history.
     pub position: Zxid,
     /// The epoch that it has entered.
@@ -80,6 +94,12 @@ impl Follower {
             extensions: 0,
             id: None,
             id_sent: None,
+            verdict: Verdict::Continues,
+            file: None,
+            has_edit: false,
+            compared: None,
+            differs_since: None,
+            may_repair: false,
             position: Zxid::NONE,
             entered: -1,
             acked: Zxid::NONE,
@@ -101,6 +121,15 @@ impl Follower {
 
     pub fn serves(&self) -> bool {
         self.stage == Stage::Serving
+    }
+
+    pub fn takes_messages(&self) -> bool {
+        self.serves() && self.supports(extension::PROVENANCE)
+    }
+
+    /// Whether it serves, and does not repair itself.
+    pub fn is_settled(&self) -> bool {
+        self.serves() && (self.file.is_some() || !self.takes_messages())
     }
 
     /// Whether it gets proposals and acknowledges them.

@@ -4,11 +4,14 @@
 mod follower;
 mod pings;
 mod admit;
+mod lineage;
 mod discovery;
 mod bring_up;
 mod from_log;
 mod broadcast;
 mod reconfig;
+mod orders;
+mod digests;
 mod requests;
 mod rollover;
 mod upstream;
@@ -18,12 +21,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use zk_wire::Zxid;
 
 use super::host::{Host, PacketResult, RoleResult, Stop, refuse};
+use super::membership;
 use super::peers::{Limits, Peers};
 use super::report::{LearnerStatus, ZabPhase};
 use crate::event::Event;
 use crate::ids::PeerId;
 use crate::members::Sid;
 use crate::replica::pipeline::Pipeline;
+use crate::zab::message::Message;
 use crate::zab::packet::{Packet, kind};
 
 use follower::{Follower, Stage};
@@ -69,6 +74,12 @@ pub struct Leader {
     unreadable: Zxid,
     /// The change to the next epoch, while it runs. Only in `Serving`.
     rollover: Option<rollover::Rollover>,
+    /// The learners that have come with empty disks.
+    empty: BTreeSet<Sid>,
+    /// The last txn at the election, if empty voters were a part of its quorum and no warning is out yet.
+    elected_by_empty: Option<Zxid>,
+    /// When the next learner may be ordered to repair itself.
+    next_repair_ms: i64,
 }
 
 /// The leader, lent to the pipeline and the clients.
@@ -273,7 +284,25 @@ impl Leader {
             (Stage::Serving, kind::PING) => self.on_ping_reply(host, peer, packet),
             (Stage::Serving, kind::REQUEST) => self.on_request(host, peer, packet),
             (Stage::Serving, kind::REVALIDATE) => self.on_revalidate(host, peer, packet),
+            (Stage::Serving, kind::MESSAGE) => {
+                self.on_message(host, peer, Message::decode(packet.data.unwrap_or_default())?)
+            }
             (stage, kind) => refuse(format!("packet {kind} of a learner that is {stage:?}")),
         }
+    }
+
+    fn on_message(&mut self, host: &mut Host, peer: PeerId, message: Message) -> PacketResult {
+        match message {
+            Message::File(text, has_edit) => {
+                let (follower, file) = (self.follower(peer), membership::parse(text.as_bytes())?);
+                (follower.file, follower.has_edit) = (Some(file), has_edit);
+            }
+            Message::Order(number, order) => self.on_order(host, &order, |host, answer| {
+                host.cx.send_message(peer, &Message::Answer(number, answer));
+            })?,
+            Message::Compared(compared, may_repair) => self.on_compared(peer, compared, may_repair),
+            _ => return refuse("a learner sends a message of leaders"),
+        }
+        Ok(())
     }
 }

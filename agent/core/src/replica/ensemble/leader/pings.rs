@@ -96,6 +96,9 @@ impl Leader {
                 self.check_disk(host)?;
                 self.ping(&mut host.cx, host.pipeline, |f| f.supports(extension::PINGS));
                 self.agree_on_id(host);
+                self.warn_of_empty_quorum(host);
+                self.follow_edits(host);
+                self.compare_trees(host)?;
             }
             // A snapshot for the disk may have released the cursor.
             self.bring_up_waiting(host);

@@ -7,20 +7,25 @@ use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
 use super::Leader;
+use super::follower::Follower;
 use crate::config::Config;
 use crate::members::{Known, Members, Sid};
 use crate::replica::ensemble::host::{Host, RoleResult, leave};
 use crate::request::reconfig;
 
 impl Leader {
+    /// During a rollover a new version would belong to an epoch that another leader may yet take.
+    pub(super) fn is_changing(&self, known: &Known) -> bool {
+        known.proposed.is_some() || self.rollover.is_some()
+    }
+
     pub fn plan_members(
         &self,
         config: &Config,
         known: &Known,
         request: &ReconfigRequest<'_>,
     ) -> Result<Ensemble, Code> {
-        // During a rollover the new version would belong to an epoch that another leader may yet take.
-        if known.proposed.is_some() || self.rollover.is_some() {
+        if self.is_changing(known) {
             return Err(Code::RECONFIG_IN_PROGRESS);
         }
         if request.config_id != -1 && request.config_id != known.committed.version {
@@ -33,7 +38,8 @@ impl Leader {
             secure_clients: false,
         };
         let next = reconfig::next(&known.committed.text, request, &rules)?;
-        let has_quorum = Members::of(&next).is_quorum(&self.up_to_date());
+        let able = &self.up_to_date() & &self.with_leader(Follower::is_settled);
+        let has_quorum = Members::of(&next).is_quorum(&able);
         if has_quorum { Ok(next) } else { Err(Code::NEW_CONFIG_NO_QUORUM) }
     }
 
@@ -49,6 +55,7 @@ impl Leader {
         self.send_commits(host, sent, Zxid(next.version), leader);
         self.apply(host);
         host.activate(next, Some(leader));
+        self.learners.values_mut().for_each(|follower| follower.has_edit = false);
         if leader == self.me {
             return Ok(());
         }

@@ -15,6 +15,7 @@ use zk_wire::Zxid;
 
 use super::Leader;
 use super::follower::{Follower, Stage};
+use super::lineage::{leader_info, lineage_with};
 use crate::effect::{Effect, Level};
 use crate::ids::PeerId;
 use crate::members::Sid;
@@ -22,7 +23,7 @@ use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refu
 use crate::replica::pipeline::Pipeline;
 use crate::zab::epoch::first_zxid;
 use crate::zab::extension;
-use crate::zab::packet::{PROTOCOL, Packet, kind};
+use crate::zab::packet::{Packet, kind};
 
 /// How long a follower may take to acknowledge the old epoch's txns, in ms.
 const DRAIN_MS: i64 = 1_000;
@@ -107,7 +108,11 @@ impl Leader {
             Step::Draining if host.pipeline.applied() == last && followers.all(|f| f.has(last)) => {
                 (Step::Promising, host.peers.epochs.saved.current)
             }
-            Step::Promised if has_quorum => (Step::Entering, epoch),
+            Step::Promised if has_quorum => {
+                let lineage = lineage_with(host, epoch, last);
+                host.peers.custody.set_lineage(&mut host.cx, lineage);
+                (Step::Entering, epoch)
+            }
             Step::Offered if has_quorum => return self.finish_rollover(host),
             _ => return,
         };
@@ -117,16 +122,20 @@ impl Leader {
 
     pub(super) fn on_rollover_saved(&mut self, host: &mut Host) {
         let Some(rollover) = &mut self.rollover else { return };
-        let (step, kind, data) = match rollover.step {
-            Step::Promising => (Step::Promised, kind::LEADERINFO, &PROTOCOL.to_be_bytes()[..]),
-            Step::Entering => {
-                (Step::Offered, kind::NEWLEADER, host.peers.known().committed.text.as_bytes())
-            }
+        let (step, kind) = match rollover.step {
+            Step::Promising => (Step::Promised, kind::LEADERINFO),
+            Step::Entering => (Step::Offered, kind::NEWLEADER),
             step => unreachable!("epochs were saved in {step:?}"),
         };
         (rollover.step, rollover.done) = (step, [self.me].into());
-        for (peer, _) in self.learners.iter().filter(|(_, f)| f.serves()) {
-            host.cx.send_packet(*peer, kind, first_zxid(rollover.epoch), Some(data));
+        for (peer, follower) in self.learners.iter().filter(|(_, f)| f.serves()) {
+            let data = match step {
+                Step::Promised => {
+                    leader_info(host, follower, lineage_with(host, rollover.epoch, rollover.last))
+                }
+                _ => host.peers.known().committed.text.clone().into_bytes(),
+            };
+            host.cx.send_packet(*peer, kind, first_zxid(rollover.epoch), Some(&data));
         }
         self.continue_rollover(host);
     }

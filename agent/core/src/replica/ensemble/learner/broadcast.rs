@@ -9,6 +9,7 @@ use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refu
 use crate::replica::ensemble::membership;
 use crate::txn::Body;
 use crate::zab::extension;
+use crate::zab::message::Message;
 use crate::zab::packet::{self, Packet, kind};
 
 impl Learner {
@@ -28,6 +29,9 @@ impl Learner {
                 Ok(())
             }
             kind::LEADERINFO | kind::NEWLEADER => self.on_next_epoch(host, packet),
+            kind::MESSAGE => {
+                self.on_message(host, Message::decode(packet.data.unwrap_or_default())?)
+            }
             kind => refuse(format!("packet {kind} of the leader while serving")),
         }
     }
@@ -43,7 +47,7 @@ impl Learner {
             return refuse(format!("{zxid} is proposed again"));
         }
         proposal.check_follows(logged, self.epoch)?;
-        Learner::note_reconfig(host, &proposal)?;
+        self.note_reconfig(host, &proposal)?;
         host.pipeline.log_proposal(&mut host.cx, zxid, proposal.txn.header.op, proposal.bytes);
         if self.observer {
             host.pipeline.commit(zxid);
@@ -100,13 +104,22 @@ impl Learner {
         }
         host.cx.send_packet(self.peer, kind::PING, packet.zxid, Some(&active));
         self.requests.shrink();
+        self.end_repair_if_caught_up(host, packet.zxid);
+        if host.pipeline.comparison().difference != 0 {
+            self.send_comparison(host);
+        }
         Ok(())
     }
 
+    /// Whether the leader's configurations count here.
+    pub(super) fn takes_lists(&self, host: &Host) -> bool {
+        host.cx.config.reconfig_enabled || self.terms.is_some()
+    }
+
     /// Stores the configuration of a reconfig before its txn is logged.
-    pub(super) fn note_reconfig(host: &mut Host, proposal: &Proposal<'_>) -> PacketResult {
+    pub(super) fn note_reconfig(&self, host: &mut Host, proposal: &Proposal<'_>) -> PacketResult {
         if proposal.txn.header.op == Op::RECONFIG
-            && host.cx.config.reconfig_enabled
+            && self.takes_lists(host)
             && let Body::SetData(_, text, _) = proposal.txn.body
         {
             let members = membership::parse(text.unwrap_or_default())?;

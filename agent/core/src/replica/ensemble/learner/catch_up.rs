@@ -46,16 +46,22 @@ impl Learner {
     /// DIFF, TRUNC or SNAP.
     pub(super) fn on_method(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let (kind, zxid, logged) = (packet.kind, packet.zxid, host.pipeline.logged());
+        let is_judged = self.terms.is_some() || self.sets_aside;
+        if kind != kind::DIFF && zxid < host.peers.custody.floor() && !is_judged {
+            return self.keep_history(host);
+        }
+        host.store_list();
         self.phase = match kind {
             kind::SNAP => {
                 Phase::Receiving(Box::new(Receiver::new(Loader::new(host.cx.config))), zxid)
             }
-            _ if host.peers.attempts.needs_database => {
+            _ if self.needs_database(host) => {
                 return refuse(format!("packet {kind}, where only a database is of use"));
             }
             kind::DIFF => {
                 // The whole log is a part of the leader's history.
                 self.catch_up.committed = logged;
+                self.take_lineage(host);
                 Phase::Syncing
             }
             _ if zxid > logged => {
@@ -73,6 +79,15 @@ impl Learner {
         Ok(())
     }
 
+    /// The log is a part of the leader's history now, whose lineage is stored before its further txns.
+    pub(super) fn take_lineage(&self, host: &mut Host) {
+        let Host { cx, peers, pipeline, .. } = host;
+        match &self.terms {
+            Some(terms) => peers.custody.set_lineage(cx, terms.lineage.clone()),
+            None => peers.custody.keep_lineage_through(cx, pipeline.logged()),
+        }
+    }
+
     /// The state was loaded from the truncated log.
     pub(super) fn on_truncated(&mut self, host: &mut Host) -> RoleResult {
         let Phase::Truncating(wanted) = self.phase else { return Ok(()) };
@@ -86,6 +101,7 @@ impl Learner {
             return leave(format!("the log cannot be cut to {wanted}, it ends at {last}"));
         }
         (self.phase, self.catch_up.committed) = (Phase::Syncing, last);
+        self.take_lineage(host);
         self.take_packets(host)
     }
 
@@ -104,9 +120,16 @@ impl Learner {
         let mut recovered = receiver.finish();
         recovered.tree.applied(zxid);
         host.pipeline.abandon_snapshot(&mut host.cx);
+        host.peers.custody.on_database_received(
+            &mut host.cx,
+            host.pipeline.logged(),
+            self.sets_aside,
+        );
         host.install(recovered);
-        host.peers.attempts.sender = Some(self.leader);
-        host.peers.attempts.needs_database = false;
+        let attempts = &mut host.peers.attempts;
+        (attempts.sender, attempts.needs_database) = (Some(self.leader), false);
+        attempts.lineage = self.terms.as_ref().map(|terms| terms.lineage.clone());
+        attempts.sets_aside = self.sets_aside;
         host.pipeline.write_received(&mut host.cx);
         Ok(used)
     }
@@ -136,7 +159,7 @@ impl Learner {
             // The next connection continues from the database, once that is on disk.
             return refuse("too many proposals have arrived while the database is written");
         }
-        Learner::note_reconfig(host, &proposal)?;
+        self.note_reconfig(host, &proposal)?;
         if packet.kind != kind::PROPOSAL {
             self.commit_history(host, zxid)?;
             return Ok(Learner::activate(host, zxid, proposal.leader)?);
@@ -187,7 +210,7 @@ impl Learner {
             return refuse(format!("NEWLEADER of {}, not of {}", packet.zxid, self.epoch));
         }
         self.phase = Phase::Flushing;
-        let text = packet.data.filter(|data| data.len() > 1 && host.cx.config.reconfig_enabled);
+        let text = packet.data.filter(|data| data.len() > 1 && self.takes_lists(host));
         match text.map(membership::parse) {
             Some(Ok(members)) => {
                 self.catch_up.offered = Some(members.clone());
@@ -229,7 +252,11 @@ impl Learner {
 
     pub(super) fn on_up_to_date(&mut self, host: &mut Host) -> PacketResult {
         if let Some(members) = self.catch_up.offered.take() {
-            let changes_role = host.activate(members, None);
+            let (peers, binds) =
+                (&mut *host.peers, self.terms.as_ref().is_some_and(|it| it.list_binds));
+            let is_aligned =
+                binds && peers.members.align(&mut host.cx, &mut peers.voting, members.clone());
+            let changes_role = is_aligned || host.activate(members, None);
             host.show_members();
             if changes_role {
                 return refuse("its configuration changes this server's role or leader");
@@ -240,6 +267,8 @@ impl Learner {
         self.ack_leader(host);
         (host.peers.attempts.pause_ms, host.peers.attempts.desertions) = (0, 0);
         host.peers.voting.election.established(self.epoch);
+        host.pipeline.compare_from(first_zxid(self.epoch));
+        self.send_file(host);
         // A quorum has the history, including what was in this log before.
         host.pipeline.commit(self.catch_up.committed);
         self.apply(host);

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use zk_wire::{Writer, Zxid};
+use zk_wire::{DecodeError, Writer, Zxid};
 
 use super::catch_up::CatchUp;
 use super::requests::Requests;
@@ -10,9 +10,12 @@ use super::{Learner, Phase};
 use crate::effect::Effect;
 use crate::ids::Port;
 use crate::members::Sid;
+use crate::provenance::{Claim, Verdict};
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, duplicate_id, leave, refuse};
+use crate::replica::ensemble::peers::Peers;
 use crate::zab::epoch::first_zxid;
 use crate::zab::extension;
+use crate::zab::message::{Terms, put_claim};
 use crate::zab::packet::{PROTOCOL, Packet, kind};
 
 /// Connections to a leader that are tried before the next election.
@@ -23,6 +26,8 @@ const DIAL_PAUSE_MS: i64 = 100;
 const HANGUP_PAUSE_MS_MAX: i64 = 3_200;
 /// The first and the longest pause after a leader has refused this server's id as a duplicate, in ms.
 const DUPLICATE_PAUSES_MS: (i64, i64) = (250, 10_000);
+/// The same after a leader has turned out to have another history.
+const DIVERGED_PAUSES_MS: (i64, i64) = (1_000, 10_000);
 
 #[derive(Debug)]
 pub(super) struct Dialing {
@@ -30,6 +35,16 @@ pub(super) struct Dialing {
     pub again_at_ms: Option<i64>,
     /// A reconfig has named the leader, which may not know that yet.
     designated: bool,
+}
+
+fn claim(host: &Host) -> Claim {
+    host.peers.custody.claim(host.pipeline, host.peers.epochs.saved.current)
+}
+
+/// The terms in LEADERINFO.
+pub(super) fn terms_of(packet: &Packet<'_>) -> Result<Option<Terms>, DecodeError> {
+    let mark = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
+    extension::after_mark(mark).map(Terms::decode).transpose()
 }
 
 impl Learner {
@@ -44,6 +59,9 @@ impl Learner {
             phase: Phase::Dialing,
             epoch: -1,
             leader_pings: false,
+            terms: None,
+            sets_aside: false,
+            repair_through: None,
             dialing: Dialing { count: 1, again_at_ms: pause_ms.map(|ms| now_ms + ms), designated },
             due_ms: now_ms + host.peers.limits.init_ms,
             extended: false,
@@ -94,8 +112,10 @@ impl Learner {
         let mut info = Vec::new();
         info.put_long(host.peers.me);
         info.put_int(PROTOCOL);
-        info.put_long(host.peers.known().committed.version);
+        let members = &host.peers.known().committed;
+        info.put_long(host.peers.members.disguised(members).version);
         extension::put(host.peers.id, &mut info);
+        put_claim(members.version, &claim(host), &mut info);
         let kind = if self.observer { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
         host.cx.send_packet(
             self.peer,
@@ -135,7 +155,22 @@ impl Learner {
                 duplicate_id(peers.me)
             ));
         }
-        peers.check_id(now, leader, extension::cluster(mark).unwrap_or_default())?;
+        if let Err(why) = peers.check_id(now, leader, extension::cluster(mark).unwrap_or_default())
+        {
+            peers.custody.on_diverged(&mut host.cx, leader, host.pipeline.logged());
+            return refuse(why);
+        }
+        self.terms = terms_of(packet)?;
+        self.sets_aside = match self.terms.as_ref().map(|terms| terms.verdict) {
+            Some(Verdict::Diverged) => return self.keep_history(host),
+            Some(verdict) => verdict == Verdict::SetsAside,
+            // Such a leader compares only zxids. With equal ones it is taken to have a copy of this data.
+            None => {
+                peers.voting.election.current().zxid != host.pipeline.logged()
+                    && claim(host).was_standalone
+            }
+        };
+        let peers = &mut *host.peers;
         let (epoch, have) = (packet.zxid.epoch(), peers.epochs.saved);
         if epoch < have.accepted {
             return refuse(format!("the leader's epoch {epoch} is below {}", have.accepted));
@@ -155,11 +190,24 @@ impl Learner {
         Ok(())
     }
 
+    /// The leader lacks txns that must not be discarded. It may only be deposed, so the server tries again.
+    pub(super) fn keep_history(&self, host: &mut Host) -> PacketResult {
+        host.peers.custody.on_diverged(&mut host.cx, self.leader, host.pipeline.logged());
+        host.peers.back_off(host.cx.now, self.leader, DIVERGED_PAUSES_MS.0, DIVERGED_PAUSES_MS.1);
+        Ok(leave("the leader has another history")?)
+    }
+
+    /// Whether the log is of no use, whatever the leader would make of its last zxid.
+    pub(super) fn needs_database(&self, host: &Host) -> bool {
+        let Peers { attempts, custody, .. } = &*host.peers;
+        attempts.needs_database || custody.abstains() || (self.sets_aside && self.terms.is_none())
+    }
+
     pub(super) fn promise(&mut self, host: &mut Host, current: i64) {
         // A server that reports no zxid is sent the database, and does not count for the quorum.
         let peers = &host.peers;
         let trusted = peers.epochs.saved.current > 0 || peers.voting.election.is_trusted();
-        let counts = trusted && !peers.attempts.needs_database;
+        let counts = trusted && !self.needs_database(host);
         self.phase = Phase::Promised;
         self.send_ack_epoch(
             host,

@@ -7,6 +7,7 @@ mod proposal;
 mod requests;
 mod catch_up;
 mod discovery;
+mod messages;
 mod broadcast;
 mod rollover;
 
@@ -21,6 +22,7 @@ use crate::event::Event;
 use crate::ids::PeerId;
 use crate::members::Sid;
 use crate::zab::extension;
+use crate::zab::message::Terms;
 use crate::zab::packet::{Packet, kind};
 use crate::zab::stream::Receiver;
 
@@ -90,6 +92,12 @@ pub struct Learner {
     epoch: i64,
     /// The leader is ours, and pings often.
     leader_pings: bool,
+    /// The leader's answer to this server's claim; `None` if it is Apache's or of an earlier release.
+    terms: Option<Terms>,
+    /// A database replaces this server's files, which may hold another history and are set aside.
+    sets_aside: bool,
+    /// A repair ends when this txn is on disk.
+    repair_through: Option<Zxid>,
     dialing: discovery::Dialing,
     /// When the leader must have sent something.
     due_ms: i64,

@@ -1,5 +1,6 @@
 //! A serving learner follows its leader into the next epoch; see `leader/rollover.rs`.
 
+use super::discovery::terms_of;
 use super::{Learner, Phase};
 use crate::effect::Level;
 use crate::replica::ensemble::host::{Host, PacketResult, refuse};
@@ -23,6 +24,7 @@ impl Learner {
         let (epochs, epoch) = (host.peers.epochs.saved, packet.zxid.epoch());
         match (packet.kind, &self.phase) {
             (kind::LEADERINFO, Phase::Serving(None)) if epoch > epochs.accepted => {
+                self.terms = terms_of(packet)?;
                 self.phase = Phase::Serving(Some(Rollover::Promising(epoch)));
                 host.save_epochs(epoch, epochs.current);
             }
@@ -42,6 +44,7 @@ impl Learner {
             && host.pipeline.is_all_durable()
         {
             self.phase = Phase::Serving(Some(Rollover::Entering(epoch)));
+            self.take_lineage(host);
             host.save_epochs(host.peers.epochs.saved.accepted, epoch);
         }
     }

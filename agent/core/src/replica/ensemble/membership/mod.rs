@@ -4,17 +4,32 @@
 //! quorum of both, and so does a new leader. It is stored when it arrives, before its txn is logged. It
 //! comes into force when that txn is committed or, if its leader is gone, with the next leader that has it.
 
+mod stored;
+
+use std::collections::BTreeSet;
+
 use zk_wire::Zxid;
 
 use super::voting::{Voting, own_address};
-use crate::config::EnsembleConfig;
+use crate::bugs::{self, Bug};
 use crate::effect::{Effect, Level};
 use crate::members::{Known, Members, Sid};
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::request::prepare::CONFIG_PATH;
 use crate::time::Now;
-use crate::zab::notification;
+use crate::zab::notification::{self, Trailer};
+
+/// Where the list in force comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Source {
+    /// The settings. The stored list of any other server replaces it.
+    File,
+    /// Another server.
+    Peer,
+    /// It is stored with the data.
+    Data,
+}
 
 #[derive(Debug)]
 pub struct Membership {
@@ -26,22 +41,25 @@ pub struct Membership {
     loaded: Option<Members>,
     /// This server was a member of a configuration that was in force.
     was_member: bool,
+    source: Source,
+    /// The list of the settings, as they were last read.
+    file: Members,
+    /// `reconfigEnabled`: all members have the same text, and Apache's servers take part in a reconfig.
+    is_dynamic: bool,
+    /// The voters that store no list, as of their last notification.
+    without_list: BTreeSet<Sid>,
+    /// The start has changed what is stored.
+    is_unsaved: bool,
 }
 
 impl Membership {
-    pub fn new(config: &EnsembleConfig) -> Membership {
-        let committed = config.members.clone();
-        let proposed = config.proposed.clone().filter(|next| next.version > committed.version);
-        let was_member = committed.version > 0;
-        Membership { me: config.me, known: Known { committed, proposed }, loaded: None, was_member }
-    }
-
     pub fn known(&self) -> &Known {
         &self.known
     }
 
     pub fn is_observer(&self) -> bool {
-        self.known.committed.servers.get(&self.me).is_some_and(|member| member.observer)
+        let in_file = self.file.servers.get(&self.me).filter(|_| !self.is_dynamic);
+        self.known.committed.servers.get(&self.me).or(in_file).is_some_and(|member| member.observer)
     }
 
     /// Whether this leader can go on under `next`: it has a vote there, and the same address.
@@ -75,6 +93,7 @@ impl Membership {
         if members.version == self.known.newest().version || members.version < committed.version {
             return;
         }
+        let members = self.localized(members);
         cx.effects.list.insert(at, Effect::MembersProposed { members: Box::new(members.clone()) });
         let text = members.text.replace('\n', " ");
         cx.log(Level::Info, format!("ensemble: configuration_proposed {text}"));
@@ -82,6 +101,7 @@ impl Membership {
         let joining: Vec<Sid> = sids.filter(|sid| !committed.servers.contains_key(sid)).collect();
         // A leader that offers the configuration in force knows no newer one: the proposal has failed.
         self.known.proposed = Some(members).filter(|members| members.version > committed.version);
+        self.save_before(cx, at);
         if self.known.proposed.is_some() {
             voting.dial(cx, &self.known, joining);
         }
@@ -89,7 +109,7 @@ impl Membership {
 
     /// A configuration from a file has version 0. The first leader proposes it with a version.
     pub fn give_version(&mut self, cx: &mut Cx, voting: &mut Voting, version: Zxid) {
-        let Known { committed, proposed } = &self.known;
+        let Known { committed, proposed, .. } = &self.known;
         if cx.config.reconfig_enabled && committed.version == 0 && proposed.is_none() {
             self.propose(cx, voting, committed.with_version(version.0));
         }
@@ -104,23 +124,56 @@ impl Membership {
         members: Members,
         leader: Option<Sid>,
     ) -> bool {
-        let version = members.version;
-        if !cx.config.reconfig_enabled || version <= self.known.committed.version {
+        if members.version <= self.known.committed.version {
             return false;
         }
-        cx.log(Level::Info, format!("ensemble: configuration_in_force version={version:x}"));
-        self.was_member |= members.servers.contains_key(&self.me);
-        cx.push(Effect::MembersInForce {
-            members: Box::new(members.clone()),
-            kept: self.was_member,
-        });
-        let was_observer = self.is_observer();
+        let (members, was_observer) = (self.localized(members), self.is_observer());
+        cx.log(
+            Level::Info,
+            format!("ensemble: configuration_in_force version={:x}", members.version),
+        );
+        // An older edit must not undo this change.
+        let Known { committed, edited, .. } = &mut self.known;
+        edited.take_if(|_| !members.same_roles(committed));
+        let before = self.replace(cx, voting, members);
+        if before.same_servers(&self.known.committed) {
+            return false;
+        }
+        let current = voting.election.current().leader;
+        let address = self.known.committed.voter_place(current);
+        let has_moved = address.is_none() || address != before.voter_place(current);
+        leader.map_or(has_moved, |next| next != current) || self.is_observer() != was_observer
+    }
+
+    /// Takes another server's list of the same version, if it has other voters. Such lists come from
+    /// files. Returns whether it was taken.
+    pub fn align(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
+        let own = &self.known.committed;
+        let differs = members.version == own.version && !members.same_quorums(own);
+        if !differs || self.voter_without_list().is_some() || bugs::on(Bug::FileTrusted) {
+            return false;
+        }
+        // The file of a server that comes without data is no edit.
+        let is_edit = self.source == Source::Data && !self.file.same_roles(&members);
+        self.known.edited = is_edit.then(|| self.file.clone());
+        self.replace(cx, voting, self.localized(members));
+        true
+    }
+
+    /// Makes a list the one in force, and returns the one before.
+    fn replace(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> Members {
         let before = std::mem::replace(&mut self.known.committed, members);
-        self.known.proposed.take_if(|next| next.version <= version);
         let members = &self.known.committed;
-        if before.same_servers(members) {
-            return false;
+        self.known.proposed.take_if(|next| next.version <= members.version);
+        self.save(cx);
+        self.announce(voting);
+        if *members == before {
+            return before;
         }
+        let is_newer = members.version > before.version;
+        self.was_member |= is_newer && members.servers.contains_key(&self.me);
+        let kept = self.was_member && is_newer && self.is_dynamic;
+        cx.push(Effect::MembersInForce { members: Box::new(members.clone()), kept });
         voting.with_links(cx, &self.known, |links, actions| {
             // A server that was removed keeps its address.
             if let Some(address) = own_address(self.me, members) {
@@ -134,14 +187,11 @@ impl Membership {
                 }
             }
         });
-        let current = voting.election.current().leader;
-        let address = members.voter_place(current);
-        let has_moved = address.is_none() || address != before.voter_place(current);
-        leader.map_or(has_moved, |next| next != current) || self.is_observer() != was_observer
+        before
     }
 
-    /// Takes over the configuration of a notification if it is newer. Returns whether its servers differ
-    /// from the known ones.
+    /// Takes over the configuration of a notification if it is newer, or if it is stored and this server
+    /// has only its file. Returns whether its servers differ from the known ones.
     pub fn adopt(
         &mut self,
         cx: &mut Cx,
@@ -149,22 +199,38 @@ impl Membership {
         pipeline: &mut Pipeline,
         payload: &[u8],
     ) -> bool {
-        let have = self.known.committed.version;
-        let text = notification::config(payload).filter(|text| may_be_newer(text, have));
-        let members =
-            text.filter(|_| cx.config.reconfig_enabled).and_then(|it| Members::parse(it).ok());
-        let Some(members) = members.filter(|members| members.version > have) else { return false };
-        let (differs, version) = (!members.same_servers(&self.known.committed), members.version);
-        self.activate(cx, voting, members, None);
+        let (have, trailer) = (self.known.committed.version, Trailer::of(payload));
+        let text = notification::config(payload).filter(|text| match trailer {
+            Some(it) if it.version == have => it.binds && self.source == Source::File,
+            Some(it) => it.version > have,
+            None => self.is_dynamic && may_be_newer(text, have),
+        });
+        let Some(members) = text.and_then(|it| Members::parse(it).ok()) else { return false };
+        let version = trailer.map_or(members.version, |it| it.version);
+        if trailer.is_none() && version <= have {
+            return false;
+        }
+        let (members, before) = (members.with_version(version), self.known.committed.clone());
+        match version == have {
+            true => self.align(cx, voting, members),
+            false => self.activate(cx, voting, members, None),
+        };
+        if self.source == Source::File {
+            self.source = Source::Peer;
+        }
         // A server that has the txn of an even newer configuration needs a quorum of that one too.
         // Otherwise it could lead a second ensemble, together with servers that missed the change.
-        let newer = self.loaded.clone().filter(|loaded| loaded.version > version);
+        let newer = self
+            .loaded
+            .clone()
+            .filter(|it| self.is_dynamic && version > have && it.version > version);
         if let (Some(newer), None) = (newer, &self.known.proposed) {
             self.known.proposed = Some(newer.clone());
             cx.push(Effect::MembersProposed { members: Box::new(newer) });
+            self.save(cx);
         }
         pipeline.show_members(&self.known.committed, cx.now);
-        differs
+        !before.same_servers(&self.known.committed)
     }
 
     /// Forgets a proposed configuration whose txn was lost in a power cut. This server has not
@@ -177,6 +243,7 @@ impl Membership {
             return;
         };
         cx.push(Effect::MembersProposed { members: Box::new(self.known.committed.clone()) });
+        self.save(cx);
         let line = format!("ensemble: configuration_forgotten version={:x}", lost.version);
         cx.log(Level::Warn, format!("{line} reason=\"its txn is not in the log\""));
     }

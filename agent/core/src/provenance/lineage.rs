@@ -1,0 +1,231 @@
+//! Who wrote which txns, and whether a learner's history is a part of its leader's.
+//!
+//! A lineage has a branch for each epoch, standalone period and recovery. An epoch without a branch is
+//! unknown: it was led by Apache's server or an earlier release, or is too long ago.
+
+use zk_wire::Zxid;
+
+use crate::bugs::{self, Bug};
+
+/// Branches of a lineage. Beyond that the oldest is dropped.
+pub const BRANCHES_MAX: usize = 256;
+
+/// The txns of one writer: from `first` to the next branch, within one epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Branch {
+    /// The first zxid of the epoch, or the first txn of a standalone period.
+    pub first: Zxid,
+    /// The history has no txn between this zxid and `first`.
+    pub after: Zxid,
+    /// No epoch between this one and the branch's had a quorum. -1 for a recovery, which continues none.
+    pub parent_epoch: i64,
+    /// Not 0.
+    pub id: u64,
+}
+
+/// A zxid with the id of its branch; 0 if that is unknown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Position {
+    /// The zxid.
+    pub zxid: Zxid,
+    /// The id.
+    pub branch: u64,
+}
+
+/// How another server's position relates to a history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Found {
+    /// It is a part of it.
+    Within,
+    /// It may be a part of it.
+    Unknown,
+    /// Its writer belongs to the history, which has left out this txn.
+    Tail,
+    /// The same, and a standalone server has used the zxids of that epoch again.
+    Reused,
+    /// Its writer does not belong to the history.
+    Apart,
+}
+
+/// What a learner states about its history.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Claim {
+    /// Its commit floor.
+    pub floor: Position,
+    /// Its last txn.
+    pub last: Position,
+    /// The zxid that it will report: that of `last`, or the first of a later epoch.
+    pub end: Position,
+    /// A zxid, and the digest of its tree there.
+    pub tree: (Zxid, u64),
+    /// It wrote its last txn as a standalone server, and has followed no leader since.
+    pub was_standalone: bool,
+}
+
+/// What a leader does with a learner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Equal zxids mean equal txns, so DIFF and TRUNC are possible.
+    Continues,
+    /// It is sent the database, and loses nothing that was committed.
+    Database,
+    /// It is sent the database, and sets its files aside: they may hold another history.
+    SetsAside,
+    /// It has txns that must not be discarded, and is refused.
+    Diverged,
+}
+
+/// The branches of a history, oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lineage(Vec<Branch>);
+
+impl Lineage {
+    /// From a file or a packet; `None` unless the branches are valid and in order.
+    pub fn of(branches: Vec<Branch>) -> Option<Lineage> {
+        let is_valid = |it: &Branch| Zxid::ZERO <= it.after && it.after < it.first && it.id != 0;
+        let ascends = branches.is_sorted_by(|a, b| a.first < b.first);
+        (ascends && branches.len() <= BRANCHES_MAX && branches.iter().all(is_valid))
+            .then_some(Lineage(branches))
+    }
+
+    /// The branches.
+    pub fn branches(&self) -> &[Branch] {
+        &self.0
+    }
+
+    /// Makes a branch the newest one.
+    pub fn push(&mut self, branch: Branch) {
+        self.0.retain(|older| older.first < branch.first);
+        self.0.drain(..self.0.len().saturating_sub(BRANCHES_MAX - 1));
+        self.0.push(branch);
+    }
+
+    /// Drops the branches that begin after a zxid. They may never have had a quorum, and then another
+    /// leader's history can contradict them.
+    pub fn keep_through(&mut self, zxid: Zxid) {
+        self.0.retain(|branch| branch.first <= zxid);
+    }
+
+    /// The branch that holds a zxid.
+    pub fn branch_of(&self, zxid: Zxid) -> Option<&Branch> {
+        self.0.iter().rfind(|it| it.first <= zxid).filter(|it| it.first.epoch() == zxid.epoch())
+    }
+
+    /// A zxid of this history with its branch.
+    pub fn position(&self, zxid: Zxid) -> Position {
+        Position { zxid, branch: self.branch_of(zxid).map_or(0, |branch| branch.id) }
+    }
+
+    /// The last txn through `zxid`, as far as it is known: an epoch's first zxid has no txn.
+    pub fn txn_through(&self, mut zxid: Zxid) -> Zxid {
+        while zxid.counter() == 0
+            && let Some(branch) = self.branch_of(zxid).filter(|it| it.parent_epoch >= 0)
+        {
+            zxid = branch.after;
+        }
+        zxid
+    }
+
+    /// Looks for a position in this history, which has entered `epoch` and ends at `last`.
+    pub fn find(&self, Position { zxid, branch }: Position, (epoch, last): (i64, Zxid)) -> Found {
+        if zxid <= Zxid::ZERO {
+            return Found::Within;
+        }
+        let mut later = self.0.iter().filter(|it| it.first > zxid);
+        let end = later.clone().map(|it| it.after).fold(last, Zxid::min);
+        let (is_left_out, own) = (zxid.counter() != 0 && zxid > end, self.position(zxid).branch);
+        if self.0.iter().any(|it| it.id == branch) {
+            return match (own == branch, is_left_out) {
+                (true, false) => Found::Within,
+                (true, true) => Found::Tail,
+                (false, _) => Found::Reused,
+            };
+        }
+        let had_no_quorum = zxid.epoch() > epoch.max(last.epoch())
+            || later.any(|it| it.parent_epoch < zxid.epoch() && zxid.epoch() < it.first.epoch());
+        match () {
+            () if had_no_quorum || (branch != 0 && own != 0) => Found::Apart,
+            () if is_left_out => Found::Tail,
+            () => Found::Unknown,
+        }
+    }
+
+    /// Judges a learner by this history, whose `end` is as in [`Lineage::find`]. `by_digest` decides
+    /// where the lineage cannot.
+    pub fn judge(
+        &self,
+        claim: &Claim,
+        end: (i64, Zxid),
+        by_digest: impl FnOnce() -> Verdict,
+    ) -> Verdict {
+        let has_floor = matches!(self.find(claim.floor, end), Found::Within | Found::Unknown);
+        match self.find(claim.last, end) {
+            _ if bugs::on(Bug::ZxidsTrusted) => Verdict::Continues,
+            _ if !has_floor && bugs::on(Bug::FloorIgnored) => Verdict::Database,
+            _ if !has_floor => Verdict::Diverged,
+            Found::Apart => Verdict::Diverged,
+            Found::Reused => Verdict::Database,
+            _ if self.find(claim.end, end) == Found::Apart => Verdict::Database,
+            Found::Unknown => by_digest(),
+            Found::Within | Found::Tail => Verdict::Continues,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Epoch 1 is unknown and ends at 9. Epoch 2 has 5 txns, and 3 more of a standalone server. Epoch 3
+    /// had no quorum.
+    fn lineage() -> Lineage {
+        let branch = |first, after, parent_epoch, id| Branch { first, after, parent_epoch, id };
+        let branches = vec![
+            branch(Zxid::new(2, 0), Zxid::new(1, 9), 1, 20),
+            branch(Zxid::new(2, 6), Zxid::new(2, 5), 2, 21),
+            branch(Zxid::new(4, 0), Zxid::new(2, 8), 2, 40),
+        ];
+        Lineage::of(branches).unwrap()
+    }
+
+    #[test]
+    fn a_position_is_found_by_its_branch_and_by_the_gaps() {
+        for (epoch, counter, branch, found) in [
+            (0, 0, 0, Found::Within),
+            (1, 9, 0, Found::Unknown),
+            (1, 9, 10, Found::Unknown),
+            (1, 10, 0, Found::Tail),
+            (2, 5, 20, Found::Within),
+            (2, 5, 0, Found::Unknown),
+            (2, 5, 99, Found::Apart),
+            (2, 6, 20, Found::Reused),
+            (3, 1, 0, Found::Apart),
+            (4, 0, 40, Found::Within),
+            (4, 8, 40, Found::Tail),
+            (5, 1, 50, Found::Apart),
+        ] {
+            let position = Position { zxid: Zxid::new(epoch, counter), branch };
+            assert_eq!(lineage().find(position, (4, Zxid::new(4, 7))), found, "{position:?}");
+        }
+    }
+
+    #[test]
+    fn a_tail_is_given_up_only_above_the_floor() {
+        let at = |counter| Position { zxid: Zxid::new(4, counter), branch: 40 };
+        for (floor, verdict) in [(7, Verdict::Continues), (8, Verdict::Diverged)] {
+            let claim = Claim { floor: at(floor), last: at(9), end: at(9), ..Claim::default() };
+            assert_eq!(lineage().judge(&claim, (4, at(7).zxid), || unreachable!()), verdict);
+        }
+    }
+
+    #[test]
+    fn the_oldest_branches_are_dropped() {
+        let mut lineage = lineage();
+        for epoch in 5..1000 {
+            let (first, after) = (Zxid::new(epoch, 0), Zxid::new(4, 7));
+            lineage.push(Branch { first, after, parent_epoch: 4, id: epoch as u64 });
+        }
+        assert_eq!(lineage.branches().len(), BRANCHES_MAX);
+        assert_eq!(lineage.txn_through(Zxid::new(999, 0)), Zxid::new(4, 7));
+    }
+}

@@ -1,0 +1,185 @@
+//! Keeps a member's provenance up to date, and holds what an operator must know about its data.
+
+use zk_wire::Zxid;
+
+use crate::bugs::{self, Bug};
+use crate::effect::{Effect, Level};
+use crate::provenance::{Claim, Lineage, Provenance, REPAIR_PAUSE_MS, Repair};
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::Pipeline;
+use crate::time::Now;
+
+/// Pause between two writes of the commit floor, in ms.
+const FLOOR_PAUSE_MS: i64 = 5_000;
+/// How long a warning about the data is shown, in ms.
+const WARNING_MS: i64 = REPAIR_PAUSE_MS;
+
+#[derive(Debug)]
+pub struct Custody {
+    /// As on disk, but for a floor that has risen since `saved_floor`.
+    provenance: Provenance,
+    saved_floor: Zxid,
+    floor_due_ms: i64,
+    /// Why the last leader's history is not this server's. `None` while it serves.
+    diverged: Option<String>,
+    /// The newest warning, and until when it is shown.
+    warning: Option<(String, i64)>,
+}
+
+impl Custody {
+    pub fn new(provenance: Provenance) -> Custody {
+        let saved_floor = provenance.floor;
+        Custody { provenance, saved_floor, floor_due_ms: 0, diverged: None, warning: None }
+    }
+
+    pub fn lineage(&self) -> &Lineage {
+        &self.provenance.lineage
+    }
+
+    pub fn floor(&self) -> Zxid {
+        self.provenance.floor
+    }
+
+    /// `epoch`: the current one.
+    pub fn claim(&self, pipeline: &Pipeline, epoch: i64) -> Claim {
+        let (lineage, end) = (self.lineage(), pipeline.logged());
+        let by_standalone = lineage.branch_of(end).is_some_and(|it| it.first.counter() != 0);
+        Claim {
+            floor: lineage.position(self.floor()),
+            last: lineage.position(lineage.txn_through(end)),
+            end: lineage.position(end),
+            tree: (pipeline.applied(), pipeline.tree().digest()),
+            was_standalone: by_standalone && end == self.floor() && epoch <= end.epoch(),
+        }
+    }
+
+    fn save(&mut self, cx: &mut Cx, lazily: bool) {
+        self.saved_floor = self.floor();
+        cx.push(Effect::SaveProvenance { provenance: Box::new(self.provenance.clone()), lazily });
+    }
+
+    /// The log is a part of this lineage's history.
+    pub fn set_lineage(&mut self, cx: &mut Cx, lineage: Lineage) {
+        if lineage != self.provenance.lineage {
+            self.provenance.lineage = lineage;
+            self.save(cx, false);
+        }
+    }
+
+    /// Keeps only those branches that every later leader has too.
+    pub fn keep_lineage_through(&mut self, cx: &mut Cx, last: Zxid) {
+        let mut lineage = self.lineage().clone();
+        lineage.keep_through(last.max(self.floor()));
+        self.set_lineage(cx, lineage);
+    }
+
+    /// Clients are served the state at this zxid.
+    pub fn on_served(&mut self, applied: Zxid) {
+        self.diverged = None;
+        let txn = self.lineage().txn_through(applied);
+        if txn.counter() != 0 {
+            self.provenance.floor = self.floor().max(txn);
+        }
+    }
+
+    pub fn save_floor_if_due(&mut self, cx: &mut Cx, has_stopped: bool) {
+        if self.floor() != self.saved_floor && (has_stopped || cx.now.mono_ms >= self.floor_due_ms)
+        {
+            self.floor_due_ms = cx.now.mono_ms + FLOOR_PAUSE_MS;
+            self.save(cx, true);
+        }
+    }
+
+    /// A leader lacks txns that this server must not discard.
+    pub fn on_diverged(&mut self, cx: &mut Cx, leader: i64, last: Zxid) {
+        let (floor, last) = (self.floor(), last.max(self.floor()));
+        let why = format!(
+            "this server has txns through {last} (committed: {floor} at least) that are not all in the \
+             history of the leader, server {leader}, so it keeps its files and does not join; run `zkctl \
+             cluster replace` here to set them aside, or stop the others and run `zkctl cluster recover` \
+             here to go on from them"
+        );
+        if self.diverged.as_ref() != Some(&why) {
+            cx.log(Level::Error, format!("history: diverged reason=\"{why}\""));
+        }
+        self.diverged = Some(why);
+    }
+
+    pub fn diverged(&self) -> Option<&str> {
+        self.diverged.as_deref()
+    }
+
+    /// A leader's database has replaced files that may hold another history.
+    pub fn on_set_aside(&mut self, cx: &mut Cx) {
+        (self.provenance.lineage, self.provenance.floor) = (Lineage::default(), Zxid::ZERO);
+        self.save(cx, false);
+        let text = "this server's data may have been of another history than the leader's; it is kept \
+                    in a folder damaged-* of the data directory";
+        self.warn(cx, "set_aside", text.to_owned());
+    }
+
+    pub fn warn(&mut self, cx: &mut Cx, event: &str, text: String) {
+        cx.log(Level::Warn, format!("history: {event} reason=\"{text}\""));
+        self.warning = Some((text, cx.now.mono_ms + WARNING_MS));
+    }
+
+    pub fn warnings(&self, now: Now) -> impl Iterator<Item = String> {
+        let repaired = "this server has repaired itself within 24 hours, and has kept its old files in \
+                        a folder damaged-* of the data directory; check its disk and memory";
+        let was_repaired =
+            self.repair().is_none() && self.provenance.was_repaired_lately(now.wall_ms);
+        let newest = self.warning.clone().filter(|(_, until_ms)| now.mono_ms < *until_ms);
+        newest.map(|(text, _)| text).into_iter().chain(was_repaired.then(|| repaired.to_owned()))
+    }
+
+    pub fn repair(&self) -> Option<Repair> {
+        self.provenance.repair
+    }
+
+    /// Whether this server may lack txns that it has acknowledged. Then it neither votes nor leads.
+    pub fn abstains(&self) -> bool {
+        self.repair().is_some() && !bugs::on(Bug::VoteInRepair)
+    }
+
+    pub fn may_serve_readers(&self) -> bool {
+        self.repair().is_none() && self.diverged.is_none()
+    }
+
+    pub fn may_repair(&self, cx: &Cx) -> bool {
+        cx.config.repair && !self.provenance.was_repaired_lately(cx.now.wall_ms)
+    }
+
+    pub fn repair_tree(&mut self, cx: &mut Cx) {
+        cx.log(Level::Error, "repair: begun cause=\"a quorum has another tree than this server\"");
+        self.provenance.begin_repair(Repair::Fetching, cx.now.wall_ms);
+        self.save(cx, false);
+    }
+
+    /// A leader's database is about to replace the data, which ends at `last`.
+    pub fn on_database_received(&mut self, cx: &mut Cx, last: Zxid, sets_aside: bool) {
+        // A crash may leave the database with the lineage before it.
+        self.keep_lineage_through(cx, last);
+        if self.repair() == Some(Repair::Waiting) {
+            self.provenance.repair = Some(Repair::Fetching);
+            self.save(cx, false);
+        }
+        if sets_aside || self.repair() == Some(Repair::Fetching) {
+            cx.push(Effect::SetAside);
+        }
+    }
+
+    /// A leader's database is on disk.
+    pub fn on_database_written(&mut self, cx: &mut Cx) {
+        if self.repair() == Some(Repair::Fetching) {
+            self.provenance.repair = Some(Repair::CatchingUp);
+            self.save(cx, false);
+        }
+    }
+
+    /// This server has every txn that it may have acknowledged before the repair.
+    pub fn end_repair(&mut self, cx: &mut Cx) {
+        self.provenance.repair = None;
+        self.save(cx, false);
+        cx.push(Effect::Repaired);
+    }
+}

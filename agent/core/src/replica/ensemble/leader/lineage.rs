@@ -1,0 +1,141 @@
+//! A leader compares each learner's history with its own, before that learner has any effect.
+
+use zk_wire::Zxid;
+
+use super::follower::Follower;
+use super::{Leader, Phase};
+use crate::hash::hash;
+use crate::ids::PeerId;
+use crate::members::Sid;
+use crate::provenance::{Branch, Claim, Found, Lineage, Position, Verdict};
+use crate::replica::ensemble::host::{Host, PacketResult, refuse};
+use crate::txn::Txn;
+use crate::zab::epoch::first_zxid;
+use crate::zab::extension;
+use crate::zab::message::Terms;
+use crate::zab::packet::{PROTOCOL, kind};
+
+/// This server's lineage once it has entered `epoch` with the history through `after`.
+pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
+    let mut lineage = host.peers.custody.lineage().clone();
+    let random = host.cx.config.ensemble.as_ref().map_or(0, |it| it.fresh_cluster);
+    let id = hash(epoch as u64, &random.to_be_bytes()).max(1);
+    let parent_epoch = host.peers.epochs.saved.current.max(after.epoch());
+    let after = lineage.txn_through(after);
+    lineage.push(Branch { first: first_zxid(epoch), after, parent_epoch, id });
+    lineage
+}
+
+/// The data of LEADERINFO for a learner.
+pub(super) fn leader_info(host: &Host, follower: &Follower, lineage: Lineage) -> Vec<u8> {
+    let mut data = PROTOCOL.to_be_bytes().to_vec();
+    if follower.supports(extension::PINGS) {
+        extension::put(host.peers.id, &mut data);
+        let list_binds = host.peers.members.binds();
+        Terms { verdict: follower.verdict, list_binds, lineage }.encode(&mut data);
+    }
+    data
+}
+
+fn end_of_history(host: &Host) -> (i64, Zxid) {
+    (host.peers.epochs.saved.current, host.pipeline.logged())
+}
+
+/// A txn that is in memory.
+fn txn_at<'a>(host: &'a Host, zxid: Zxid) -> Option<Txn<'a>> {
+    let applied = host.peers.history.after(Zxid(zxid.0.saturating_sub(1))).take(1);
+    let (_, txn) = applied.chain(host.pipeline.pending().txns()).find(|(of, _)| *of == zxid)?;
+    Txn::decode(txn).ok()
+}
+
+/// Judges a learner whose last txn has no branch here or there.
+fn by_digest(host: &Host, claim: &Claim) -> Verdict {
+    let (zxid, digest) = claim.tree;
+    let own = match zxid == host.peers.history.last() {
+        true => Some(host.pipeline.tree().digest()),
+        false => txn_at(host, zxid).and_then(|txn| txn.digest),
+    };
+    match (own.map(|own| own == digest), claim.was_standalone) {
+        (Some(true), _) => Verdict::Continues,
+        (Some(false), true) => Verdict::Diverged,
+        (Some(false), false) | (None, true) => Verdict::SetsAside,
+        (None, false) => Verdict::Database,
+    }
+}
+
+fn diverged(sid: Sid, last: Zxid) -> PacketResult {
+    refuse(format!(
+        "server {sid} has txns through {last} that are not all in this leader's history, and keeps them; \
+         to let it join, set its data aside with `zkctl cluster replace`"
+    ))
+}
+
+impl Leader {
+    /// The lineage that a learner has once it follows.
+    pub(super) fn offered_lineage(&self, host: &Host) -> Lineage {
+        match self.phase >= Phase::Entering {
+            true => host.peers.custody.lineage().clone(),
+            false => lineage_with(host, self.epoch, host.pipeline.logged()),
+        }
+    }
+
+    /// Judges a learner by its claim. One that is refused is sent the verdict, so that it can report it.
+    pub(super) fn check_claim(
+        &mut self,
+        host: &mut Host,
+        peer: PeerId,
+        sid: Sid,
+        claim: &Claim,
+    ) -> PacketResult {
+        let (lineage, end) = (host.peers.custody.lineage(), end_of_history(host));
+        let verdict = lineage.judge(claim, end, || by_digest(host, claim));
+        self.follower(peer).verdict = verdict;
+        if verdict != Verdict::Diverged {
+            self.empty.extend((claim.end.zxid.max(claim.floor.zxid) == Zxid::ZERO).then_some(sid));
+            return Ok(());
+        }
+        // A candidate that lacks txns has only won an election too early.
+        if self.serves() || claim.last.zxid <= end.1 {
+            let data = leader_info(host, &self.learners[&peer], Lineage::default());
+            host.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
+            return diverged(sid, claim.last.zxid);
+        }
+        refuse(format!("server {sid} has more: {}", claim.last.zxid))
+    }
+
+    /// Judges a learner that makes no claim by the last zxid that it reports.
+    pub(super) fn check_position(&mut self, host: &Host, peer: PeerId) -> PacketResult {
+        let (follower, lineage) = (self.follower(peer), host.peers.custody.lineage());
+        let zxid = follower.position;
+        if follower.supports(extension::PROVENANCE) || zxid <= Zxid::ZERO {
+            return Ok(());
+        }
+        let is_apart =
+            lineage.find(Position { zxid, branch: 0 }, end_of_history(host)) == Found::Apart;
+        if is_apart && zxid.counter() != 0 {
+            return diverged(follower.sid, zxid);
+        }
+        let by_standalone = lineage.branch_of(zxid).is_some_and(|it| it.first.counter() != 0);
+        if is_apart || by_standalone || zxid.epoch() == 0 {
+            follower.verdict = Verdict::Database;
+        }
+        Ok(())
+    }
+
+    /// Warns once if this leader was elected with empty voters that are a quorum: they alone may have had
+    /// txns.
+    pub(super) fn warn_of_empty_quorum(&mut self, host: &mut Host) {
+        let is_quorum = |_: &mut Zxid| host.peers.known().committed.is_quorum(&self.empty);
+        let Some(last) = self.elected_by_empty.take_if(is_quorum) else { return };
+        let time = txn_at(host, last).map_or(String::new(), |Txn { header, .. }| {
+            let age_s = host.cx.now.wall_ms.saturating_sub(header.time_ms) / 1000;
+            format!(" (Unix time {}, {age_s} s before this election)", header.time_ms / 1000)
+        });
+        let text = format!(
+            "servers {:?}, a quorum, have returned with empty disks and take this server's data; writes \
+             after {last}{time} may be missing",
+            Vec::from_iter(&self.empty)
+        );
+        host.peers.custody.warn(&mut host.cx, "quorum_was_empty", text);
+    }
+}

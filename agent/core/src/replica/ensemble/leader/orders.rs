@@ -1,0 +1,138 @@
+//! What operators ask of a leader: another list, by an order or by edited files, or another leader.
+
+use zk_wire::ensemble::{Ensemble, Rules};
+
+use super::admit::is_active;
+use super::follower::{Follower, Stage};
+use super::{Leader, Leading};
+use crate::effect::Level;
+use crate::members::{LENIENT, Members, Sid};
+use crate::order::{Answer, Order};
+use crate::replica::ensemble::host::{Host, RoleResult, leave};
+use crate::zab::extension;
+use crate::zab::message::Message;
+
+/// Whether a learner could take over now.
+fn is_able(host: &Host, follower: &Follower) -> bool {
+    follower.is_settled() && follower.differs_since.is_none() && is_active(host, follower)
+}
+
+impl Leader {
+    /// Carries out an order, and gives the answer to `reply` before this role may end.
+    pub fn on_order(
+        &mut self,
+        host: &mut Host,
+        order: &Order,
+        reply: impl FnOnce(&mut Host, Answer),
+    ) -> RoleResult {
+        let taken = match order {
+            Order::Status => Ok(()),
+            Order::Members { text, version } => self.order_members(host, text, *version),
+            Order::Leader(sid) => self.check_successor(host, *sid),
+        };
+        let (is_taken, able) = (taken.is_ok(), self.with_leader(|f| is_able(host, f)));
+        reply(host, taken.map(|()| Vec::from_iter(able)));
+        match order {
+            Order::Leader(sid) if is_taken && *sid != self.me => {
+                self.hand_over(host, *sid, |_| false)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_idle(&self, host: &Host) -> Result<(), String> {
+        match self.is_changing(host.peers.known()) || host.peers.stopping {
+            true => Err("the leader is busy with another change; try again".to_owned()),
+            false => Ok(()),
+        }
+    }
+
+    fn order_members(&mut self, host: &mut Host, text: &str, version: i64) -> Result<(), String> {
+        let (config, in_force) = (host.cx.config, &host.peers.known().committed);
+        let rules = Rules {
+            standalone: false,
+            several_addresses: config.several_addresses,
+            secure_clients: host.peers.apache_member().is_none() || !config.reconfig_enabled,
+        };
+        let next = Ensemble::parse(text, &rules).map_err(|error| format!("the list: {error}"))?;
+        if version != -1 && version != in_force.version {
+            let now = in_force.version;
+            return Err(format!("the list has version {now:#x}, not {version:#x}; read it again"));
+        }
+        self.change_members(host, next)
+    }
+
+    fn change_members(&mut self, host: &mut Host, next: Ensemble) -> Result<(), String> {
+        self.check_idle(host)?;
+        if let Some(sid) = host.peers.members.voter_without_list() {
+            return Err(format!(
+                "server {sid} runs Apache's server or an earlier release; upgrade it, or edit the list \
+                 on all members and restart them in turn"
+            ));
+        }
+        if !host.pipeline.disk_has_room() {
+            return Err("the leader's disk is full; free some space".to_owned());
+        }
+        let able = self.with_leader(|f| is_able(host, f) && !f.observer);
+        if !Members::of(&next).is_quorum(&able) {
+            let able = Vec::from_iter(able);
+            return Err(format!(
+                "only servers {able:?} follow, which are no quorum of the new list; start the others"
+            ));
+        }
+        let up = &mut Leading { leader: self, peers: host.peers };
+        host.pipeline.reconfigure(&mut host.cx, up, next);
+        Ok(())
+    }
+
+    /// Begins the reconfig that a voter's edited file asks for, once the new voters have that list too.
+    pub(super) fn follow_edits(&mut self, host: &mut Host) {
+        let (known, own) = (host.peers.known(), host.peers.members.file());
+        let voters = self.learners.values().filter(|f| known.committed.is_voter(f.sid));
+        let edits = voters.filter(|f| f.has_edit).filter_map(|f| f.file.as_ref());
+        let is_agreed = |edit: &&Members| {
+            let agrees = |f: &Follower| match &f.file {
+                _ if f.stage == Stage::Connected || !edit.is_voter(f.sid) => true,
+                Some(file) => file.same_quorums(edit),
+                None => f.is_settled(),
+            };
+            let leader_agrees = !edit.is_voter(self.me) || own.same_quorums(edit);
+            !edit.same_roles(&known.committed)
+                && leader_agrees
+                && self.learners.values().all(agrees)
+        };
+        let agreed = known.edited.iter().chain(edits).filter(is_agreed);
+        let agreed: Vec<_> = agreed.flat_map(|it| Ensemble::parse(&it.text, &LENIENT)).collect();
+        // What stands in the way passes, or shows in the warning of the server whose file was edited.
+        let _begun = agreed.into_iter().any(|next| self.change_members(host, next).is_ok());
+    }
+
+    fn check_successor(&self, host: &Host, sid: Sid) -> Result<(), String> {
+        self.check_idle(host)?;
+        let (electorate, found) =
+            (host.peers.electorate(), self.learners.values().find(|f| f.sid == sid));
+        let fault = match found {
+            _ if sid == self.me => return Ok(()),
+            _ if !electorate.is_voter(sid) || electorate.weight(sid) == 0 => "has no vote",
+            Some(f) if !f.supports(extension::PROVENANCE) => "is Apache's or of an earlier release",
+            Some(f) if is_able(host, f) => return Ok(()),
+            _ => "is not up to date",
+        };
+        Err(format!("server {sid} {fault}; choose another leader"))
+    }
+
+    /// Names the next leader, which has been sent every proposal. `is_right`: whose tree was found right.
+    pub(super) fn hand_over(
+        &self,
+        host: &mut Host,
+        next: Sid,
+        is_right: impl Fn(&Follower) -> bool,
+    ) -> RoleResult {
+        for (peer, follower) in self.learners.iter().filter(|(_, f)| f.takes_messages()) {
+            host.cx.send_message(*peer, &Message::HandOver(next, is_right(follower)));
+        }
+        host.cx.log(Level::Info, format!("ensemble: handing over to={next}"));
+        host.peers.voting.designated = Some(next);
+        leave("it has handed over")
+    }
+}

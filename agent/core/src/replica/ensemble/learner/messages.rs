@@ -1,0 +1,66 @@
+//! A serving learner's side of orders, edited files, comparisons of trees, and the end of a repair.
+
+use zk_wire::Zxid;
+
+use super::Learner;
+use crate::replica::ensemble::host::{Host, PacketResult, leave, refuse};
+use crate::zab::message::Message;
+
+impl Learner {
+    /// Returns false if the leader takes no messages.
+    pub fn send_message(&self, host: &mut Host, message: &Message) -> bool {
+        let is_taken = self.serves() && self.terms.is_some();
+        if is_taken {
+            host.cx.send_message(self.peer, message);
+        }
+        is_taken
+    }
+
+    /// By the first of these messages the leader also learns that no repair runs here.
+    pub fn send_file(&self, host: &mut Host) {
+        if host.peers.custody.repair().is_none() {
+            let (text, known) = (host.peers.members.file().text.clone(), host.peers.known());
+            self.send_message(host, &Message::File(text, known.edited.is_some()));
+        }
+    }
+
+    pub(super) fn send_comparison(&self, host: &mut Host) {
+        let may_repair = host.peers.custody.may_repair(&host.cx);
+        self.send_message(host, &Message::Compared(host.pipeline.comparison(), may_repair));
+    }
+
+    pub(super) fn on_message(&mut self, host: &mut Host, message: Message) -> PacketResult {
+        match message {
+            Message::Answer(number, answer) => host.peers.keep_answer(number, answer),
+            Message::Compare => self.send_comparison(host),
+            Message::Repair if host.peers.custody.may_repair(&host.cx) => {
+                host.peers.custody.repair_tree(&mut host.cx);
+                leave("it repairs its tree")?;
+            }
+            Message::Repair => {}
+            Message::HandOver(next, is_right) => {
+                if is_right {
+                    host.pipeline.set_difference(0);
+                }
+                host.peers.voting.designated = Some(next);
+                leave("the leader has handed over")?;
+            }
+            Message::File(..) | Message::Order(..) | Message::Compared(..) => {
+                return refuse("the leader sends a message of learners");
+            }
+        }
+        Ok(())
+    }
+
+    /// A ping names the leader's newest proposal. An Apache leader still counts what this server has
+    /// acknowledged before its repair, so the repair ends when the first ping's txn is on disk here.
+    pub(super) fn end_repair_if_caught_up(&mut self, host: &mut Host, proposed: Zxid) {
+        if host.peers.custody.repair().is_some() {
+            let through = *self.repair_through.get_or_insert(proposed);
+            if through.counter() == 0 || through <= host.pipeline.durable() {
+                host.peers.custody.end_repair(&mut host.cx);
+                self.send_file(host);
+            }
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Decides whether a server may start on what it has found, and completes the provenance of that data.
+
+use zk_wire::Zxid;
+
+use crate::bugs::{self, Bug};
+use crate::config::Config;
+use crate::ids::Epochs;
+use crate::load::Recovered;
+use crate::members::Sid;
+use crate::provenance::{Branch, Provenance, Repair, StoredList};
+use crate::tree::znode::ROOT;
+use crate::zab::epoch::first_zxid;
+
+/// The root, `/zookeeper` and its two children.
+pub const RESERVED_ZNODES: usize = 4;
+
+/// What a directory holds beside txns and epochs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Stored {
+    /// `None` if the directory is new, Apache's, or of an earlier release.
+    pub provenance: Option<Provenance>,
+    /// `None` until the server has led or followed.
+    pub list: Option<StoredList>,
+}
+
+/// How a start goes on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// With the state that was loaded.
+    Loaded,
+    /// The files are a standalone server's without znodes. They are set aside, and the member is empty.
+    Empty,
+    /// The files are damaged, for this cause: see [`Stored::on_damage`].
+    Damaged(String),
+    /// It does not: the cause and the remedy.
+    Refused(String),
+}
+
+impl Stored {
+    /// The directory was made by `zk-agent recover`, with this epoch and this random id.
+    pub fn on_recovered(&mut self, epoch: i64, id: u64) {
+        self.provenance.get_or_insert_with(|| {
+            let (mut provenance, first) = (Provenance::default(), first_zxid(epoch));
+            provenance.lineage.push(Branch {
+                first,
+                after: Zxid::ZERO,
+                parent_epoch: -1,
+                id: id | 1,
+            });
+            provenance
+        });
+    }
+
+    /// The provenance of a directory that has none. If it has never followed, it is a standalone server's.
+    pub fn assumed(&self, epochs: Epochs) -> Provenance {
+        let is_standalone = epochs.current == 0 && self.list.is_none();
+        Provenance {
+            standalone_after: is_standalone.then_some(Zxid::ZERO),
+            ..Provenance::default()
+        }
+    }
+
+    /// Judges a state that was loaded without an error. `owner`: the server id that the directory had.
+    pub fn on_loaded(&mut self, config: &Config, owner: Sid, state: &Recovered) -> Start {
+        let (last, epochs) = (state.tree.last_zxid(), state.epochs);
+        let assumed = self.assumed(epochs);
+        let provenance = self.provenance.get_or_insert(assumed);
+        if last < provenance.floor && !bugs::on(Bug::ShortLogServed) {
+            let floor = provenance.floor;
+            return Start::Damaged(format!("the data ends at {last}, and {floor} was committed"));
+        }
+        if provenance.repair == Some(Repair::Waiting) {
+            (provenance.repair, provenance.repaired_ms) = (None, None);
+        }
+        forget_what_is_outdated(provenance, epochs);
+        let Some(member) = &config.ensemble else {
+            provenance.standalone_after.get_or_insert(last);
+            return self.check_standalone(owner);
+        };
+        let Some(after) = provenance.standalone_after.take() else { return Start::Loaded };
+        // In a later epoch an earlier release has been a member here.
+        if last > after && last.epoch() == after.epoch() {
+            let has_others = member.members.voters().any(|sid| sid != member.me);
+            if last.epoch() == 0 && has_others && self.list.is_none() && has_no_znodes(state) {
+                return Start::Empty;
+            }
+            // Copies of one directory get the same id, so they may form an ensemble.
+            let id = (state.tree.digest() ^ (last.0 as u64).rotate_left(40)).max(1);
+            let (first, parent_epoch) = (Zxid(after.0 + 1), last.epoch());
+            provenance.lineage.push(Branch { first, after, parent_epoch, id });
+            provenance.floor = last;
+        }
+        Start::Loaded
+    }
+
+    fn check_standalone(&self, owner: Sid) -> Start {
+        let lists = self.list.iter().flat_map(|it| it.proposed.iter().chain([&it.committed]));
+        match lists.flat_map(|members| members.voters()).find(|sid| *sid != owner) {
+            Some(other) if !bugs::on(Bug::MemberRunsAlone) => Start::Refused(format!(
+                "the settings make this server standalone, but its data belongs to an ensemble in which \
+                 server {other} votes; put the server lines back and remove the others with `zkctl cluster \
+                 remove`, or, if they are off for good, run `zkctl cluster recover` (`zk-agent recover` \
+                 without systemd)"
+            )),
+            _ => Start::Loaded,
+        }
+    }
+
+    /// The log or the snapshots of a member are damaged. Begins a repair: the server starts without a state.
+    ///
+    /// # Errors
+    /// Why it does not repair itself.
+    pub fn on_damage(
+        &mut self,
+        config: &Config,
+        epochs: Epochs,
+        wall_ms: i64,
+    ) -> Result<(), &'static str> {
+        let member = config.ensemble.as_ref().ok_or("it is standalone")?;
+        let members = self.list.as_ref().map_or(&member.members, |list| &list.committed);
+        let assumed = self.assumed(epochs);
+        let provenance = self.provenance.get_or_insert(assumed);
+        match () {
+            () if !config.repair => Err("agent.repair is false"),
+            () if !members
+                .is_quorum(&members.voters().filter(|sid| *sid != member.me).collect()) =>
+            {
+                Err("the other voters are no quorum")
+            }
+            () if provenance.standalone_after.is_some() => Err("its data is a standalone server's"),
+            () if provenance.repair.is_none() && provenance.was_repaired_lately(wall_ms) => {
+                Err("it has done so within 24 hours")
+            }
+            () => {
+                let is_unchanged = matches!(provenance.repair, None | Some(Repair::Waiting));
+                provenance.begin_repair(
+                    if is_unchanged { Repair::Waiting } else { Repair::Fetching },
+                    wall_ms,
+                );
+                Ok(())
+            }
+        }
+    }
+
+    /// Hands these facts to a member's replica.
+    pub fn configure(&self, config: &mut Config) {
+        if let Some(member) = &mut config.ensemble {
+            member.provenance = self.provenance.clone().unwrap_or_default();
+            member.list.clone_from(&self.list);
+        }
+    }
+}
+
+/// An earlier release may have followed leaders on this directory, without a change of the provenance.
+fn forget_what_is_outdated(provenance: &mut Provenance, epochs: Epochs) {
+    if provenance.lineage.branches().last().is_some_and(|it| it.first.epoch() < epochs.current) {
+        provenance.lineage.keep_through(provenance.floor);
+    }
+}
+
+fn has_no_znodes(state: &Recovered) -> bool {
+    let root = &state.tree.node(ROOT).stat;
+    state.tree.len() <= RESERVED_ZNODES && root.version == 0 && root.aversion == 0
+}

@@ -1,0 +1,155 @@
+//! `/api/ensemble`: the list in force, and the orders that change it or move the leader.
+
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use zk_core::Members;
+use zk_core::order::{Answer, Order};
+use zk_core::replica::{Overview, ZabPhase};
+use zk_core::start::RESERVED_ZNODES;
+use zk_wire::ensemble::TEXT_BYTES_MAX;
+
+use super::access::Caller;
+use super::shared::{Outcome, Shared};
+use crate::admin::http::body::Body;
+use crate::admin::http::{Link, Request, Response};
+use crate::admin::json::{Json, object};
+use crate::admin::view::{self, View};
+
+/// How long the leader may take to answer.
+const ANSWER: Duration = Duration::from_secs(2);
+/// How long a change may take, with an election.
+const CHANGE: Duration = Duration::from_secs(15);
+/// Pause between two looks at the server.
+const PAUSE: Duration = Duration::from_millis(5);
+
+static NEXT_NUMBER: AtomicI64 = AtomicI64::new(1);
+
+/// Repeats a question until it has a result, or the time is over.
+fn wait_for<T: Send + 'static>(
+    shared: &Shared,
+    limit: Duration,
+    question: impl Fn(&mut View<'_>) -> Option<T> + Clone + Send + 'static,
+) -> Outcome<Option<T>> {
+    let end = Instant::now() + limit;
+    loop {
+        match shared.asker.ask_at_once(question.clone())? {
+            None if Instant::now() < end => std::thread::sleep(PAUSE),
+            result => return Ok(result),
+        }
+    }
+}
+
+/// The ensemble, while this server leads or follows.
+fn serving(view: &mut View<'_>) -> Option<Overview> {
+    view.core.overview().filter(|overview| overview.phase == ZabPhase::Broadcast)
+}
+
+/// `None` without a leader, or if it does not answer.
+fn ask_leader(shared: &Shared, order: Order) -> Outcome<Option<Answer>> {
+    let number = NEXT_NUMBER.fetch_add(1, Relaxed);
+    shared.asker.ask_at_once(move |view| view.order = Some(view::Order::Leader(number, order)))?;
+    let answer = wait_for(shared, ANSWER, move |view| match view.core.answer(number) {
+        Some(answer) => Some(Some(answer.clone())),
+        None => serving(view).is_none().then_some(None),
+    });
+    Ok(answer?.flatten())
+}
+
+pub fn show(shared: &Shared) -> Outcome<Json> {
+    let synced = ask_leader(shared, Order::Status)?.and_then(Result::ok).map(Json::list);
+    Ok(shared.asker.ask_at_once(describe)?.and(object! { "synced": synced }))
+}
+
+fn describe(view: &mut View<'_>) -> Json {
+    let (overview, logged) = (view.core.overview(), view.core.status().logged);
+    let overview = overview.as_ref();
+    let members = overview.iter().flat_map(|Overview { members, .. }| {
+        let of = |sid: &i64| object! { "id": *sid, "voter": members.is_voter(*sid), "line": members.line(*sid) };
+        members.servers.keys().map(of)
+    });
+    let lines = overview.iter().flat_map(|it| it.members.text.lines());
+    let groups = lines.filter(|line| line.starts_with("group.") || line.starts_with("weight."));
+    object! {
+        "id": overview.map_or(0, |it| it.me),
+        "standalone": overview.is_none(),
+        "serving": view.core.phase() == ZabPhase::Broadcast,
+        "leader": serving(view).and_then(|it| it.leader),
+        "zxid": Json::hex(logged.0),
+        "epoch": overview.map_or(logged.epoch(), |it| it.accepted_epoch),
+        "znodes": view.core.tree().len().saturating_sub(RESERVED_ZNODES),
+        "version": Json::hex(overview.map_or(0, |it| it.members.version)),
+        "changing": overview.is_some_and(|it| it.proposed.is_some()),
+        "members": Json::list(members),
+        "groups": Json::list(groups),
+        "trouble": view.core.trouble().map(|(_, text)| text),
+        "warnings": Json::list(view.core.warnings(view.now)),
+    }
+}
+
+pub fn change_members(
+    shared: &Shared,
+    caller: &Caller,
+    request: &Request,
+    body: &mut Body<'_, Link>,
+) -> Outcome<Json> {
+    check_caller(shared, caller)?;
+    let malformed = |why: String| Response::error(400, why);
+    let given = request.argument("version").unwrap_or("-1");
+    let version = i64::from_str_radix(given.trim_start_matches("0x"), 16).map_err(|_| {
+        malformed(format!("version={given}: give it in hex, as /api/ensemble has it"))
+    })?;
+    let mut bytes = Vec::new();
+    let copied = body.copy_to(&mut bytes, TEXT_BYTES_MAX as u64 / 2);
+    copied.map_err(|error| malformed(format!("the body did not arrive whole: {error}")))?;
+    let wanted = Members::parse(&String::from_utf8_lossy(&bytes))
+        .map_err(|error| malformed(format!("the list: {error}")))?;
+    let is_dynamic = shared.config.reconfig_enabled;
+    if let Some(Overview { members, .. }) = shared.asker.ask_at_once(serving)?
+        && !is_dynamic
+        && !wanted.with_addresses(&members, |_| true).same_servers(&wanted)
+    {
+        let why = "without reconfigEnabled a member's address comes from the files; edit them, or give the \
+                   new host another id";
+        return Err(Response::error(409, why));
+    }
+    let order = Order::Members { text: wanted.text.clone(), version };
+    carry_out(shared, order, move |Overview { members, proposed, .. }| {
+        proposed.is_none()
+            && members.same_roles(&wanted)
+            && (!is_dynamic || members.same_servers(&wanted))
+    })
+}
+
+pub fn move_leader(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
+    check_caller(shared, caller)?;
+    let sid = request.number("id", -1).map_err(|reason| Response::error(400, reason))?;
+    carry_out(shared, Order::Leader(sid), move |overview| overview.leader == Some(sid))
+}
+
+fn check_caller(shared: &Shared, caller: &Caller) -> Outcome<()> {
+    match (caller.origin.is_socket, &shared.config.ensemble) {
+        (false, _) => {
+            Err(Response::error(403, "only root on this host may do this; use the unix socket"))
+        }
+        (_, None) => Err(Response::error(409, "this server is standalone; run zkctl cluster init")),
+        _ => Ok(()),
+    }
+}
+
+/// Gives an order unless it `is_done`, and waits until it is.
+fn carry_out(
+    shared: &Shared,
+    order: Order,
+    is_done: impl Fn(&Overview) -> bool + Clone + Send + 'static,
+) -> Outcome<Json> {
+    let done = move |view: &mut View<'_>| serving(view).filter(&is_done);
+    if shared.asker.ask_at_once(done.clone())?.is_none() {
+        let unknown =
+            |why| Response::error(503, format!("{why}; see zkctl cluster status, and try again"));
+        let answer = ask_leader(shared, order)?.ok_or_else(|| unknown("no leader answers"))?;
+        answer.map_err(|why| Response::error(409, why))?;
+        wait_for(shared, CHANGE, done)?.ok_or_else(|| unknown("the change is not in force yet"))?;
+    }
+    show(shared)
+}

@@ -1,0 +1,125 @@
+//! Opens and loads the data directory, and lets the core judge what was found.
+
+use std::path::Path;
+
+use zk_core::provenance::Provenance;
+use zk_core::start::{Start, Stored};
+use zk_core::{Cluster, Config, EmptyDisk, Epochs, Recovered, Replica};
+use zk_wire::Zxid;
+
+use super::{Failure, chance, system};
+use crate::disk::identity::Identity;
+use crate::disk::layout::LOCK_PAUSE;
+use crate::disk::load::{Loaded, load, without_data};
+use crate::disk::{DataDir, Disk, DiskError, EXIT_REFUSED, LogPosition, aside, provenance};
+use crate::settings::Settings;
+use crate::sys::clock;
+use crate::worker::Wake;
+
+impl From<DiskError> for Failure {
+    fn from(error: DiskError) -> Failure {
+        Failure::Data(error.exit_code(), error.to_string())
+    }
+}
+
+/// What a server starts with. It has no log while it repairs itself.
+type State = (Recovered, Option<LogPosition>, Loaded);
+
+/// Returns the core, the disk, how the loading went, and the current epoch.
+pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loaded, i64), Failure> {
+    let mut config = Config { seed: chance(), ..settings.core.clone() };
+    let logs = (settings.log_dir != settings.data_dir).then_some(settings.log_dir.as_path());
+    // A standalone server has no id; Apache's server shows 0 for it.
+    let server_id = config.ensemble.as_ref().map_or(0, |ensemble| ensemble.me);
+    let (wall_ms, pause) = (clock::now().wall_ms, || std::thread::sleep(LOCK_PAUSE));
+    let mut dir = DataDir::open_waiting(&settings.data_dir, logs, server_id, wall_ms, pause)?;
+    let mut stored = provenance::load(dir.data())?;
+    let before = stored.provenance.clone();
+    let Some((recovered, position, loaded)) = judge(settings, &config, &mut dir, &mut stored)?
+    else {
+        drop(dir);
+        let folder = aside::set_aside(&settings.data_dir, logs, wall_ms)?.unwrap_or_default();
+        log::info!(
+            "start: standalone_without_znodes folder={} (it joins as an empty member)",
+            folder.display()
+        );
+        return recover(settings, wake);
+    };
+    let Recovered { tree, epochs, .. } = &recovered;
+    stored.configure(&mut config);
+    if let Some(ensemble) = &mut config.ensemble {
+        let is_empty = tree.last_zxid() == Zxid::ZERO && *epochs == Epochs::default();
+        if is_empty && take_initialize(&settings.log_dir)? {
+            ensemble.empty_disk = EmptyDisk::Votes;
+        }
+        let (id, agreed) = dir.identity().ensemble.unwrap_or_default();
+        ensemble.cluster = Cluster { id, agreed };
+        let fresh = Identity::draw(server_id, wall_ms).map_err(system("draw an id"))?;
+        ensemble.fresh_cluster = fresh.cluster;
+    }
+    let epoch = epochs.current;
+    let mut disk = Disk::start(dir, position, settings, config.clone(), wake)?;
+    // What the next start would assume anyway is not written.
+    let is_assumed = |it: &Provenance| match &before {
+        Some(before) => it == before,
+        None => *it == Provenance::default() || *it == stored.assumed(*epochs),
+    };
+    if let Some(provenance) = stored.provenance.as_ref().filter(|it| !is_assumed(it)) {
+        // A standalone server must start on a full disk too.
+        disk.save_provenance(provenance, config.ensemble.is_none());
+    }
+    Ok((Replica::new(config, recovered, clock::now()), disk, loaded, epoch))
+}
+
+/// `None`: the files are to be set aside.
+fn judge(
+    settings: &Settings,
+    config: &Config,
+    dir: &mut DataDir,
+    stored: &mut Stored,
+) -> Result<Option<State>, Failure> {
+    let Identity { server_id, ensemble, recovered_epoch, .. } = *dir.identity();
+    if let Some((epoch, (id, _))) = recovered_epoch.zip(ensemble) {
+        stored.on_recovered(epoch, id as u64);
+    }
+    let cause = match load(dir, config) {
+        Err(error) if error.is_damage() && config.ensemble.is_some() => error.cause(),
+        Err(error) => return Err(error.into()),
+        Ok((state, position, loaded)) => {
+            if let Some(provenance) = stored.provenance.as_mut().filter(|_| !settings.disk.sync) {
+                // With forceSync=no the operator has accepted that a power cut takes committed txns.
+                provenance.floor = provenance.floor.min(state.tree.last_zxid());
+            }
+            match stored.on_loaded(config, server_id, &state) {
+                Start::Loaded => return Ok(Some((state, Some(position), loaded))),
+                Start::Empty => return Ok(None),
+                Start::Damaged(cause) => format!("{}: {cause}", dir.data().display()),
+                Start::Refused(why) => return Err(Failure::Data(EXIT_REFUSED, why)),
+            }
+        }
+    };
+    let state = without_data(dir, config)?;
+    stored.on_damage(config, state.epochs, clock::now().wall_ms).map_err(|why| {
+        let text = format!(
+            "{cause}; the server does not repair itself, because {why}; `zkctl cluster replace` fetches \
+             the data from the other members, and `zkctl cluster recover --from BACKUP` from a backup"
+        );
+        Failure::Data(EXIT_REFUSED, text)
+    })?;
+    log::error!("repair: begun cause={cause:?}");
+    Ok(Some((state, None, Loaded::default())))
+}
+
+/// Removes the file `initialize`, by which the operator marks an empty directory as that of a new
+/// ensemble. True when it existed.
+fn take_initialize(log_dir: &Path) -> Result<bool, Failure> {
+    let path = log_dir.join("initialize");
+    match std::fs::remove_file(&path) {
+        Ok(()) => {
+            log::info!("start: initialize file={}", path.display());
+            Ok(true)
+        }
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(Failure::System(format!("remove {}", path.display()), error)),
+    }
+}
