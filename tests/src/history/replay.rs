@@ -129,7 +129,8 @@ impl Replay<'_, '_> {
 
     fn txn(&mut self, txn: &Committed) {
         match &txn.kind {
-            Kind::Begin | Kind::Members => {}
+            Kind::Begin => {}
+            Kind::Members => self.touch(CONFIG, txn.zxid, Touch::Data),
             Kind::End => {
                 // A session may be closed and expire at once: the second end does nothing.
                 self.out.ends.entry(txn.session).or_insert((txn.zxid, txn.time_ms));

@@ -35,6 +35,17 @@ pub fn request(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> Request {
     }
 }
 
+/// Creates a znode that holds the number of this call.
+pub fn append(call: u64) -> Request {
+    Request::Change(Change::Create(
+        Op::CREATE,
+        format!("/w{call}"),
+        Some(call.to_be_bytes().to_vec()),
+        0,
+        -1,
+    ))
+}
+
 /// A random read, or a sync.
 pub fn read(rng: &mut Rng, seen: &[(String, i32)]) -> Request {
     let watch = rng.one_in(2);

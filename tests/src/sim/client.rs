@@ -55,6 +55,8 @@ pub enum Habit {
     Reads,
     /// It keeps a copy of the tree by watches.
     Mirrors,
+    /// It only creates znodes with the numbers of its calls, and accepts a server that has gone back.
+    Appends,
 }
 
 /// The kind of a one-shot watch, by the request that set it.
@@ -191,7 +193,7 @@ impl Client {
         let password = session_password(self.session);
         let request = ConnectRequest {
             protocol_version: 0,
-            last_zxid_seen: self.last_zxid,
+            last_zxid_seen: if self.habit == Habit::Appends { 0 } else { self.last_zxid },
             timeout_ms: self.wanted_ms,
             session_id: self.session,
             password: Some(&password[..]),
@@ -206,6 +208,9 @@ impl Client {
     pub fn ask(&mut self, rng: &mut Rng, record: &mut Recorder) -> Vec<u8> {
         if self.mirror.is_some() || rng.one_in(12) {
             return self.ping(record.now_ms);
+        }
+        if self.habit == Habit::Appends {
+            return self.ask_for(asks::append(record.calls), record);
         }
         let known: Vec<(String, i32)> =
             self.known.iter().map(|(path, version)| (path.clone(), *version)).collect();

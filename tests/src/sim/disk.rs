@@ -4,6 +4,7 @@
 //! code: the records are laid out as in a segment, sectors are lost, and the log is scanned. The
 //! epochs, a published snapshot and a cut are there whole or not at all.
 
+mod copies;
 mod damage;
 mod refusal;
 
@@ -107,6 +108,8 @@ impl Done {
 pub struct Disk {
     /// The provenance and the list of members.
     pub stored: Stored,
+    /// Its log and snapshots do not load, until a received database replaces them.
+    pub is_damaged: bool,
     log: Vec<Logged>,
     durable: usize,
     epochs: Epochs,
@@ -129,6 +132,7 @@ impl Disk {
     pub fn new(salt: u64) -> Disk {
         Disk {
             stored: Stored::default(),
+            is_damaged: false,
             log: Vec::new(),
             durable: 0,
             epochs: Epochs::default(),
@@ -312,6 +316,7 @@ impl Disk {
             Work::Publish(mut saved, replaces) => {
                 if replaces {
                     self.rewrites += 1;
+                    self.is_damaged = false;
                     self.snapshots.clear();
                     self.log.drain(..saved.log_from);
                     self.durable = self.log.len();
@@ -356,6 +361,9 @@ impl Disk {
         show: &mut dyn FnMut(&DataTree, Option<&Logged>),
     ) -> Result<Recovered, String> {
         let mut loader = Loader::new(config);
+        if self.is_damaged {
+            return Ok(Recovered { epochs: self.epochs, ..loader.finish() });
+        }
         let newest = self.snapshots.last();
         if let Some(saved) = newest {
             for piece in &saved.pieces {

@@ -6,7 +6,7 @@ use super::World;
 use super::client::Phase;
 use super::disk::Loss;
 use super::net::Packet;
-use super::plan::Fault;
+use super::plan::{Fault, Story};
 use crate::history::Request;
 
 /// How long a rolling restart waits for all to serve, in ms.
@@ -38,6 +38,8 @@ impl World {
     pub(super) fn fault(&mut self) {
         let faults = self.plan.faults.clone();
         let fault = *self.rng.pick(&faults);
+        // An operator's job takes time.
+        self.next_fault_ms = i64::MAX;
         self.inflict(fault);
         self.draw_fault();
     }
@@ -105,6 +107,7 @@ impl World {
             Fault::HungDisk | Fault::Refusal | Fault::NoRoom | Fault::DamagedCut => {
                 return self.trouble_disk(fault, server);
             }
+            _ if Fault::OF_OPERATORS.contains(&fault) => return self.operate(fault, server),
             _ => return,
         }
         self.tally.count(fault.name());
@@ -118,7 +121,7 @@ impl World {
         self.note(|| format!("S{} pauses for {for_ms}", server + 1));
     }
 
-    fn newest_leader(&self) -> Option<usize> {
+    pub(super) fn newest_leader(&self) -> Option<usize> {
         let leads = |at: &usize| self.servers[*at].replica.as_ref().and_then(Replica::leads);
         (0..self.servers.len()).filter(|at| leads(at).is_some()).max_by_key(leads)
     }
@@ -253,16 +256,9 @@ impl World {
         }
     }
 
-    /// What an operator does with a server that does not start: it gets an empty disk when that is
-    /// safe, else its old one back.
-    pub(super) fn repair(&mut self, server: usize) {
-        self.servers[server].restart_at_ms = Some(self.now_ms + 1_000);
-    }
-
     fn wipe(&mut self, server: usize) {
         // One at a time, and only while all others have everything: a majority's loss is final.
-        let others = self.servers.iter().enumerate().filter(|(other, _)| *other != server);
-        let whole = others.clone().all(|(_, other)| other.serving);
+        let whole = (0..self.servers.len()).all(|other| other == server || self.is_healthy(other));
         let voters = self.monitor.newest_members().voters().count();
         if !self.plan.wipes || !whole || voters < 3 {
             return;
@@ -271,6 +267,9 @@ impl World {
         self.crash(server, Loss::Power);
         self.monitor.on_wipe(server, &self.servers[server].disk);
         self.servers[server].disk.wipe();
+        if self.plan.story != Story::None {
+            self.empty_disk(server, &self.monitor.newest_members().clone());
+        }
         self.servers[server].restart_at_ms = Some(self.now_ms + 100);
         self.note(|| format!("S{} lost its disk", server + 1));
     }

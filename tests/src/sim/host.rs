@@ -24,16 +24,17 @@ impl World {
         let ensemble = state.config.ensemble.as_mut().expect("it is in an ensemble");
         if !ensemble.members.servers.contains_key(&ensemble.me) {
             // A server list without the server itself is refused, so an operator adds it.
-            ensemble.members = list_of_joiner(self.monitor.newest_members(), server);
+            let newest = self.monitor.newest_members();
+            let list = if self.plan.is_witnessed() { &ensemble.members } else { newest };
+            ensemble.members = list_of_joiner(list, server);
             ensemble.proposed = None;
         }
-        let loaded = state.disk.load(&state.config);
-        let recovered = match loaded {
-            Ok(recovered) => recovered,
+        let (mut config, recovered) = match self.boot(server) {
+            Ok(booted) => booted,
             Err(why) => {
                 self.note(|| format!("S{} does not start: {why}", server + 1));
                 self.tally.count("start refused");
-                return self.repair(server);
+                return self.undo_change(server);
             }
         };
         let (epochs, last) = (recovered.epochs, recovered.tree.last_zxid());
@@ -42,14 +43,15 @@ impl World {
         self.hold(held);
         self.note(|| format!("S{} starts {epochs:?} {last}", server + 1));
         let state = &mut self.servers[server];
-        state.disk.stored.configure(&mut state.config);
-        planted::at_start(&mut state.config, &mut now);
-        state.replica = Some(Replica::new(state.config.clone(), recovered, now));
+        state.serving = state.is_standalone;
+        planted::at_start(&mut config, &mut now);
+        state.replica = Some(Replica::new(config, recovered, now));
         self.step(server, Event::Tick);
     }
 
     /// The process ends.
     pub fn crash(&mut self, server: usize, loss: Loss) {
+        self.i32_one_history_is_served(server);
         if self.servers[server].replica.take().is_none() {
             return;
         }
@@ -160,6 +162,7 @@ impl World {
                     self.tell_client(server, *conn, |client| Packet::ClientClosed(client, conn.0));
                 }
                 Effect::Serve { on } => {
+                    self.i32_one_history_is_served(server);
                     self.servers[server].serving = *on;
                     self.release_withheld(server, Bug::Zk4646);
                     self.note(|| format!("S{} serves={on}", server + 1));
@@ -169,6 +172,7 @@ impl World {
                     if line.contains("leading epoch=") && line.contains("took_ms=") {
                         self.tally.count("next epoch of a leader");
                     }
+                    self.witness_log(server, line);
                     let held = self.monitor.on_log(server, line, self.now_ms);
                     self.hold(held);
                 }
@@ -201,6 +205,7 @@ impl World {
             Effect::SaveCluster { cluster } => member.cluster = cluster,
             Effect::SaveProvenance { provenance, .. } => disk.stored.provenance = Some(*provenance),
             Effect::SaveList { list } => disk.stored.list = Some(*list),
+            Effect::Repaired => self.tally.count("repair"),
             _ => {}
         }
     }
@@ -332,7 +337,7 @@ impl World {
         let now_ms = self.now_ms;
         let up = to.map(|number| number - 1).filter(|to| {
             let whole = self.net.hears(from.server, *to) && self.net.hears(*to, from.server);
-            whole && self.servers[*to].replica.is_some()
+            whole && self.servers[*to].replica.is_some() && !self.servers[*to].is_standalone
         });
         let Some(to) = up else {
             return self.net.send(&mut self.rng, now_ms, false, from, Packet::Closed);

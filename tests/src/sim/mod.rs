@@ -19,6 +19,7 @@ mod people;
 mod faults;
 mod disks;
 mod certified;
+mod operator;
 pub mod certificate;
 mod reaped;
 mod run;
@@ -38,7 +39,7 @@ use disk::Disk;
 pub use fingerprint::Fingerprint;
 use invariants::{Broken, Monitor};
 use net::{End, Net, Packet};
-pub use plan::{Fault, Plan};
+pub use plan::{Fault, Plan, Story};
 
 /// Lines of the trace that are kept.
 const TRACE_LINES: usize = 400;
@@ -94,6 +95,14 @@ struct Server {
     disk_hangs_until_ms: i64,
     /// The name in the certificate that it shows instead of its own, and until when.
     wrong_certificate: Option<(String, i64)>,
+    /// It starts without its server lines.
+    is_standalone: bool,
+}
+
+impl Server {
+    fn member(&mut self) -> &mut EnsembleConfig {
+        self.config.ensemble.as_mut().expect("it is in an ensemble")
+    }
 }
 
 /// The whole simulation.
@@ -114,6 +123,7 @@ pub struct World {
     pub monitor: Monitor,
     /// What clients did and saw.
     pub record: Recorder,
+    operator: operator::Operator,
     next_fault_ms: i64,
     faults_end_ms: i64,
     /// The last fault has ended.
@@ -214,6 +224,7 @@ impl World {
         let last = plan.clients - 1;
         let clients = (0..plan.clients).map(|number| {
             let habit = match number {
+                _ if plan.is_witnessed() => Habit::Appends,
                 _ if plan.mirrors && number == last && last > 0 => Habit::Mirrors,
                 // There is always one that writes.
                 _ if number > 0 && number <= plan.readers => Habit::Reads,
@@ -236,7 +247,10 @@ impl World {
             held: VecDeque::new(),
             withheld: Vec::new(),
             // A spare that joins without a reconfig is started by the script.
-            restart_at_ms: (plan.reconfigs || number < plan.servers() - plan.spares).then_some(1),
+            restart_at_ms: (plan.reconfigs
+                || plan.story != Story::None
+                || number < plan.servers() - plan.spares)
+                .then_some(1),
             boots: 0,
             wall_ms: 1_700_000_000_000,
             due_ms: i64::MAX,
@@ -245,6 +259,7 @@ impl World {
             disk_slow_until_ms: 0,
             disk_hangs_until_ms: 0,
             wrong_certificate: None,
+            is_standalone: false,
         };
         let count = plan.servers();
         World {
@@ -257,8 +272,9 @@ impl World {
             apart: BTreeSet::new(),
             strangers: BTreeSet::new(),
             effects: Effects::new(),
-            monitor: Monitor::new(members(&plan), count),
+            monitor: Monitor::new(members(&plan), count, plan.is_witnessed()),
             record: Recorder::default(),
+            operator: Default::default(),
             next_fault_ms: i64::MAX,
             faults_end_ms: 0,
             healed: false,
@@ -360,6 +376,7 @@ impl World {
         for client in 0..self.clients.len() {
             self.drive_client(client);
         }
+        self.witness_if_due();
         let ends = self.i29_every_request_ends();
         self.hold(ends);
         if self.verbose {

@@ -66,11 +66,40 @@ pub enum Fault {
     DamagedCut,
     /// A server shows the certificate of another one, or a client's, for a while.
     WrongCertificate,
+    /// The list is edited in the files, and members restart or reload in any order.
+    EditList,
+    /// The operator asks for another list or another leader.
+    Order,
+    /// The files of one server, or of most, are damaged.
+    Damage,
+    /// A member is started without its server lines.
+    Standalone,
+    /// One server, a quorum or all go back to a disk image or a backup.
+    Restore,
+    /// The ensemble is recovered from one server's data.
+    Recover,
+    /// A server starts without its log.
+    LostLog,
+    /// A server's tree changes without a txn.
+    WrongTree,
+}
+
+/// What the operator does in a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Story {
+    /// Nothing.
+    None,
+    /// Lists change, and files are damaged.
+    Changes,
+    /// The same, and histories fork.
+    Forks,
+    /// One tree becomes false.
+    FalseTree,
 }
 
 impl Fault {
     /// Every kind.
-    pub const ALL: [Fault; 29] = [
+    pub const ALL: [Fault; 37] = [
         Fault::Crash,
         Fault::CrashMidStep,
         Fault::Power,
@@ -100,7 +129,18 @@ impl Fault {
         Fault::NoRoom,
         Fault::DamagedCut,
         Fault::WrongCertificate,
+        Fault::EditList,
+        Fault::Order,
+        Fault::Damage,
+        Fault::Standalone,
+        Fault::Restore,
+        Fault::Recover,
+        Fault::LostLog,
+        Fault::WrongTree,
     ];
+
+    /// The kinds that only a [`Story`] has.
+    pub const OF_OPERATORS: &[Fault] = Fault::ALL.split_at(MACHINE_KINDS).1;
 
     /// For reports.
     pub fn name(self) -> &'static str {
@@ -134,6 +174,14 @@ impl Fault {
             Fault::NoRoom => "no room for a database",
             Fault::DamagedCut => "cut over a damaged log",
             Fault::WrongCertificate => "wrong certificate",
+            Fault::EditList => "edited list",
+            Fault::Order => "order",
+            Fault::Damage => "damaged files",
+            Fault::Standalone => "member runs standalone",
+            Fault::Restore => "restore",
+            Fault::Recover => "recovery",
+            Fault::LostLog => "lost log",
+            Fault::WrongTree => "false tree",
         }
     }
 }
@@ -187,19 +235,55 @@ pub struct Plan {
     pub patient: bool,
     /// Servers connect by TLS and have to show certificates for their hosts.
     pub certified: bool,
+    /// What the operator does.
+    pub story: Story,
 }
 
 /// The first N kinds of faults are drawn from a seed's first random stream. Later kinds have a
 /// stream of their own, so that adding a kind does not change the runs that do not use it.
 const FIRST_KINDS: usize = 24;
+/// The kinds before those of operators.
+const MACHINE_KINDS: usize = 29;
 
 impl Plan {
-    /// The plan of a seed: three servers mostly, up to seven, and up to two observers.
+    /// The plan of a seed. Every second one has an operator.
     pub fn of(seed: u64) -> Plan {
+        let (mut plan, mut rng) = (Plan::without_operator(seed), Rng::new(seed ^ 0x0be7));
+        let (story, kinds) = match rng.below(16) {
+            0..=2 => (Story::Changes, &Fault::OF_OPERATORS[..3]),
+            3..=6 => (Story::Forks, &Fault::OF_OPERATORS[..7]),
+            7 => (Story::FalseTree, &[Fault::WrongTree][..]),
+            _ => return plan,
+        };
+        (plan.story, plan.wipes, plan.groups, plan.certified) = (story, true, false, false);
+        plan.voters = plan.voters.clamp(if story == Story::FalseTree { 3 } else { 1 }, 5);
+        (plan.observers, plan.fault_every_ms) =
+            (plan.observers.min(1), plan.fault_every_ms.max(600));
+        plan.spares = rng.below(4).min(6 - plan.voters - plan.observers);
+        if plan.is_witnessed() {
+            plan.faults.retain(|fault| !matches!(fault, Fault::Reconfig | Fault::Wipe));
+            (plan.mirrors, plan.read_only, plan.think_ms) = (false, false, plan.think_ms.max(150));
+        }
+        // Most jobs begin in a whole ensemble, which a cut network never is.
+        plan.faults.retain(|_| rng.one_in(2));
+        let weight = 1 + plan.faults.len() / 4;
+        let chosen =
+            kinds.iter().filter(|_| kinds.len() == 1 || rng.one_in(2)).chain([&Fault::Mend]);
+        plan.faults.extend(chosen.flat_map(|kind| std::iter::repeat_n(*kind, weight)));
+        plan
+    }
+
+    /// Whether the run is judged by its znodes, because a zxid does not name one state.
+    pub fn is_witnessed(&self) -> bool {
+        matches!(self.story, Story::Forks | Story::FalseTree)
+    }
+
+    /// Three servers mostly, up to seven, and up to two observers.
+    pub fn without_operator(seed: u64) -> Plan {
         let mut rng = Rng::new(seed ^ 0x5eed);
         let voters = *rng.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]);
         let keep = *rng.pick(&[1, 2, 2, 3]);
-        let (first, later) = Fault::ALL.split_at(FIRST_KINDS);
+        let (first, later) = Fault::ALL[..MACHINE_KINDS].split_at(FIRST_KINDS);
         let mut faults = first.to_vec();
         faults.retain(|_| rng.below(4) < keep);
         let mut apart = Rng::new(seed ^ 0xd15c);
@@ -240,6 +324,7 @@ impl Plan {
             patient,
             // A server that is in no configuration yet has no host there.
             certified: certified && !reconfigs,
+            story: Story::None,
         }
     }
 
@@ -274,6 +359,7 @@ impl Plan {
             read_only: false,
             patient: false,
             certified: false,
+            story: Story::None,
         }
     }
 }

@@ -2,10 +2,10 @@
 
 use zk_wire::Zxid;
 
-use super::World;
 use super::disks::HANG_MS_MAX;
 use super::invariants::{Held, broken};
 use super::net::{End, Packet};
+use super::{Story, World};
 use crate::history::Summary;
 
 /// How long a healthy ensemble may take to recover, in ms. A learner that had no free space for the database
@@ -22,6 +22,9 @@ impl World {
     /// # Panics
     /// When something does not hold; the message begins with the name of the invariant.
     pub fn run(&mut self) -> Summary {
+        if self.plan.story == Story::Forks && self.rng.one_in(3) {
+            self.begin_standalone();
+        }
         let end_ms = self.now_ms + self.plan.faults_ms;
         self.faults_end_ms = end_ms;
         self.draw_fault();
@@ -30,6 +33,7 @@ impl World {
             if self.now_ms >= self.next_fault_ms {
                 self.fault();
             }
+            self.continue_edits();
             if !self.rolling.is_empty() {
                 self.roll();
             }
@@ -46,13 +50,23 @@ impl World {
     /// When something does not hold.
     pub fn finish(&mut self) -> Summary {
         self.heal();
+        self.settle_forks();
+        if self.plan.story == Story::FalseTree && !self.await_repair() {
+            return Summary::default();
+        }
         let together = self.i27_everything_comes_together();
         self.hold(together);
+        if self.plan.story != Story::None {
+            self.i35_a_list_comes_into_force();
+        }
         self.quiesce();
         let waits = self.i24_nothing_waits();
         self.hold(waits);
         let equal = self.compare();
         self.hold(equal);
+        if self.plan.is_witnessed() {
+            return Summary::default();
+        }
         let gone = self.what_goes_by_itself();
         self.hold(gone);
         let told = self.i26_client_promises();

@@ -39,7 +39,9 @@ fn two_hundred_ensembles_keep_their_promises() {
 /// disk, which does not know the joiner, heard a vote for it.
 #[test]
 fn a_vote_for_a_joiner_blocks_no_election() {
-    if let Err(failure) = trial::run(4_034_332, false).result {
+    if let Err(failure) =
+        trial::run_plan(Plan::without_operator(4_034_332), 4_034_332, false).result
+    {
         panic!("{}", failure.text);
     }
 }

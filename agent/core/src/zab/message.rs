@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! after the mark of LearnerInfo   the version of its list, Claim
-//! after the mark of LEADERINFO    Verdict, whether the leader's list binds, Lineage
+//! after the mark of LEADERINFO    Verdict, the leader's list, Lineage
 //! packet MESSAGE                  the number of a Message, its fields
 //! ```
 
@@ -50,8 +50,8 @@ pub fn read_claim(bytes: &[u8]) -> Result<(i64, Claim)> {
 pub struct Terms {
     /// What becomes of the learner's history.
     pub verdict: Verdict,
-    /// The leader's list decides, and not each server's file.
-    pub list_binds: bool,
+    /// The text of the leader's list in force; `None` while each server goes by its own file.
+    pub list: Option<String>,
     /// The leader's lineage, with the epoch that it offers.
     pub lineage: Lineage,
 }
@@ -60,7 +60,7 @@ impl Terms {
     /// Writes them.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_int(VERDICTS.iter().take_while(|it| **it != self.verdict).count() as i32);
-        out.put_boolean(self.list_binds);
+        out.put_ustring(self.list.as_deref());
         out.put_int(self.lineage.branches().len() as i32);
         for Branch { first, after, parent_epoch, id } in self.lineage.branches() {
             [first.0, after.0, *parent_epoch, *id as i64].iter().for_each(|it| out.put_long(*it));
@@ -75,7 +75,8 @@ impl Terms {
         let mut from = Reader::new(bytes);
         let number = from.int("Terms.verdict")?;
         let verdict = *VERDICTS.get(number as usize).ok_or(invalid("Terms.verdict", number))?;
-        let (list_binds, count) = (from.boolean("Terms.binds")?, from.int("Terms.branches")?);
+        let (list, count) =
+            (from.ustring("Terms.list")?.map(String::from), from.int("Terms.branches")?);
         let branches = (0..count).map(|_| {
             Ok(Branch {
                 first: Zxid(from.long("Branch.first")?),
@@ -85,7 +86,7 @@ impl Terms {
             })
         });
         let lineage = Lineage::of(branches.collect::<Result<_>>()?);
-        Ok(Terms { verdict, list_binds, lineage: lineage.ok_or(invalid("Terms.branches", count))? })
+        Ok(Terms { verdict, list, lineage: lineage.ok_or(invalid("Terms.branches", count))? })
     }
 }
 

@@ -28,7 +28,7 @@ pub enum Damage {
 
 impl Disk {
     /// The records from `from` on as they are stored in a segment, and where each begins.
-    fn image(&self, from: usize) -> (Vec<u8>, Vec<usize>) {
+    fn segment(&self, from: usize) -> (Vec<u8>, Vec<usize>) {
         let mut bytes = vec![0u8; RECORDS_START as usize];
         let mut starts = Vec::new();
         for logged in &self.log[from..] {
@@ -66,7 +66,7 @@ impl Disk {
             return Ok(());
         }
         let from = self.durable.saturating_sub(3);
-        let (mut bytes, starts) = self.image(from);
+        let (mut bytes, starts) = self.segment(from);
         let synced = starts[self.durable - from];
         let mode = rng.below(4);
         let cut = synced + rng.below(bytes.len() - synced);
@@ -104,7 +104,7 @@ impl Disk {
         if below == 0 {
             return None;
         }
-        let (mut bytes, starts) = self.image(from);
+        let (mut bytes, starts) = self.segment(from);
         let (first, end) = (starts[0], starts[below]);
         let bit = rng.below((end - first) * 8);
         bytes[first + bit / 8] ^= 1 << (bit % 8);
@@ -151,7 +151,7 @@ impl Disk {
         // A damaged txn is not a torn end of the log when a later record names it as durable.
         let known = self.log.last()?.watermark;
         let told = self.log[from..=at].iter().filter(|logged| logged.zxid <= known).count();
-        let (mut bytes, starts) = self.image(from);
+        let (mut bytes, starts) = self.segment(from);
         let below = told > 0 && rng.one_in(2);
         let (first, end) = match below {
             true => (starts[0], starts[told]),

@@ -110,11 +110,13 @@ pub struct Monitor {
     /// Sessions that ended, with the zxid.
     ended: BTreeMap<i64, Zxid>,
     wire: Wire,
+    /// A zxid may name two states in this run, so nothing is checked that relies on zxids.
+    is_off: bool,
 }
 
 impl Monitor {
     /// Nothing was seen yet.
-    pub fn new(members: Members, count: usize) -> Monitor {
+    pub fn new(members: Members, count: usize, is_off: bool) -> Monitor {
         Monitor {
             configs: BTreeMap::from([(0, members)]),
             in_force: 0,
@@ -128,6 +130,7 @@ impl Monitor {
             choosers: BTreeMap::new(),
             ended: BTreeMap::new(),
             wire: Wire::default(),
+            is_off,
         }
     }
 
@@ -143,6 +146,9 @@ impl Monitor {
         let stored = disk.stored.list.as_ref().map_or(0, |list| list.committed.version);
         let version = config.ensemble.as_ref().map_or(0, |own| own.members.version).max(stored);
         self.servers[server].version = version;
+        if self.is_off || disk.is_damaged {
+            return Ok(());
+        }
         self.i01_epochs_never_decrease(server, disk)?;
         self.i20_a_received_database_stays(server, recovered.tree.last_zxid())?;
         self.i21_restart_equivalence(server, recovered)?;
@@ -151,6 +157,9 @@ impl Monitor {
 
     /// A server's process has ended.
     pub fn on_stop(&mut self, server: usize, disk: &Disk) -> Held {
+        if self.is_off {
+            return Ok(());
+        }
         let known = &mut self.servers[server];
         (known.served, known.leader, known.refused) = (None, None, None);
         // The power may fail between the cut and its report.
@@ -176,6 +185,9 @@ impl Monitor {
         disk: &Disk,
         now_ms: i64,
     ) -> Held<Rc<[u8]>> {
+        if self.is_off {
+            return Ok(txn.into());
+        }
         self.i06_the_log_ascends(server, zxid, disk)?;
         let shared = self.i03_one_content(server, zxid, txn, now_ms)?;
         if let Some(fresh) = shared.fresh {
@@ -188,6 +200,9 @@ impl Monitor {
 
     /// The disk has done something. True when less may be durable than before.
     pub fn on_disk(&mut self, server: usize, done: &Done, disk: &Disk, now_ms: i64) -> Held<bool> {
+        if self.is_off {
+            return Ok(false);
+        }
         let last = disk.durable_last();
         match done {
             Done::Durable(_) => {
@@ -229,6 +244,9 @@ impl Monitor {
     /// A configuration comes into force on a server. True when it is new and changes the servers,
     /// not only the version.
     pub fn on_members(&mut self, server: usize, members: &Members) -> Held<bool> {
+        if self.is_off {
+            return Ok(false);
+        }
         let before = self.newest_members().clone();
         let newer = self.in_force < members.version;
         self.i18_configurations_go_forward(server, members)?;
@@ -242,6 +260,9 @@ impl Monitor {
 
     /// A replica was stepped. True when something is served that was not served before.
     pub fn on_step(&mut self, server: usize, replica: &Replica, serving: bool) -> Held<bool> {
+        if self.is_off {
+            return Ok(false);
+        }
         self.i02_one_leader(server, replica.leads())?;
         if !serving {
             self.servers[server].served = None;
@@ -275,6 +296,9 @@ impl Monitor {
 
     /// A server sends bytes to another one.
     pub fn on_sent(&mut self, from: End, to: End, port: Port, bytes: &[u8], disk: &Disk) -> Held {
+        if self.is_off {
+            return Ok(());
+        }
         match port {
             Port::Quorum => self.on_packets(from, to, bytes, disk),
             Port::Election => self.on_votes(from, bytes, disk),

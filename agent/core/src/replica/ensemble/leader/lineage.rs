@@ -31,8 +31,9 @@ pub(super) fn leader_info(host: &Host, follower: &Follower, lineage: Lineage) ->
     let mut data = PROTOCOL.to_be_bytes().to_vec();
     if follower.supports(extension::PINGS) {
         extension::put(host.peers.id, &mut data);
-        let list_binds = host.peers.members.binds();
-        Terms { verdict: follower.verdict, list_binds, lineage }.encode(&mut data);
+        let binds = host.peers.members.voter_without_list().is_none();
+        let list = binds.then(|| host.peers.known().committed.text.clone());
+        Terms { verdict: follower.verdict, list, lineage }.encode(&mut data);
     }
     data
 }

@@ -77,7 +77,8 @@ impl Leader {
         if !Members::of(&next).is_quorum(&able) {
             let able = Vec::from_iter(able);
             return Err(format!(
-                "only servers {able:?} follow, which are no quorum of the new list; start the others"
+                "only servers {able:?} follow, which are no quorum of the new list; start the others, \
+                 and give observers a vote one at a time or by the files"
             ));
         }
         let up = &mut Leading { leader: self, peers: host.peers };

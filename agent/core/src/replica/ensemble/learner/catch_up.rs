@@ -11,6 +11,7 @@ use crate::load::Loader;
 use crate::members::Members;
 use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
 use crate::replica::ensemble::membership;
+use crate::replica::ensemble::peers::Peers;
 use crate::zab::epoch::first_zxid;
 use crate::zab::packet::{Packet, kind};
 use crate::zab::stream::{Progress, Receiver};
@@ -50,7 +51,7 @@ impl Learner {
         if kind != kind::DIFF && zxid < host.peers.custody.floor() && !is_judged {
             return self.keep_history(host);
         }
-        host.store_list();
+        self.store_list(host)?;
         self.phase = match kind {
             kind::SNAP => {
                 Phase::Receiving(Box::new(Receiver::new(Loader::new(host.cx.config))), zxid)
@@ -76,6 +77,21 @@ impl Learner {
         };
         host.cx
             .log(Level::Info, format!("ensemble: syncing kind={kind} zxid={zxid} from={logged}"));
+        Ok(())
+    }
+
+    /// The list that is stored with the leader's data is the leader's, whatever this server's file has.
+    fn store_list(&self, host: &mut Host) -> PacketResult {
+        if let Some(text) = self.terms.as_ref().and_then(|terms| terms.list.as_ref()) {
+            let Peers { members, voting, .. } = host.peers;
+            if members.take(&mut host.cx, voting, membership::parse(text.as_bytes())?) {
+                host.show_members();
+            }
+        }
+        host.store_list();
+        if host.peers.members.is_observer() != self.observer {
+            leave("the leader's list changes this server's role")?;
+        }
         Ok(())
     }
 
@@ -252,11 +268,7 @@ impl Learner {
 
     pub(super) fn on_up_to_date(&mut self, host: &mut Host) -> PacketResult {
         if let Some(members) = self.catch_up.offered.take() {
-            let (peers, binds) =
-                (&mut *host.peers, self.terms.as_ref().is_some_and(|it| it.list_binds));
-            let is_aligned =
-                binds && peers.members.align(&mut host.cx, &mut peers.voting, members.clone());
-            let changes_role = is_aligned || host.activate(members, None);
+            let changes_role = host.activate(members, None);
             host.show_members();
             if changes_role {
                 return refuse("its configuration changes this server's role or leader");

@@ -57,7 +57,11 @@ impl Membership {
         &self.known
     }
 
+    /// An observer that is to get a vote follows, because the new list may need its acknowledgement.
     pub fn is_observer(&self) -> bool {
+        if self.known.edited.as_ref().is_some_and(|edited| edited.is_voter(self.me)) {
+            return false;
+        }
         let in_file = self.file.servers.get(&self.me).filter(|_| !self.is_dynamic);
         self.known.committed.servers.get(&self.me).or(in_file).is_some_and(|member| member.observer)
     }
@@ -145,11 +149,17 @@ impl Membership {
         leader.map_or(has_moved, |next| next != current) || self.is_observer() != was_observer
     }
 
-    /// Takes another server's list of the same version, if it has other voters. Such lists come from
-    /// files. Returns whether it was taken.
-    pub fn align(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
+    /// Takes another server's list in force if it is newer, or has the same version and other voters. Such
+    /// lists come from files, which may also differ in observers. Returns whether it was taken.
+    pub fn take(&mut self, cx: &mut Cx, voting: &mut Voting, members: Members) -> bool {
         let own = &self.known.committed;
-        let differs = members.version == own.version && !members.same_quorums(own);
+        if members.version > own.version {
+            self.activate(cx, voting, members, None);
+            return true;
+        }
+        let is_same =
+            if own.is_voter(self.me) { members.same_quorums(own) } else { members.same_roles(own) };
+        let differs = members.version == own.version && !is_same;
         if !differs || self.voter_without_list().is_some() || bugs::on(Bug::FileTrusted) {
             return false;
         }
@@ -211,10 +221,7 @@ impl Membership {
             return false;
         }
         let (members, before) = (members.with_version(version), self.known.committed.clone());
-        match version == have {
-            true => self.align(cx, voting, members),
-            false => self.activate(cx, voting, members, None),
-        };
+        self.take(cx, voting, members);
         if self.source == Source::File {
             self.source = Source::Peer;
         }

@@ -1,0 +1,58 @@
+//! A server reads its disk, and the core judges it as at a real start.
+
+use zk_core::bugs::{self, Bug};
+use zk_core::start::Start;
+use zk_core::{Config, Recovered};
+
+use crate::sim::World;
+
+impl World {
+    /// The settings and the state that a server starts with.
+    ///
+    /// # Errors
+    /// Why it does not start.
+    pub(in crate::sim) fn boot(&mut self, server: usize) -> Result<(Config, Recovered), String> {
+        let (wall_ms, state) = (self.now_of(server).wall_ms, &mut self.servers[server]);
+        state.member().fresh_cluster = u128::from(state.boots) << 8 | (server as u128 + 1);
+        let mut config = state.config.clone();
+        config.ensemble.take_if(|_| state.is_standalone);
+        let disk = &mut state.disk;
+        let (mut recovered, mut stored) = (disk.load(&config)?, disk.stored.clone());
+        let judged = match disk.is_damaged {
+            true => Start::Damaged("a bit has flipped".to_owned()),
+            false => stored.on_loaded(&config, server as i64 + 1, &recovered),
+        };
+        match judged {
+            Start::Loaded => {}
+            Start::Refused(why) => return Err(why),
+            Start::Empty => {
+                disk.wipe();
+                self.tally.count("standalone server without znodes");
+                return self.boot(server);
+            }
+            Start::Damaged(cause) => {
+                stored
+                    .on_damage(&config, disk.epochs(), wall_ms)
+                    .map_err(|why| format!("{cause}: {why}"))?;
+                disk.is_damaged = true;
+                if bugs::on(Bug::FilesMovedFirst) {
+                    disk.lose_log();
+                }
+                recovered = disk.load(&config)?;
+            }
+        }
+        disk.stored = stored.clone();
+        stored.configure(&mut config);
+        if !disk.is_damaged {
+            self.on_tree_loaded(server, &mut recovered.tree);
+        }
+        Ok((config, recovered))
+    }
+
+    /// A start was refused. The operator takes back the change, or puts back a copy of the damaged file.
+    pub(in crate::sim) fn undo_change(&mut self, server: usize) {
+        let state = &mut self.servers[server];
+        (state.is_standalone, state.disk.is_damaged) = (false, false);
+        state.restart_at_ms = Some(self.now_ms + 1_000);
+    }
+}

@@ -1,0 +1,69 @@
+//! Files that are damaged or gone.
+
+use crate::sim::World;
+use crate::sim::invariants::broken;
+
+impl World {
+    /// Damages the files of one server, which must repair itself; or those of most servers.
+    pub(super) fn damage_files(&mut self, server: usize) -> bool {
+        if self.rng.one_in(4) {
+            return self.damage_most();
+        }
+        let is_spared = self.take_out(server);
+        self.servers[server].disk.is_damaged |= is_spared;
+        is_spared
+    }
+
+    /// 34: while the intact voters are no quorum, nothing is served and no damaged file changes. Once the
+    /// files load again, as after a faulty version is rolled back, the ensemble goes on.
+    fn damage_most(&mut self) -> bool {
+        let all = self.shuffled();
+        let Some(list) = self.settled_list().filter(|_| all.iter().all(|it| self.is_healthy(*it)))
+        else {
+            return false;
+        };
+        let is_quorum =
+            |from: usize| list.is_quorum(&all[from..].iter().map(|it| *it as i64 + 1).collect());
+        let count = (1 + self.rng.below(all.len())..).find(|count| !is_quorum(*count));
+        let damaged = &all[..count.expect("no servers are no quorum")];
+        all.iter().for_each(|server| self.shut_down(*server));
+        let files = |world: &World| {
+            let disks = damaged.iter().map(|server| &world.servers[*server].disk);
+            Vec::from_iter(disks.map(|disk| (disk.log().len(), disk.snapshot())))
+        };
+        let before = files(self);
+        for server in &all {
+            self.servers[*server].disk.is_damaged = damaged.contains(server);
+            self.start(*server);
+            self.servers[*server].restart_at_ms = None;
+        }
+        if self
+            .pass_until(3_000, |it| it.servers.iter().any(|it| it.serving) || files(it) != before)
+        {
+            self.fail(broken(
+                "i34_repairs_need_a_quorum",
+                format!("servers {damaged:?} are damaged"),
+            ));
+        }
+        for server in damaged {
+            self.shut_down(*server);
+            self.undo_change(*server);
+        }
+        self.tally.count("damaged majority");
+        true
+    }
+
+    /// A server starts without its log, as with another `dataLogDir`.
+    pub(super) fn lose_log(&mut self, server: usize) -> bool {
+        let is_spared = self.take_out(server);
+        let disk = &mut self.servers[server].disk;
+        // A second repair would be refused.
+        let is_lost =
+            is_spared && disk.stored.provenance.as_ref().is_some_and(|it| it.repaired_ms.is_none());
+        if is_lost {
+            disk.lose_log();
+            self.note(|| format!("S{} has lost its log", server + 1));
+        }
+        is_lost
+    }
+}

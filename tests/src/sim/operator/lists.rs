@@ -1,0 +1,139 @@
+//! The operator edits the list of members, or gives orders.
+
+use zk_core::order::Order;
+use zk_core::replica::ServerRole;
+use zk_core::{Event, Members};
+
+use crate::sim::invariants::broken;
+use crate::sim::{World, line};
+
+/// How long a healthy ensemble may take to change its list, in ms.
+const CHANGE_MS: i64 = 60_000;
+
+impl World {
+    /// A list of any size, in which `anchor` votes.
+    fn draw_list(&mut self, anchor: usize) -> Members {
+        let count = *self.rng.pick(&[0, 1, 2, 2, 2, 3, 4, 4]);
+        let others = self.shuffled().into_iter().filter(|server| *server != anchor).take(count);
+        let mut lines = Vec::from_iter(others.map(|server| line(server, self.rng.one_in(10))));
+        lines.push(line(anchor, false));
+        Members::parse(&lines.join("\n")).expect("the lines are right")
+    }
+
+    fn draw_voter(&mut self, list: &Members) -> usize {
+        *self.rng.pick(&Vec::from_iter(list.voters())) as usize - 1
+    }
+
+    /// Begins to give another list to its servers, in any order. An earlier edit may stay half done.
+    pub(super) fn edit_list(&mut self) -> bool {
+        let Some(before) = self.settled_list() else { return false };
+        let anchor = self.draw_voter(&before);
+        let list = self.draw_list(anchor);
+        self.note(|| format!("the files get {}", list.text.replace('\n', " ")));
+        self.operator.edits.clear();
+        for server in self.shuffled() {
+            let is_in = |it: &Members| it.servers.contains_key(&(server as i64 + 1));
+            if is_in(&list) && !is_in(&before) && self.rng.one_in(2) && self.take_out_spare(server)
+            {
+                self.empty_disk(server, &list);
+                self.tally.count("empty member added");
+            } else if is_in(&list) {
+                self.operator.edits.push_back((server, list.clone()));
+            } else if self.rng.one_in(3) {
+                // It is turned off too early, and returns with its old disk.
+                self.shut_down(server);
+                self.start_within(server, 15_000);
+            }
+        }
+        true
+    }
+
+    /// Stops a server that no list needs; returns false if one may have begun to.
+    fn take_out_spare(&mut self, server: usize) -> bool {
+        self.shut_down(server);
+        self.pass(1_100);
+        self.start_within(server, 500);
+        self.settled_list().is_some_and(|list| !list.is_voter(server as i64 + 1))
+    }
+
+    /// Edits the next file when that is due, and restarts or reloads its server.
+    pub(in crate::sim) fn continue_edits(&mut self) {
+        if self.now_ms >= self.operator.edits_at_ms
+            && let Some((server, list)) = self.operator.edits.pop_front()
+        {
+            self.operator.edits_at_ms = self.now_ms + *self.rng.pick(&[0, 100, 500, 2_000]);
+            self.edit_file(server, &list);
+        }
+    }
+
+    fn edit_file(&mut self, server: usize, list: &Members) {
+        let state = &mut self.servers[server];
+        if state.disk.stored.list.is_none() {
+            // An empty server that is told of no member with data would begin a new ensemble.
+            return;
+        }
+        (state.member().members, state.member().proposed) = (list.clone(), None);
+        self.note(|| format!("S{} has the edited file", server + 1));
+        if self.rng.one_in(2) {
+            return self.step(server, Event::FileRead { members: list });
+        }
+        self.shut_down(server);
+        self.start_within(server, 300);
+    }
+
+    /// Asks for another list or another leader through a server.
+    pub(super) fn give_order(&mut self, server: usize) -> bool {
+        let other = self.rng.below(self.servers.len());
+        let order = match self.rng.one_in(2) {
+            true => Order::Leader(other as i64 + 1),
+            false => Order::Members { text: self.draw_list(other).text, version: -1 },
+        };
+        self.order(server, &order);
+        self.servers[server].serving
+    }
+
+    fn order(&mut self, server: usize, order: &Order) {
+        self.note(|| format!("S{} gets {order:?}", server + 1));
+        self.operator.orders += 1;
+        self.step(server, Event::Order { number: self.operator.orders, order });
+    }
+
+    /// 35: a healthy ensemble takes any list, by edited files or by an order.
+    pub(in crate::sim) fn i35_a_list_comes_into_force(&mut self) {
+        let is_whole = |world: &World| (0..world.servers.len()).all(|it| world.is_healthy(it));
+        // Earlier edits take effect first.
+        self.pass(1_000);
+        self.pass_until(CHANGE_MS, |world| is_whole(world) && world.settled_list().is_some());
+        let Some(before) = self.settled_list() else {
+            self.fail(broken("i35_a_list_comes_into_force", "the lists differ".to_owned()))
+        };
+        let anchor = self.draw_voter(&before);
+        let list = self.draw_list(anchor);
+        let has_no_edit = |it: &crate::sim::Server| {
+            it.disk.stored.list.as_ref().is_some_and(|it| !it.edited && !it.file.same_roles(&list))
+        };
+        let by_files = self.servers.iter().all(has_no_edit) && self.rng.one_in(2);
+        let observes = |sid: i64| {
+            let replica = self.servers[sid as usize - 1].replica.as_ref();
+            replica.is_some_and(|it| it.role() == ServerRole::Observing)
+        };
+        if !by_files && !list.is_quorum(&list.voters().filter(|sid| !observes(*sid)).collect()) {
+            // Observers acknowledge nothing, so this order is refused.
+            return;
+        }
+        for sid in list.servers.keys().filter(|_| by_files) {
+            self.edit_file(*sid as usize - 1, &list);
+        }
+        let is_done =
+            |it: &World| is_whole(it) && it.settled_list().is_some_and(|it| it.same_roles(&list));
+        for _ in 0..CHANGE_MS / 2_000 {
+            if !by_files {
+                self.order(anchor, &Order::Members { text: list.text.clone(), version: -1 });
+            }
+            if self.pass_until(2_000, is_done) {
+                return;
+            }
+        }
+        self.fail(broken("i35_a_list_comes_into_force", format!("not in force: {}", list.text)));
+    }
+}

@@ -1,0 +1,196 @@
+//! The operator runs servers standalone, restores disk images and backups, and recovers an ensemble.
+
+use zk_core::replica::Trouble;
+use zk_core::{Cluster, Members};
+
+use crate::sim::disk::Disk;
+use crate::sim::{World, list_of_joiner};
+
+/// How long the operator waits for members to serve or to report trouble, in ms.
+const PATIENCE_MS: i64 = 90_000;
+
+/// The disks of all servers at one time.
+pub(super) struct Image {
+    disks: Vec<(Disk, Cluster)>,
+    list: Members,
+}
+
+impl World {
+    /// Some servers are used standalone before they become members, in any order.
+    pub(in crate::sim) fn begin_standalone(&mut self) {
+        for server in 0..self.servers.len() {
+            let state = &mut self.servers[server];
+            state.is_standalone = self.rng.one_in(2);
+            state.restart_at_ms = state.is_standalone.then_some(1);
+        }
+        let mut with_data = Vec::new();
+        for server in self.shuffled() {
+            let ms = self.rng.below(4 * self.plan.think_ms);
+            self.pass(ms as i64);
+            self.shut_down(server);
+            with_data.extend(self.has_writes(server).then_some(server));
+            self.servers[server].is_standalone = false;
+            self.start_within(server, 100);
+        }
+        self.operator.has_forked =
+            with_data.len() > 1 || with_data.iter().any(|it| *it >= self.plan.voters);
+        self.tally.count("standalone servers join");
+    }
+
+    /// A member runs without its server lines for a while.
+    pub(super) fn run_alone(&mut self, server: usize) -> bool {
+        if self.settled_list().is_none() {
+            return false;
+        }
+        for is_standalone in [true, false] {
+            self.shut_down(server);
+            self.servers[server].is_standalone = is_standalone;
+            self.start(server);
+            self.pass(if is_standalone { 1_000 } else { 0 });
+        }
+        true
+    }
+
+    /// A stopped server gets an empty disk, and a file with this list and itself.
+    pub(in crate::sim) fn empty_disk(&mut self, server: usize, list: &Members) {
+        self.monitor.on_wipe(server, &self.servers[server].disk);
+        self.put_disk(server, (Disk::new(self.seed ^ self.now_ms as u64), Cluster::default()));
+        let member = self.servers[server].member();
+        let is_listed = list.servers.contains_key(&member.me);
+        member.members =
+            if is_listed { list.with_version(0) } else { list_of_joiner(list, server) };
+    }
+
+    fn put_disk(&mut self, server: usize, (disk, cluster): (Disk, Cluster)) {
+        self.note(|| format!("S{} gets a disk that ends at {}", server + 1, disk.durable_last()));
+        let state = &mut self.servers[server];
+        (state.member().cluster, state.member().proposed) = (cluster, None);
+        state.disk = disk;
+        self.release_promise(server);
+    }
+
+    /// Takes an image, or goes back to one with one server, a quorum or all.
+    pub(super) fn restore(&mut self, server: usize) -> bool {
+        let is_whole = (0..self.servers.len()).all(|it| self.is_healthy(it));
+        let Some(list) = self.settled_list().filter(|_| is_whole) else { return false };
+        let Some(Image { mut disks, list: old }) = self.operator.image.take() else {
+            let disks =
+                self.servers.iter_mut().map(|it| (it.disk.image(), it.member().cluster)).collect();
+            self.operator.image = Some(Image { disks, list });
+            self.pass(500);
+            return self.rng.one_in(2) && self.restore(server);
+        };
+        if self.rng.one_in(3) {
+            disks.iter_mut().for_each(|it| *it = (it.0.backup(), Cluster::default()));
+        }
+        // Nobody can know that a quorum of an earlier list was brought back, so then all are restored.
+        if old != list || self.rng.one_in(4) {
+            self.restore_all(&list, disks[server].0.backup());
+        } else if self.rng.one_in(3) {
+            if !self.take_out(server) || self.settled_list() != Some(old) {
+                return false;
+            }
+            self.put_image(server, &list, disks.swap_remove(server));
+        } else {
+            self.give_up_history();
+            let mut sids = std::collections::BTreeSet::new();
+            for server in self.shuffled() {
+                if !list.is_quorum(&sids) || self.rng.one_in(4) {
+                    self.put_image(server, &list, (disks[server].0.image(), disks[server].1));
+                    sids.insert(server as i64 + 1);
+                }
+            }
+        }
+        true
+    }
+
+    fn put_image(&mut self, server: usize, list: &Members, image: (Disk, Cluster)) {
+        self.empty_disk(server, list);
+        self.put_disk(server, image);
+    }
+
+    /// One voter gets a backup, and all other servers empty disks. Dynamic files stay.
+    fn restore_all(&mut self, list: &Members, backup: Disk) {
+        self.give_up_history();
+        for server in 0..self.servers.len() {
+            self.empty_disk(server, list);
+            if self.plan.reconfigs && list.is_voter(server as i64 + 1) {
+                self.servers[server].member().members = list.clone();
+            }
+        }
+        let first = list.voters().next().expect("a list has a voter");
+        self.put_disk(first as usize - 1, (backup, Cluster::default()));
+        self.operator.has_forked = false;
+    }
+
+    /// Stops all servers for a command that may lose writes. They start again in any order.
+    fn give_up_history(&mut self) {
+        for server in 0..self.servers.len() {
+            self.shut_down(server);
+            let ms = *self.rng.pick(&[100, 100, 6_000]);
+            self.start_within(server, ms);
+        }
+        self.operator.edits.clear();
+        (self.operator.image, self.operator.has_forked) = (None, true);
+        self.forget_history();
+    }
+
+    /// `cluster recover` on one server, and `cluster init` on the others. One old member may return.
+    pub(super) fn recover(&mut self, server: usize) -> bool {
+        let list = crate::sim::members(&self.plan);
+        if !list.is_voter(server as i64 + 1) || self.servers[server].disk.is_damaged {
+            return false;
+        }
+        let returning = self.rng.below(2 * self.servers.len());
+        let is_harmless =
+            self.settled_list().is_some_and(|old| old.voters().count() > 1) && !self.healed;
+        self.give_up_history();
+        let epoch =
+            1_000 + self.servers.iter().map(|it| it.disk.epochs().accepted).max().unwrap_or(0);
+        let disk = self.servers[server].disk.recovered(&self.servers[server].config, epoch);
+        for other in (0..self.servers.len()).filter(|other| *other != returning || !is_harmless) {
+            self.empty_disk(other, &list);
+        }
+        self.put_image(
+            server,
+            &list,
+            (disk, Cluster { id: (self.now_ms as u128) << 64, agreed: true }),
+        );
+        true
+    }
+
+    /// The operator does what the servers' messages advise, until all serve.
+    pub(in crate::sim) fn settle_forks(&mut self) {
+        let has_diverged = |world: &World, server: usize| {
+            let trouble =
+                world.servers[server].replica.as_ref().and_then(|replica| replica.trouble());
+            trouble.is_some_and(|(trouble, _)| trouble == Trouble::Diverged)
+        };
+        let all = 0..self.servers.len();
+        let is_decided = |it: &World| {
+            all.clone().all(|server| it.is_healthy(server) || has_diverged(it, server))
+        };
+        if !self.operator.has_forked {
+            return;
+        }
+        self.pass(2_000);
+        self.pass_until(PATIENCE_MS, is_decided);
+        let diverged = Vec::from_iter(all.clone().filter(|server| has_diverged(self, *server)));
+        let leader = self.newest_leader().and_then(|it| self.servers[it].disk.stored.list.clone());
+        match leader {
+            _ if diverged.is_empty() => {}
+            Some(list) => {
+                for server in diverged {
+                    self.tally.count("diverged member replaced");
+                    self.shut_down(server);
+                    self.empty_disk(server, &list.committed);
+                    self.start_within(server, 100);
+                }
+            }
+            None => {
+                self.tally.count("no history has a quorum");
+                all.clone().any(|server| self.recover(server));
+            }
+        }
+    }
+}

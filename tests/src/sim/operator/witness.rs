@@ -1,0 +1,157 @@
+//! Judges runs in which a zxid may have two meanings. It trusts no zxid across servers and no provenance:
+//! each write creates a znode with a number of its own, so a tree shows its whole history.
+
+use std::collections::BTreeMap;
+
+use zk_core::tree::DataTree;
+use zk_wire::Zxid;
+
+use crate::sim::World;
+use crate::sim::invariants::broken;
+use crate::sim::plan::Story;
+
+/// Pause between two looks at the servers, in ms. Each is also looked at when it stops.
+const LOOK_MS: i64 = 200;
+/// The data of the root in a falsified tree.
+const FALSE: &[u8] = b"false";
+
+/// The numbers of the writes in a tree, in their order.
+type Writes = Vec<u64>;
+
+#[derive(Default)]
+pub(super) struct Witness {
+    /// The longest history that the ensemble has served since the operator last gave one up.
+    served: Writes,
+    /// What each server has served before a clean stop, on its present disk.
+    promised: BTreeMap<usize, Writes>,
+    looks_at_ms: i64,
+    /// The server whose tree is falsified, and whether that waits for its start.
+    falsified: Option<(usize, bool)>,
+    /// A false tree was sent to a learner, so it may outvote the right one.
+    has_spread: bool,
+}
+
+fn writes(tree: &DataTree) -> Writes {
+    let found = tree.in_slots(0, u32::MAX).0.filter_map(|number| {
+        let write = u64::from_be_bytes(tree.data(number)?.try_into().ok()?);
+        Some((tree.node(number).stat.czxid, write))
+    });
+    let mut found = Vec::from_iter(found);
+    found.sort_unstable();
+    found.into_iter().map(|(_, write)| write).collect()
+}
+
+impl World {
+    fn served_by(&self, server: usize) -> Option<Writes> {
+        let state = &self.servers[server];
+        let replica =
+            state.replica.as_ref().filter(|_| state.serving && self.plan.is_witnessed())?;
+        Some(writes(replica.tree()))
+    }
+
+    pub(in crate::sim) fn witness_if_due(&mut self) {
+        if self.now_ms >= self.operator.witness.looks_at_ms {
+            self.operator.witness.looks_at_ms = self.now_ms + LOOK_MS;
+            (0..self.servers.len()).for_each(|server| self.i32_one_history_is_served(server));
+        }
+    }
+
+    /// 32: of any two trees that members serve, at any times, one continues the other.
+    pub(in crate::sim) fn i32_one_history_is_served(&mut self, server: usize) {
+        let is_member = self.servers[server].disk.stored.list.is_some();
+        let Some(own) = self.served_by(server).filter(|_| is_member) else { return };
+        self.i33_what_was_served_stays(server, &own);
+        let served = &mut self.operator.witness.served;
+        if own.starts_with(served) {
+            *served = own;
+        } else if !served.starts_with(&own) {
+            let text = format!("S{} serves {own:?} beside {served:?}", server + 1);
+            self.fail(broken("i32_one_history_is_served", text));
+        }
+    }
+
+    /// 33: a server never goes on without writes that it has served, unless the operator takes its disk.
+    fn i33_what_was_served_stays(&self, server: usize, own: &Writes) {
+        if let Some(promised) =
+            self.operator.witness.promised.get(&server).filter(|it| !own.starts_with(it))
+        {
+            let text = format!("S{} has {own:?} after {promised:?}", server + 1);
+            self.fail(broken("i33_what_was_served_stays", text));
+        }
+    }
+
+    pub(super) fn promise_served(&mut self, server: usize) {
+        self.i32_one_history_is_served(server);
+        let own = self.served_by(server);
+        self.operator.witness.promised.extend(own.map(|own| (server, own)));
+    }
+
+    pub(super) fn release_promise(&mut self, server: usize) {
+        self.operator.witness.promised.remove(&server);
+    }
+
+    pub(super) fn forget_history(&mut self) {
+        self.operator.witness.served.clear();
+    }
+
+    /// Whether a server's disk holds a write.
+    pub(super) fn has_writes(&self, server: usize) -> bool {
+        let state = &self.servers[server];
+        state.disk.load(&state.config).is_ok_and(|loaded| !writes(&loaded.tree).is_empty())
+    }
+
+    /// One server of a run restarts, and has a false tree in memory.
+    pub(super) fn falsify_tree(&mut self, server: usize) -> bool {
+        let is_first = self.operator.witness.falsified.is_none() && self.settled_list().is_some();
+        if is_first {
+            self.operator.witness.falsified = Some((server, true));
+            self.shut_down(server);
+            self.start(server);
+        }
+        is_first
+    }
+
+    pub(super) fn on_tree_loaded(&mut self, server: usize, tree: &mut DataTree) {
+        if self.plan.is_witnessed() {
+            self.i33_what_was_served_stays(server, &writes(tree));
+        }
+        if self.operator.witness.falsified == Some((server, true)) {
+            self.operator.witness.falsified = Some((server, false));
+            tree.set_data("/", Some(FALSE), 1, Zxid::ZERO, 0).expect("the root exists");
+        }
+    }
+
+    fn has_false_tree(&self, server: usize) -> bool {
+        let tree = self.servers[server].replica.as_ref().map(|replica| replica.tree());
+        tree.is_some_and(|tree| tree.find("/").and_then(|root| tree.data(root)) == Some(FALSE))
+    }
+
+    /// 34: a right tree is not given up for one server's false one.
+    pub(in crate::sim) fn witness_log(&mut self, server: usize, line: &str) {
+        if self.plan.story == Story::FalseTree {
+            let is_false = self.has_false_tree(server);
+            self.operator.witness.has_spread |= is_false && line.contains("by=SNAP");
+            if line.starts_with("repair: begun") && !is_false && !self.operator.witness.has_spread {
+                let text = format!("S{} gives up a right tree", server + 1);
+                self.fail(broken("i34_repairs_need_a_quorum", text));
+            }
+        }
+    }
+
+    /// Waits for the repair of a false tree. Returns false if there may rightly be none.
+    pub(in crate::sim) fn await_repair(&mut self) -> bool {
+        let all = 0..self.servers.len();
+        let is_right = |it: &World| {
+            all.clone().all(|server| it.is_healthy(server) && !it.has_false_tree(server))
+        };
+        let is_repaired =
+            self.pass_until(90_000, |it| is_right(it) || it.operator.witness.has_spread);
+        if !is_repaired {
+            self.fail(broken(
+                "i36_a_false_tree_is_repaired",
+                "not all are right and healthy".to_owned(),
+            ));
+        }
+        !self.operator.witness.has_spread
+    }
+}
