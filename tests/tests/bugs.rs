@@ -1,4 +1,4 @@
-//! Known bugs of others, each switched on in the simulator: what each of them breaks.
+//! Known bugs, each switched on in the simulator: what each of them breaks.
 //!
 //! Runs with `--features bugs` only. `zk-test sim --bugs 1 10000` shows what finds each first.
 
@@ -49,6 +49,16 @@ const FOUND: &[(&str, &str)] = &[
     ("empty-disk-votes", "i02_one_leader"),
     ("txn-twice", "i16_commits_follow_proposals"),
     ("ttl-ignored", "i26_client_promises"),
+    ("zxids-trusted", "i32_one_history_is_served"),
+    ("floor-ignored", "i33_what_was_served_stays"),
+    ("file-trusted", "i32_one_history_is_served"),
+    ("member-runs-alone", "i32_one_history_is_served"),
+    ("short-log-served", "i33_what_was_served_stays"),
+    ("epoch-below-version", "i35_a_list_comes_into_force"),
+    ("wrong-tree-ready", "i36_a_false_tree_is_repaired"),
+    ("vote-in-repair", "i14_votes_are_true"),
+    ("files-moved-first", "i34_repairs_need_a_quorum"),
+    ("leader-always-right", "i34_repairs_need_a_quorum"),
 ];
 
 /// Seeds that are tried first, for the bugs that few seeds find.

@@ -158,6 +158,11 @@ impl Audited {
 }
 
 impl Audit {
+    /// A reconfig that an operator has asked for, by the files or on the local socket.
+    pub fn reconfig() -> Audit {
+        Audit { operation: "reconfig", ..Audit::ephemeral(0, "/zookeeper/config") }
+    }
+
     /// An ephemeral that is deleted with its session.
     pub fn ephemeral(session: i64, path: &str) -> Audit {
         Audit {

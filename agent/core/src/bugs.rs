@@ -1,4 +1,4 @@
-//! Known bugs of other servers. The simulator switches on one at a time, to prove that it finds
+//! Known bugs of such servers. The simulator switches on one at a time, to prove that it finds
 //! them.
 //!
 //! Those that can be made from outside are in its `planted.rs`; each other one is inside one small

@@ -238,6 +238,8 @@ tests:
       - {series: 'zk_agent_build_info{job="a", instance="a1"}', values: 1x30}
       - {series: 'zk_agent_build_info{job="a", instance="a2"}', values: 1x30}
       - {series: 'zk_agent_build_info{job="b", instance="b1"}', values: 1x30}
+      - {series: 'zk_agent_repairs_total{job="a", instance="a1"}', values: 1x30}
+      - {series: 'zk_agent_repairs_total{job="a", instance="a2"}', values: 0x30}
       - {series: 'digest_mismatches_count{job="a", instance="a1"}', values: 0 1x30}
       - {series: 'digest_mismatches_count_total{job="a", instance="a1"}', values: 0 1x30}
       - {series: 'digest_mismatches_count_total{job="a", instance="a2"}', values: 0 1x30}
@@ -254,6 +256,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="ZkAgentDigestMismatch", severity="critical", job="a", instance="a1"}', value: 1}
           - {labels: '{alertname="ZkAgentDigestMismatch", severity="critical", job="a", instance="a2"}', value: 1}
+          - {labels: '{alertname="ZkAgentRepaired", severity="warning", job="a", instance="a1"}', value: 1}
           - {labels: '{alertname="ZkAgentSessionsExpiring", severity="warning", job="a"}', value: 1}
 
   - name: certificates with 20, 2, 1 and 22 days left, and refused files

@@ -261,6 +261,7 @@ impl Plan {
             (plan.observers.min(1), plan.fault_every_ms.max(600));
         plan.spares = rng.below(4).min(6 - plan.voters - plan.observers);
         if plan.is_witnessed() {
+            plan.reconfigs = rng.one_in(2);
             plan.faults.retain(|fault| !matches!(fault, Fault::Reconfig | Fault::Wipe));
             (plan.mirrors, plan.read_only, plan.think_ms) = (false, false, plan.think_ms.max(150));
         }

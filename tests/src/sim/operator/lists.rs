@@ -133,6 +133,17 @@ impl World {
             if self.pass_until(2_000, is_done) {
                 return;
             }
+            // In a healthy ensemble an order that was taken needs no repetition.
+            let answer = self.servers[anchor]
+                .replica
+                .as_ref()
+                .and_then(|it| it.answer(self.operator.orders));
+            if !by_files
+                && answer.is_some_and(Result::is_ok)
+                && self.settled_list().as_ref() == Some(&before)
+            {
+                break;
+            }
         }
         self.fail(broken("i35_a_list_comes_into_force", format!("not in force: {}", list.text)));
     }

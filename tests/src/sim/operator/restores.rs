@@ -85,7 +85,11 @@ impl World {
         }
         // Nobody can know that a quorum of an earlier list was brought back, so then all are restored.
         if old != list || self.rng.one_in(4) {
-            self.restore_all(&list, disks[server].0.backup());
+            let starts_over = self.rng.one_in(3);
+            self.restore_all(
+                &list,
+                if starts_over { Disk::new(self.seed) } else { disks[server].0.backup() },
+            );
         } else if self.rng.one_in(3) {
             if !self.take_out(server) || self.settled_list() != Some(old) {
                 return false;

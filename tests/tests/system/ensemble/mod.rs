@@ -6,6 +6,7 @@ mod crowd;
 mod disk_reload;
 mod epochs;
 mod failover;
+mod history;
 mod identity;
 mod liveness;
 mod local_sessions;

@@ -97,9 +97,6 @@ impl Role {
             host.show_members();
         }
         if let Role::Learning(learner) = self {
-            if learner.is_observer() != host.peers.members.is_observer() {
-                return leave("the edited list changes this server's role");
-            }
             learner.send_file(host);
         }
         match before.same_roles(&host.peers.known().committed) {

@@ -92,6 +92,13 @@ impl Pipeline {
         if let Some(audited) = &request.audited {
             cx.effects.audit(audited.lines(header.session, Some(&txn.body)));
         }
+        if duty == Duty::Leads
+            && header.op == Op::RECONFIG
+            && header.session == 0
+            && cx.config.audit
+        {
+            cx.push(Effect::Audit(Box::new(Audit::reconfig())));
+        }
         self.tree.applied(zxid);
         self.outstanding.settle(zxid);
         if txn.digest.is_some_and(|digest| digest != self.tree.digest()) {

@@ -108,7 +108,7 @@ impl Learner {
         if host.pipeline.comparison().difference != 0 {
             self.send_comparison(host);
         }
-        Ok(())
+        self.check_role(host)
     }
 
     /// Whether the leader's configurations count here.

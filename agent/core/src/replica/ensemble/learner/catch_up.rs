@@ -89,10 +89,7 @@ impl Learner {
             }
         }
         host.store_list();
-        if host.peers.members.is_observer() != self.observer {
-            leave("the leader's list changes this server's role")?;
-        }
-        Ok(())
+        self.check_role(host)
     }
 
     /// The log is a part of the leader's history now, whose lineage is stored before its further txns.

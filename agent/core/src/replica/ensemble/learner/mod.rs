@@ -136,6 +136,14 @@ impl Learner {
         self.observer
     }
 
+    /// A leader learns only from the first packet whether a learner observes.
+    fn check_role(&self, host: &Host) -> PacketResult {
+        match host.peers.members.is_observer() == self.observer {
+            true => Ok(()),
+            false => Ok(leave("the list has changed this server's role")?),
+        }
+    }
+
     pub fn serves(&self) -> bool {
         matches!(self.phase, Phase::Serving(_))
     }

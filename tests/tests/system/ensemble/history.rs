@@ -1,0 +1,205 @@
+//! Edited lists, restored disks, standalone pasts and repairs, on real servers.
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use zk_agent::disk::record;
+use zk_agent::disk::segment::RECORDS_START;
+use zk_tests::ensemble::{Ensemble, Member, compare};
+use zk_tests::fixture::Conn;
+use zk_tests::server::Kind;
+use zk_tests::words;
+use zk_wire::Zxid;
+
+use crate::admin::http::{self, Admin};
+
+fn three() -> (Ensemble, usize) {
+    let (ensemble, _, leader) = http::ensemble(&["participant"; 3]);
+    (ensemble, leader)
+}
+
+/// Creates a znode, and waits until these servers have it.
+fn write(ensemble: &Ensemble, through: &[usize], path: &str) {
+    ensemble.first_write(through, path);
+    compare::assert_equal_trees(&Vec::from_iter(through.iter().map(|at| ensemble.address(*at))));
+}
+
+fn edit_list(ensemble: &Ensemble, at: usize, list: &[Member]) {
+    let path = ensemble.servers[at].home().join("zoo.cfg");
+    let text = fs::read_to_string(&path).unwrap();
+    let kept = text.lines().filter(|line| !line.starts_with("server.")).map(str::to_owned);
+    fs::write(path, Vec::from_iter(kept.chain(list.iter().map(Member::line))).join("\n")).unwrap();
+}
+
+fn voters(ensemble: &Ensemble, at: usize) -> Option<usize> {
+    let mntr = words::try_ask(ensemble.address(at), "mntr")?;
+    mntr.lines().find_map(|line| line.strip_prefix("zk_quorum_size\t")?.parse().ok())
+}
+
+fn readiness(ensemble: &Ensemble, at: usize) -> String {
+    Admin::of(&ensemble.servers[at]).get("/health/ready?verbose").text()
+}
+
+fn entry(dir: &Path, prefix: &str) -> PathBuf {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths
+        .filter(|path| path.file_name().unwrap().to_string_lossy().starts_with(prefix))
+        .min()
+        .unwrap()
+}
+
+/// Changes the first letter of a path in a stopped server's log, perhaps with a new checksum. Returns the
+/// segment's bytes.
+fn falsify(ensemble: &Ensemble, at: usize, path: &str, is_sealed: bool) -> Vec<u8> {
+    let segment = entry(&ensemble.data_dir(at).join("zk-agent"), "log-");
+    let mut bytes = fs::read(&segment).unwrap();
+    let find =
+        |bytes: &[u8], text: &str| bytes.windows(text.len()).position(|it| it == text.as_bytes());
+    let (place, mut record) = (find(&bytes, path).unwrap(), 0..RECORDS_START as usize);
+    while record.end < place {
+        record = record.end..record.end + find(&bytes[record.end..], "zkag.end").unwrap() + 8;
+    }
+    bytes[place + 1] ^= 1;
+    if is_sealed {
+        let [salt, watermark] = [24, record.start + 24]
+            .map(|at| u64::from_le_bytes(*bytes[at..].first_chunk().unwrap()));
+        record::seal(&mut bytes[record.clone()], salt, record.start as u64, Zxid(watermark as i64));
+    }
+    fs::File::options().write(true).open(segment).unwrap().write_all_at(&bytes, 0).unwrap();
+    bytes
+}
+
+/// Goal: two empty members and one with an edited file do not split off; the list changes with the last
+/// file, by a restart or a reload; and a member's data is not served standalone.
+#[test]
+fn an_edited_list_comes_into_force_for_all_at_once() {
+    let (mut ensemble, _) = three();
+    ensemble.members.extend([4, 5].map(|id| Member::new(id, Kind::Ours)));
+    let five = ensemble.members.clone();
+    ensemble.servers.extend(five[3..].iter().map(|new| new.spawn(&five, |options| options)));
+    for at in [2, 1, 0] {
+        ensemble.wait_serving(5);
+        assert_eq!([0, 2, 4].map(|at| voters(&ensemble, at)), [Some(3); 3]);
+        write(&ensemble, &[0, 1, 2, 3, 4], &format!("/before{at}"));
+        edit_list(&ensemble, at, &five);
+        ensemble.restart_as_left(at);
+    }
+    ensemble.wait_until("five voters", |all| (0..5).all(|at| voters(all, at) == Some(5)));
+    for at in 0..3 {
+        edit_list(&ensemble, at, &five[..3]);
+        ensemble.servers[at].signal("HUP");
+    }
+    ensemble.wait_until("three voters", |all| (0..5).all(|at| voters(all, at) == Some(3)));
+    edit_list(&ensemble, 0, &[]);
+    ensemble.restart_as_left(0);
+    ensemble.servers[0].wait_line("its data belongs to an ensemble in which server 2 votes");
+    ensemble.servers[3..].iter_mut().for_each(|removed| removed.kill());
+    write(&ensemble, &[1, 2], "/after");
+}
+
+/// Goal: two members that go back to old disks do not erase the third, which reports it.
+#[test]
+fn a_newer_history_is_kept() {
+    let (mut ensemble, _) = three();
+    write(&ensemble, &[0, 1, 2], "/early");
+    let dirs = [0, 1].map(|at| (ensemble.data_dir(at), ensemble.servers[at].home().join("image")));
+    ensemble.servers.iter_mut().for_each(|server| _ = server.terminate());
+    for (data, image) in &dirs {
+        assert!(Command::new("cp").arg("-a").args([data, image]).status().unwrap().success());
+    }
+    ensemble.servers.iter_mut().for_each(|server| server.respawn());
+    ensemble.wait_serving(3);
+    write(&ensemble, &[0, 1, 2], "/paid");
+    ensemble.servers.iter_mut().for_each(|server| _ = server.terminate());
+    for (at, (data, image)) in dirs.iter().enumerate() {
+        fs::remove_dir_all(data).unwrap();
+        fs::rename(image, data).unwrap();
+        ensemble.servers[at].respawn();
+    }
+    ensemble.wait_serving(2);
+    write(&ensemble, &[0, 1], "/other");
+    ensemble.servers[2].respawn();
+    ensemble.servers[2].wait_line("history: diverged");
+    assert!(readiness(&ensemble, 2).contains("[-]history failed"));
+    // Without the others' data it is the one to go on from.
+    for at in [0, 1] {
+        ensemble.servers[at].kill();
+        fs::remove_dir_all(ensemble.data_dir(at).join("zk-agent")).unwrap();
+    }
+    ensemble.servers.iter_mut().for_each(|server| server.respawn());
+    ensemble.wait_serving(3);
+    assert_eq!(Conn::open(ensemble.address(0)).children("/"), ["early", "paid", "zookeeper"]);
+    ensemble.servers[2].wait_line("history: quorum_was_empty");
+    assert!(readiness(&ensemble, 2).contains("may be missing"));
+}
+
+/// Goal: servers that were only looked at join as empty ones, although they have more txns.
+#[test]
+fn the_standalone_server_with_znodes_gives_them_to_the_others() {
+    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
+    let mut ensemble = Ensemble::start_with(&members, |_, mut options| {
+        options.config.retain(|line| !line.starts_with("server."));
+        options
+    });
+    ensemble.wait_until("three standalone servers", |all| (0..3).all(|at| all.mode(at).is_some()));
+    Conn::open(ensemble.address(0)).create("/precious", 0);
+    for at in [1, 2, 0] {
+        (0..4 * at).for_each(|_| _ = Conn::open(ensemble.address(at)));
+        ensemble.servers[at].terminate();
+        edit_list(&ensemble, at, &members);
+        ensemble.servers[at].respawn_as_left();
+    }
+    ensemble.wait_serving(3);
+    write(&ensemble, &[0, 1, 2], "/precious/child");
+}
+
+/// Goal: a member with a damaged log or a false tree keeps its files and takes the leader's data, once.
+#[test]
+fn a_member_repairs_itself() {
+    for is_sealed in [false, true] {
+        let (mut ensemble, leader) = three();
+        let at = (leader + 1) % 3;
+        write(&ensemble, &[0, 1, 2], "/precious");
+        ensemble.servers[at].terminate();
+        let damaged = falsify(&ensemble, at, "/precious", is_sealed);
+        ensemble.servers[at].respawn();
+        ensemble.wait_until("the repair", |all| {
+            all.first_write(&[leader], "/later");
+            all.servers[at].output().contains("repair: done folder=")
+        });
+        write(&ensemble, &[0, 1, 2], "/precious/child");
+        let folder = entry(&ensemble.data_dir(at).join("zk-agent"), "damaged-");
+        let kept = fs::read(entry(&folder, "log-")).unwrap();
+        assert!(if is_sealed {
+            kept.windows(9).any(|it| it == b"/qrecious")
+        } else {
+            kept == damaged
+        });
+        assert_eq!(Admin::of(&ensemble.servers[at]).metric("zk_agent_repairs_total"), Some(1.0));
+        write(&ensemble, &[0, 1, 2], "/second");
+        ensemble.servers[at].terminate();
+        falsify(&ensemble, at, "/second", is_sealed);
+        ensemble.servers[at].respawn();
+        ensemble.wait_until("no second repair", |all| {
+            all.first_write(&[leader], "/later");
+            match is_sealed {
+                true => all.mode(at).is_some() && readiness(all, at).contains("[-]tree failed"),
+                false => {
+                    all.servers[at].output().contains("because it has done so within 24 hours")
+                }
+            }
+        });
+        assert!(!ensemble.output().contains("--cut"));
+    }
+}
+
+#[test]
+fn orders_are_refused_on_the_admin_port() {
+    let (ensemble, _) = three();
+    for line in ["POST /api/ensemble/leader?id=1", "POST /api/ensemble/members"] {
+        let answer = Admin::of(&ensemble.servers[0]).call(line, &["X-Requested-With: a"], b"");
+        assert!(answer.status == 403 && answer.text().contains("unix socket"), "{}", answer.text());
+    }
+}
