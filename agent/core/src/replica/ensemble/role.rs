@@ -18,7 +18,7 @@ use crate::ids::{PeerId, Port};
 use crate::members::{Members, Sid};
 use crate::order::Order;
 use crate::replica::pipeline::Pipeline;
-use crate::zab::election::Candidate;
+use crate::zab::election::{Candidate, State};
 use crate::zab::message::Message;
 use crate::zab::notification::{self, Trailer};
 
@@ -222,14 +222,23 @@ impl Role {
         else {
             return Ok(());
         };
-        let (Peers { voting, members, id, .. }, trailer) = (peers, Trailer::of(payload));
-        // The list of another ensemble is not taken. Discovery refuses its servers, and logs the reason.
-        let is_foreign = trailer.is_some_and(|it| id.clashes(it.cluster));
+        let trailer = Trailer::of(payload);
+        if let Err(why) = peers.check_id(now, from, trailer.unwrap_or_default().cluster) {
+            cx.log(Level::Warn, format!("election: {why}"));
+            // Neither the vote nor the list counts. A settled server answers, so that the other knows why.
+            if matches!(self, Role::Looking) {
+                if heard.state != State::Looking {
+                    peers.custody.on_diverged(cx, heard.vote.leader, host.pipeline.logged());
+                }
+                return Ok(());
+            }
+        }
+        let Peers { voting, members, .. } = peers;
         members.meet(cx, voting, from, trailer.is_some());
         match self {
             Role::Flushing => return Ok(()),
             Role::Looking => {
-                if !is_foreign && members.adopt(cx, voting, host.pipeline, payload) {
+                if members.adopt(cx, voting, host.pipeline, payload) {
                     // The election begins again, with the new voters.
                     *self = Role::Flushing;
                     return self.elect_if_flushed(host);
