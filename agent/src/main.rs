@@ -2,16 +2,21 @@
 
 use std::ffi::OsString;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use zk_agent::commands::container;
 use zk_agent::commands::line::{self, Command};
+use zk_agent::commands::offline::{self, Job};
 use zk_agent::commands::tools::run::{self, Arguments, Failure, Tool};
-use zk_agent::commands::{backup, container};
+use zk_agent::disk::folders::is_same;
 use zk_agent::{logging, settings, start};
 
 // The simulator's planted bugs must never be compiled into a server.
 const _: () = assert!(!zk_core::bugs::COMPILED, "build zk-agent without zk-core's feature bugs");
+
+/// The settings of the package's service, for a tool whose user has no server of their own.
+const PACKAGED: &str = "/etc/zk-agent/zoo.cfg";
 
 fn main() -> ExitCode {
     let command = match line::parse(std::env::args_os().skip(1)) {
@@ -32,13 +37,18 @@ fn main() -> ExitCode {
         Command::Container => run_contained(),
         Command::Run { config, overrides } => run(config, overrides),
         Command::Tool(tool, arguments) => run_tool(tool, arguments),
-        Command::Backup(config, to, keep) => match settings::load(&line::source(config, vec![])) {
-            Ok(settings) => match backup::run(&settings, &to, keep, &mut logging::say) {
-                Ok(text) => print(&text),
-                Err(failure) => fail(&failure),
-            },
-            Err(refusal) => refuse(&refusal.to_string()),
+        Command::Offline(config, job) => run_job(config, &job),
+    }
+}
+
+fn run_job(config: Option<PathBuf>, job: &Job) -> ExitCode {
+    match settings::offline::load(&line::source(config, Vec::new()), matches!(job, Job::Backup(..)))
+    {
+        Ok(settings) => match offline::run(job, &settings, &mut logging::say) {
+            Ok(text) => print(&text),
+            Err(failure) => fail(&failure),
         },
+        Err(refusal) => refuse(&refusal.to_string()),
     }
 }
 
@@ -72,14 +82,19 @@ fn run_contained() -> ExitCode {
 
 /// Without a path, a tool uses the directories of the settings.
 fn run_tool(tool: Tool, mut arguments: Arguments) -> ExitCode {
-    let file = arguments.config.take();
-    let named = file.is_some();
-    // The tools only read files, so the settings may be those of another host.
-    let source = settings::Source { elsewhere: true, ..line::source(file, Vec::new()) };
-    let place = match settings::load(&source) {
+    let mut source = line::source(arguments.config.take(), Vec::new());
+    let has_own = source.state_dir.as_ref().is_some_and(|dir| dir.join("zk-agent").is_dir());
+    let is_open = source.file.is_none() && arguments.path.is_none() && !arguments.help;
+    if is_open && !has_own && Path::new(PACKAGED).is_file() {
+        source.file = Some(PACKAGED.into());
+    }
+    let named = source.file.is_some();
+    let place = match settings::offline::load(&source, false) {
         Ok(settings) => {
+            let other = if tool == Tool::Export { &arguments.data_dir } else { &arguments.path };
+            let is_own = other.as_ref().is_none_or(|dir| is_same(dir, &settings.data_dir));
             let split = settings.log_dir != settings.data_dir;
-            if split && matches!(tool, Tool::Export | Tool::Verify) {
+            if split && is_own && matches!(tool, Tool::Export | Tool::Verify) {
                 arguments.log_dir = Some(settings.log_dir.clone());
             }
             Some(if tool == Tool::Log { settings.log_dir } else { settings.data_dir })

@@ -1,16 +1,18 @@
 //! `zk-agent backup`: asks the server for its committed zxid, and copies the data up to it.
 
-use std::io::{Read, Write};
+use std::io::{IsTerminal, Read, Write, stdout};
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
+use nix::sys::stat::{Mode, umask};
 use zk_secure::tls::Client;
 use zk_wire::Zxid;
 
-use crate::commands::tools::copy::{Backup, Wanted, backup};
+use crate::commands::tools::copy::{Backup, Wanted, backup, stream};
 use crate::commands::tools::run::Failure;
-use crate::settings::{PortKind, Settings};
+use crate::settings::SecureSettings;
+use crate::settings::offline::Offline;
 use crate::sys::clock;
 
 /// How long a server may take to answer.
@@ -18,16 +20,25 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Longest answer that is read, in bytes.
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
 
-/// Makes a backup in `to` and returns the lines to print; `say` gets warnings.
+/// Makes a backup in `to`, or for `-` on standard output, and returns the lines to print; `say`
+/// gets warnings.
 ///
 /// # Errors
 /// As the other tools.
 pub fn run(
-    settings: &Settings,
+    settings: &Offline,
     to: &Path,
     keep: Option<usize>,
     say: &mut dyn FnMut(&str),
 ) -> Result<String, Failure> {
+    let streams = to == Path::new("-");
+    if streams && (keep.is_some() || stdout().is_terminal()) {
+        return Err(Failure::Usage(
+            "--to - needs a file or a pipe as standard output, and no --keep".into(),
+        ));
+    }
+    // A backup has all data, whatever its ACLs.
+    umask(Mode::S_IRWXG | Mode::S_IRWXO);
     let through = committed(settings);
     let wanted = Wanted {
         data_dir: &settings.data_dir,
@@ -37,14 +48,21 @@ pub fn run(
         keep,
         now_ms: clock::now().wall_ms,
     };
-    let Backup { path, zxid, znodes, removed, member } = backup(&wanted, &settings.core)?;
+    let Backup { path, zxid, znodes, removed, member } = match streams {
+        true => stream(&wanted, &settings.core, &mut stdout().lock())?,
+        false => backup(&wanted, &settings.core)?,
+    };
     if let (None, Some(member)) = (through, member) {
         say(&format!(
-            "warning: server {member} does not serve: its newest txns up to {zxid} may not be \
-             committed, and no disk records that"
+            "warning: server {member} does not serve, or cannot be asked: its newest txns up to \
+             {zxid} may not be committed"
         ));
     }
     let mut text = format!("backup={} zxid={zxid} znodes={znodes}\n", path.display());
+    if streams {
+        say(text.trim_end());
+        text.clear();
+    }
     for path in removed {
         text.push_str(&format!("removed={}\n", path.display()));
     }
@@ -53,15 +71,15 @@ pub fn run(
 
 /// The newest txn that the server of these settings has applied, and so committed; `None` when it does
 /// not run or does not serve.
-fn committed(settings: &Settings) -> Option<Zxid> {
-    let mut address = settings.client_address;
+fn committed(settings: &Offline) -> Option<Zxid> {
+    let &(mut address, ref secure) = settings.port.as_ref()?;
     if address.ip().is_unspecified() {
         address.set_ip(IpAddr::V4(Ipv4Addr::LOCALHOST));
     }
     let mut socket = TcpStream::connect_timeout(&address, PATIENCE).ok()?;
     socket.set_read_timeout(Some(PATIENCE)).ok()?;
-    if settings.client_kind == PortKind::Secure {
-        return zxid_of(&ask_by_tls(settings, socket)?);
+    if let Some(secure) = secure {
+        return zxid_of(&ask_by_tls(secure, socket)?);
     }
     socket.write_all(b"srvr").ok()?;
     let mut answer = String::new();
@@ -70,8 +88,8 @@ fn committed(settings: &Settings) -> Option<Zxid> {
 }
 
 /// Asks a server that accepts only TLS, using the server's own certificate as the client's.
-fn ask_by_tls(settings: &Settings, mut socket: TcpStream) -> Option<String> {
-    let mut tls = settings.secure.as_ref()?.stores.open().ok()?.tls;
+fn ask_by_tls(secure: &SecureSettings, mut socket: TcpStream) -> Option<String> {
+    let mut tls = secure.stores.open().ok()?.tls;
     // The trust store is for clients: the issuer of our own certificate may be in the key store only.
     tls.trusted.extend(tls.chain.iter().cloned());
     let mut sealed = Client::new(&tls).ok()?.open("localhost").ok()?;

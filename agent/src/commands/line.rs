@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use lexopt::{Arg, Error, Parser, ValueExt};
 use zk_wire::Zxid;
 
+use super::offline::Job;
+use super::recover;
 use super::tools::run::{Arguments, Tool};
 use crate::admin::four_letter::version;
 use crate::settings::keys::distance;
@@ -19,7 +21,10 @@ usage: zk-agent [--config FILE] [--port PORT] [-Dname=value ...]
        zk-agent check-config FILE
        zk-agent container
        zk-agent reload --config FILE PID
-       zk-agent backup --config FILE --to DIR [--keep N]
+       zk-agent backup --config FILE --to DIR|- [--keep N]
+       zk-agent recover --config FILE [--from BACKUP|-] [--epoch N] [--if-empty] [--dry-run] [--json]
+       zk-agent set-aside --config FILE
+       zk-agent move-data --config FILE [--from OLD_DATADIR] [--from-log OLD_DATALOGDIR]
        zk-agent export DIR
        zk-agent log|snapshot|verify [ARGUMENTS]
 
@@ -37,10 +42,13 @@ commands:
   check-config     print the settings of FILE, and the lines that have no effect
   reload           check FILE, and have the server PID read it again; waits until it has
   backup           write and check a copy of the data of a running or stopped server
+  recover          begin a new history from a backup, or from a stopped server's own data
+  set-aside        move all data of a stopped server into a folder, so that it starts empty
+  move-data        move a stopped server's files to the dataDir and dataLogDir of FILE
   export           write the data into DIR for Apache ZooKeeper, to switch back
   log              print the transaction log
   snapshot         print a snapshot
-  verify           check all files of the data directory
+  verify           check all files of the data directory, or a backup
 
 exit codes: 0 done or stopped; 1 unexpected error; 3 data directory not accessible;
 4 cannot listen on the admin port; 14 cannot listen on the ports for the other servers;
@@ -65,8 +73,8 @@ pub enum Command {
     Container,
     /// One of the offline tools, with its arguments.
     Tool(Tool, Arguments),
-    /// `backup`: the settings, the target directory, and how many backups to keep.
-    Backup(Option<PathBuf>, PathBuf, Option<usize>),
+    /// A command on the directories of these settings.
+    Offline(Option<PathBuf>, Job),
     /// `--help`.
     Help,
     /// `--version`.
@@ -103,7 +111,8 @@ const TOOLS: [(&str, Tool); 4] = [
 
 /// The names that are suggested for a misspelt option or command, beside those of the tools.
 const OPTIONS: [&str; 4] = ["--config", "--port", "--version", "--help"];
-const COMMANDS: [&str; 4] = ["check-config", "container", "reload", "backup"];
+const COMMANDS: [&str; 7] =
+    ["check-config", "container", "reload", "backup", "recover", "set-aside", "move-data"];
 
 /// A name of three letters may differ by one edit, a longer one by two.
 fn nearest(word: &str, known: impl IntoIterator<Item = &'static str>) -> Option<&'static str> {
@@ -152,6 +161,9 @@ fn command(name: &str, parser: &mut Parser) -> Result<Command, Error> {
         },
         "reload" => reload_command(parser),
         "backup" => backup_command(parser),
+        "recover" => job_command(name, Job::Recover(recover::Options::default()), parser),
+        "set-aside" => job_command(name, Job::SetAside, parser),
+        "move-data" => job_command(name, Job::Move(None, None), parser),
         "help" => Ok(Command::Help),
         _ => match (TOOLS.iter().find(|(it, _)| *it == name), nearest_command(name)) {
             (Some((_, tool)), _) => tool_command(*tool, parser),
@@ -187,7 +199,28 @@ fn backup_command(parser: &mut Parser) -> Result<Command, Error> {
     }
     let to = to.filter(|_| keep != Some(0));
     let to = to.ok_or("backup needs --config FILE --to DIR [--keep N], with N at least 1")?;
-    Ok(Command::Backup(config, to, keep))
+    Ok(Command::Offline(config, Job::Backup(to, keep)))
+}
+
+/// The commands that change a directory. It must be named.
+fn job_command(name: &str, mut job: Job, parser: &mut Parser) -> Result<Command, Error> {
+    let mut config = None;
+    while let Some(argument) = parser.next()? {
+        match (argument, &mut job) {
+            (Arg::Long("config"), _) => config = Some(parser.value()?.into()),
+            (
+                Arg::Long("from"),
+                Job::Recover(recover::Options { from, .. }) | Job::Move(from, _),
+            )
+            | (Arg::Long("from-log"), Job::Move(_, from)) => *from = Some(parser.value()?.into()),
+            (Arg::Long("epoch"), Job::Recover(it)) => it.epoch = Some(parser.value()?.parse()?),
+            (Arg::Long("if-empty"), Job::Recover(it)) => it.if_empty = true,
+            (Arg::Long("dry-run"), Job::Recover(it)) => it.dry_run = true,
+            (Arg::Long("json"), Job::Recover(it)) => it.json = true,
+            (other, _) => return Err(other.unexpected()),
+        }
+    }
+    Ok(Command::Offline(Some(config.ok_or(format!("{name} needs --config FILE"))?), job))
 }
 
 fn tool_command(tool: Tool, parser: &mut Parser) -> Result<Command, Error> {
@@ -288,7 +321,7 @@ mod tests {
             Ok(run(Some("a"), &[("x", "1"), ("y", "2=3")]))
         });
         assert_eq!(parsed("check-config a"), Ok(Command::CheckConfig("a".into())));
-        let backup = Command::Backup(None, "/b".into(), Some(3));
+        let backup = Command::Offline(None, Job::Backup("/b".into(), Some(3)));
         assert_eq!(parsed("backup --keep 3 --to /b"), Ok(backup));
         let rest = Arguments { json: true, path: Some("dir".into()), ..Arguments::default() };
         assert_eq!(parsed("log --json dir"), Ok(Command::Tool(Tool::Log, rest)));
@@ -316,6 +349,9 @@ mod tests {
             "backup --to /b --keep 0",
             "backup --to /b --keep x",
             "backup /b",
+            "set-aside",
+            "set-aside --config a --dry-run",
+            "recover --config a --epoch x",
             "-Dx",
             "--config",
         ] {

@@ -4,6 +4,8 @@
 
 pub mod tools;
 pub mod backup;
+pub mod recover;
+pub mod offline;
 pub mod container;
 pub mod reload;
 pub mod line;

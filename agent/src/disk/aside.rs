@@ -14,7 +14,8 @@ use super::identity::{Fields, read, replace, seal};
 
 const PREFIX: &str = "aside-";
 const INTENT: &str = "set-aside";
-const PREPARED: &str = "prepared";
+/// The folder of the new files, until they are in place.
+pub const PREPARED: &str = "prepared";
 const TITLE: &str = "zk-agent set-aside";
 const REMEDY: &str = "remove the file, and repeat the command that was interrupted";
 
@@ -37,6 +38,7 @@ pub(crate) fn exchange(
     wall_ms: i64,
     prepare: impl FnOnce(&Path) -> Result<()>,
 ) -> Result<Option<PathBuf>> {
+    super::whole::check_no_move(folders)?;
     let prepared = folders.data.join(PREPARED);
     if exists(&prepared)? {
         fs::remove_dir_all(&prepared).context("remove", &prepared)?;

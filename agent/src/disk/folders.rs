@@ -12,6 +12,10 @@ use crate::sys::file::{FileLock, try_lock};
 pub const OURS: &str = "zk-agent";
 /// The name of the folder of Apache's server.
 pub const APACHES: &str = "version-2";
+/// What the name of a segment begins with.
+pub const LOG_PREFIX: &str = "log-";
+/// What the name of a snapshot begins with.
+pub const SNAPSHOT_PREFIX: &str = "snapshot-";
 /// The name of the file that is locked.
 pub const LOCK: &str = "lock";
 
@@ -76,6 +80,10 @@ impl Folders {
     pub fn lock(&self) -> Result<Vec<FileLock>> {
         let mut locks = vec![lock(&self.data)?];
         if self.is_split() {
+            if !self.logs.is_dir() {
+                make_dir(&self.logs)?;
+                own_like(&self.logs, &self.data)?;
+            }
             locks.push(lock(&self.logs)?);
         }
         Ok(locks)

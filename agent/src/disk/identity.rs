@@ -42,7 +42,7 @@ const EPOCHS_REMEDY: &str = "restore the file from a copy, or remove it: the nex
 pub const EPOCH_MAX: i64 = i32::MAX as i64 - 1;
 
 /// The identity of a data directory.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
     /// Random, made with the directory. Distinguishes its files from those of another directory.
     pub cluster: u128,
@@ -67,15 +67,7 @@ impl Identity {
     /// When the kernel gives no random bytes.
     pub fn draw(server_id: i64, created_ms: i64) -> io::Result<Identity> {
         let cluster = (u128::from(random_u64()?) << 64) | u128::from(random_u64()?);
-        Ok(Identity {
-            cluster,
-            ensemble: None,
-            server_id,
-            created_ms,
-            imported_zxid: None,
-            ended_import: None,
-            recovered_epoch: None,
-        })
+        Ok(Identity { cluster, server_id, created_ms, ..Identity::default() })
     }
 
     /// Reads it; `None` when there is no such file.

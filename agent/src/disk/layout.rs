@@ -6,6 +6,7 @@
 //!   zk-agent/
 //!     lock                locked while a process uses the directory
 //!     identity, epochs    see `identity`
+//!     extent              see `extent`; its partner beside the log is `generation`
 //!     snapshot-<zxid>     16 hex digits
 //! <dataLogDir>/           the same place unless set
 //!   zk-agent/
@@ -24,14 +25,14 @@ use zk_wire::Zxid;
 
 use super::aside;
 use super::error::{Context, DiskError, Result};
-use super::files::TEMPORARY_PREFIX;
+use super::extent::{Extent, WAS_CUT};
 pub use super::files::temporary_path;
-use super::folders::Folders;
+use super::files::{TEMPORARY_PREFIX, exists, remove};
+use super::folders::{Folders, LOG_PREFIX, SNAPSHOT_PREFIX};
 use super::identity::Identity;
+use super::whole::check_folders;
 use crate::sys::file::FileLock;
 
-pub(crate) const LOG_PREFIX: &str = "log-";
-pub(crate) const SNAPSHOT_PREFIX: &str = "snapshot-";
 const SPARE_PREFIX: &str = "spare-";
 
 /// How often a starting server asks for the lock, and the pause between: 10 s in all.
@@ -65,6 +66,7 @@ impl DataDir {
         let folders = Folders::new(data_dir, log_dir);
         let locks = folders.lock()?;
         aside::finish(&folders)?;
+        check_folders(&folders)?;
         let Folders { data, logs, .. } = &folders;
         let path = data.join("identity");
         let found = Identity::load(&path)?;
@@ -72,6 +74,8 @@ impl DataDir {
             Some(identity) => identity,
             None => {
                 let drawn = Identity::draw(server_id, wall_ms).context("draw an id for", &path)?;
+                // First, because an identity without it is that of an older release, which had a log.
+                Extent::default().save(data)?;
                 drawn.save(&path)?;
                 drawn
             }
@@ -89,8 +93,12 @@ impl DataDir {
             );
             return Err(DiskError::Identity { path, detail });
         }
-        if folders.is_split() {
-            check_log_identity(&logs.join("identity"), &identity)?;
+        if folders.is_split() && !exists(&logs.join("identity"))? {
+            identity.save(&logs.join("identity"))?;
+        }
+        if exists(&logs.join(WAS_CUT))? {
+            // The operator has given up txns that this file calls committed.
+            remove(&data.join("provenance"))?;
         }
         remove_temporaries(data)?;
         remove_temporaries(logs)?;
@@ -247,17 +255,6 @@ fn list(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>> {
     Ok(found)
 }
 
-fn check_log_identity(path: &Path, expected: &Identity) -> Result<()> {
-    match Identity::load(path)? {
-        None => expected.save(path),
-        Some(found) if found.cluster == expected.cluster => Ok(()),
-        Some(_) => Err(DiskError::Identity {
-            path: path.to_owned(),
-            detail: "these logs belong to another data directory; set the right dataLogDir".into(),
-        }),
-    }
-}
-
 fn remove_temporaries(dir: &Path) -> Result<()> {
     for entry in fs::read_dir(dir).context("list", dir)? {
         let entry = entry.context("list", dir)?;
@@ -314,6 +311,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let [dir, other, logs] = ["a", "b", "logs"].map(|name| temp.path().join(name));
         drop(DataDir::open(&dir, Some(&logs), 1, 5).unwrap());
+        drop(DataDir::open(&other, None, 1, 5).unwrap());
         let error = DataDir::open(&other, Some(&logs), 1, 5).unwrap_err();
         assert!(error.to_string().contains("dataLogDir"), "{error}");
         drop(DataDir::open(&dir, Some(&logs), 1, 5).unwrap());

@@ -114,6 +114,8 @@ fn a_torn_tail_is_wiped_and_the_log_goes_on() {
     assert!(matches!(recover_all(test.path()), Err(DiskError::Corrupt { .. })));
     let mark = super::segment::RECORDS_START + 20 * record;
     file.write_all_at(&[0; 40], mark).unwrap();
+    // A batch that was never durable has not raised the extent.
+    super::extent::Extent::default().save(&test.path().join("zk-agent")).unwrap();
     let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_txns(&state, 1..=14, 200);
     assert!(recovery.notes[0].contains("wiped records=5"), "{:?}", recovery.notes);

@@ -17,12 +17,20 @@ pub struct Loading<'a> {
     pub replayed_bytes: u64,
     /// When the snapshot was complete, `Now::mono_ms`.
     pub snapshot_end_ms: Option<i64>,
+    /// Gets the bytes of the newest txn, if set.
+    pub newest_txn: Option<Vec<u8>>,
 }
 
 impl<'a> Loading<'a> {
     /// Feeds an empty loader.
     pub fn new(config: &Config, progress: Option<Box<dyn FnMut(usize) + 'a>>) -> Loading<'a> {
-        Loading { loader: Loader::new(config), progress, replayed_bytes: 0, snapshot_end_ms: None }
+        Loading {
+            loader: Loader::new(config),
+            progress,
+            replayed_bytes: 0,
+            snapshot_end_ms: None,
+            newest_txn: None,
+        }
     }
 
     fn add(&mut self, bytes: usize) {
@@ -73,6 +81,9 @@ impl Replay for Loading<'_> {
     fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
         self.add(bytes.len());
         self.replayed_bytes += bytes.len() as u64;
+        if let Some(newest) = &mut self.newest_txn {
+            bytes.clone_into(newest);
+        }
         self.loader.txn(zxid, bytes)
     }
 }

@@ -10,8 +10,11 @@ pub mod error;
 pub mod files;
 pub mod folders;
 pub mod identity;
+pub mod extent;
+pub mod whole;
 pub mod aside;
 pub mod layout;
+pub mod moving;
 pub mod report;
 pub mod record;
 pub mod source;
@@ -28,6 +31,7 @@ pub mod writer;
 pub mod snapshot;
 pub mod ahead;
 pub mod purge;
+pub mod tail;
 pub mod rewrite;
 pub mod snapshotter;
 pub mod replay;
@@ -44,6 +48,8 @@ pub(crate) mod testing;
 mod life_tests;
 #[cfg(test)]
 mod crash_tests;
+#[cfg(test)]
+mod operator_tests;
 
 pub use error::{DiskError, EXIT_DISK, EXIT_REFUSED};
 pub use layout::DataDir;

@@ -15,11 +15,15 @@ use super::ahead::each_piece;
 use super::apache::import::import;
 use super::apache::names::ApacheFiles;
 use super::error::{Context, DiskError, Result};
-use super::files::remove;
-use super::identity::{check_epoch, load_epochs, save_epochs};
-use super::layout::{DataDir, list_segments, list_snapshots, list_spares, spare_path};
+use super::extent::Extent;
+use super::files::{exists, remove};
+use super::folders::Folders;
+use super::identity::{Identity, check_epoch, load_epochs, save_epochs};
+use super::layout::{
+    DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
+};
 use super::replay::Replay;
-use super::rewrite::Rewrite;
+use super::rewrite::{Rewrite, received_path};
 use super::scan::{
     End, Outcome, Part, first_watermark, first_zxid, part_above, record_at, scan_through,
 };
@@ -27,6 +31,8 @@ use super::segment::{Header, RECORDS_START, SegmentInfo, UNKNOWN_FORMAT};
 use super::segment_allocator::SegmentDir;
 use super::snapshot::{SnapshotError, SnapshotReader};
 use super::source::{MappedFile, Window};
+use super::tail;
+use super::whole::{check_end, stored_zxid};
 use super::writer::LogPosition;
 use crate::sys::file::{is_full, sync_dir};
 
@@ -61,20 +67,18 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
         rewrite.perform(dir)?;
     }
     let cut = rewrite.and_then(Rewrite::cut);
-    let (segments, unfinished) = open_segments(dir)?;
-    let (cluster, mut unread) = (dir.identity().cluster, None);
-    let loaded = load_newest(dir.data(), cluster, cut, replay, &mut notes, &mut unread)?;
-    let FirstBase { base, wants_snapshot, epochs } = match loaded {
-        Some(base) => FirstBase { base, wants_snapshot: false, epochs: Epochs::default() },
-        // A read error does not mean that the state is lost: another start may succeed.
-        None => first_base(dir, &segments, replay, &mut notes)
-            .map_err(|refused| unread.unwrap_or(refused))?,
-    };
+    let (folders, identity) = (dir.folders(), dir.identity());
+    let (segments, unfinished) = open_segments(folders, identity, true)?;
+    let (loaded, FirstBase { base, wants_snapshot, epochs }) =
+        load_base(folders, identity, &segments, cut, replay, &mut notes)?;
     if !wants_snapshot {
         warn_of_newer(dir, &mut notes);
     }
     let outcome = replay_log(&segments, base, cut, replay)?;
     let last = outcome.last.unwrap_or(base).max(base);
+    let is_torn = outcome.is_broken || unfinished.is_some();
+    let has_skipped = list_snapshots(dir.data())?.pop().map(|(zxid, _)| zxid) > loaded;
+    check_end(folders, last, stored_zxid(folders)?, is_torn || has_skipped)?;
     if let Some(cut) = cut {
         if last > cut {
             return Err(DiskError::History {
@@ -92,6 +96,10 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
     if wants_snapshot && dir.identity().imported_zxid.is_none() {
         dir.save_imported(base)?;
     }
+    if cut.is_some() {
+        tail::save(dir, last);
+        Extent::renew(dir.folders(), last, !segments.is_empty())?;
+    }
     let log = settle(dir, segments, &outcome, base, cut, &mut notes)?;
     if Some(epochs) != stored && epochs != Epochs::default() {
         save_epochs(&dir.epochs_path(), epochs)?;
@@ -100,6 +108,55 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
         rewrite.finish(dir)?;
     }
     Ok(Recovery { last, epochs, log, snapshot: loaded, txns: outcome.txns, wants_snapshot, notes })
+}
+
+/// Reads what a start would load, without a lock and without a change. Stops at `through`, or at a newer
+/// snapshot. Returns the newest txn and the epochs. Whether files are missing is left to the caller.
+///
+/// # Errors
+/// As [`recover`]; beside a running server also by chance.
+pub fn read(
+    dir: &Folders,
+    through: Option<Zxid>,
+    replay: &mut dyn Replay,
+) -> Result<(Zxid, Epochs)> {
+    let identity = &Identity::load(&dir.data.join("identity"))?.unwrap_or_default();
+    let stored = load_epochs(&dir.data.join("epochs"))?;
+    let rewrite = Rewrite::load_in(&dir.data)?;
+    if let Some(Rewrite::Replace(zxid) | Rewrite::Repair(zxid, _)) = rewrite {
+        let received = received_path(&dir.data);
+        let path = if exists(&received)? { received } else { snapshot_path(&dir.data, zxid) };
+        let loaded = load_one(&path, zxid, identity.cluster, replay);
+        loaded.map_err(|error| DiskError::Replay { path, detail: error.to_string() })?;
+        return Ok((zxid, stored.unwrap_or_default()));
+    }
+    let cut = rewrite.and_then(Rewrite::cut);
+    let (segments, _) = open_segments(dir, identity, false)?;
+    let (_, FirstBase { base, epochs, .. }) =
+        load_base(dir, identity, &segments, cut, replay, &mut Vec::new())?;
+    let end = cut.or(through).map(|end| end.max(base));
+    let last = replay_log(&segments, base, end, replay)?.last.unwrap_or(base).max(base);
+    Ok((last, stored.unwrap_or(epochs)))
+}
+
+/// Loads the state that the log continues. Also returns its zxid if it is a snapshot of ours.
+fn load_base(
+    dir: &Folders,
+    identity: &Identity,
+    segments: &[Opened],
+    cut: Option<Zxid>,
+    replay: &mut dyn Replay,
+    notes: &mut Vec<String>,
+) -> Result<(Option<Zxid>, FirstBase)> {
+    let mut unread = None;
+    let loaded = load_newest(&dir.data, identity.cluster, cut, replay, notes, &mut unread)?;
+    let base = match loaded {
+        Some(base) => FirstBase { base, wants_snapshot: false, epochs: Epochs::default() },
+        // A read error does not mean that the state is lost: another start may succeed.
+        None => first_base(dir, identity, segments, replay, notes)
+            .map_err(|refused| unread.unwrap_or(refused))?,
+    };
+    Ok((loaded, base))
 }
 
 /// A segment that was opened and whose header is good.
@@ -116,9 +173,13 @@ impl Opened {
 }
 
 /// Also returns the newest file if it is empty.
-fn open_segments(dir: &DataDir) -> Result<(Vec<Opened>, Option<PathBuf>)> {
+fn open_segments(
+    dir: &Folders,
+    identity: &Identity,
+    writes: bool,
+) -> Result<(Vec<Opened>, Option<PathBuf>)> {
     let mut unfinished = None;
-    let mut listed = list_segments(dir.logs())?;
+    let mut listed = list_segments(&dir.logs)?;
     if let Some((_, path)) = listed.last() {
         // An empty file holds no record.
         if std::fs::metadata(path).context("read", path)?.len() == 0 {
@@ -137,7 +198,7 @@ fn open_segments(dir: &DataDir) -> Result<(Vec<Opened>, Option<PathBuf>)> {
                 remedy: "restore them from a copy".into(),
             });
         }
-        let file = File::options().read(true).write(true).open(&path).context("open", &path)?;
+        let file = File::options().read(true).write(writes).open(&path).context("open", &path)?;
         let refuse = |detail: String| DiskError::Corrupt {
             path: path.clone(),
             offset: 0,
@@ -152,20 +213,24 @@ fn open_segments(dir: &DataDir) -> Result<(Vec<Opened>, Option<PathBuf>)> {
             }
             other => other.map_err(refuse)?,
         };
-        if header.serial != serial || header.cluster != dir.identity().cluster {
+        if header.serial != serial || header.cluster != identity.cluster {
             let detail = "this segment belongs elsewhere: its header has another serial number \
                           or cluster id than its place";
             return Err(DiskError::Identity { path, detail: detail.into() });
         }
         // Only data on disk counts, so the file is synced before it is read. (After a failed write,
         // `LogFile` has dropped the cached pages.)
-        source.file.sync_data().context("sync", &path)?;
+        if writes {
+            source.file.sync_data().context("sync", &path)?;
+        }
         opened.push(Opened { source, header, first: None });
     }
     for segment in &mut opened {
         segment.first = first_zxid(&segment.part())?;
     }
-    sync_dir(dir.logs()).context("sync", dir.logs())?;
+    if writes {
+        sync_dir(&dir.logs).context("sync", &dir.logs)?;
+    }
     Ok((opened, unfinished))
 }
 
@@ -174,7 +239,7 @@ fn open_segments(dir: &DataDir) -> Result<(Vec<Opened>, Option<PathBuf>)> {
 ///
 /// # Errors
 /// When the directory cannot be read.
-pub(crate) fn load_newest(
+fn load_newest(
     data: &Path,
     cluster: u128,
     through: Option<Zxid>,
@@ -233,24 +298,25 @@ struct FirstBase {
 
 /// Empty, or what Apache's server left, if the log begins there.
 fn first_base(
-    dir: &DataDir,
+    dir: &Folders,
+    identity: &Identity,
     segments: &[Opened],
     replay: &mut dyn Replay,
     notes: &mut Vec<String>,
 ) -> Result<FirstBase> {
     let first = segments.iter().find(|segment| segment.first.is_some());
-    let has_snapshots = !list_snapshots(dir.data())?.is_empty();
-    let ours = first.is_some() || has_snapshots || dir.identity().ended_import.is_some();
-    let imported = dir.identity().imported_zxid;
+    let has_snapshots = !list_snapshots(&dir.data)?.is_empty();
+    let ours = first.is_some() || has_snapshots || identity.ended_import.is_some();
+    let imported = identity.imported_zxid;
     let mut found =
         FirstBase { base: Zxid::ZERO, wants_snapshot: false, epochs: Epochs::default() };
     if imported.is_some() || !ours {
-        let read = import(dir.apache_data(), dir.apache_logs(), replay)?;
+        let read = import(&dir.apache_data, &dir.apache_logs, replay)?;
         if let Some(read) = read {
             notes.push(format!(
                 "read the files of an Apache server in {} snapshot={} txns={} last={}; they stay \
                  as they are",
-                dir.apache_data().display(),
+                dir.apache_data.display(),
                 read.snapshot.unwrap_or(Zxid::ZERO),
                 read.txns,
                 read.last
@@ -266,13 +332,13 @@ fn first_base(
                     detail: format!(
                         "the first start read {} up to {zxid}, now it ends at {}, and there is no \
                          snapshot of our own yet",
-                        dir.apache_data().display(),
+                        dir.apache_data.display(),
                         found.base
                     ),
                     remedy: format!(
                         "restore version-2 as it was, or move {} away to read it again and lose \
                          what was written since",
-                        dir.data().display()
+                        dir.data.display()
                     ),
                 });
             }
@@ -283,7 +349,7 @@ fn first_base(
     if ours && began != Some(found.base) {
         let detail = format!(
             "{} holds no snapshot that can be read, and the log does not begin at the first txn",
-            dir.data().display()
+            dir.data.display()
         );
         let remedy = "restore a snapshot from a copy".into();
         return Err(match has_snapshots {
@@ -387,7 +453,14 @@ fn settle(
         kept.push(SegmentInfo { serial: header.serial, first, size: header.size, path });
     }
     let spares = list_spares(dir.logs())?;
-    Ok(LogPosition { site, last, current, segments: kept, spares })
+    Ok(LogPosition {
+        folders: Some(dir.folders().clone()),
+        site,
+        last,
+        current,
+        segments: kept,
+        spares,
+    })
 }
 
 /// Wipes the end of a segment. A good record at `offset` is wiped last: while it exists, a start

@@ -3,7 +3,7 @@
 //! Nothing here changes the server's history. [`Disk::restore`](super::Disk::restore) does that.
 
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use zk_core::{Config, Recovered};
 use zk_wire::Zxid;
@@ -47,7 +47,16 @@ pub fn load(snapshot: impl Read, config: &Config) -> Result<Recovered, String> {
 /// # Errors
 /// An error of the operating system; the file is removed then.
 pub fn write_received(state: &mut Recovered, dir: &Path, cluster: u128) -> io::Result<()> {
-    let mut file = SnapshotFile::create_as(received_path(dir), state.tree.last_zxid(), cluster)?;
+    write_snapshot(state, received_path(dir), cluster)
+}
+
+/// As [`write_received`], into any file.
+pub(crate) fn write_snapshot(
+    state: &mut Recovered,
+    path: PathBuf,
+    cluster: u128,
+) -> io::Result<()> {
+    let mut file = SnapshotFile::create_as(path, state.tree.last_zxid(), cluster)?;
     let (mut written, mut piece, mut is_last) = (Ok(()), Vec::new(), false);
     let mut put = |bytes: &[u8]| {
         if written.is_ok() {

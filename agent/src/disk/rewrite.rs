@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use zk_wire::Zxid;
 
 use super::error::{Context, DiskError, Result};
+use super::extent::Extent;
 use super::files::{copy, exists, make_dir, move_all, remove};
-use super::folders::dated;
+use super::folders::{LOG_PREFIX, SNAPSHOT_PREFIX, dated};
 use super::identity::{Fields, read, replace, seal};
 use super::layout::{
-    DataDir, LOG_PREFIX, SNAPSHOT_PREFIX, list_segments, list_snapshots, list_spares,
-    snapshot_path, spare_path,
+    DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
 };
 use super::scan::{SegmentFile, first_watermark};
 use super::segment_allocator::SegmentDir;
@@ -53,7 +53,12 @@ impl Rewrite {
     /// # Errors
     /// When the file cannot be read or is damaged.
     pub fn load(dir: &DataDir) -> Result<Option<Rewrite>> {
-        let path = path(dir);
+        Rewrite::load_in(dir.data())
+    }
+
+    /// As [`Rewrite::load`], from a data folder that need not be locked.
+    pub(super) fn load_in(data: &Path) -> Result<Option<Rewrite>> {
+        let path = data.join("rewrite");
         let Some(text) = read(&path)? else { return Ok(None) };
         let refuse = |detail: String| DiskError::Identity { path: path.clone(), detail };
         let fields = Fields::parse(&text, TITLE, REMEDY).map_err(refuse)?;
@@ -131,6 +136,7 @@ impl Rewrite {
                 ),
             });
         }
+        Extent::renew(dir.folders(), zxid, false)?;
         if *found == received {
             // Before the rename, because an old snapshot may have the name of the new one.
             if let Rewrite::Repair(_, time_ms) = self {
@@ -175,7 +181,7 @@ fn keep_damaged(dir: &DataDir, name: &str) -> Result<()> {
     for (from, prefix) in [(dir.data(), SNAPSHOT_PREFIX), (dir.logs(), LOG_PREFIX)] {
         let to = from.join(name);
         make_dir(&to)?;
-        for file in ["identity", "epochs", "provenance"] {
+        for file in ["identity", "epochs", "provenance", "members"] {
             if !exists(&to.join(file))? {
                 copy(&from.join(file), &to.join(file))?;
             }
@@ -221,7 +227,14 @@ fn install(dir: &mut DataDir, rewrite: Rewrite, zxid: Zxid) -> Result<LogPositio
     let (logs, cluster) = (dir.logs().to_owned(), dir.identity().cluster);
     let spares = list_spares(dir.logs())?;
     let site = SegmentDir { dir: logs, cluster, force_sync: true };
-    Ok(LogPosition { site, last: zxid, current: None, segments: Vec::new(), spares })
+    Ok(LogPosition {
+        folders: Some(dir.folders().clone()),
+        site,
+        last: zxid,
+        current: None,
+        segments: Vec::new(),
+        spares,
+    })
 }
 
 #[cfg(test)]
@@ -345,6 +358,13 @@ mod tests {
             drop(dir);
             let (dir, recovery, state) = recover_all(test.path()).unwrap();
             assert_eq!(recovery.last, Zxid(8), "step {step}");
+            if step == 0 {
+                let tail =
+                    SegmentFile::open(&dir.logs().join("tail-0000000200000001")).unwrap().unwrap();
+                let saved =
+                    super::super::scan::scan_log(&[tail.part()], None, &mut |_, _, _, _| Ok(()));
+                assert_eq!(saved.unwrap().txns, 400);
+            }
             assert_txns(&state, 1..=8, 5_000);
             assert_eq!(Rewrite::load(&dir).unwrap(), None);
             let (_, path) = list_segments(dir.logs()).unwrap().remove(0);
@@ -445,7 +465,10 @@ mod tests {
             Rewrite::Repair(zxid, 0).save(&dir).unwrap();
             match step {
                 0 => {}
-                1 => keep_damaged(&dir, &name).unwrap(),
+                1 => {
+                    Extent::renew(dir.folders(), zxid, false).unwrap();
+                    keep_damaged(&dir, &name).unwrap();
+                }
                 2 => Rewrite::Repair(zxid, 0).perform(&mut dir).unwrap(),
                 _ => assert!(replace_and_set_aside(&mut dir, zxid).unwrap().1.ends_with(&name)),
             }

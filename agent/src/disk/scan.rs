@@ -89,6 +89,8 @@ pub struct Outcome {
     pub txns: u64,
     /// The end; `None` when there is no record at all.
     pub end: Option<End>,
+    /// A bad record follows the end, in any part.
+    pub is_broken: bool,
     /// The first zxid of each part.
     pub firsts: Vec<Option<Zxid>>,
 }
@@ -143,7 +145,13 @@ pub fn scan_through<'p>(
     through: Option<Zxid>,
     visit: &mut Visit<'_>,
 ) -> Result<Outcome> {
-    let outcome = Outcome { last: None, txns: 0, end: None, firsts: vec![None; parts.len()] };
+    let outcome = Outcome {
+        last: None,
+        txns: 0,
+        end: None,
+        is_broken: false,
+        firsts: vec![None; parts.len()],
+    };
     let mut scan = Scan { base, through, above_cut: false, outcome, broken: None };
     for (index, part) in parts.iter().enumerate() {
         let mut window = Window::new(part.source).context("read", part.path)?;
@@ -154,7 +162,7 @@ pub fn scan_through<'p>(
         };
         scan.judge_rest(index, part, &mut window, from)?;
     }
-    Ok(scan.outcome)
+    Ok(Outcome { is_broken: scan.broken.is_some(), ..scan.outcome })
 }
 
 struct Scan<'p> {

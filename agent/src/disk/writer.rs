@@ -17,6 +17,8 @@ use zk_wire::Zxid;
 
 use super::busy::Busy;
 use super::error::{Context, Result};
+use super::extent::Recorder;
+use super::folders::Folders;
 use super::log_file::LogFile;
 use super::record::{self, Kind};
 use super::report::Report;
@@ -25,6 +27,8 @@ use super::segment_allocator::{EmptySegment, RETRY, SegmentAllocator, SegmentDir
 use crate::sys::file::is_full;
 use crate::worker::Wake;
 
+/// A log that is idle for this long gets a mark.
+pub const IDLE: Duration = Duration::from_millis(50);
 /// Free space in the current segment below which writes are refused while there is no next one.
 const RESERVE_BYTES: u64 = 4 << 20;
 /// Buffers kept for the next batches.
@@ -37,6 +41,8 @@ const STACK_BYTES: usize = 128 << 10;
 /// Where recovery left the log.
 #[derive(Debug)]
 pub struct LogPosition {
+    /// Where the extent of the log is recorded.
+    pub folders: Option<Folders>,
     /// Where segments are made.
     pub site: SegmentDir,
     /// The newest txn there is, in the log or a snapshot; everything up to it is durable.
@@ -129,7 +135,7 @@ impl LogWriter {
     /// # Errors
     /// When the segment cannot be opened or made, or no thread started.
     pub fn start(position: LogPosition, force_sync: bool, wake: Wake) -> Result<LogWriter> {
-        let LogPosition { mut site, last, current, mut segments, mut spares } = position;
+        let LogPosition { folders, mut site, last, current, mut segments, mut spares } = position;
         site.force_sync = force_sync;
         let dir = site.dir.clone();
         let segment = match current {
@@ -148,6 +154,7 @@ impl LogWriter {
                 Segment::open(path, file, header, at).context("open a segment in", &dir)?
             }
         };
+        let recorder = folders.map_or(Ok(None), |folders| Recorder::start(&folders, last))?;
         let known_first = segments.last().is_some_and(|segment| segment.first.is_some());
         let allocator = SegmentAllocator::start(site, segments, spares, &wake);
         let allocator = Arc::new(allocator.context("start a thread for", &dir)?);
@@ -162,7 +169,8 @@ impl LogWriter {
             first_known: known_first,
             copied: last,
             synced: last,
-            started_at: last,
+            marked: last,
+            recorder,
             waited: Duration::ZERO,
         };
         let thread = std::thread::Builder::new()
@@ -343,8 +351,9 @@ struct LogThread {
     copied: Zxid,
     /// The newest txn that is durable: the watermark.
     synced: Zxid,
-    /// The newest txn when the thread started.
-    started_at: Zxid,
+    /// The newest txn that needs no mark: it has one, or was there at the start.
+    marked: Zxid,
+    recorder: Option<Recorder>,
     /// How long the present sync has waited for free space.
     waited: Duration,
 }
@@ -386,12 +395,18 @@ impl LogThread {
                 if self.segment.free_bytes() < self.segment.header.size / 2 {
                     self.allocator.hurry();
                 }
+            } else {
+                self.leave_mark()?;
             }
+            self.recorder.iter().for_each(|recorder| recorder.record(self.synced));
         }
+        self.sync_now()?;
+        self.recorder.iter().for_each(|recorder| recorder.record(self.synced));
         self.leave_mark()
     }
 
-    /// Takes everything that has come in; waits when there is nothing. False to stop.
+    /// Takes everything that has come in; waits when there is nothing, but only until a mark is due.
+    /// False to stop.
     fn wait(&self, batches: &mut VecDeque<Vec<u8>>, used: &mut Vec<Vec<u8>>) -> bool {
         let mut state = self.shared.lock();
         for mut buffer in used.drain(..) {
@@ -406,6 +421,12 @@ impl LogThread {
             }
             self.shared.busy.end();
             state.idle = true;
+            if self.force_sync && self.synced > self.marked {
+                let waited =
+                    self.shared.work.wait_timeout_while(state, IDLE, |it| it.idle && !it.stop);
+                state = waited.expect("no thread panics with this lock").0;
+                break;
+            }
             state = self.shared.work.wait(state).expect("no thread panics with this lock");
         }
         state.idle = false;
@@ -530,18 +551,20 @@ impl LogThread {
         Ok(())
     }
 
-    /// The last record of a clean stop: from it a scan knows that nothing after it is missing.
+    /// Ends a synced log with a record from which a scan knows that the last batch was durable.
     fn leave_mark(&mut self) -> std::result::Result<(), Ending> {
-        self.sync_now()?;
         let mut mark = Vec::new();
         record::draft(&mut mark, Kind::Mark, self.synced, &[]);
         let fits = mark.len() as u64 <= self.segment.free_bytes();
-        if fits && self.synced > self.started_at && self.first_known {
+        if fits && self.synced > self.marked && self.first_known {
             let offset = self.segment.at();
             record::seal(&mut mark, self.segment.header.salt, offset, self.synced);
             self.append(&mark)?;
-            self.sync_now()?;
+            self.write()?;
+            self.segment.sync().map_err(|error| failed("write", &self.segment.path, &error))?;
+            self.shared.free_bytes.store(self.segment.free_bytes(), Ordering::Release);
         }
+        self.marked = self.synced;
         Ok(())
     }
 }

@@ -57,7 +57,7 @@ pub fn load_bytes(file: &Path, bytes: &[u8]) -> Result<Settings, Refusal> {
     assemble(&source, &values)
 }
 
-fn read(source: &Source) -> Result<Values, Refusal> {
+pub(super) fn read(source: &Source) -> Result<Values, Refusal> {
     let entries = match &source.file {
         Some(file) => read_entries(file, "config file")?,
         None => Vec::new(),
@@ -143,7 +143,7 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
     Ok(Settings { warnings: values.take_warnings(), ..settings })
 }
 
-fn directories(values: &Values, source: &Source) -> Result<(PathBuf, PathBuf), Refusal> {
+pub(super) fn directories(values: &Values, source: &Source) -> Result<(PathBuf, PathBuf), Refusal> {
     let fallback = || source.state_dir.clone().filter(|_| source.file.is_none());
     let Some(data) = paths::directory(values, "dataDir")?.or_else(fallback) else {
         let remedy = "name the directory for snapshots and logs".into();

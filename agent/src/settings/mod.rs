@@ -27,6 +27,7 @@ pub mod quorum_sasl;
 pub mod admin;
 pub mod io_threads;
 pub mod load;
+pub mod offline;
 
 use std::fmt;
 use std::net::SocketAddr;

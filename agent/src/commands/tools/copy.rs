@@ -5,30 +5,23 @@
 //! it is complete.
 
 use std::fs;
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use zk_core::{Config, Recovered};
 use zk_wire::Zxid;
 
 use super::state::{load_snapshot, write_state};
+use super::stored::{self, PREFIX, Stored, is_backup};
 use crate::disk::apache::export::Export;
 use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::identity::{Identity, load_epochs};
-use crate::disk::layout::list_segments;
-use crate::disk::loading::Loading;
-use crate::disk::recover::load_newest;
-use crate::disk::replay::Replay;
-use crate::disk::scan::{Part, SegmentFile, scan_through};
-use crate::sys::date::Date;
+use crate::disk::folders::{Folders, dated};
+use crate::disk::identity::Identity;
+use crate::disk::restore;
 use crate::sys::file::sync_dir;
 
-/// What a backup's name begins with.
-const PREFIX: &str = "zk-";
 /// The prefix of a directory that is incomplete, or about to be removed.
 const UNFINISHED: &str = ".unfinished-";
-/// Attempts to read files that a running server purges meanwhile.
-const ATTEMPTS: u32 = 5;
 
 /// What to copy, and where to.
 #[derive(Clone, Debug)]
@@ -68,33 +61,24 @@ pub struct Backup {
 /// When the files cannot be read or contradict themselves, or the copy cannot be written or read back;
 /// older backups stay then.
 pub fn backup(wanted: &Wanted<'_>, config: &Config) -> Result<Backup> {
-    let path = wanted.data_dir.join("zk-agent/identity");
-    let Some(identity) = Identity::load(&path)? else {
-        return Err(refusal(
-            format!("{} holds no data of zk-agent", wanted.data_dir.display()),
-            "name the settings of a server that has run",
-        ));
-    };
-    let State { recovered, zxid, txn } = read_retrying(wanted, &identity, config)?;
+    let (Stored { recovered, txn, .. }, member) = read(wanted, config)?;
+    let zxid = recovered.tree.last_zxid();
     fs::create_dir_all(wanted.to).context("make", wanted.to)?;
     clear_unfinished(wanted.to);
-    let stamp = Date::from_ms(wanted.now_ms).seconds().replace(['-', ':'], "");
-    let name = format!("{PREFIX}{stamp}-{:x}", zxid.0);
-    let member = (identity.server_id > 0).then_some(identity.server_id);
+    let name = format!("{}-{:x}", dated(PREFIX, wanted.now_ms), zxid.0);
     let path = wanted.to.join(&name);
     let znodes = recovered.tree.len();
     if path.is_dir() {
         // A backup of the same second and the same zxid must hold this state already.
-        check_copy(&path, recovered, config)?;
+        check_copy(&path, recovered, || load_snapshot(&path, config))?;
     } else {
         let beside = wanted.to.join(format!("{UNFINISHED}{}-{name}", std::process::id()));
         let export = Export::create(&beside, zxid).context("write", &beside)?;
         let file = export.snapshot_file().context("write", &beside)?;
-        write_state(&recovered, zxid, &file).context("write", &beside)?;
-        let epochs = load_epochs(&wanted.data_dir.join("zk-agent/epochs"))?.unwrap_or_default();
-        let finished = export.finish(&file, txn.as_deref(), epochs, member);
+        write_state(&recovered, false, &file).context("write", &beside)?;
+        let finished = export.finish(&file, txn.as_deref(), recovered.epochs, member);
         finished.context("write", &beside)?;
-        check_copy(&beside, recovered, config)?;
+        check_copy(&beside, recovered, || load_snapshot(&beside, config))?;
         fs::rename(&beside, &path).context("rename the new backup to", &path)?;
     }
     sync_dir(wanted.to).context("sync", wanted.to)?;
@@ -102,12 +86,31 @@ pub fn backup(wanted: &Wanted<'_>, config: &Config) -> Result<Backup> {
     Ok(Backup { path, zxid, znodes, removed, member })
 }
 
+/// Writes a backup to `out` as one file, like that of `zkctl backup`. It is checked in memory first.
+///
+/// # Errors
+/// As [`backup`].
+pub fn stream(wanted: &Wanted<'_>, config: &Config, out: &mut dyn Write) -> Result<Backup> {
+    let (Stored { recovered, .. }, member) = read(wanted, config)?;
+    let (zxid, znodes, path) = (recovered.tree.last_zxid(), recovered.tree.len(), wanted.to);
+    let mut bytes = Vec::new();
+    write_state(&recovered, config.digest_enabled, &mut bytes).context("write", path)?;
+    let refuse = |detail| DiskError::Replay { path: path.to_owned(), detail };
+    check_copy(path, recovered, || restore::load(&bytes[..], config).map_err(refuse))?;
+    out.write_all(&bytes).and_then(|()| out.flush()).context("write the backup to", path)?;
+    Ok(Backup { path: path.to_owned(), zxid, znodes, removed: Vec::new(), member })
+}
+
 /// Reads the backup in `dir`, and compares it with the state that it must hold.
-fn check_copy(dir: &Path, original: Recovered, config: &Config) -> Result<()> {
+fn check_copy(
+    dir: &Path,
+    original: Recovered,
+    load: impl FnOnce() -> Result<Recovered>,
+) -> Result<()> {
     // This drops each state, so only one tree is in memory at a time.
     let summary = |state: Recovered| (state.tree.digest(), state.tree.len(), state.sessions.len());
     let expected = summary(original);
-    if summary(load_snapshot(&dir.join("version-2"), config)?) != expected {
+    if summary(load()?) != expected {
         return Err(refusal(
             format!("{} is not what was written", dir.display()),
             "check that disk; older backups are unchanged",
@@ -120,85 +123,17 @@ fn refusal(detail: String, remedy: &str) -> DiskError {
     DiskError::History { detail, remedy: remedy.to_owned() }
 }
 
-struct State {
-    recovered: Recovered,
-    zxid: Zxid,
-    /// The bytes of the newest txn, if the log has them.
-    txn: Option<Vec<u8>>,
-}
-
-/// Retries, because a running server may purge files meanwhile.
-fn read_retrying(wanted: &Wanted<'_>, identity: &Identity, config: &Config) -> Result<State> {
-    let mut attempt = 1;
-    loop {
-        match read(wanted, identity, config) {
-            Err(_) if attempt < ATTEMPTS => attempt += 1,
-            other => return other,
-        }
-    }
-}
-
-fn read(wanted: &Wanted<'_>, identity: &Identity, config: &Config) -> Result<State> {
-    let data = wanted.data_dir.join("zk-agent");
-    let mut load = Loading::new(config, None);
-    let mut notes = Vec::new();
-    let snapshot = load_newest(&data, identity.cluster, None, &mut load, &mut notes, &mut None)?;
-    if snapshot.is_none() && (!notes.is_empty() || identity.imported_zxid.is_some()) {
+/// Returns the state, and the server's id if it is a member.
+fn read(wanted: &Wanted<'_>, config: &Config) -> Result<(Stored, Option<i64>)> {
+    let folders = Folders::new(wanted.data_dir, Some(wanted.log_dir));
+    let Some(identity) = Identity::load(&folders.data.join("identity"))? else {
         return Err(refusal(
-            format!("{} holds no snapshot that can be read", data.display()),
-            "try again when the server has taken one; a start takes one soon",
+            format!("{} holds no data of zk-agent", wanted.data_dir.display()),
+            "name the settings of a server that has run",
         ));
-    }
-    let base = snapshot.unwrap_or(Zxid::ZERO);
-    // A snapshot that was taken meanwhile also holds only committed txns.
-    let through = wanted.through.map(|through| through.max(base));
-    let mut files = Vec::new();
-    for (serial, path) in list_segments(&wanted.log_dir.join("zk-agent"))? {
-        // A segment that is being made has no header yet; a recycled one has another serial number.
-        let belongs = |file: &SegmentFile| {
-            file.header.serial == serial && file.header.cluster == identity.cluster
-        };
-        files.extend(SegmentFile::open(&path)?.ok().filter(belongs));
-    }
-    let parts: Vec<Part<'_>> = files.iter().map(SegmentFile::part).collect();
-    let mut newest = None;
-    let outcome = scan_through(&parts, Some(base), through, &mut |_, _, zxid, bytes| {
-        newest = Some((zxid, bytes.to_vec()));
-        load.txn(zxid, bytes)
-    })?;
-    let zxid = outcome.last.unwrap_or(base).max(base);
-    if through.is_some_and(|through| zxid < through) {
-        return Err(refusal(
-            format!("the log ends at {zxid}, before what the server has committed"),
-            "try again; if it fails again, check the data with zk-agent verify",
-        ));
-    }
-    let recovered = load.loader.finish();
-    if let Some((first, count)) = recovered.mismatches {
-        return Err(refusal(
-            format!("from txn {first} on the digests of {count} txns are not those of the tree"),
-            "this data is damaged; take the backup on another server",
-        ));
-    }
-    let txn = newest.filter(|(at, _)| *at == zxid).map(|(_, bytes)| bytes);
-    Ok(State { recovered, zxid, txn })
-}
-
-/// Whether it is the name of a backup: `zk-20260706T100101Z-` and digits.
-fn is_backup(name: &str) -> bool {
-    let Some((stamp, zxid)) = name.strip_prefix(PREFIX).and_then(|name| name.split_once('-'))
-    else {
-        return false;
     };
-    let shape = |(at, byte): (usize, u8)| match at {
-        8 => byte == b'T',
-        15 => byte == b'Z',
-        _ => byte.is_ascii_digit(),
-    };
-    stamp.len() == 16
-        && stamp.bytes().enumerate().all(shape)
-        && !zxid.is_empty()
-        && zxid.bytes().all(|byte| byte.is_ascii_hexdigit())
+    let stored = stored::of_folders(&folders, wanted.through, config)?.whole()?;
+    Ok((stored, (identity.server_id > 0).then_some(identity.server_id)))
 }
 
 fn names(dir: &Path) -> io::Result<Vec<String>> {

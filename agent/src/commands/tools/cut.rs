@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::extent::WAS_CUT;
+use crate::disk::identity::replace;
 use crate::disk::layout::list_segments;
 use crate::disk::recover::wipe;
 use crate::disk::scan::SegmentFile;
@@ -33,6 +35,8 @@ pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
     let Some(_lock) = try_lock(&lock).context("lock", &lock)? else {
         return Err(DiskError::Locked { path: lock });
     };
+    // Without this file a start would refuse the shorter log.
+    let announce = || replace(&dir.join(WAS_CUT), b"");
     let mut aside = &segments[index..];
     if offset != 0 {
         let file = File::options().read(true).write(true).open(&path).context("open", &path)?;
@@ -40,8 +44,11 @@ pub fn cut(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
         if !offset.is_multiple_of(8) || !(RECORDS_START..=header.size).contains(&offset) {
             return Err(refuse(format!("no record can begin at offset {offset}")));
         }
+        announce()?;
         wipe(&file, offset, header.size).context("wipe", &path)?;
         aside = &segments[index + 1..];
+    } else {
+        announce()?;
     }
     let mut moved = Vec::new();
     // The newest is moved first, so that an interruption leaves no hole.

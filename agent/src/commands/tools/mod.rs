@@ -8,6 +8,7 @@ pub mod dump;
 pub mod verify;
 pub mod cut;
 pub mod state;
+pub mod stored;
 pub mod copy;
 pub mod run;
 

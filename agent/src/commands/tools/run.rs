@@ -11,6 +11,7 @@ use super::cut::cut;
 use super::describe::Data;
 use super::dump::{DumpOptions, dump};
 use super::state::{Exported, Show, Source, Ttls, export, load_snapshot, show};
+use super::stored;
 use super::verify::{Verdict, verify};
 use crate::disk::error::DiskError;
 
@@ -19,11 +20,12 @@ pub const HELP: &str = "\
 usage: zk-agent log [--json] [--data] [--from ZXID] [--to ZXID] [PATH]
        zk-agent log --cut OFFSET FILE
        zk-agent snapshot [--tree | --json] [--data] [PATH]
-       zk-agent verify [--log-dir DIR] [DATADIR]
+       zk-agent verify [--log-dir DIR] [DATADIR | BACKUP | -]
        zk-agent export [--data-dir DIR] [--log-dir DIR] [--extended-types] DIR
 
 PATH is a file of zk-agent or of an Apache server, a dataDir, or a version-2 directory. Without one
-the directories of --config FILE are used, or those that a server without --config would use. Data is shown only with --data.
+the directories of --config FILE are used, or those that a server without --config would use, or else
+those of /etc/zk-agent/zoo.cfg. Data is shown only with --data.
 --extended-types: the Apache server that gets the export runs with
 -Dzookeeper.extendedTypesEnabled=true. Without that it deletes znodes with a TTL when it starts, so
 export refuses them, or warns when --data-dir names the files.
@@ -150,7 +152,12 @@ pub fn run(
             let state = load_snapshot(&place, &config)?;
             show(&state, what, data, &mut BufWriter::new(out)).map_err(|e| cannot_write(&e))
         }
-        Tool::Verify => run_verify(&place?, given.log_dir.as_deref(), out, say),
+        Tool::Verify if given.path.as_deref().is_some_and(is_file) => {
+            verify_file(&place?, &config, out)
+        }
+        Tool::Verify => {
+            run_verify(&stored::newest_backup(&place?), given.log_dir.as_deref(), out, say)
+        }
         Tool::Export => run_export(given, default_dir, &config, out, say),
     }
 }
@@ -194,6 +201,23 @@ fn uncommitted(member: i64, zxid: Zxid) -> String {
     )
 }
 
+fn is_file(path: &Path) -> bool {
+    path == Path::new("-") || (path.exists() && !path.is_dir())
+}
+
+fn verify_file(path: &Path, config: &Config, out: &mut dyn Write) -> Result<(), Failure> {
+    match stored::of_file(path, config) {
+        Ok(state) => {
+            let (path, znodes, zxid) = (path.display(), state.tree.len(), state.tree.last_zxid());
+            put(out, &format!("good {path}: {znodes} znodes up to {zxid}\n"))
+        }
+        Err(error @ DiskError::Replay { .. }) => {
+            put(out, &format!("BAD  {error}\n")).and(Err(Failure::Found))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
 fn run_verify(
     dir: &Path,
     log_dir: Option<&Path>,
@@ -211,7 +235,8 @@ fn run_verify(
     };
     let good = verify(dir, log_dir, &mut tell, &mut progress(say))?;
     if lines.is_empty() {
-        return Err(Failure::Usage(format!("{} holds nothing to verify", dir.display())));
+        let remedy = "name a dataDir, a backup, or the settings with --config";
+        return Err(Failure::Usage(format!("{} holds nothing to verify; {remedy}", dir.display())));
     }
     put(out, &lines.concat())?;
     if good { Ok(()) } else { Err(Failure::Found) }

@@ -39,16 +39,9 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<Recovered> {
         return load_snapshot(&newest(path)?, config);
     }
     let mut load = Loading::new(config, None);
-    let mut magic = [0u8; 8];
-    let count = File::open(path).context("open", path)?.read(&mut magic).context("read", path)?;
-    let loaded = match &magic[..count] {
-        b"zkag.snp" => load_ours(path, &mut load),
-        bytes => {
-            let packing = match bytes {
-                [0x1f, 0x8b, ..] => Packing::Gzip,
-                [0x82, b'S', ..] => Packing::Snappy,
-                _ => Packing::Plain,
-            };
+    let loaded = match packing_of(path)? {
+        None => load_ours(path, &mut load),
+        Some(packing) => {
             let name = path.file_name().map(|name| name.to_string_lossy().into_owned());
             let digits = name.as_deref().and_then(|name| name.split('.').nth(1));
             let named = digits.and_then(|digits| i64::from_str_radix(digits, 16).ok());
@@ -60,6 +53,22 @@ pub fn load_snapshot(path: &Path, config: &Config) -> Result<Recovered> {
     };
     loaded.map_err(|detail| DiskError::Replay { path: path.to_owned(), detail })?;
     Ok(load.loader.finish())
+}
+
+/// How a snapshot of Apache's format is packed; `None` for one of our format.
+pub(super) fn packing_of(path: &Path) -> Result<Option<Packing>> {
+    // A pipe can be read only once.
+    if !path.metadata().context("open", path)?.is_file() {
+        return Ok(Some(Packing::Plain));
+    }
+    let mut magic = [0u8; 8];
+    let count = File::open(path).context("open", path)?.read(&mut magic).context("read", path)?;
+    Ok(match &magic[..count] {
+        b"zkag.snp" => None,
+        [0x1f, 0x8b, ..] => Some(Packing::Gzip),
+        [0x82, b'S', ..] => Some(Packing::Snappy),
+        _ => Some(Packing::Plain),
+    })
 }
 
 fn load_ours(path: &Path, load: &mut Loading<'_>) -> std::result::Result<(), String> {
@@ -259,7 +268,7 @@ pub fn export(source: Source<'_>, config: &Config, out: &Path) -> Result<Exporte
     let txn = find_txn(&found.log.segments, zxid)?;
     let target = Export::create(out, zxid).context("export to", out)?;
     let file = target.snapshot_file().context("create a snapshot in", out)?;
-    write_state(&state, zxid, &file).context("write a snapshot in", out)?;
+    write_state(&state, false, &file).context("write a snapshot in", out)?;
     let server_id = (identity.server_id > 0).then_some(identity.server_id);
     let finished = target.finish(&file, txn.as_deref(), found.epochs, server_id);
     finished.context("export to", out)?;
@@ -301,11 +310,12 @@ fn find_txn(segments: &[SegmentInfo], zxid: Zxid) -> Result<Option<Vec<u8>>> {
     Ok(found)
 }
 
-/// Writes a state as a snapshot of Apache's.
+/// Writes a state as a snapshot of Apache's. `sections`: with its digest and zxid. A server with
+/// zookeeper.digest.enabled=false cannot read them; servers that expect them start without.
 ///
 /// # Errors
 /// An error while writing.
-pub(super) fn write_state(state: &Recovered, zxid: Zxid, file: &File) -> io::Result<()> {
+pub(super) fn write_state(state: &Recovered, sections: bool, file: impl Write) -> io::Result<()> {
     // A null list would stop Apache's reader; an empty one means the same.
     const NULL: [u8; 4] = [0xff; 4];
     const EMPTY: [u8; 4] = [0; 4];
@@ -325,8 +335,6 @@ pub(super) fn write_state(state: &Recovered, zxid: Zxid, file: &File) -> io::Res
         let path = if number == ROOT { String::new() } else { tree.path(number) };
         writer.znode(&path, tree.data(number), acl_id, &node.persisted())
     })?;
-    // Without the sections after the znodes: a server with zookeeper.digest.enabled=false does not
-    // expect the digest and takes its bytes for the next section. Servers that expect them start without.
-    writer.finish(zxid, None)?;
+    writer.finish(tree.last_zxid(), sections.then_some(tree.digest() as i64))?;
     Ok(())
 }

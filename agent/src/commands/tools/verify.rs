@@ -9,12 +9,16 @@ use crate::disk::apache::import;
 use crate::disk::apache::log::{LogReader, Next};
 use crate::disk::apache::snapshot::read_snapshot;
 use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::folders::Folders;
 use crate::disk::identity::{Identity, load_epochs};
 use crate::disk::layout::{list_segments, list_snapshots};
 use crate::disk::replay::Replay;
-use crate::disk::scan::{Outcome, Part, SegmentFile, first_zxid, part_above, scan_log};
+use crate::disk::scan::{
+    Outcome, Part, SegmentFile, first_watermark, first_zxid, part_above, scan_log,
+};
 use crate::disk::snapshot::SnapshotReader;
 use crate::disk::source::MappedFile;
+use crate::disk::whole::{check_end, check_folders, stored_zxid};
 
 /// What a finding means for the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,25 +55,13 @@ pub fn verify(
     tell: &mut dyn FnMut(Finding),
     progress: &mut Progress<'_>,
 ) -> Result<bool> {
-    let logs = log_dir.unwrap_or(data_dir);
-    let mut check = Check { tell, progress, total: 0, done: 0, good: true };
-    let dirs = Dirs {
-        data: data_dir.join("zk-agent"),
-        logs: logs.join("zk-agent"),
-        apache_data: data_dir.join("version-2"),
-        apache_logs: logs.join("version-2"),
-    };
+    let mut check =
+        Check { tell, progress, total: 0, done: 0, good: true, is_member: false, last: None };
+    let dirs = Folders::named(data_dir, log_dir);
     let needs_apaches = check.ours(&dirs)?;
     check.apaches(&dirs, needs_apaches)?;
     (check.progress)(check.total, check.total);
     Ok(check.good)
-}
-
-struct Dirs {
-    data: PathBuf,
-    logs: PathBuf,
-    apache_data: PathBuf,
-    apache_logs: PathBuf,
 }
 
 struct Check<'c> {
@@ -78,6 +70,10 @@ struct Check<'c> {
     total: u64,
     done: u64,
     good: bool,
+    /// A member must not be advised to cut its log.
+    is_member: bool,
+    /// The newest txn of our log, once it was read to its end.
+    last: Option<Zxid>,
 }
 
 impl Check<'_> {
@@ -112,7 +108,8 @@ impl Check<'_> {
     }
 
     /// True when a start would read Apache's files too.
-    fn ours(&mut self, dirs: &Dirs) -> Result<bool> {
+    fn ours(&mut self, dirs: &Folders) -> Result<bool> {
+        let stored = stored_zxid(dirs)?;
         let snapshots = list_snapshots(&dirs.data)?;
         let segments = list_segments(&dirs.logs)?;
         self.add(snapshots.iter().map(|(_, path)| path))?;
@@ -121,7 +118,8 @@ impl Check<'_> {
             return Ok(true);
         }
         let identity = Identity::load(&dirs.data.join("identity"));
-        let imported = matches!(&identity, Ok(Some(found)) if found.imported_zxid.is_some());
+        self.is_member = matches!(&identity, Ok(Some(found)) if found.server_id > 0);
+        let imported = identity.as_ref().ok().and_then(|found| found.as_ref()?.imported_zxid);
         for (name, loaded) in [
             ("identity", identity.map(|_| ())),
             ("epochs", load_epochs(&dirs.data.join("epochs")).map(|_| ())),
@@ -142,13 +140,24 @@ impl Check<'_> {
             }
             self.file_done(path);
         }
-        let first = self.segments(&segments, newest)?;
+        let began = self.segments(&segments, newest)?;
         // As a start does: without a snapshot the log must begin with the first txn, or where Apache's
         // files end.
-        let needed =
-            newest.is_none() && !imported && first.is_none_or(|first| first.counter() != 1);
+        let needed = newest.is_none() && began.or(imported) != Some(imported.unwrap_or(Zxid::ZERO));
+        if needed && began.is_some() && damaged.is_empty() {
+            damaged.push(format!(
+                "{} holds no snapshot for the log to go on from",
+                dirs.data.display()
+            ));
+        }
         self.say_damaged(needed, damaged);
-        Ok(newest.is_none() && (imported || (snapshots.is_empty() && first.is_none())))
+        let last = self.last.map_or(stored, |last| last.max(newest.or(imported).unwrap_or(last)));
+        match check_folders(dirs).and_then(|()| check_end(dirs, last, stored, false)) {
+            Err(error @ DiskError::Io { .. }) => return Err(error),
+            Err(error) if self.good => self.say(false, error.to_string()),
+            _ => {}
+        }
+        Ok(newest.is_none() && (imported.is_some() || (snapshots.is_empty() && began.is_none())))
     }
 
     fn snapshot(&mut self, path: &Path) -> std::result::Result<u64, String> {
@@ -162,7 +171,7 @@ impl Check<'_> {
         Ok(pieces)
     }
 
-    /// Checks the log, and that it continues the newest good snapshot. Returns the first txn.
+    /// Checks the log, and that it continues the newest good snapshot. Returns the zxid before it.
     fn segments(
         &mut self,
         listed: &[(u64, PathBuf)],
@@ -184,6 +193,7 @@ impl Check<'_> {
             }
         }
         let firsts = parts.iter().map(first_zxid).collect::<Result<Vec<_>>>()?;
+        let began = parts.first().map_or(Ok(None), first_watermark)?;
         let (done, total) = (self.done, self.total);
         let progress = &mut self.progress;
         let scanned = scan_log(&parts, None, &mut |_, offset, _, _| {
@@ -191,22 +201,35 @@ impl Check<'_> {
             Ok(())
         });
         match scanned {
-            Ok(outcome) => self.judge(&outcome, &parts, snapshot),
+            Ok(outcome) => self.judge(&outcome, &parts, began, snapshot),
             Err(error @ DiskError::Corrupt { .. }) => {
                 // A start reads the log from the snapshot on.
                 let needed = snapshot.is_none_or(|base| {
                     let parts = &parts[part_above(&firsts, base)..];
                     scan_log(parts, Some(base), &mut |_, _, _, _| Ok(())).is_err()
                 });
-                self.say_damaged(needed, vec![error.to_string()]);
+                let line = match self.is_member {
+                    true => {
+                        error.cause() + "; a member gets its data from the others, never by a cut"
+                    }
+                    false => error.to_string(),
+                };
+                self.say_damaged(needed, vec![line]);
             }
             Err(error) => return Err(error),
         }
         listed.iter().for_each(|(_, path)| self.file_done(path));
-        Ok(firsts.first().copied().flatten())
+        Ok(began)
     }
 
-    fn judge(&mut self, outcome: &Outcome, parts: &[Part<'_>], snapshot: Option<Zxid>) {
+    fn judge(
+        &mut self,
+        outcome: &Outcome,
+        parts: &[Part<'_>],
+        began: Option<Zxid>,
+        snapshot: Option<Zxid>,
+    ) {
+        self.last = Some(outcome.last.unwrap_or(Zxid::ZERO));
         for (part, first) in parts.iter().zip(&outcome.firsts) {
             let holds = first.map_or("no txns".into(), |first| format!("txns from {first} on"));
             self.say(true, format!("{}: good, {holds}", part.path.display()));
@@ -218,7 +241,7 @@ impl Check<'_> {
         }
         let Some(base) = snapshot else { return };
         match (outcome.firsts.iter().flatten().min(), outcome.last) {
-            (Some(first), _) if *first > base && base.next() != Some(*first) => {
+            (Some(first), _) if began > Some(base) => {
                 self.say(false, format!("the log begins at {first}, the snapshot ends at {base}"));
             }
             (_, Some(last)) if last < base => {
@@ -228,7 +251,7 @@ impl Check<'_> {
         }
     }
 
-    fn apaches(&mut self, dirs: &Dirs, needed: bool) -> Result<()> {
+    fn apaches(&mut self, dirs: &Folders, needed: bool) -> Result<()> {
         let files = import::list(&dirs.apache_data, &dirs.apache_logs)?;
         if files.is_empty() {
             return Ok(());

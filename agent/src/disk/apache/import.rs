@@ -61,6 +61,7 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
         notes.push(format!("{} is not read, though Apache's server would", path.display()));
     }
     let snapshot = load_snapshot(&files, replay, &mut notes)?;
+    check_whole(&files, snapshot, data, logs)?;
     let base = snapshot.unwrap_or(Zxid::ZERO);
     let (seen, repeats) = (VecDeque::new(), 0);
     let mut logs = Logs { replay, notes, last: base, txns: 0, seen, repeats, lethal: 0 };
@@ -77,6 +78,47 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
     }
     let epochs = import_epochs(data, last, &mut notes)?;
     Ok(Some(Imported { last, snapshot, txns, epochs, notes }))
+}
+
+/// Refuses files that show that their other folder is missing or empty. A single snapshot shows nothing:
+/// it may be a backup.
+fn check_whole(
+    files: &ApacheFiles,
+    snapshot: Option<Zxid>,
+    data: &Path,
+    logs: &Path,
+) -> Result<()> {
+    let (lacking, what, otherwise) = match (snapshot, files.logs.first()) {
+        (Some(newest), None) => {
+            // A member gets one snapshot from its leader, but more only with txns in between.
+            let is_own = |zxid: Zxid| zxid < newest && (zxid.counter() > 0 || newest.epoch() == 0);
+            let has_logged = files.snapshots.iter().any(|(zxid, ..)| is_own(*zxid));
+            // A server makes the folder of its logs before its first snapshot.
+            let has_run = files.snapshots[0].0 == Zxid::ZERO && !logs.is_dir();
+            if !has_logged && !has_run {
+                return Ok(());
+            }
+            (
+                logs,
+                "log",
+                "; to start from one snapshot alone, run `zk-agent recover --config FILE --from SNAPSHOT`",
+            )
+        }
+        // Each epoch begins with txn 1, and the logs of earlier ones may have been purged.
+        (None, Some((first, _))) if first.epoch() > 1 => {
+            (data, "snapshot", "; a server of 3.4 must write a snapshot first")
+        }
+        _ => return Ok(()),
+    };
+    Err(DiskError::History {
+        detail: format!(
+            "{} holds no {what}, but the other files of Apache's server need one",
+            lacking.display()
+        ),
+        remedy: format!(
+            "mount dataDir and dataLogDir, and set them as that server had them{otherwise}"
+        ),
+    })
 }
 
 /// The files of both directories.
@@ -320,7 +362,8 @@ fn import_epochs(data: &Path, last: Zxid, notes: &mut Vec<String>) -> Result<Epo
     Ok(Epochs { accepted: accepted.unwrap_or(current).max(current), current })
 }
 
-fn read_epoch(path: &Path) -> Result<Option<i64>> {
+/// Reads an epoch file; `None` when it is missing or empty.
+pub(crate) fn read_epoch(path: &Path) -> Result<Option<i64>> {
     let text = match fs::read(path) {
         Ok(bytes) => String::from_utf8_lossy(&bytes[..bytes.len().min(64)]).into_owned(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

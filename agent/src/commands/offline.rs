@@ -1,0 +1,52 @@
+//! The commands that work on the directories of a settings file.
+
+use std::path::PathBuf;
+
+use super::tools::run::Failure;
+use super::{backup, recover};
+use crate::disk::aside::set_aside;
+use crate::disk::folders::Folders;
+use crate::disk::moving::move_data;
+use crate::settings::offline::Offline;
+use crate::sys::clock;
+
+/// A command with its options.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Job {
+    /// `backup`: the target, and how many backups to keep.
+    Backup(PathBuf, Option<usize>),
+    /// `set-aside`.
+    SetAside,
+    /// `recover`.
+    Recover(recover::Options),
+    /// `move-data`: the old `dataDir` and `dataLogDir`.
+    Move(Option<PathBuf>, Option<PathBuf>),
+}
+
+/// Runs it and returns the lines to print; `say` gets warnings.
+///
+/// # Errors
+/// As the other tools.
+pub fn run(job: &Job, settings: &Offline, say: &mut dyn FnMut(&str)) -> Result<String, Failure> {
+    let Offline { data_dir, log_dir, core, .. } = settings;
+    let folders = Folders::new(data_dir, Some(log_dir));
+    let (data, log) = (data_dir.display(), log_dir.display());
+    Ok(match job {
+        Job::Backup(to, keep) => backup::run(settings, to, *keep, say)?,
+        Job::Recover(options) => recover::run(&folders, core, options, say)?,
+        Job::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)? {
+            Some(aside) => format!("aside={}\n", aside.display()),
+            None => format!("{data} holds no data\n"),
+        },
+        Job::Move(from, from_log) => {
+            match move_data(&folders, from.as_deref(), from_log.as_deref())? {
+                Some(old) => format!(
+                    "moved from={} from_log={} dataDir={data} dataLogDir={log}\n",
+                    old.data_dir.display(),
+                    old.log_dir.display()
+                ),
+                None => format!("the files are in place: dataDir={data} dataLogDir={log}\n"),
+            }
+        }
+    })
+}

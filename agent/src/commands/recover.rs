@@ -1,0 +1,223 @@
+//! `zk-agent recover`: begins a new history from this server's data or from a backup.
+//!
+//! The new directory has the same znodes without sessions and ephemerals, a much higher epoch, and a
+//! new id of the ensemble. The old files are set aside. Nothing changes before the source has loaded.
+
+use std::path::{Path, PathBuf};
+
+use zk_core::txn::TxnHeader;
+use zk_core::{Config, Epochs, Recovered};
+use zk_wire::{Reader, Zxid};
+
+use super::tools::describe::utc;
+use super::tools::json::{Json, quoted};
+use super::tools::stored::{self, Stored};
+use crate::disk::apache::import::read_epoch;
+use crate::disk::apache::names::ApacheFiles;
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::extent::Extent;
+use crate::disk::folders::Folders;
+use crate::disk::identity::{EPOCH_MAX, Identity, load_epochs, save_epochs};
+use crate::disk::layout::{list_segments, list_snapshots, snapshot_path};
+use crate::disk::scan::{SegmentFile, first_zxid};
+use crate::disk::{aside, files, restore, whole};
+use crate::sys::clock;
+
+/// Elections that the lost members may have held without this server.
+const EPOCH_LEAP: i64 = 1000;
+const FIELDS: [&str; 6] = ["zxid", "time_ms", "znodes", "epoch", "new_epoch", "aside"];
+
+/// The options of the command.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each field is the option of its name")]
+pub struct Options {
+    pub from: Option<PathBuf>,
+    pub epoch: Option<i64>,
+    pub if_empty: bool,
+    pub dry_run: bool,
+    pub json: bool,
+}
+
+/// Runs the command and returns what it prints; `say` gets warnings.
+///
+/// # Errors
+/// When a server runs, the source does not load, or the epoch is too low.
+pub fn run(
+    folders: &Folders,
+    config: &Config,
+    options: &Options,
+    say: &mut dyn FnMut(&str),
+) -> Result<String> {
+    // Half an exchange cannot be read, so even a dry run finishes it, as a start would.
+    let mut _locks = Vec::new();
+    if !options.dry_run || aside::is_unfinished(folders)? {
+        _locks = folders.lock()?;
+        aside::finish(folders)?;
+    }
+    if options.if_empty && (has_data(folders)? || whole::check_folders(folders).is_err()) {
+        return Ok(match options.json {
+            true => json(FIELDS.map(|_| "null".to_owned())),
+            false => format!("{} has data, which stays\n", folders.data_dir.display()),
+        });
+    }
+    let Stored { mut recovered, txn, .. } = load(folders, config, options, say)?;
+    let (zxid, time_ms) = (recovered.tree.last_zxid(), newest_time_ms(&recovered, txn.as_deref()));
+    let epoch = highest_epoch(folders).max(recovered.epochs.accepted).max(zxid.epoch());
+    let new_epoch = options.epoch.unwrap_or(epoch + EPOCH_LEAP);
+    let least = if is_unused(folders, epoch) { epoch } else { epoch + 1 };
+    if !(least..EPOCH_MAX).contains(&new_epoch) {
+        return Err(DiskError::History {
+            detail: format!(
+                "epoch {new_epoch} cannot follow {epoch}, the highest that is known here"
+            ),
+            remedy: format!("give --epoch from {least} to {}", EPOCH_MAX - 1),
+        });
+    }
+    begin_epoch(&mut recovered, new_epoch);
+    let tree = &recovered.tree;
+    let reserved = tree.find("/zookeeper").map_or(0, |number| 1 + tree.descendants(number));
+    let znodes = tree.len() as u64 - 1 - reserved;
+    let now_ms = clock::now().wall_ms;
+    let aside = match options.dry_run {
+        true => None,
+        false => aside::exchange(folders, now_ms, |dir| write(&mut recovered, dir, now_ms))?,
+    };
+    let aside = aside.map(|path| path.display().to_string());
+    if options.json {
+        let aside = aside.as_deref().map_or("null".into(), quoted);
+        let [time_ms, epoch, new_epoch] = [time_ms, epoch, new_epoch].map(|n| n.to_string());
+        return Ok(json([
+            quoted(&zxid.to_string()),
+            time_ms,
+            znodes.to_string(),
+            epoch,
+            new_epoch,
+            aside,
+        ]));
+    }
+    Ok(format!(
+        "{} zxid={zxid} time={} znodes={znodes} epoch={epoch} new_epoch={new_epoch}\n\
+         later writes, all sessions and their ephemerals are not in the new history\n{}",
+        if options.dry_run { "would recover" } else { "recovered" },
+        utc(time_ms),
+        aside.map_or(String::new(), |aside| format!("aside={aside}\n"))
+    ))
+}
+
+fn json(values: [String; 6]) -> String {
+    let mut json = Json::object();
+    for (key, value) in FIELDS.into_iter().zip(values) {
+        json.raw(key, value);
+    }
+    json.end_object() + "\n"
+}
+
+fn load(
+    own: &Folders,
+    config: &Config,
+    options: &Options,
+    say: &mut dyn FnMut(&str),
+) -> Result<Stored> {
+    let nothing = |dir: &Path| DiskError::History {
+        detail: format!("{} holds no data", dir.display()),
+        remedy: "name a backup with --from, or start empty after `zk-agent set-aside`".into(),
+    };
+    let Some(from) = options.from.as_deref().map(stored::newest_backup) else {
+        whole::check_folders(own)?;
+        if !options.dry_run && !has_data(own)? {
+            return Err(nothing(&own.data_dir));
+        }
+        return stored::of_folders(own, None, config)?.whole();
+    };
+    if !from.is_dir() {
+        return Ok(Stored { recovered: stored::of_file(&from, config)?, txn: None, lack: None });
+    }
+    // This server's dataDir, and a folder set aside in it, have their log at the same place in dataLogDir.
+    let from = from.canonicalize().context("find", &from)?;
+    let below = own.data_dir.canonicalize().ok().and_then(|dir| from.strip_prefix(dir).ok());
+    let log_dir = below.map(|below| own.log_dir.join(below)).filter(|dir| dir.is_dir());
+    let source = Folders::named(&from, log_dir.as_deref());
+    if !has_data(&source)? {
+        return Err(nothing(&from));
+    }
+    let stored = stored::of_folders(&source, None, config)?;
+    if let Some(lack) = &stored.lack {
+        say(&format!("warning: {}", lack.cause()));
+    }
+    Ok(stored)
+}
+
+/// Whether a txn or a snapshot was ever stored there.
+fn has_data(folders: &Folders) -> Result<bool> {
+    let mut found =
+        !list_snapshots(&folders.data)?.is_empty() || whole::stored_zxid(folders)? != Zxid::ZERO;
+    for dir in [&folders.apache_data, &folders.apache_logs] {
+        found |= !ApacheFiles::list(dir).context("list", dir)?.is_empty();
+    }
+    for (_, path) in list_segments(&folders.logs)? {
+        found = found
+            || match SegmentFile::open(&path)? {
+                Ok(segment) => first_zxid(&segment.part())?.is_some(),
+                Err(_) => true,
+            };
+    }
+    Ok(found)
+}
+
+/// The highest epoch in files that can still be read, also in those that were set aside.
+fn highest_epoch(folders: &Folders) -> i64 {
+    let aside = std::fs::read_dir(&folders.data).into_iter().flatten().flatten();
+    let dirs = aside
+        .map(|entry| entry.path())
+        .filter(|path| path.is_dir() && !path.ends_with(aside::PREPARED));
+    let of_ours = |dir: PathBuf| {
+        let accepted = load_epochs(&dir.join("epochs")).ok().flatten().map(|it| it.accepted);
+        accepted.max(Extent::load(&dir).ok().flatten().map(|extent| extent.zxid.epoch()))
+    };
+    let apaches = read_epoch(&folders.apache_data.join("acceptedEpoch")).ok().flatten();
+    dirs.chain([folders.data.clone()]).filter_map(of_ours).chain(apaches).max().unwrap_or(0)
+}
+
+/// Whether this command has made the directory with that epoch, and no server has started on it. Then
+/// the same command may be repeated.
+fn is_unused(folders: &Folders, epoch: i64) -> bool {
+    let identity = Identity::load(&folders.data.join("identity")).ok().flatten();
+    identity.is_some_and(|identity| identity.recovered_epoch == Some(epoch))
+        && matches!(Extent::load(&folders.data), Ok(Some(Extent { has_log: false, .. })))
+}
+
+/// The time of the newest txn. A snapshot has only that of the newest data.
+fn newest_time_ms(state: &Recovered, txn: Option<&[u8]>) -> i64 {
+    let header = txn.and_then(|txn| TxnHeader::decode(&mut Reader::new(txn)).ok());
+    let times = state.tree.in_slots(0, u32::MAX).0.map(|number| state.tree.stat(number).mtime_ms);
+    header.map(|header| header.time_ms).or_else(|| times.max()).unwrap_or(0)
+}
+
+/// Ends all sessions, because nobody knows which locks were given away meanwhile, and forgets the members.
+fn begin_epoch(state: &mut Recovered, epoch: i64) {
+    let (tree, zxid) = (&mut state.tree, Zxid(epoch << 32));
+    let owners: Vec<i64> = tree.owners().map(|(session, _)| session).collect();
+    for session in owners {
+        for path in tree.ephemerals_of(session) {
+            let _missing = tree.delete(&path, zxid);
+        }
+    }
+    let cleared = tree.set_data("/zookeeper/config", Some(b""), 0, Zxid::ZERO, 0);
+    cleared.expect("the loader makes the reserved znodes");
+    tree.applied(zxid);
+    state.sessions.clear();
+}
+
+/// Writes the new files. Their server id is 0, which any server may take over.
+fn write(state: &mut Recovered, dir: &Path, now_ms: i64) -> Result<()> {
+    let draw = || Identity::draw(0, now_ms).context("draw an id for", dir);
+    let zxid = state.tree.last_zxid();
+    let (epoch, ensemble) = (zxid.epoch(), Some((draw()?.cluster, true)));
+    let identity = Identity { ensemble, recovered_epoch: Some(epoch), ..draw()? };
+    let path = snapshot_path(dir, zxid);
+    restore::write_snapshot(state, path.clone(), identity.cluster).context("write", &path)?;
+    files::own_like(&path, dir)?;
+    save_epochs(&dir.join("epochs"), Epochs { accepted: epoch, current: epoch })?;
+    Extent { zxid, ..Extent::default() }.save(dir)?;
+    identity.save(&dir.join("identity"))
+}

@@ -1,0 +1,123 @@
+//! Loads the newest state of a data directory or of a backup. Takes no lock and changes nothing.
+
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use zk_core::{Config, Recovered};
+use zk_wire::Zxid;
+
+use super::state::{load_snapshot, packing_of};
+use crate::disk::apache::stream::open;
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::folders::Folders;
+use crate::disk::loading::Loading;
+use crate::disk::{recover, restore, whole};
+
+/// What a backup's name begins with.
+pub const PREFIX: &str = "zk-";
+/// Attempts to read files that a running server changes meanwhile.
+const ATTEMPTS: u32 = 5;
+
+/// A state that was read.
+pub struct Stored {
+    /// The tree, sessions and epochs.
+    pub recovered: Recovered,
+    /// The bytes of the newest txn, if the log has them.
+    pub txn: Option<Vec<u8>>,
+    /// What a start would refuse, because files are missing.
+    pub lack: Option<DiskError>,
+}
+
+impl Stored {
+    /// Refuses the state unless it is all that was stored.
+    pub(crate) fn whole(mut self) -> Result<Stored> {
+        self.lack.take().map_or(Ok(self), Err)
+    }
+}
+
+/// Reads the files of a running or stopped server, up to the committed txn `through` if one is known.
+///
+/// # Errors
+/// When they cannot be read or contradict themselves.
+pub fn of_folders(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Stored> {
+    let (before, mut end) = (whole::stored_zxid(folders)?, through);
+    for _ in 1..ATTEMPTS {
+        if let Ok(stored) = read(folders, end, config) {
+            return Ok(stored);
+        }
+        // The end of a log that grows looks damaged, so the next attempt stops before it.
+        std::thread::sleep(crate::disk::writer::IDLE);
+        end = through.or(Some(whole::stored_zxid(folders)?).filter(|now| *now != before));
+    }
+    read(folders, end, config)
+}
+
+fn read(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Stored> {
+    let stored = whole::stored_zxid(folders)?;
+    let mut load = Loading { newest_txn: Some(Vec::new()), ..Loading::new(config, None) };
+    let (zxid, epochs) = recover::read(folders, through, &mut load)?;
+    // The first zxid of an epoch is in no log, and stands for all txns before it.
+    if through.is_some_and(|through| zxid < through && through.counter() != 0) {
+        return Err(DiskError::History {
+            detail: format!("the log ends at {zxid}, before what the server has committed"),
+            remedy: "try again; if it fails again, check the data with zk-agent verify".into(),
+        });
+    }
+    let recovered = Recovered { epochs, ..load.loader.finish() };
+    if let Some((first, count)) = recovered.mismatches {
+        return Err(DiskError::History {
+            detail: format!(
+                "from txn {first} on the digests of {count} txns are not those of the tree"
+            ),
+            remedy: "this data is damaged; use that of another server, or a backup".into(),
+        });
+    }
+    let needed = if through.is_some_and(|through| stored > through) { zxid } else { stored };
+    let lack =
+        whole::check_folders(folders).and_then(|()| whole::check_end(folders, zxid, needed, false));
+    Ok(Stored { recovered, txn: load.newest_txn.filter(|txn| !txn.is_empty()), lack: lack.err() })
+}
+
+/// Reads a snapshot file of any kind, or for `-` a file of `zkctl backup` from standard input.
+///
+/// # Errors
+/// [`DiskError::Replay`] when it is not a whole snapshot.
+pub fn of_file(path: &Path, config: &Config) -> Result<Recovered> {
+    let loaded = if path != Path::new("-") {
+        let Some(packing) = packing_of(path)? else { return load_snapshot(path, config) };
+        restore::load(open(path, packing).context("open", path)?, config)
+    } else if io::stdin().is_terminal() {
+        Err("standard input is a terminal; redirect a backup to it".into())
+    } else {
+        restore::load(io::stdin().lock(), config)
+    };
+    loaded.map_err(|detail| DiskError::Replay { path: path.to_owned(), detail })
+}
+
+/// The newest backup in a folder of backups; any other path as it is.
+pub fn newest_backup(path: &Path) -> PathBuf {
+    let own = Folders::new(path, None);
+    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    match names.filter(|name| is_backup(name)).max() {
+        Some(name) if !own.data.exists() && !own.apache_data.exists() => path.join(name),
+        _ => path.to_owned(),
+    }
+}
+
+/// Whether it is the name of a backup: `zk-20260706T100101Z-` and digits.
+pub(super) fn is_backup(name: &str) -> bool {
+    let Some((stamp, zxid)) = name.strip_prefix(PREFIX).and_then(|name| name.split_once('-'))
+    else {
+        return false;
+    };
+    let shape = |(at, byte): (usize, u8)| match at {
+        8 => byte == b'T',
+        15 => byte == b'Z',
+        _ => byte.is_ascii_digit(),
+    };
+    stamp.len() == 16
+        && stamp.bytes().enumerate().all(shape)
+        && !zxid.is_empty()
+        && zxid.bytes().all(|byte| byte.is_ascii_hexdigit())
+}

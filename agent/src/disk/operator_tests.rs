@@ -1,0 +1,219 @@
+//! A search over what operators do to real directories.
+//!
+//! Goal: a start has exactly the acknowledged txns, or is refused and changes nothing; and what is
+//! allowed keeps working.
+//! Method: each seed writes, takes snapshots, changes history, moves and copies its directories. After each
+//! round, wrong combinations of present, old and empty directories are started on copies.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use zk_wire::Zxid;
+
+use super::extent::{EXTENT, GENERATION};
+use super::files::names;
+use super::folders::Folders;
+use super::layout::{list_segments, snapshot_path};
+use super::moving::move_data;
+use super::rewrite::{Rewrite, received_path, replace_history};
+use super::snapshot::SnapshotFile;
+use super::testing::{Collect, Log};
+use super::{DataDir, DiskError, LogPosition, Recovery, recover};
+
+/// `ZK_DISK_SEEDS` asks for more.
+const SEEDS: u64 = 6;
+
+struct World {
+    top: tempfile::TempDir,
+    random: u64,
+    folders: Folders,
+    /// One byte for each txn, so its length is the last zxid.
+    acknowledged: Vec<u8>,
+    copies: Vec<Folders>,
+}
+
+fn start(folders: &Folders) -> Result<(DataDir, Recovery, Vec<u8>), DiskError> {
+    let mut dir = DataDir::open(&folders.data_dir, Some(&folders.log_dir), 0, 0)?;
+    let mut state = Collect::default();
+    let recovery = recover(&mut dir, &mut state)?;
+    let txns = state.txns.into_iter().map(|(_, txn)| txn);
+    Ok((dir, recovery, state.pieces.into_iter().chain(txns).flatten().collect()))
+}
+
+fn remove_all(dir: &Path, prefix: &str) {
+    for name in names(dir).unwrap().iter().filter(|name| name.starts_with(prefix)) {
+        fs::remove_file(dir.join(name)).unwrap();
+    }
+}
+
+fn listing(folders: &Folders) -> Vec<String> {
+    let all = [&folders.data, &folders.logs].into_iter().flat_map(|dir| names(dir).unwrap());
+    all.filter(|name| name != "lock").collect()
+}
+
+impl World {
+    fn draw(&mut self, below: usize) -> usize {
+        self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (self.random >> 33) as usize % below
+    }
+
+    fn empty(&self) -> PathBuf {
+        tempfile::tempdir_in(&self.top).unwrap().keep()
+    }
+
+    fn copy(&self, from: &Folders) -> Folders {
+        let to = Folders::new(&self.empty(), from.is_split().then(|| self.empty()).as_deref());
+        for (from, to) in [(&from.data, &to.data), (&from.logs, &to.logs)] {
+            if fs::create_dir(to).is_ok() {
+                for name in names(from).unwrap().iter().filter(|name| !name.starts_with("spare-")) {
+                    fs::copy(from.join(name), to.join(name)).unwrap();
+                }
+            }
+        }
+        to
+    }
+
+    fn snapshot(&self, dir: &DataDir, path: PathBuf) {
+        let mut file = SnapshotFile::create_as(path, self.last(), dir.identity().cluster).unwrap();
+        file.piece(&self.acknowledged).unwrap();
+        file.finish().unwrap();
+    }
+
+    fn last(&self) -> Zxid {
+        Zxid(self.acknowledged.len() as i64)
+    }
+
+    fn serve(&mut self) {
+        let (mut dir, recovery, found) = start(&self.folders).unwrap();
+        assert_eq!(found, self.acknowledged);
+        let mut position = recovery.log;
+        let before = Zxid(self.last().0 - 1);
+        match self.draw(6) {
+            0 => {
+                self.acknowledged = (0..=self.draw(6)).map(|_| self.draw(256) as u8).collect();
+                self.snapshot(&dir, received_path(dir.data()));
+                position = replace_history(&mut dir, self.last()).unwrap();
+            }
+            1 if before.0 > 0 && Rewrite::can_cut(&dir, before).unwrap() => {
+                self.acknowledged.pop();
+                Rewrite::Cut(before).save(&dir).unwrap();
+                position = recover(&mut dir, &mut Collect::default()).unwrap().log;
+            }
+            2 | 3 => position = LogPosition { current: None, ..position },
+            _ => {}
+        }
+        let mut log = Log::start_at(position);
+        for _ in 0..self.draw(4) {
+            let txn = self.draw(256) as u8;
+            self.acknowledged.push(txn);
+            log.writer.append(self.last(), &[txn]);
+            if self.draw(4) == 0 {
+                self.snapshot(&dir, snapshot_path(dir.data(), self.last()));
+            }
+        }
+        log.writer.close().unwrap();
+    }
+
+    /// Moves the directories by hand or by the command, also back to an earlier place.
+    fn relocate(&mut self) {
+        let old = self.folders.clone();
+        let places = [old.data_dir.clone(), old.log_dir.clone(), self.empty(), self.empty()];
+        if self.draw(4) == 0 {
+            self.folders = self.copy(&old);
+            return;
+        }
+        self.folders = Folders::new(&places[self.draw(4)], Some(&places[self.draw(4)]));
+        move_data(&self.folders, Some(&old.data_dir), None).unwrap();
+        assert!(move_data(&self.folders, Some(&old.data_dir), None).unwrap().is_none());
+        self.judge(&self.copy(&old), "the settings from before a move");
+    }
+
+    fn blunder(&mut self) {
+        let (earlier, kind) = (self.draw(self.copies.len()), self.draw(9));
+        let (now, old) = (&self.folders, &self.copies[earlier]);
+        let (data, logs, what) = match kind {
+            0 => (&now.data_dir, &self.empty(), "an empty dataLogDir"),
+            1 => (&now.data_dir, &now.data_dir, "no dataLogDir"),
+            2 => (&now.log_dir, &now.data_dir, "swapped"),
+            3 => (&self.empty(), &now.log_dir, "an empty dataDir"),
+            4 => (&now.log_dir, &now.log_dir, "the log as dataDir"),
+            5 => (&now.data_dir, &old.log_dir, "an old log"),
+            6 => (&old.data_dir, &now.log_dir, "an old dataDir"),
+            _ => (&now.data_dir, &now.log_dir, "files gone"),
+        };
+        let wrong = self.copy(&Folders::new(data, Some(logs)));
+        match kind {
+            // As an older release leaves them.
+            0..=3 if self.draw(2) == 0 => {
+                for dir in [&wrong.data, &wrong.logs] {
+                    [EXTENT, GENERATION].iter().for_each(|name| remove_all(dir, name));
+                }
+            }
+            7 => remove_all(&wrong.data, "snapshot-"),
+            8 => {
+                for (_, path) in
+                    list_segments(&wrong.logs).unwrap().iter().rev().take(1 + self.draw(3))
+                {
+                    fs::remove_file(path).unwrap();
+                }
+            }
+            _ => {}
+        }
+        self.judge(&wrong, what);
+    }
+
+    fn judge(&self, folders: &Folders, what: &str) {
+        let before = listing(folders);
+        match start(folders) {
+            Ok((.., found)) => assert_eq!(found, self.acknowledged, "{what}"),
+            Err(error) => {
+                assert_eq!(error.exit_code(), super::EXIT_REFUSED, "{what}: {error}");
+                assert!(!error.is_damage(), "{what}: {error}");
+                assert_eq!(listing(folders), before, "{what}");
+            }
+        }
+        [&folders.data, &folders.logs].iter().for_each(|dir| remove_all(dir, ""));
+    }
+}
+
+#[test]
+fn a_start_has_all_acknowledged_txns_or_is_refused() {
+    for seed in 0..std::env::var("ZK_DISK_SEEDS").map_or(SEEDS, |count| count.parse().unwrap()) {
+        println!("seed {seed}");
+        let top = tempfile::tempdir().unwrap();
+        let folders = Folders::new(&top.path().join("data"), None);
+        let mut world =
+            World { top, random: seed, folders, acknowledged: Vec::new(), copies: Vec::new() };
+        for _ in 0..6 {
+            world.serve();
+            world.copies.push(world.copy(&world.folders));
+            (0..8).for_each(|_| world.blunder());
+            world.relocate();
+        }
+    }
+}
+
+/// Goal: after a crash, a flipped bit in the last batch is not taken for a torn write.
+/// Method: copies of a log that is still open are damaged, until the mark is there.
+#[test]
+fn an_idle_log_gets_a_mark() {
+    use super::scan::{Part, SegmentFile, scan_log};
+    let top = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = start(&Folders::new(top.path(), None)).unwrap();
+    let mut log = Log::start(recovery);
+    log.write(1..=1, 100);
+    let path = &list_segments(dir.logs()).unwrap()[0].1;
+    let (header, began) =
+        (SegmentFile::open(path).unwrap().unwrap().header, std::time::Instant::now());
+    loop {
+        let mut bytes = fs::read(path).unwrap();
+        bytes[4096 + 50] ^= 1;
+        let found =
+            scan_log(&[Part { path, header, source: &bytes }], None, &mut |_, _, _, _| Ok(()));
+        if found.is_err() && super::whole::stored_zxid(dir.folders()).unwrap() == Zxid(1) {
+            return;
+        }
+        assert!(began.elapsed() < crate::testing::PATIENCE, "no mark, or no extent");
+        std::thread::sleep(super::writer::IDLE);
+    }
+}

@@ -1,0 +1,42 @@
+//! The settings that the commands on a server's files use. They need no secret, which may be given to
+//! the server's unit alone, and no `myid`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use zk_core::Config;
+
+use crate::settings::ensemble::{Locations, ensemble, server_list};
+use crate::settings::load::{directories, read};
+use crate::settings::{PortKind, Refusal, SecureSettings, Source, client, secure};
+
+/// Where a server's files are, and how to ask it.
+pub struct Offline {
+    pub data_dir: PathBuf,
+    pub log_dir: PathBuf,
+    /// What decides how a tree is loaded; the rest has its defaults.
+    pub core: Config,
+    /// The port for clients, with its TLS if it has only that; `None` if this process cannot use it.
+    pub port: Option<(SocketAddr, Option<SecureSettings>)>,
+}
+
+/// Reads them. `asks`: the port is wanted, for which names may be looked up.
+pub fn load(source: &Source, asks: bool) -> Result<Offline, Refusal> {
+    let values = &read(source)?;
+    let (data_dir, log_dir) = directories(values, source)?;
+    let port = || {
+        let mut list = server_list(values, source.file.as_deref())?;
+        let place = Locations { file: source.file.as_deref(), data_dir: &data_dir };
+        let own = ensemble(values, place, &mut list, source.own_addresses)?;
+        let client = client::ports(values, source, &list, own.as_ref().map(|own| &own.line))?;
+        let tls = (client.kind == PortKind::Secure).then(|| secure::read(values, None, source));
+        Ok(tls.transpose().ok().map(|tls| (client.address, tls)))
+    };
+    let port = asks.then(port).transpose()?.flatten();
+    let core = Config {
+        digest_enabled: values.flag("digest.enabled", true),
+        emulate_353_ttl: values.flag("emulate353TTLNodes", false),
+        ..Config::default()
+    };
+    Ok(Offline { data_dir, log_dir, core, port })
+}
