@@ -64,6 +64,10 @@ impl TxnHeader {
     }
 }
 
+/// Ends a create in a multi that was a create2, so that the client's server adds the stat to its reply.
+/// Apache's servers up to 3.7.1 and 3.8.1 drop a multi with a create2; all ignore these bytes.
+pub const WAS_CREATE2: [u8; 4] = Op::CREATE2.0.to_be_bytes();
+
 /// A create of any kind.
 #[derive(Clone, Debug)]
 pub struct CreateTxn<'a> {
@@ -162,7 +166,13 @@ fn decode_body<'a>(op: Op, reader: &mut Reader<'a>, top: bool) -> Result<Body<'a
                 let op = Op(reader.int("Txn.type")?);
                 let field = "Txn.data";
                 let data = reader.buffer(field)?.ok_or(DecodeError::Null { field })?;
-                list.push((op, decode_body(op, &mut Reader::new(data), false)?));
+                let mut part = Reader::new(data);
+                list.push(match decode_body(op, &mut part, false)? {
+                    Body::Create(txn) if op == Op::CREATE && part.rest() == WAS_CREATE2 => {
+                        (Op::CREATE2, Body::Create(CreateTxn { op: Op::CREATE2, ..txn }))
+                    }
+                    body => (op, body),
+                });
             }
             Body::Multi(list)
         }

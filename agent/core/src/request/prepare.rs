@@ -155,7 +155,7 @@ impl Preparer<'_> {
         if self.view(path).is_some() {
             return Err(Code::NODE_EXISTS);
         }
-        if let Kind::Ephemeral(_) = self.kind(&parent) {
+        if let Kind::Ephemeral(_) = self.kind(parent_path, &parent) {
             return Err(Code::NO_CHILDREN_FOR_EPHEMERALS);
         }
         let data_bytes = request.data.map_or(0, <[u8]>::len);
@@ -192,8 +192,21 @@ impl Preparer<'_> {
         Ok(())
     }
 
-    fn kind(&self, view: &View) -> Kind {
-        Kind::of(view.stat.ephemeral_owner, self.config.emulate_353_ttl)
+    /// See [`DataTree::claim`] for owners that only look like a TTL.
+    fn kind(&self, path: &str, view: &View) -> Kind {
+        let owner = view.stat.ephemeral_owner;
+        let kind = Kind::of(owner, self.config.emulate_353_ttl);
+        let Kind::Ttl(_) = kind else { return kind };
+        match self
+            .tree
+            .find(path)
+            .filter(|number| self.tree.node(*number).stat.czxid == view.stat.czxid)
+        {
+            Some(number) => self.tree.kind(number),
+            // Its create is pending.
+            None if self.config.ttl_znodes && owner != self.session => kind,
+            None => Kind::Ephemeral(owner),
+        }
     }
 
     fn check_quota(&mut self, path: &str, count: i64, bytes: i64) -> Prepared {
@@ -260,7 +273,7 @@ impl Preparer<'_> {
         }
         // A pending txn may have changed it since it was found.
         let (stat, age_ms) = (&view.stat, self.time_ms - view.stat.mtime_ms);
-        if !is_due(self.kind(&view), stat.cversion, age_ms, self.config) {
+        if !is_due(self.kind(path, &view), stat.cversion, age_ms, self.config) {
             return Err(Code::BAD_VERSION);
         }
         out.put_string(path);
@@ -402,6 +415,12 @@ impl Preparer<'_> {
 
     fn sub(&mut self, sub: &SubRequest<'_>, out: &mut Vec<u8>) -> Result<Op, Code> {
         match sub {
+            // Also while all members are ours: one may return as Apache's, and get this txn by a DIFF.
+            SubRequest::Create(Op::CREATE2, request) if self.config.ensemble.is_some() => {
+                self.create(Op::CREATE, request, out)?;
+                out.extend_from_slice(&txn::WAS_CREATE2);
+                Ok(Op::CREATE)
+            }
             SubRequest::Create(op, request) => self.create(*op, request, out).map(|()| *op),
             SubRequest::Delete(request) => self.delete(request, out).map(|()| Op::DELETE),
             SubRequest::SetData(request) => self.set_data(request, out).map(|()| Op::SET_DATA),

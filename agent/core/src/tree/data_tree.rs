@@ -133,13 +133,38 @@ impl DataTree {
 
     /// Kind of a znode.
     pub fn kind(&self, number: u32) -> Kind {
-        Kind::of(self.nodes.get(number).stat.ephemeral_owner, self.emulate_353)
+        self.kind_by(number, self.nodes.get(number).stat.ephemeral_owner)
+    }
+
+    #[inline]
+    fn kind_by(&self, number: u32, owner: i64) -> Kind {
+        match Kind::of(owner, self.emulate_353) {
+            Kind::Ttl(_) if !self.reapable.contains(&number) => Kind::Ephemeral(owner),
+            kind => kind,
+        }
+    }
+
+    /// Gives the sessions of a snapshot their ephemerals where the owner looks like a TTL, as the session
+    /// ids of Apache's server 255 can.
+    pub fn claim(&mut self, sessions: &BTreeMap<i64, i32>) {
+        let owners = self.reapable().map(|number| (number, self.node(number).stat.ephemeral_owner));
+        let owned: Vec<_> = owners.filter(|(_, owner)| sessions.contains_key(owner)).collect();
+        owned.into_iter().for_each(|(number, session)| self.claim_one(number, session));
+    }
+
+    fn claim_one(&mut self, number: u32, session: i64) {
+        if let Kind::Ttl(_) = self.kind_by(number, session) {
+            self.reapable.remove(&number);
+            self.ephemerals.entry(session).or_default().add(number, 1);
+            self.ephemeral_count += 1;
+        }
     }
 
     /// A stat as a client sees it.
     #[inline]
     pub fn stat(&self, number: u32) -> zk_wire::Stat {
-        self.nodes.get(number).stat(self.emulate_353)
+        let node = self.nodes.get(number);
+        node.stat(self.kind_by(number, node.stat.ephemeral_owner))
     }
 
     /// A copy of a znode.
@@ -404,6 +429,9 @@ impl DataTree {
         };
         let name = path::name(&txn.path);
         let number = self.insert(parent, &txn.path, name, txn.data, acl, &stat);
+        if txn.ephemeral {
+            self.claim_one(number, session);
+        }
         let bytes = txn.data.map_or(0, <[u8]>::len);
         self.quota_created(&txn.path);
         self.account(&txn.path, 1, bytes as i64);
@@ -436,7 +464,7 @@ impl DataTree {
         let node = self.nodes.get(number);
         let (owner, acl, block) = (node.stat.ephemeral_owner, node.acl, node.block);
         let (data_bytes, block_bytes) = (node.data_bytes(), node.block_bytes());
-        match Kind::of(owner, self.emulate_353) {
+        match self.kind_by(number, owner) {
             Kind::Persistent => {}
             Kind::Ephemeral(session) => self.disown(session, number),
             Kind::Container | Kind::Ttl(_) => {

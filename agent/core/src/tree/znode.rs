@@ -120,20 +120,15 @@ impl Znode {
 
     /// The stat as a client sees it.
     #[inline]
-    pub fn stat(&self, emulate_353: bool) -> Stat {
-        client_stat(&self.stat, self.data_bytes(), self.children, emulate_353)
+    pub fn stat(&self, kind: Kind) -> Stat {
+        client_stat(&self.stat, self.data_bytes(), self.children, kind)
     }
 }
 
 /// Makes a client's stat of a stored one.
 #[inline]
-pub fn client_stat(
-    stored: &StatPersisted,
-    data_bytes: usize,
-    children: u32,
-    emulate_353: bool,
-) -> Stat {
-    let ephemeral_owner = match Kind::of(stored.ephemeral_owner, emulate_353) {
+pub fn client_stat(stored: &StatPersisted, data_bytes: usize, children: u32, kind: Kind) -> Stat {
+    let ephemeral_owner = match kind {
         Kind::Ephemeral(session) => session,
         _ => 0,
     };
