@@ -3,6 +3,7 @@
 mod admin;
 mod client;
 mod daemon;
+mod directories;
 mod ensemble;
 mod migrate_script;
 mod promises;

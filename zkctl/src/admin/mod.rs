@@ -13,6 +13,7 @@ mod level;
 mod tar;
 mod collect;
 mod bundle;
+mod checked;
 mod backup;
 
 pub use backup::{Backup, Restore, backup, restore};

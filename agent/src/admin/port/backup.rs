@@ -32,7 +32,7 @@ const POLL_EVERY: Duration = Duration::from_millis(20);
 /// How long a snapshot may wait for the one that runs, and for the disk.
 const PATIENCE: Duration = Duration::from_secs(600);
 const OF_A_MEMBER: &str = "this server is a member of an ensemble, and would differ from the others after a \
-    restore; stop all members, and restore as the section on backups in OPERATING.md describes";
+    restore; run `zkctl cluster recover --from BACKUP` on its host";
 
 /// The status and the reason of a failure.
 pub type Failure = (u16, String);
@@ -68,12 +68,20 @@ fn begin(shared: &Shared, which: usize) -> Result<MutexGuard<'_, [RateLimit; 2]>
     if !is_on {
         return Err((503, format!("the command is off: admin.{name}.enabled=false")));
     }
-    let running = shared.backup.try_lock().ok();
-    running.and_then(|mut limits| limits[which].allows(interval).then_some(limits)).ok_or_else(|| {
+    let limited = |reason: String| {
         shared.count(counter);
-        let ms = interval.as_millis();
-        (429, format!("a snapshot or a restore is running, or the last {name} began less than {ms} ms ago"))
-    })
+        (429, reason)
+    };
+    let running = shared.backup.try_lock();
+    let mut limits = running.map_err(|_| limited("a snapshot or a restore is running".into()))?;
+    limits[which].take(interval).map_err(|left| {
+        let (ms, left_s) = (interval.as_millis(), left.as_secs() + 1);
+        limited(format!(
+            "the last {name} began less than {ms} ms ago; wait {left_s} s, or lower \
+             admin.rateLimiterIntervalInMS"
+        ))
+    })?;
+    Ok(limits)
 }
 
 /// Has the server write a snapshot of its own, and with `streams` returns the database.

@@ -41,12 +41,13 @@ impl From<Unanswered> for Response {
 pub struct RateLimit(Option<Instant>);
 
 impl RateLimit {
-    pub fn allows(&mut self, interval: Duration) -> bool {
-        let is_due = self.0.is_none_or(|last| last.elapsed() >= interval);
-        if is_due {
-            self.0 = Some(Instant::now());
+    /// Takes the next turn, or returns the time until it is due.
+    pub fn take(&mut self, interval: Duration) -> Result<(), Duration> {
+        if let Some(left) = self.0.and_then(|last| interval.checked_sub(last.elapsed())) {
+            return Err(left);
         }
-        is_due
+        self.0 = Some(Instant::now());
+        Ok(())
     }
 }
 
