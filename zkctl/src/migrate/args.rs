@@ -23,7 +23,7 @@ pub struct Common {
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
-    /// Continue even if the ensemble loses its quorum meanwhile
+    /// Continue even if the ensemble loses its quorum meanwhile, or its release is refused
     #[arg(long)]
     pub force: bool,
 }

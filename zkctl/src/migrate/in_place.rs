@@ -10,11 +10,12 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 
+use super::newest::{Both, Program};
 use super::plan::Found;
 use super::scripts::Scripts;
 use super::source::{ANSWER, SCRIPTS, Srvr};
 use super::steps::{self, Undo, say};
-use crate::conn::addresses;
+use crate::conn::{Conn, Target, addresses};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::ask_plain;
@@ -59,7 +60,7 @@ pub struct InPlace {
     /// Allow this member to be the leader, because all others are migrated
     #[arg(long)]
     pub leader_last: bool,
-    /// Continue even if this member is the leader, or some members do not serve
+    /// Continue even if this member is the leader, some members do not serve, or their release is refused
     #[arg(long)]
     pub force: bool,
     /// The Java options of Apache's server have been copied into zoo.cfg or --start
@@ -73,6 +74,8 @@ pub struct InPlace {
 /// A member that has passed all checks.
 struct Member {
     agent: PathBuf,
+    target: Program,
+    both: Both,
     data: PathBuf,
     log: PathBuf,
     /// Client addresses of all members, this one first.
@@ -81,9 +84,18 @@ struct Member {
 
 /// migrate in-place
 pub fn run(ctx: &Context<'_>, args: &InPlace) -> Result<()> {
-    let member = check(args)
+    let member = check(ctx, args)
         .map_err(|failure| Failure::usage(format!("migrate: {failure}; nothing was changed")))?;
-    replace(ctx, args, &member).map_err(|failure| failed(format!("migrate: {failure}")))
+    let stopped = stop(ctx, args, &member);
+    let has_started = stopped.is_ok();
+    stopped.and_then(|()| start(ctx, args, &member)).map_err(|failure| {
+        let (here, target) = (&member.addresses[0], member.target);
+        let warning =
+            member.both.warning(target, has_started && steps::may_run(target, here, srvr(here)));
+        let old =
+            || format!("{} can be started again: it has the newest data", target.other().name());
+        failed(format!("migrate: {failure}; {}", warning.unwrap_or_else(old)))
+    })
 }
 
 fn failed(what: String) -> Failure {
@@ -94,9 +106,14 @@ fn srvr(address: &str) -> Option<Srvr> {
     Srvr::parse(ask_plain(address, "srvr", ANSWER))
 }
 
-fn check(args: &InPlace) -> Result<Member> {
+fn check(ctx: &Context<'_>, args: &InPlace) -> Result<Member> {
     let config = args.config.display();
-    let found = Found::parse(&host::read_settings(&args.config)?, Scripts::default(), None)?;
+    let mut found = Found::parse(&host::read_settings(&args.config)?, Scripts::default(), None)?;
+    if let Some(path) = found.value("dynamicConfigFile") {
+        let file =
+            host::dynamic_file(Path::new(path), args.config.parent().unwrap_or(Path::new(".")));
+        found.dynamic = file.ok().flatten().and_then(|file| host::read_settings(&file).ok());
+    }
     let agent = args.zk_agent.clone().map_or_else(host::agent, Ok)?;
     // The export needs the program only after the stop.
     host::run(Command::new(&agent).arg("--version"))?;
@@ -109,9 +126,23 @@ fn check(args: &InPlace) -> Result<Member> {
         check_java_options(&args.config)?;
     }
     let addresses = addresses(&args.members)?;
+    let target =
+        if args.direction == Direction::ToApache { Program::Apache } else { Program::ZkAgent };
+    let dirs = [data, log].map(Path::new);
+    let both = Both::new(&agent, dirs, dirs);
+    both.check_is_behind(target)?;
     if !args.force {
-        let modes = addresses.iter().map(|address| srvr(address).map(|state| state.mode));
-        check_ensemble(&addresses, &modes.collect::<Vec<_>>(), args.leader_last)?;
+        let told: Vec<_> = addresses.iter().map(|address| srvr(address)).collect();
+        let modes: Vec<_> = told.iter().map(|told| Some(told.as_ref()?.mode.clone())).collect();
+        check_ensemble(&addresses, &modes, args.leader_last)?;
+        let members: Vec<_> = addresses.iter().zip(told.into_iter().flatten()).collect();
+        if members[0].1.program == target {
+            return Err(failed(format!("{} runs {} already", addresses[0], target.name())));
+        }
+        if target == Program::ZkAgent {
+            members.iter().try_for_each(|(address, told)| told.check_release(address))?;
+        }
+        check_ids(ctx, &members, found.voters(), dirs[0])?;
     }
     if args.direction == Direction::ToZkAgent {
         // Its warnings name the keys that will have no effect.
@@ -119,7 +150,7 @@ fn check(args: &InPlace) -> Result<Member> {
         command.arg("check-config").arg(&args.config).stdout(std::io::stderr());
         run_attached(&mut command, &format!("zk-agent check-config {config}"))?;
     }
-    Ok(Member { agent, data: data.into(), log: log.into(), addresses })
+    Ok(Member { agent, target, both, data: data.into(), log: log.into(), addresses })
 }
 
 /// Refuses options in the scripts beside zoo.cfg. zk-agent does not read them, and would serve
@@ -166,25 +197,73 @@ fn check_ensemble(addresses: &[String], modes: &[Option<String>], leader_last: b
     Ok(())
 }
 
-fn replace(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
-    let here = &member.addresses[0];
-    let limit = Duration::from_secs(args.wait.into());
-    let wait = |failure: &str, holds: &mut dyn FnMut() -> bool| match host::wait_for(limit, holds) {
+/// An answer counts only for the member that gave it: the addresses must lead to all voters, each once,
+/// and the first to this member. A session's id begins with the last byte of its server's.
+fn check_ids(
+    ctx: &Context<'_>,
+    members: &[(&String, Srvr)],
+    voters: usize,
+    data: &Path,
+) -> Result<()> {
+    let myid = host::read_settings(&data.join("myid")).unwrap_or_default();
+    let myid = myid.trim_start_matches('\u{feff}').trim().parse::<i64>().ok();
+    let mut seen = std::collections::BTreeMap::new();
+    for (at, (address, told)) in members.iter().enumerate() {
+        let conn = match Conn::open(&Target {
+            servers: address.to_string(),
+            tls: None,
+            ..ctx.target.clone()
+        }) {
+            // With leaderServes=no it takes no session; only one address has said that it leads.
+            Err(_) if told.mode == "leader" => continue,
+            other => other?,
+        };
+        let id = (conn.id() >> 56) & 0xff;
+        // A session that cannot be closed expires.
+        let _ = conn.close();
+        if let Some(other) = seen.insert(id, address) {
+            return Err(failed(format!("{other} and {address} are the same server, {id}")));
+        }
+        if let Some(myid) = myid.filter(|myid| at == 0 && myid & 0xff != id) {
+            return Err(failed(format!(
+                "{address} is server {id}, but myid is {myid}; name this member first"
+            )));
+        }
+    }
+    match members.iter().filter(|(_, told)| told.mode != "observer").count() {
+        named if named < voters => {
+            Err(failed(format!("--members has {named} of {voters} voters; name all members")))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn wait(args: &InPlace, here: &str, failure: &str, holds: impl FnMut() -> bool) -> Result<()> {
+    match host::wait_for(Duration::from_secs(args.wait.into()), holds) {
         true => Ok(()),
         false => Err(failed(format!("{here} {failure} within {} s", args.wait))),
-    };
+    }
+}
+
+fn stop(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
+    let here = &member.addresses[0];
     say(ctx, &format!("stopping {here}"));
     run_attached(Command::new("bash").args(["-c", &args.stop]), "the stop command")?;
-    steps::wait_closed(here, limit)?;
-    wait("did not close its files", &mut || !has_open_files(member))?;
-    hand_over_data(ctx, args, member)?;
+    steps::wait_closed(here, Duration::from_secs(args.wait.into()))?;
+    wait(args, here, "did not close its files", || !has_open_files(member))?;
+    hand_over_data(ctx, args, member)
+}
+
+fn start(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
+    let here = &member.addresses[0];
     run_attached(Command::new("bash").args(["-c", &args.start]), "the start command")?;
-    wait("did not serve", &mut || srvr(here).is_some())?;
+    wait(args, here, "did not serve", || srvr(here).is_some())?;
+    srvr(here).map(|told| steps::check_program(member.target, here, told)).transpose()?;
     // It has caught up once it has all txns that any member had when it began to serve.
     let zxids = member.addresses.iter().filter_map(|address| srvr(address)?.zxid);
     let newest = zxids.max().unwrap_or(0);
     let mut mode = String::new();
-    wait("did not catch up", &mut || {
+    wait(args, here, "did not catch up", || {
         srvr(here).is_some_and(|state| {
             mode = state.mode;
             safe::has(state.zxid.unwrap_or(0), newest)
@@ -228,8 +307,7 @@ fn hand_over_data(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<
         }
         Direction::ToApache => {
             let export = steps::export_command(&member.agent, &args.config, args.extended_types);
-            steps::install_export(ctx, export, &member.data, &member.log, undo)
-                .map_err(|failure| failed(format!("{failure}; zk-agent can be started again")))
+            steps::install_export(ctx, export, &member.data, &member.log, undo).map(drop)
         }
     }
 }

@@ -3,12 +3,13 @@
 //! `from-zookeeper` and `back-to-zookeeper` copy settings and data. They change nothing before
 //! confirmation, move aside what they replace, and undo their steps if the new server does not
 //! serve. `in-place` keeps zoo.cfg and the data directory. Settings and data are interpreted only
-//! by `zk-agent check-config`, `verify` and `export`.
+//! by `zk-agent check-config`, `verify`, `log` and `export`.
 
 mod running;
 mod scripts;
 mod plan;
 mod files;
+mod newest;
 mod source;
 mod args;
 mod steps;
@@ -24,6 +25,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::host::{self, agent};
 use args::{Back, Common, From};
+use newest::Program;
 use plan::{Destination, Judgement, Plan, judgement};
 use source::Source;
 use steps::TempDir;
@@ -107,6 +109,10 @@ fn may_stop(ctx: &Context<'_>, address: &str, ours: &Common) -> Result<()> {
     Err(Failure::new(exit::NO, what))
 }
 
+fn unchanged(refusal: Failure) -> Failure {
+    Failure::new(refusal.exit, format!("migrate: {refusal}; nothing was changed"))
+}
+
 fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     let ours = &args.ours;
     let source = Source::read(&args.conf)?;
@@ -127,6 +133,13 @@ fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
             "migrate: the table has rows that are unsupported or unreadable; nothing was changed";
         return Err(Failure::new(exit::NO, what));
     }
+    if let Some(told) = before.as_ref().filter(|_| !ours.force) {
+        told.check_release(&source.address).map_err(unchanged)?;
+    }
+    // Before the first migration zk-agent may have served on its own, as the package starts it.
+    if steps::origin(&ours.to).is_ok() {
+        steps::both(&source, ours)?.check_is_behind(Program::ZkAgent).map_err(unchanged)?;
+    }
     if ours.dry_run {
         return Ok(());
     }
@@ -143,6 +156,7 @@ fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
     let conf = steps::origin(&ours.to)?;
     let source = Source::read(&conf)?;
     let before = source.srvr();
+    steps::both(&source, ours)?.check_is_behind(Program::Apache).map_err(unchanged)?;
     let aside = source.data.join("version-2");
     let rows = vec![
         vec![json!("export"), json!(ours.data_dir), json!(aside)],

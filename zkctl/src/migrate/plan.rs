@@ -129,6 +129,18 @@ impl Found {
         lines + dynamic.filter(|line| line.trim_start().starts_with("server.")).count() > 1
     }
 
+    /// The voters in the list.
+    pub fn voters(&self) -> usize {
+        let dynamic =
+            self.dynamic.as_deref().unwrap_or("").lines().filter_map(|line| line.split_once('='));
+        let all =
+            self.keys.iter().map(|(key, value)| (key.as_str(), value.as_str())).chain(dynamic);
+        all.filter(|(key, value)| {
+            key.trim().starts_with("server.") && !value.to_lowercase().contains(":observer")
+        })
+        .count()
+    }
+
     /// The client port, in the keys or in the line of a server.
     pub fn client_port(&self, id: Option<i64>) -> Option<u16> {
         let own = id.map(|id| format!("server.{id}"));

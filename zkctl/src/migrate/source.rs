@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::files;
+use super::newest::Program;
 use super::plan::Found;
 use super::running::Running;
 use super::scripts::Scripts;
@@ -63,6 +64,9 @@ pub struct Srvr {
     pub mode: String,
     pub znodes: Option<u64>,
     pub zxid: Option<i64>,
+    pub program: Program,
+    /// Such as `3.8.0`.
+    pub release: String,
 }
 
 impl Srvr {
@@ -71,7 +75,33 @@ impl Srvr {
         let Answer::Text(text) = answer else { return None };
         let fields = fields(&text);
         let znodes = fields.get("Node count").and_then(|count| count.parse().ok());
-        Some(Srvr { mode: fields.get("Mode")?.clone(), znodes, zxid: zxid(&fields) })
+        let version = fields.get("Zookeeper version").map_or("", String::as_str);
+        let program = if version.contains("zk-agent") { Program::ZkAgent } else { Program::Apache };
+        let release = version.chars().take_while(|it| it.is_ascii_digit() || *it == '.').collect();
+        Some(Srvr {
+            mode: fields.get("Mode")?.clone(),
+            znodes,
+            zxid: zxid(&fields),
+            program,
+            release,
+        })
+    }
+
+    /// Refuses a member beside which zk-agent cannot serve. The files of any release can be read.
+    pub fn check_release(&self, address: &str) -> Result<()> {
+        let numbers: Vec<u32> = self.release.split('.').map_while(|it| it.parse().ok()).collect();
+        let why = match numbers[..] {
+            _ if self.program == Program::ZkAgent || self.mode == "standalone" => return Ok(()),
+            [3, 9, 3, ..] => "can lose txns when it catches up (ZOOKEEPER-4925)",
+            [3, ..5, ..] | [3, 5, ..5, ..] => "cannot be in one ensemble with zk-agent",
+            _ => return Ok(()),
+        };
+        let what = format!(
+            "{address} runs release {}, which {why}; upgrade Apache's servers first, or stop all \
+             members and migrate each with --force",
+            self.release
+        );
+        Err(Failure::new(exit::NO, what))
     }
 }
 

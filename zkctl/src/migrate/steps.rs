@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use super::args::{Back, Common};
 use super::files;
-use super::plan::Plan;
+use super::newest::{Both, Program};
+use super::plan::{Found, Plan};
+use super::scripts::Scripts;
 use super::source::{Source, Srvr};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
@@ -136,18 +138,91 @@ fn wait_serving(source: &Source) -> Result<Srvr> {
     })
 }
 
-/// Compares the znode counts of a standalone server. In an ensemble the others keep writing.
-fn compare(before: Option<&Srvr>, after: &Srvr) -> Result<()> {
-    let Some(before) = before.filter(|told| told.mode == "standalone") else { return Ok(()) };
-    if before.znodes == after.znodes {
-        return Ok(());
+/// A standalone server must have all txns that its predecessor had. Counts of znodes would not do, because
+/// clients write until the stop and from the start on. A member gets what it lacks from the others.
+fn compare(before: Option<&Srvr>, copied: Option<i64>, after: &Srvr) -> Result<()> {
+    let served = before.filter(|told| told.program != after.program).and_then(|told| told.zxid);
+    match (served.max(copied), after.zxid) {
+        (Some(had), Some(has)) if has < had && after.mode == "standalone" => {
+            let (new, old) = (after.program.name(), after.program.other().name());
+            Err(Failure::new(
+                exit::FAILED,
+                format!(
+                    "migrate: {new} serves txns up to {has:#x}, but {old} had {had:#x} and has the \
+                     newest data; stop {new} now, and check which dataDir it was started with"
+                ),
+            ))
+        }
+        _ => Ok(()),
     }
-    let [before, after] = [before.znodes, after.znodes]
-        .map(|count| count.map_or_else(|| "unknown".to_owned(), |count| count.to_string()));
+}
+
+/// The zxid that follows a label in the output of zk-agent.
+fn zxid_after(label: &str, text: &str) -> Option<i64> {
+    i64::from_str_radix(text.rsplit_once(label)?.1.split_whitespace().next()?, 16).ok()
+}
+
+/// The files of both programs. Those of zk-agent may have been moved since the migration.
+pub fn both(source: &Source, ours: &Common) -> Result<Both> {
+    let text = host::read_settings(&ours.to).unwrap_or_default();
+    let found = Found::parse(&text, Scripts::default(), None).unwrap_or_default();
+    let data = found.value("dataDir").map_or(ours.data_dir.as_path(), Path::new);
+    let log = found.value("dataLogDir").map_or(data, Path::new);
+    Ok(Both::new(&agent()?, [data, log], [&source.data, &source.log]))
+}
+
+/// Whether `target` may be what listens at an address.
+pub fn may_run(target: Program, address: &str, told: Option<Srvr>) -> bool {
+    told.map_or_else(
+        || connect(address, Duration::from_secs(1)).is_ok(),
+        |told| told.program == target,
+    )
+}
+
+/// Refuses the answer of the program that was to be stopped.
+pub fn check_program(target: Program, address: &str, told: Srvr) -> Result<Srvr> {
+    if told.program == target {
+        return Ok(told);
+    }
     let what = format!(
-        "migrate: the znode count was {before} and is now {after}; both servers still have their data"
+        "{} serves at {address}, not {}; check --stop and --start",
+        told.program.name(),
+        target.name()
     );
     Err(Failure::new(exit::FAILED, what))
+}
+
+/// Starts the other program. A failure is undone only if that has not written and cannot any more.
+fn start(
+    ctx: &Context<'_>,
+    source: &Source,
+    ours: &Common,
+    target: Program,
+    undo: Undo,
+) -> Result<Srvr> {
+    let (start, stop) = match target {
+        Program::ZkAgent => (START_OURS, STOP_OURS),
+        Program::Apache => (START_APACHE, STOP_APACHE),
+    };
+    say(ctx, &format!("starting {}", target.name()));
+    let told = shell(ours.start.as_deref().unwrap_or(start)).and_then(|()| wait_serving(source));
+    let failure = match told.and_then(|told| check_program(target, &source.address, told)) {
+        Ok(after) => {
+            let znodes = after.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
+            say(ctx, &format!("{} serves ({}{znodes})", source.address, after.mode));
+            return Ok(after);
+        }
+        Err(failure) => failure,
+    };
+    if let Some(Err(worse)) = ours.start.is_none().then(|| shell(stop)) {
+        say(ctx, &worse.what);
+    }
+    Err(
+        match both(source, ours)?.warning(target, may_run(target, &source.address, source.srvr())) {
+            Some(warning) => Failure::new(failure.exit, format!("migrate: {failure}; {warning}")),
+            None => undo.because(failure, target.other()),
+        },
+    )
 }
 
 /// The actions that undo the changes so far, newest last.
@@ -164,13 +239,16 @@ impl Undo {
     }
 
     /// Undoes everything, and adds the result of that to the failure.
-    fn because(self, failure: Failure) -> Failure {
+    fn because(self, failure: Failure, old: Program) -> Failure {
         let undone: Result<()> = self.0.into_iter().rev().try_for_each(|step| step());
         let how = match undone {
             Ok(()) => "everything is as it was before".to_owned(),
             Err(worse) => format!("and it could not be undone: {worse}"),
         };
-        Failure::new(failure.exit, format!("migrate: {failure}; {how}"))
+        Failure::new(
+            failure.exit,
+            format!("migrate: {failure}; {} has the newest data; {how}", old.name()),
+        )
     }
 }
 
@@ -184,28 +262,16 @@ pub fn forth(
     before: Option<&Srvr>,
 ) -> Result<()> {
     let mut undo = Undo::default();
-    if let Err(failure) = prepare(ctx, source, plan, ours, conf, &mut undo) {
-        return Err(undo.because(failure));
-    }
-    say(ctx, "starting zk-agent");
-    let start = ours.start.clone().unwrap_or_else(|| START_OURS.to_owned());
-    let after = match shell(&start).and_then(|()| wait_serving(source)) {
-        Ok(after) => after,
-        Err(failure) => {
-            if ours.start.is_none() {
-                undo.with(|| shell(STOP_OURS));
-            }
-            return Err(undo.because(failure));
-        }
+    let copied = match prepare(ctx, source, plan, ours, conf, &mut undo) {
+        Ok(copied) => copied,
+        Err(failure) => return Err(undo.because(failure, Program::Apache)),
     };
-    compare(before, &after)?;
-    let znodes = after.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
-    say(ctx, &format!("{} serves ({}{znodes})", source.address, after.mode));
+    compare(before, copied, &start(ctx, source, ours, Program::ZkAgent, undo)?)?;
     say(ctx, "the way back: zkctl migrate back-to-zookeeper");
     Ok(())
 }
 
-/// Stops the old server, and copies its data and settings.
+/// Stops the old server, and copies its data and settings. Returns the newest zxid of the copy.
 fn prepare(
     ctx: &Context<'_>,
     source: &Source,
@@ -213,7 +279,7 @@ fn prepare(
     ours: &Common,
     conf: &Path,
     undo: &mut Undo,
-) -> Result<()> {
+) -> Result<Option<i64>> {
     let (stamp, data, to) = (stamp(), &ours.data_dir, &ours.to);
     if ours.start.is_none() {
         // The package may have started it, empty and on the same port.
@@ -229,7 +295,7 @@ fn prepare(
     for name in ["version-2", "zk-agent", "myid"] {
         move_aside(ctx, &data.join(name), &stamp, undo)?;
     }
-    take_data(ctx, source, data, &stamp, undo)?;
+    let copied = take_data(ctx, source, data, &stamp, undo)?;
     if let Some(folder) = to.parent() {
         host::folder(folder)?;
     }
@@ -240,17 +306,17 @@ fn prepare(
     let reader = files::Reader::find(data, ours.start.is_none(), &source.data);
     files::write_settings(to, &plan.text(), reader.as_ref())?;
     let conf = std::path::absolute(conf).map_err(|error| of_file(conf, &error))?;
-    host::write(&origin_file(to), &format!("{}\n", conf.display()))
+    host::write(&origin_file(to), &format!("{}\n", conf.display())).map(|()| copied)
 }
 
-/// Copies snapshots and logs, and runs `zk-agent verify` on the copy.
+/// Copies snapshots and logs, and runs `zk-agent verify` on the copy. Returns its newest zxid.
 fn take_data(
     ctx: &Context<'_>,
     source: &Source,
     data: &Path,
     stamp: &str,
     undo: &mut Undo,
-) -> Result<()> {
+) -> Result<Option<i64>> {
     let copied = data.join("version-2");
     let aside = with_suffix(&copied, &format!(".{stamp}.failed"));
     let mut folders = vec![&source.data];
@@ -280,8 +346,9 @@ fn take_data(
                 odd.iter().for_each(|line| say(ctx, line));
             }
         }
+        return Ok(zxid_after("one history up to 0x", &found));
     }
-    Ok(())
+    Ok(None)
 }
 
 /// Copies the files of a folder into another, which may hold those of the other directory already.
@@ -309,27 +376,19 @@ pub fn back(
 ) -> Result<()> {
     let ours = &args.ours;
     let mut undo = Undo::default();
-    if let Err(failure) = give_back(ctx, source, args, &mut undo) {
-        return Err(undo.because(failure));
-    }
-    say(ctx, "starting Apache's server");
-    let start = ours.start.clone().unwrap_or_else(|| START_APACHE.to_owned());
-    let after = match shell(&start).and_then(|()| wait_serving(source)) {
-        Ok(after) => after,
-        Err(failure) => {
-            if ours.start.is_none() {
-                undo.with(|| shell(STOP_APACHE));
-            }
-            return Err(undo.because(failure));
-        }
+    let exported = match give_back(ctx, source, args, &mut undo) {
+        Ok(exported) => exported,
+        Err(failure) => return Err(undo.because(failure, Program::ZkAgent)),
     };
-    compare(before, &after)?;
-    let znodes = after.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
-    say(ctx, &format!("{} serves ({}{znodes})", source.address, after.mode));
-    Ok(())
+    compare(before, exported, &start(ctx, source, ours, Program::Apache, undo)?)
 }
 
-fn give_back(ctx: &Context<'_>, source: &Source, args: &Back, undo: &mut Undo) -> Result<()> {
+fn give_back(
+    ctx: &Context<'_>,
+    source: &Source,
+    args: &Back,
+    undo: &mut Undo,
+) -> Result<Option<i64>> {
     let ours = &args.ours;
     say(ctx, &format!("stopping zk-agent at {}", source.address));
     if ours.stop.is_none() {
@@ -350,13 +409,14 @@ pub fn export_command(agent: &Path, config: &Path, extended_types: bool) -> Comm
 }
 
 /// Runs the export and puts its files in place of `version-2` in Apache's data and log directories.
+/// Returns its zxid.
 pub fn install_export(
     ctx: &Context<'_>,
     mut export: Command,
     data: &Path,
     log: &Path,
     undo: &mut Undo,
-) -> Result<()> {
+) -> Result<Option<i64>> {
     let stamp = stamp();
     // Removed at the end, with the myid of a member's export: Apache's server has its own.
     let work = TempDir::at(data.join(format!("zk-agent-export.{stamp}")))?;
@@ -387,7 +447,7 @@ pub fn install_export(
     }
     let owner = std::fs::metadata(data).map_err(|error| of_file(data, &error))?;
     say(ctx, &format!("giving the data to user {}", owner.uid()));
-    give(&fresh, data)
+    give(&fresh, data).map(|()| zxid_after("exported zxid=0x", &exported.out))
 }
 
 /// The txn logs in a `version-2` directory.
@@ -424,18 +484,17 @@ mod tests {
         let ctx = Context::new(target, None, printer, Default::default());
         install_export(&ctx, export, &data, &log, &mut undo).unwrap();
         assert!(log.join("version-2/log.1").exists());
-        let failure = undo.because(Failure::new(exit::FAILED, "no start"));
+        let failure = undo.because(Failure::new(exit::FAILED, "no start"), Program::ZkAgent);
         assert!(failure.what.ends_with("everything is as it was before"), "{failure}");
         assert!([data, log].iter().all(|folder| folder.join("version-2/old").exists()));
     }
 
     #[test]
-    fn different_counts_are_reported_as_numbers() {
-        let told = |znodes| Srvr { mode: "standalone".to_owned(), znodes, zxid: None };
-        assert_eq!(compare(Some(&told(Some(7))), &told(Some(7))), Ok(()));
-        let failure = compare(Some(&told(Some(7))), &told(Some(5))).unwrap_err();
-        assert!(failure.what.contains("was 7 and is now 5;"), "{failure}");
-        let failure = compare(Some(&told(Some(7))), &told(None)).unwrap_err();
-        assert!(failure.what.contains("was 7 and is now unknown;"), "{failure}");
+    fn only_missing_txns_fail_a_migration() {
+        let (mode, release) = ("standalone".to_owned(), String::new());
+        let after = Srvr { mode, znodes: None, zxid: Some(7), program: Program::ZkAgent, release };
+        assert!([None, Some(6), Some(7)].iter().all(|had| compare(None, *had, &after).is_ok()));
+        let failure = compare(None, Some(8), &after).unwrap_err();
+        assert!(failure.what.contains("Apache's server had 0x8"), "{failure}");
     }
 }
