@@ -89,6 +89,19 @@ jars() { # jars POM
     mv -f "$work/zk39.jsa" "$ZKPEER"
 }
 
+# Apache's older servers, a folder for each. They run with the libraries of zk39/.
+older_jars() { # older_jars RELEASE..
+    local release name names
+    for release in "$@"; do
+        names=(zookeeper)
+        [[ $release == 3.4.* ]] || names+=(zookeeper-jute)
+        for name in "${names[@]}"; do
+            mvn --quiet --batch-mode --strict-checksums -DoutputDirectory="$PWD/$release" \
+                -Dartifact="org.apache.zookeeper:$name:$release" org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy
+        done
+    done
+}
+
 # Apache's C client and zkpython, from Debian's source package.
 c_source() {
     echo 'deb-src http://deb.debian.org/debian bookworm main' > "$work/sources.list"
@@ -163,6 +176,7 @@ everything() {
     local hosts=(docker.io docker-compose debootstrap systemd-container ansible cloud-init prometheus)
     local console=(chromium chromium-driver libnss3-tools fontconfig fonts-noto-cjk)
     packages "${clients[@]}" "${faults[@]}" "${packaging[@]}" "${hosts[@]}" "${console[@]}"
+    folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.6
     folder kazoo-venv venv "$here/clients/kazoo-requirements.txt"
     folder examples-venv venv "$here/../examples/python/requirements.txt"
     folder root-bookworm host_root bookworm locales

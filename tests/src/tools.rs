@@ -16,6 +16,8 @@ pub enum Release {
     Debian38,
     /// 3.9, the jars under `$ZKPEER/zk39`.
     Apache39,
+    /// A release under `$ZKPEER/zk-older`, such as "3.5.10".
+    Older(&'static str),
 }
 
 /// Where the jars of the peers are.
@@ -28,6 +30,16 @@ pub fn class_path(release: Release) -> String {
     match release {
         Release::Debian38 => format!("{}:{DEBIAN_LOG_JAR}", installed(DEBIAN_JAR).display()),
         Release::Apache39 => format!("{}/*", installed(peer_root().join("zk39")).display()),
+        Release::Older(name) => {
+            let own = installed(peer_root().join("zk-older").join(name));
+            let jars =
+                std::fs::read_dir(installed(peer_root().join("zk39"))).expect("a folder").flatten();
+            let libraries =
+                jars.filter(|jar| !jar.file_name().to_string_lossy().starts_with("zookeeper"));
+            libraries.fold(format!("{}/*", own.display()), |all, jar| {
+                format!("{all}:{}", jar.path().display())
+            })
+        }
     }
 }
 

@@ -13,4 +13,5 @@ mod key_stores;
 mod mixed;
 mod mixed_workload;
 mod races;
+mod releases;
 mod secrets;

@@ -1,0 +1,188 @@
+//! The releases of Apache's server that people run, beside ours.
+
+use std::process::Command;
+
+use zk_tests::ensemble::{Ensemble, Member, compare};
+use zk_tests::fixture::{Conn, multi_results};
+use zk_tests::program::{our_binary, zkctl_binary};
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::tools::Release;
+use zk_tests::{record, wait};
+use zk_wire::{Acl, Code, Op, perms};
+
+const LINES: [&str; 6] = [
+    "initLimit=20",
+    "syncLimit=10",
+    "reconfigEnabled=true",
+    "znode.container.checkIntervalMs=100",
+    // Apache's documented example, for super:test.
+    "DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=",
+    "commitLogCount=1000",
+];
+
+/// Every write that may be part of a multi, below `top`.
+fn writes(top: &str) -> Vec<(Op, Vec<u8>)> {
+    let at = |name: &str| format!("{top}/{name}");
+    let mut all = vec![(Op::CREATE, record::create(top, b"", 0))];
+    for op in [Op::CREATE, Op::CREATE2] {
+        all.extend(
+            (0..4)
+                .map(|flags| (op, record::create(&at(&format!("{}-{flags}", op.0)), b"x", flags))),
+        );
+    }
+    all.extend([
+        (Op::CREATE_TTL, record::create_ttl(&at("ttl"), 5, 3_600_000)),
+        (Op::CREATE_TTL, record::create_ttl(&at("ttl-"), 6, 3_600_000)),
+        (Op::CREATE_TTL, record::create_ttl(&at("brief"), 5, 1)),
+        (Op::CREATE_CONTAINER, record::create(&at("kept"), b"", 4)),
+        (Op::CREATE_CONTAINER, record::create(&at("emptied"), b"", 4)),
+        (Op::CREATE, record::create_acl(&at("emptied/a"), None, &Acl::open(), 0)),
+        (Op::DELETE, record::path_int(&at("emptied/a"), 0)),
+        (Op::SET_DATA, record::set_data(top, Some(b"set"), 0)),
+    ]);
+    all
+}
+
+/// Makes every kind of txn but a reconfig. The session stays open.
+fn write_all(conn: &mut Conn, top: &str) {
+    let [alone, multi, failed] = ["alone", "multi", "failed"].map(|name| format!("/{top}-{name}"));
+    writes(&alone).iter().for_each(|(op, record)| drop(conn.ok(*op, record)));
+    conn.ok(Op::SET_ACL, &record::set_acl(&alone, &[Acl::new(perms::ALL, "ip", "127.0.0.1")], 0));
+    assert_eq!(conn.code(Op::DELETE, &record::path_int("/none", -1)), Code::NO_NODE);
+    for (top, version, code) in [(&multi, 1, Code::OK), (&failed, 7, Code::BAD_VERSION)] {
+        let mut parts = writes(top);
+        parts.push((Op::CHECK, record::path_int(top, version)));
+        let reply = conn.call(Op::MULTI, &record::multi(&parts));
+        assert_eq!(multi_results(&reply.record).last().unwrap().1, code.0);
+    }
+    for top in [alone, multi] {
+        wait::until("the leader's own deletes", || {
+            !conn.children(&top).iter().any(|name| name == "brief" || name == "emptied")
+        });
+    }
+}
+
+/// Goal: a member of this release applies every txn of our leader, and has the same tree.
+/// Method: the txns reach it as proposals, from its own log after a restart, and by a DIFF.
+fn follows(release: Release) {
+    let kinds = [Kind::Apache(release), Kind::Ours, Kind::Ours].map(|kind| (kind, "participant"));
+    let members: Vec<_> = Member::all(&kinds).into_iter().map(Member::listing_client).collect();
+    let mut ensemble = Ensemble::start_with(&members, |_, options| options.lines(&LINES));
+    assert_ne!(ensemble.wait_serving(3), 0, "a higher id leads");
+    let places = [0, 1, 2].map(|at| ensemble.address(at));
+    let mut conns = places.map(Conn::open);
+    for (at, conn) in conns.iter_mut().enumerate() {
+        write_all(conn, &at.to_string());
+    }
+    compare::assert_equal_trees(&places);
+    conns.iter_mut().for_each(|conn| drop(conn.ok(Op::CLOSE_SESSION, &[])));
+    let mut conn = Conn::open(places[1]);
+    conn.ok(Op::AUTH, &record::auth("digest", b"super:test"));
+    let observer = Member { role: "observer", ..Member::new(4, Kind::Ours) }.listing_client();
+    conn.ok(Op::RECONFIG, &record::reconfig(Some(&observer.line())));
+    compare::assert_equal_trees(&places);
+    assert_eq!(Conn::open(places[0]).data("/zookeeper/config").0, conn.data("/zookeeper/config").0);
+    ensemble.servers[0].kill();
+    write_all(&mut conn, "missed");
+    conn.ok(Op::CLOSE_SESSION, &[]);
+    ensemble.servers[0].respawn_as_left();
+    ensemble.wait_serving(3);
+    compare::assert_equal_trees(&places);
+    ensemble.assert_no_mismatch();
+}
+
+#[test]
+fn a_member_of_3_5_10_follows() {
+    follows(Release::Older("3.5.10"));
+}
+
+#[test]
+fn a_member_of_3_6_4_follows() {
+    follows(Release::Older("3.6.4"));
+}
+
+#[test]
+fn a_member_of_3_7_1_follows() {
+    follows(Release::Older("3.7.1"));
+}
+
+#[test]
+fn a_member_of_3_8_0_follows() {
+    follows(Release::Older("3.8.0"));
+}
+
+#[test]
+fn a_member_of_3_8_6_follows() {
+    follows(Release::Older("3.8.6"));
+}
+
+#[test]
+fn a_member_of_3_9_follows() {
+    follows(Release::Apache39);
+}
+
+/// Runs `zkctl migrate` in a server's home. Returns the exit code and the last line.
+fn migrate(server: &Server, words: &str, stop: &str, start: &str) -> (i32, String) {
+    let mut command = Command::new(zkctl_binary());
+    command.arg("migrate").args(words.split(' ')).args(["--stop", stop, "--start", start]);
+    let ran = command.current_dir(server.home()).output().unwrap();
+    let last = String::from_utf8_lossy(&ran.stderr).lines().last().unwrap_or("").to_owned();
+    (ran.status.code().unwrap(), last)
+}
+
+const FROM: &str = "from-zookeeper --conf zoo.cfg --to ./new.cfg --data-dir ./new --yes";
+
+#[test]
+fn a_migration_refuses_3_4_and_members_that_are_not_those_named() {
+    for release in ["3.4.14", "3.8.0"] {
+        let members = Member::all(&[(Kind::Apache(Release::Older(release)), "participant"); 3]);
+        let mut ensemble = Ensemble::start_with(&members, |_, options| options.lines(&LINES[..2]));
+        let leader = ensemble.wait_serving(3);
+        let (own, other) = ((leader + 1) % 3, (leader + 2) % 3);
+        let in_place = |all: &[usize]| {
+            let all: Vec<_> = all.iter().map(|at| ensemble.address(*at).to_string()).collect();
+            format!("in-place to-zk-agent zoo.cfg --members {}", all.join(","))
+        };
+        let cases = match release {
+            "3.4.14" => vec![
+                (in_place(&[own, other, leader]), 2, release),
+                (format!("{FROM} -n"), 10, release),
+            ],
+            _ => vec![
+                (
+                    in_place(&[own, leader])
+                        + &format!(",localhost:{}", ensemble.address(own).port()),
+                    2,
+                    "same server",
+                ),
+                (in_place(&[other, own, leader]), 2, "myid"),
+                (in_place(&[own, leader]), 2, "all members"),
+            ],
+        };
+        for (words, exit, reason) in cases {
+            let (code, said) = migrate(&ensemble.servers[own], &words, "false", "false");
+            assert!(code == exit && said.contains(reason), "{words}: {code} {said}");
+        }
+    }
+}
+
+/// Goal: a failed migration names the server with the newest data, and a repetition loses nothing.
+/// Method: the first start command only fails; the second serves a write before it does.
+#[test]
+fn a_failed_migration_names_the_server_with_the_newest_data() {
+    let mut server = Server::start(Options::new(Kind::Apache(Release::Older("3.4.14"))));
+    Conn::open(server.address()).create("/before", 0);
+    server.kill();
+    let (code, said) = migrate(&server, FROM, "true", "false");
+    assert!(code == 1 && said.contains("Apache's server has the newest data"), "{said}");
+    let start = format!(
+        "'{}' --config new.cfg > new.log 2>&1 & '{}' -s {} --timeout 60 create /before/since; kill $!; wait; false",
+        our_binary().display(),
+        zkctl_binary().display(),
+        server.address()
+    );
+    for exit in [1, 10] {
+        let (code, said) = migrate(&server, FROM, "true", &start);
+        assert!(code == exit && said.contains("zk-agent has the newest data"), "{code} {said}");
+    }
+}
