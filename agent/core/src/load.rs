@@ -190,6 +190,7 @@ impl Loader {
         if self.tree.is_empty() {
             return Err("the snapshot holds no root".to_owned());
         }
+        self.tree.claim(&self.sessions);
         self.tree.applied(zxid);
         if self.in_ensemble {
             self.recent.reset(zxid);
@@ -275,6 +276,8 @@ impl Loader {
             }
         }
         self.tree.restore_quotas();
+        // A database from a leader has no `snapshot_end`.
+        self.tree.claim(&self.sessions);
         // For a received database the caller sets the zxid.
         let last = self.tree.last_zxid();
         let fits = self.in_ensemble && self.recent.last() == last;
@@ -359,5 +362,28 @@ mod tests {
         assert_eq!(acl("/made"), [Acl::new(1, "digest", "ann")]);
         assert_eq!(acl("/set"), [Acl::new(3, "digest", "bob")]);
         assert_eq!(acl("/lost"), [Acl::new(0, "world", "anyone")]);
+    }
+
+    /// Goal: the ephemerals of Apache's server 255 go with their session, and a real TTL stays one.
+    #[test]
+    fn an_owner_that_looks_like_a_ttl_may_be_a_session() {
+        let session = crate::tree::Kind::ttl_owner(0x1e_9c51_0000);
+        let mut loader = Loader::new(&Config::default());
+        loader.session(session, 1000);
+        for (path, ephemeral_owner) in [("", 0), ("/saved", session), ("/ttl", session + 1)] {
+            loader
+                .znode(path, None, -1, &StatPersisted { ephemeral_owner, ..Default::default() })
+                .unwrap();
+        }
+        loader.snapshot_end(Zxid(1)).unwrap();
+        let (op, mut txn) = (zk_wire::Op::CREATE, Vec::new());
+        let header = TxnHeader { session, cxid: 0, zxid: Zxid(2), time_ms: 0, op };
+        header.encode(&mut txn);
+        crate::txn::encode_create(&mut txn, op, "/logged", None, &closed_list(), true, 1, 0);
+        loader.txn(Zxid(2), &txn).unwrap();
+        assert_eq!(loader.tree.stat(loader.tree.find("/saved").unwrap()).ephemeral_owner, session);
+        loader.replay(&header, &Body::CloseSession(None));
+        let tree = &loader.tree;
+        assert_eq!((tree.len(), tree.ephemeral_count(), tree.reapable().count()), (2, 0, 1));
     }
 }
