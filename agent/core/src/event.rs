@@ -35,6 +35,11 @@ pub enum Event<'a> {
         /// The subject of its certificate, which becomes the `x509` identity.
         certificate: Option<&'a str>,
     },
+    /// The client that has just been opened is a caller on the unix socket, and so the super user.
+    ClientTrusted {
+        /// The client.
+        conn: ConnId,
+    },
     /// The shell has checked the token of [`Effect::Authenticate`](crate::Effect::Authenticate).
     ClientAuthenticated {
         /// The client.

@@ -21,8 +21,9 @@ pub enum Order {
     Restore(Box<Recovered>),
     /// Passes an order with this number to the leader.
     Leader(i64, zk_core::order::Order),
-    /// Takes a socket as the connection of a client with this address and this x509 id.
-    Admit(TcpStream, SocketAddr, Option<String>),
+    /// Takes a socket as the connection of a client with this address and this x509 id; if true, as the
+    /// super user.
+    Admit(TcpStream, SocketAddr, Option<String>, bool),
 }
 
 /// The server, lent to one question.

@@ -75,18 +75,27 @@ impl Server {
                 self.flush_peers();
             }
             Some(Order::Restore(state)) => self.restore(*state),
-            Some(Order::Admit(socket, peer, certificate)) => {
-                self.admit(socket, peer, certificate.as_deref())
+            Some(Order::Admit(socket, peer, certificate, is_super)) => {
+                self.admit(socket, peer, certificate.as_deref(), is_super)
             }
         }
     }
 
-    fn admit(&mut self, socket: TcpStream, peer: std::net::SocketAddr, certificate: Option<&str>) {
+    fn admit(
+        &mut self,
+        socket: TcpStream,
+        peer: std::net::SocketAddr,
+        certificate: Option<&str>,
+        is_super: bool,
+    ) {
         let Parts { clients, poll, .. } = &mut self.parts;
         if let Some(slot) =
             clients.admit((socket, peer, PortKind::Plain), poll.registry(), self.now, CLIENTS)
         {
             self.step(Event::ClientOpened { conn: ConnId(slot), peer: peer.ip(), certificate });
+            if is_super {
+                self.step(Event::ClientTrusted { conn: ConnId(slot) });
+            }
         }
     }
 

@@ -73,6 +73,7 @@ impl Replica {
             Event::ClientOpened { conn, peer, certificate } => {
                 clients.on_opened(cx, conn, peer, certificate);
             }
+            Event::ClientTrusted { conn } => clients.on_trusted(cx, conn),
             Event::ClientAuthenticated { conn, proof } => {
                 clients.on_authenticated(cx, pipeline, conn, proof);
             }

@@ -13,7 +13,7 @@ use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::request::{encode_auth, encode_create, encode_path_int, encode_set_data};
 use zk_wire::{Acl, Code, Op, Reader, frame, path};
 
-use super::access::Caller;
+use super::access::{Caller, Origin};
 use super::shared::{Outcome, Shared};
 use super::tree::path_of;
 use crate::admin::http::body::Body;
@@ -100,7 +100,8 @@ fn connect(shared: &Shared, caller: &Caller) -> Outcome<UnixStream> {
         .and_then(|()| ours.set_write_timeout(Some(PATIENCE)))
         .map_err(failed)?;
     let theirs = mio::net::TcpStream::from_std(OwnedFd::from(theirs).into());
-    let order = Order::Admit(theirs, caller.origin.address, caller.origin.certificate.clone());
+    let Origin { address, certificate, is_socket, .. } = caller.origin.clone();
+    let order = Order::Admit(theirs, address, certificate, is_socket);
     match shared.asker.ask(|view| (view.serves(), view.order = Some(order)).0)? {
         true => Ok(ours),
         false => Err(Response::error(503, "this server has no quorum, and changes nothing")),

@@ -245,3 +245,22 @@ fn no_answer_holds_a_secret() {
     }
     assert!(all.contains("ssl.keyStore.password=***") && all.contains("\"alice:x\""));
 }
+
+#[test]
+fn a_caller_on_the_socket_changes_a_protected_znode_without_a_login() {
+    use std::io::{Read, Write};
+    let (mut server, _, mut conn) = standalone(&["admin.console.writes=true"]);
+    conn.create("/a", 0);
+    give_to_alice(&mut conn, "/a", perms::ALL);
+    let path = server.home().join("socket");
+    server.configure(&format!("agent.adminSocket={}", path.display()));
+    server.configure("enforce.auth.enabled=true\nenforce.auth.schemes=digest");
+    server.restart();
+    let (mut link, mut answer) =
+        (std::os::unix::net::UnixStream::connect(path).unwrap(), String::new());
+    let fields =
+        "Host: localhost\r\nX-Requested-With: test\r\nConnection: close\r\nContent-Length: 1";
+    write!(link, "POST /api/set?path=/a HTTP/1.1\r\n{fields}\r\n\r\nx").unwrap();
+    link.read_to_string(&mut answer).unwrap();
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+}

@@ -65,6 +65,15 @@ impl Clients {
         cx.push(Effect::Authenticate { conn: id, token });
     }
 
+    /// Makes a client the super user, who also counts as logged in where that is required.
+    pub fn on_trusted(&mut self, cx: &Cx, id: ConnId) {
+        let Some(conn) = self.conns.get_mut(id) else { return };
+        conn.add_id(zk_wire::Id::new("super", ""));
+        if let Some(scheme) = cx.config.enforced_schemes.first() {
+            conn.add_id(zk_wire::Id::new(scheme, "super"));
+        }
+    }
+
     /// The shell has checked a token.
     pub fn on_authenticated(
         &mut self,
