@@ -37,7 +37,7 @@ def outcome(server: Server) -> str:
 def interrupted(server: Server, other: str, job: str, first: int, starts: bool) -> bool:
     """One round; false when the command has fewer syncs. `starts`: a server starts before the repetition."""
     old = (f"{server.home}/data", f"{other}/log")
-    new = (f"{other}/data", f"{server.home}/log") if job == "move-data" else old
+    new = (f"{other}/data", f"{server.home}/txns") if job == "move-data" else old
     configure(server, *old)
     server.start()
     assert server.client(DEADLINE_S).call(*create(b"/kept"))[0] == 0

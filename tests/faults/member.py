@@ -3,19 +3,21 @@
 The others run on from round to round. A round begins and ends with a member that serves.
 """
 import errno
+import glob
 import os
 import shutil
 import struct
 import tempfile
 import time
+from pathlib import Path
 
 from server import FOREVER, Fault, Server, create
 from zk import DEADLINE_S, GET_CHILDREN, GET_DATA, NODE_EXISTS, RECONFIG, SYNC
 from zk import first_text, free_ports, mode, read_data, set_data, text
 
 # Each is what the member is doing while its calls fail.
-SITUATIONS = ["start", "database", "writes", "snapshot", "reconfig", "removed", "leads", "stop"]
-FROM_THE_START = {"start", "database"}
+SITUATIONS = ["start", "database", "repair", "writes", "snapshot", "reconfig", "removed", "leads", "stop"]
+FROM_THE_START = {"start", "database", "repair"}
 WRITES = 10
 # More txns than a leader keeps in memory: an empty disk gets the whole database.
 TXNS_BEFORE = 600
@@ -28,6 +30,10 @@ ROUNDS_MAX = 100
 LIMIT = DEADLINE_S
 # How long calls fail when nothing comes of it, in s.
 FAILING = 0.6
+
+
+def files_in(folder):
+    return {path.name: path.read_bytes() for kind in ("log-*", "snapshot-*") for path in Path(folder).glob(kind)}
 
 
 class Ensemble:
@@ -162,6 +168,7 @@ class Ensemble:
         member.kill()
         if os.path.exists(member.mark):
             os.unlink(member.mark)
+        damaged = self.damage() if situation == "repair" else None
         if situation == "database":
             shutil.rmtree(os.path.join(member.home, "data", "zk-agent"))
         if situation in FROM_THE_START:
@@ -195,7 +202,23 @@ class Ensemble:
         member.start()
         self.write(2)
         self.wait_for_member()
+        if damaged and not any(damaged.items() <= files_in(aside).items() for aside in self.ours("damaged-*")):
+            raise Fault(f"no folder has all the damaged files: {list(damaged)}")
         return failed
+
+    def ours(self, pattern):
+        return glob.glob(os.path.join(self.failing.home, "data", "zk-agent", pattern))
+
+    def damage(self):
+        """Damages the log of a member that has never repaired itself. Returns its segments and snapshots."""
+        (folder,) = self.ours("")
+        shutil.rmtree(folder)
+        self.failing.start()
+        self.wait_for_member()
+        self.failing.stop()
+        with open(min(self.ours("log-*")), "r+b") as segment:
+            segment.write(b"damage")
+        return files_in(folder)
 
     def act(self, situation, point):
         """Does what the situation is about, while the calls of the member fail."""

@@ -275,6 +275,8 @@ fn command(options: &Options, config: &Path) -> Command {
             command.args(tools::class_archive(release));
             command.arg(format!("-Dlog4j2.configurationFile={}", log_settings(config)));
             command.arg("-Dzookeeper.admin.enableServer=false");
+            // Without this, 3.4 needs log4j 1.
+            command.arg("-Dzookeeper.jmx.log4j.disable=true");
             command.args(options.properties.iter().map(|(k, v)| format!("-D{k}={v}")));
             command.arg("-cp").arg(class_path);
             command.arg("org.apache.zookeeper.server.quorum.QuorumPeerMain").arg(config);

@@ -299,3 +299,16 @@ fn log_in(test: &TempDir, file: &str) -> Log {
     position.current = Some((path, made.header, super::segment::RECORDS_START));
     Log::start_at(position)
 }
+
+#[test]
+fn the_log_proves_the_epoch_unless_an_empty_member_was_catching_up() {
+    for (accepted, current, expected) in [(5, 0, 0), (4, 0, 5), (5, 4, 5)] {
+        let test = tempfile::tempdir().unwrap();
+        let (dir, recovery, _) = recover_all(test.path()).unwrap();
+        Log::start(recovery).write(Zxid::new(5, 1).0..=Zxid::new(5, 1).0, 10);
+        super::identity::save_epochs(&dir.epochs_path(), zk_core::Epochs { accepted, current })
+            .unwrap();
+        drop(dir);
+        assert_eq!(recover_all(test.path()).unwrap().1.epochs.current, expected);
+    }
+}

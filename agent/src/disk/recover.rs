@@ -494,7 +494,9 @@ fn proven_epochs(
     saved: Epochs,
     notes: &mut Vec<String>,
 ) -> Result<Epochs> {
-    let current = saved.current.max(last.epoch());
+    // An empty member that was stopped while it caught up must not vote as if it had all data.
+    let was_catching_up = saved.current == 0 && saved.accepted >= last.epoch();
+    let current = if was_catching_up { 0 } else { saved.current.max(last.epoch()) };
     let epochs = Epochs { accepted: saved.accepted.max(current), current };
     check_epoch(epochs.accepted).map_err(|detail| DiskError::History {
         detail: format!("the newest txn is {last}: {detail}"),

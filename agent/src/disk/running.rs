@@ -473,6 +473,10 @@ impl Disk {
             (self.sets_aside, self.aside) = (false, Some(folder));
             position
         } else {
+            let stored = super::provenance::load(self.dir.data())?.provenance;
+            if let Some(stored) = stored.filter(|_| self.config.ensemble.is_some()) {
+                super::tail::save(&self.dir, stored.floor);
+            }
             replace_history(&mut self.dir, zxid)?
         };
         self.open_log(position)

@@ -51,6 +51,16 @@ fn a_new_place_for_the_log_is_refused_until_the_command_has_moved_it() {
         server.restart();
         assert_eq!(names(&server), ["kept", "zookeeper"]);
     }
+    server.kill();
+    sh(&server, 0, "agent recover");
+    server.restart();
+    server.kill();
+    assert!(
+        sh(&server, 78, "rm data/zk-agent/log-*; agent").contains("recover --config FILE --from")
+    );
+    assert!(sh(&server, 0, "agent recover --from data").contains("warning"));
+    server.restart();
+    assert_eq!(names(&server), ["kept", "zookeeper"]);
 }
 
 #[test]

@@ -129,6 +129,9 @@ impl Check<'_> {
                 Err(error) => self.say(false, error.to_string()),
             }
         }
+        if let Err(error) = crate::disk::provenance::load(&dirs.data) {
+            self.say(false, error.to_string());
+        }
         let (mut newest, mut damaged) = (None, Vec::new());
         for (zxid, path) in &snapshots {
             match self.snapshot(path) {

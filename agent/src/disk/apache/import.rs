@@ -62,6 +62,12 @@ pub fn import(data: &Path, logs: &Path, replay: &mut dyn Replay) -> Result<Optio
     }
     let snapshot = load_snapshot(&files, replay, &mut notes)?;
     check_whole(&files, snapshot, data, logs)?;
+    if snapshot == Some(Zxid::ZERO) && files.logs.is_empty() {
+        notes.push(format!(
+            "{} holds no log; if that server had data, check dataLogDir",
+            logs.display()
+        ));
+    }
     let base = snapshot.unwrap_or(Zxid::ZERO);
     let (seen, repeats) = (VecDeque::new(), 0);
     let mut logs = Logs { replay, notes, last: base, txns: 0, seen, repeats, lethal: 0 };

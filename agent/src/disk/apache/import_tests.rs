@@ -231,3 +231,29 @@ fn a_first_start_reads_apaches_files_and_the_log_goes_on_from_there() {
     assert_eq!((recovery.snapshot, state.txns.len()), (Some(Zxid(START + 4)), 0));
     assert!(recovery.notes[0].contains("not part of this state"), "{:?}", recovery.notes);
 }
+
+#[test]
+fn files_that_need_their_other_folder_are_refused() {
+    let without_log = Version2::with_snapshot();
+    fs::write(without_log.dir.join(format!("snapshot.{:x}", START + 1)), golden(true)).unwrap();
+    assert!(without_log.import().unwrap_err().cause().contains("holds no log"));
+    let without_snapshot = Version2::new();
+    without_snapshot.log(0x5_0000_0001, &[txn(0x5_0000_0001)]);
+    assert!(without_snapshot.import().unwrap_err().cause().contains("holds no snapshot"));
+}
+
+#[test]
+fn a_replaced_history_never_falls_back_on_the_import() {
+    use crate::disk::rewrite::{received_path, replace_history};
+    let made = Version2::with_snapshot();
+    let (mut dir, ..) = recover_all(made.test.path()).unwrap();
+    let (received, cluster) = (received_path(dir.data()), dir.identity().cluster);
+    crate::disk::snapshot::SnapshotFile::create_as(received, Zxid(5), cluster)
+        .unwrap()
+        .finish()
+        .unwrap();
+    replace_history(&mut dir, Zxid(5)).unwrap();
+    fs::write(crate::disk::layout::snapshot_path(dir.data(), Zxid(5)), "damaged").unwrap();
+    drop(dir);
+    assert!(recover_all(made.test.path()).unwrap_err().is_damage());
+}
