@@ -130,15 +130,12 @@ fn check(ctx: &Context<'_>, args: &InPlace) -> Result<Member> {
         if args.direction == Direction::ToApache { Program::Apache } else { Program::ZkAgent };
     let dirs = [data, log].map(Path::new);
     let both = Both::new(&agent, dirs, dirs);
-    both.check_is_behind(target)?;
+    both.check_is_behind(target, srvr(&addresses[0]).map(|told| told.program))?;
     if !args.force {
         let told: Vec<_> = addresses.iter().map(|address| srvr(address)).collect();
         let modes: Vec<_> = told.iter().map(|told| Some(told.as_ref()?.mode.clone())).collect();
         check_ensemble(&addresses, &modes, args.leader_last)?;
         let members: Vec<_> = addresses.iter().zip(told.into_iter().flatten()).collect();
-        if members[0].1.program == target {
-            return Err(failed(format!("{} runs {} already", addresses[0], target.name())));
-        }
         if target == Program::ZkAgent {
             members.iter().try_for_each(|(address, told)| told.check_release(address))?;
         }

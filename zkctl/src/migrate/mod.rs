@@ -138,7 +138,9 @@ fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     }
     // Before the first migration zk-agent may have served on its own, as the package starts it.
     if steps::origin(&ours.to).is_ok() {
-        steps::both(&source, ours)?.check_is_behind(Program::ZkAgent).map_err(unchanged)?;
+        steps::both(&source, ours)?
+            .check_is_behind(Program::ZkAgent, before.as_ref().map(|told| told.program))
+            .map_err(unchanged)?;
     }
     if ours.dry_run {
         return Ok(());
@@ -156,7 +158,9 @@ fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
     let conf = steps::origin(&ours.to)?;
     let source = Source::read(&conf)?;
     let before = source.srvr();
-    steps::both(&source, ours)?.check_is_behind(Program::Apache).map_err(unchanged)?;
+    steps::both(&source, ours)?
+        .check_is_behind(Program::Apache, before.as_ref().map(|told| told.program))
+        .map_err(unchanged)?;
     let aside = source.data.join("version-2");
     let rows = vec![
         vec![json!("export"), json!(ours.data_dir), json!(aside)],

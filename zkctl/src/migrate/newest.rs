@@ -88,8 +88,11 @@ impl Both {
         child.wait().is_err() || !matches!(first, Some(Ok(0)))
     }
 
-    /// Refuses to give `target` the other program's files when its own are newer.
-    pub fn check_is_behind(&self, target: Program) -> Result<()> {
+    /// Refuses to give `target` the other program's files when its own are newer, or while it serves.
+    pub fn check_is_behind(&self, target: Program, serving: Option<Program>) -> Result<()> {
+        if serving == Some(target) {
+            return Err(Failure::new(exit::NO, format!("{} serves here already", target.name())));
+        }
         if !self.is_ahead(target) {
             return Ok(());
         }
