@@ -1,14 +1,15 @@
 # Completion of zk-agent for bash.
 _zk_agent() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD-1]} command=${COMP_WORDS[1]}
-    local names='check-config export log snapshot verify backup reload container' options=
+    local names='check-config export log snapshot verify backup recover set-aside move-data reload container' options=
     COMPREPLY=()
     case $before in
         --config | --to | --log-dir | --data-dir | check-config | --cut)
             COMPREPLY=($(compgen -f -- "$word"))
             return
             ;;
-        --from | --keep) return ;;
+        --epoch | --keep) return ;;
+        --from) [[ $command == log ]] && return ;;
     esac
     case $command in
         log) options='--json --data --from --to --cut --config' ;;
@@ -16,7 +17,9 @@ _zk_agent() {
         verify) options='--log-dir --config' ;;
         export) options='--data-dir --log-dir --extended-types --config' ;;
         backup) options='--config --to --keep' ;;
-        reload) options='--config' ;;
+        recover) options='--config --from --epoch --if-empty --dry-run --json' ;;
+        move-data) options='--config --from --from-log' ;;
+        reload | set-aside) options='--config' ;;
         *) options='--config --version --help' ;;
     esac
     if [[ $word == -* ]]; then

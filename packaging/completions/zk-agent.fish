@@ -1,5 +1,5 @@
 # Completion of zk-agent for fish.
-set -l commands check-config export log snapshot verify backup reload container
+set -l commands check-config export log snapshot verify backup recover set-aside move-data reload container
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a check-config -d 'print the settings that a file gives'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a export -d 'write an Apache snapshot'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a log -d 'print the transaction log'
@@ -8,6 +8,9 @@ complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a verify -d
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a backup -d 'write a snapshot of a running server'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a reload -d 'let a running server read its settings again'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a container -d 'serve with the settings of ZOO_*'
+complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a recover -d 'begin a new history'
+complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a set-aside -d 'move all data into a folder'
+complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -a move-data -d 'move the files to new directories'
 complete -c zk-agent -l config -r -F -d 'settings'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -l version -d 'print the version'
 complete -c zk-agent -n "not __fish_seen_subcommand_from $commands" -l help -d 'print help'
@@ -19,3 +22,7 @@ complete -c zk-agent -n '__fish_seen_subcommand_from snapshot' -l tree
 complete -c zk-agent -n '__fish_seen_subcommand_from export' -l extended-types
 complete -c zk-agent -n '__fish_seen_subcommand_from backup' -l to -r -F
 complete -c zk-agent -n '__fish_seen_subcommand_from backup' -l keep -r
+complete -c zk-agent -n '__fish_seen_subcommand_from recover move-data' -l from -r -F
+complete -c zk-agent -n '__fish_seen_subcommand_from move-data' -l from-log -r -F
+complete -c zk-agent -n '__fish_seen_subcommand_from recover' -l epoch -r
+complete -c zk-agent -n '__fish_seen_subcommand_from recover' -l if-empty -l dry-run -l json

@@ -532,7 +532,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -s n -l dry-run -d 'Only show what would be done'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -s y -l yes -d 'Do not ask for confirmation'
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l force -d 'Continue even if the ensemble loses its quorum meanwhile'
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l force -d 'Continue even if the ensemble loses its quorum meanwhile, or its release is refused'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l to -d 'The settings of zk-agent' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l data-dir -d 'The data directory of zk-agent' -r -F
@@ -545,7 +545,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s n -l dry-run -d 'Only show what would be done'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s y -l yes -d 'Do not ask for confirmation'
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l force -d 'Continue even if the ensemble loses its quorum meanwhile'
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l force -d 'Continue even if the ensemble loses its quorum meanwhile, or its release is refused'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l extended-types -d 'Apache\'s server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l members -d 'Client addresses (without TLS) of all members, this member first' -r
@@ -559,7 +559,7 @@ plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l leader-last -d 'Allow this member to be the leader, because all others are migrated'
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l force -d 'Continue even if this member is the leader, or some members do not serve'
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l force -d 'Continue even if this member is the leader, some members do not serve, or their release is refused'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l options-taken -d 'The Java options of Apache\'s server have been copied into zoo.cfg or --start'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l extended-types -d 'Apache\'s server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -s h -l help -d 'Print help'
