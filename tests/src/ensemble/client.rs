@@ -81,7 +81,7 @@ impl Client {
             reader: number < plan.readers,
             rng: Rng::new(plan.seed.wrapping_mul(1000) + number as u64),
             timeout_ms: plan.timeout_ms,
-            create2_in_multi: plan.create2_in_multi,
+            create2_in_multi: plan.create2_in_multi && number < plan.readers,
             session: None,
             cxid: 0,
             asked: VecDeque::new(),

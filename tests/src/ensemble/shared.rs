@@ -30,8 +30,8 @@ pub struct Plan {
     pub timeout_ms: i32,
     /// Their random seed.
     pub seed: u64,
-    /// Whether a multi may hold create2. Apache 3.8.0 drops it, and the operations after it, when
-    /// it applies the txn.
+    /// Whether the readers' multis may hold create2. They expect its stat, which neither Apache's members
+    /// under our leader give, nor any member under a leader of 3.8.0.
     pub create2_in_multi: bool,
 }
 
