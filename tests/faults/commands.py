@@ -4,6 +4,7 @@
 From the n-th sync on all fail, for every n. A server that starts then is refused, or has all data, or
 after set-aside none. The same command then finishes the job. The log is on another filesystem. Needs gcc.
 """
+
 import errno
 import itertools
 import os
@@ -40,7 +41,9 @@ def interrupted(server: Server, other: str, job: str, first: int, starts: bool) 
     new = (f"{other}/data", f"{server.home}/txns") if job == "move-data" else old
     configure(server, *old)
     server.start()
-    assert server.client(DEADLINE_S).call(*create(b"/kept"))[0] == 0
+    client = server.client(DEADLINE_S)
+    assert client, server.last_lines()
+    assert client.call(*create(b"/kept"))[0] == 0
     server.stop()
     configure(server, *new)
     command = [AGENT, job, "--config", server.config]

@@ -17,21 +17,21 @@ class Fault(Exception):
     """What is wrong with the product."""
 
 
-def create(path, data=b"x" * 500):
+def create(path: bytes, data: bytes = b"x" * 500) -> tuple[int, bytes]:
     return zk.create(path, data)
 
 
 class Server:
     """A process with its folder, which holds its settings, its log and its data."""
 
-    def __init__(self, binary, library, home, port):
+    def __init__(self, binary: str, library: str, home: str, port: int) -> None:
         self.binary, self.library, self.home, self.port = binary, library, home, port
         self.config = os.path.join(home, "zoo.cfg")
         self.mark = os.path.join(home, "failed")
         self.armed = os.path.join(home, "armed")
         self.process = None
 
-    def start(self, point=None):
+    def start(self, point: tuple[str, int, int, int] | None = None) -> None:
         """The calls of the point, if there is one, fail while the file `armed` is there."""
         environment = dict(os.environ) | {"LD_PRELOAD": self.library}
         if point:
@@ -55,7 +55,7 @@ class Server:
     def runs(self):
         return self.process is not None and self.process.poll() is None
 
-    def client(self, seconds):
+    def client(self, seconds: float) -> zk.Client | None:
         """A new session; None when the server ends or does not serve in time."""
         end = time.monotonic() + seconds
         while time.monotonic() < end and self.runs():
@@ -73,7 +73,7 @@ class Server:
             self.process.terminate()
         self.asked = True
 
-    def stop(self):
+    def stop(self) -> int:
         """Its exit code after SIGTERM."""
         self.terminate()
         try:
@@ -93,7 +93,7 @@ class Server:
             log.seek(self.begins)
             return log.read().decode(errors="replace")
 
-    def last_lines(self, count=12):
+    def last_lines(self, count: int = 12) -> str:
         return "\n".join(self.output().splitlines()[-count:])
 
     def judge(self, code, call):

@@ -57,7 +57,7 @@ ALONE = "alone"
 FIRST_MAX = 24
 
 
-def build():
+def build() -> tuple[str, str]:
     """The library, in a folder of its own."""
     folder = tempfile.mkdtemp(prefix="zk-failing-")
     library = os.path.join(folder, "failing.so")
