@@ -15,12 +15,12 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use zk_core::Members;
+use zk_wire::properties::Document;
 
 use crate::disk::DiskError;
 use crate::disk::error::Context;
 use crate::disk::identity::replace;
 use crate::settings::ensemble::pending_file;
-use crate::settings::files::without_mark;
 use crate::sys::file::is_full;
 
 /// The files beside a file of settings.
@@ -100,7 +100,7 @@ impl DynamicFiles {
         let listed = members.clients.contains_key(&self.me);
         // If the file is a symbolic link, replace its target.
         let file = fs::canonicalize(&self.file).unwrap_or_else(|_| self.file.clone());
-        replace(&file, &rewritten(&settings, &dynamic, listed)).map_err(told)?;
+        replace(&file, &rewritten(settings, &dynamic, listed)).map_err(told)?;
         if self.pending.take_if(|version| *version <= members.version).is_some() {
             let path = pending_file(&self.file);
             fs::remove_file(&path).map_err(|error| format!("{}: {error}", path.display()))?;
@@ -108,8 +108,10 @@ impl DynamicFiles {
         Ok(())
     }
 
-    fn read(&self) -> Result<Vec<u8>, String> {
-        fs::read(&self.file).map_err(|error| format!("{}: {error}", self.file.display()))
+    fn read(&self) -> Result<Document, String> {
+        let bytes = fs::read(&self.file).map_err(|error| error.to_string());
+        let settings = bytes.and_then(|bytes| Document::parse(&bytes));
+        settings.map_err(|error| format!("{}: {error}", self.file.display()))
     }
 }
 
@@ -136,44 +138,10 @@ fn goes(key: &str, listed: bool) -> bool {
 }
 
 /// The settings without the keys that the dynamic file replaces, and with its name.
-fn rewritten(settings: &[u8], dynamic: &Path, listed: bool) -> Vec<u8> {
-    // With a byte order mark the key of the first line would not be recognised.
-    let settings = without_mark(settings).unwrap_or(settings);
-    let text: String = settings.iter().copied().map(char::from).collect();
-    let mut out = Vec::with_capacity(settings.len());
-    let mut lines = text.split_inclusive('\n');
-    while let Some(line) = lines.next() {
-        let mut entry = line.to_owned();
-        let blank = |c: char| c.is_ascii_whitespace();
-        let comment = line.trim_start_matches(blank).starts_with(['#', '!']);
-        while !comment && continues(&entry) {
-            let Some(more) = lines.next() else { break };
-            entry.push_str(more);
-        }
-        let parsed = zk_wire::properties::parse(&entry).unwrap_or_default();
-        if !parsed.iter().any(|parsed| goes(&parsed.key, listed)) {
-            out.extend(entry.chars().map(|c| c as u8));
-        }
-    }
-    if !out.is_empty() && !out.ends_with(b"\n") {
-        out.push(b'\n');
-    }
-    out.extend_from_slice(b"dynamicConfigFile=");
-    for unit in dynamic.to_string_lossy().encode_utf16() {
-        match unit {
-            0x5c => out.extend_from_slice(b"\\\\"),
-            0x20..=0x7e => out.push(unit as u8),
-            other => out.extend_from_slice(format!("\\u{other:04x}").as_bytes()),
-        }
-    }
-    out.push(b'\n');
-    out
-}
-
-/// Whether the next line belongs to this one: it ends in an odd number of backslashes.
-fn continues(line: &str) -> bool {
-    let line = line.trim_end_matches(['\n', '\r']);
-    (line.len() - line.trim_end_matches('\\').len()) % 2 == 1
+fn rewritten(mut settings: Document, dynamic: &Path, listed: bool) -> Vec<u8> {
+    settings.remove(|key| goes(key, listed));
+    settings.set("dynamicConfigFile", &dynamic.to_string_lossy());
+    settings.bytes()
 }
 
 #[cfg(test)]
@@ -305,8 +273,8 @@ mod tests {
 
     #[test]
     fn a_client_port_that_no_line_names_stays() {
-        let text =
-            rewritten(b"a=\\\\\nclientPort=2181\ngroup.1=1", Path::new("/x \u{fc}\\y"), false);
+        let text = Document::parse(b"a=\\\\\nclientPort=2181\ngroup.1=1").unwrap();
+        let text = rewritten(text, Path::new("/x \u{fc}\\y"), false);
         let text = String::from_utf8(text).unwrap();
         assert_eq!(text, "a=\\\\\nclientPort=2181\ndynamicConfigFile=/x \\u00fc\\\\y\n");
     }
@@ -314,7 +282,7 @@ mod tests {
     #[test]
     fn a_mark_of_windows_hides_no_line() {
         let text = b"\xef\xbb\xbfserver.1=a:1:2\nsnapCount=7\n";
-        let text = rewritten(text, Path::new("/x"), false);
+        let text = rewritten(Document::parse(text).unwrap(), Path::new("/x"), false);
         assert_eq!(String::from_utf8(text).unwrap(), "snapCount=7\ndynamicConfigFile=/x\n");
     }
 

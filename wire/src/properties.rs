@@ -3,7 +3,11 @@
 //! The syntax of `zoo.cfg` and of the dynamic configuration, also as servers exchange it. This
 //! module parses a text without interpreting it. Memory is proportional to the input.
 
+mod document;
+
 use std::fmt;
+
+pub use document::Document;
 
 /// One `key=value`, in the text's order. Duplicates are kept; the last one wins by convention.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,30 +40,43 @@ pub fn is_secret(key: &str) -> bool {
     ["passw", "pasw", "passphrase", "superdigest"].iter().any(|part| key.contains(part))
 }
 
+/// Strips the UTF-8 byte order mark that editors on Windows add.
+///
+/// # Errors
+/// If the file is UTF-16, which Windows also writes. Read byte by byte it would hold no known key.
+pub fn without_mark(bytes: &[u8]) -> Result<&[u8], &'static str> {
+    match bytes {
+        [0xef, 0xbb, 0xbf, text @ ..] => Ok(text),
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=255, ..] | [1..=255, 0, ..] => {
+            Err("is UTF-16")
+        }
+        text => Ok(text),
+    }
+}
+
 /// Reads a whole text.
 pub fn parse(text: &str) -> Result<Vec<Entry>, BadEscape> {
     let mut entries = Vec::new();
     let mut lines = NaturalLines { rest: text, line: 0 };
-    while let Some(first) = lines.next() {
-        let line = lines.line;
-        let first = first.trim_start_matches(is_blank);
-        if first.is_empty() || first.starts_with(['#', '!']) {
-            continue;
-        }
-        let mut logical = first.to_owned();
-        while ends_with_open_backslash(&logical) {
-            logical.pop();
-            match lines.next() {
-                Some(more) => logical.push_str(more.trim_start_matches(is_blank)),
-                None => break,
-            }
-        }
-        let (key, value) = split(&logical);
-        let key = unescape(key).ok_or(BadEscape { line })?;
-        let value = unescape(value).ok_or(BadEscape { line })?;
-        entries.push(Entry { key, value, line });
+    while !lines.rest.is_empty() {
+        entries.extend(lines.entry()?);
     }
     Ok(entries)
+}
+
+/// Reads a file in ISO-8859-1, as servers do. Keys and values are trimmed.
+pub fn parse_bytes(bytes: &[u8]) -> Result<Vec<Entry>, BadEscape> {
+    Ok(parse(&latin_1(bytes))?.into_iter().map(trimmed).collect())
+}
+
+fn latin_1(bytes: &[u8]) -> String {
+    bytes.iter().copied().map(char::from).collect()
+}
+
+/// Trims as Java's `trim` does: all characters up to U+0020 are removed at both ends.
+fn trimmed(entry: Entry) -> Entry {
+    let trim = |text: &str| text.trim_matches(|c| c <= ' ').to_owned();
+    Entry { key: trim(&entry.key), value: trim(&entry.value), ..entry }
 }
 
 struct NaturalLines<'a> {
@@ -68,6 +85,27 @@ struct NaturalLines<'a> {
 }
 
 impl<'a> NaturalLines<'a> {
+    /// Takes a line with its continuations; `None` for a comment or an empty line.
+    fn entry(&mut self) -> Result<Option<Entry>, BadEscape> {
+        let first = self.next().unwrap_or_default().trim_start_matches(is_blank);
+        let line = self.line;
+        if first.is_empty() || first.starts_with(['#', '!']) {
+            return Ok(None);
+        }
+        let mut logical = first.to_owned();
+        while ends_with_open_backslash(&logical) {
+            logical.pop();
+            match self.next() {
+                Some(more) => logical.push_str(more.trim_start_matches(is_blank)),
+                None => break,
+            }
+        }
+        let (key, value) = split(&logical);
+        let key = unescape(key).ok_or(BadEscape { line })?;
+        let value = unescape(value).ok_or(BadEscape { line })?;
+        Ok(Some(Entry { key, value, line }))
+    }
+
     fn next(&mut self) -> Option<&'a str> {
         if self.rest.is_empty() {
             return None;

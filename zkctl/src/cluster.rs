@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use zk_wire::ensemble::{ConfigError, Ensemble, Rules};
+use zk_wire::ensemble::Ensemble;
 use zk_wire::request::ReconfigRequest;
 
 use crate::client_addresses::{ClientAddresses, plain};
@@ -15,6 +15,7 @@ use crate::fourletter::{Answer, WORDS, ask, connections, ephemerals, fields, rem
 use crate::lines::{each_line, file_name};
 use crate::no_session::quorum_is_lost;
 use crate::node::{print_stat, read_file};
+use crate::zoo_cfg::parse_members;
 
 /// The znode with the ensemble's configuration.
 pub const CONFIG: &str = "/zookeeper/config";
@@ -85,15 +86,6 @@ pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
     let found: Vec<String> =
         config.servers.values().filter_map(|server| places.known(server)).collect();
     Ok(if found.is_empty() { named } else { found })
-}
-
-/// Parses the `server.N` lines; `None` if there are none.
-pub fn parse_members(text: &str) -> std::result::Result<Option<Ensemble>, ConfigError> {
-    if !text.contains("server.") {
-        return Ok(None);
-    }
-    let rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
-    Ensemble::parse(text, &rules).map(Some)
 }
 
 /// The configuration of an ensemble; `None` on a standalone server.

@@ -3,7 +3,10 @@
 //! The commands run other programs through this module. It signals a process only by an id that
 //! zkctl has recorded, and only if that id still belongs to the same process.
 
+use std::fs::File;
+use std::io::Write;
 use std::net::{IpAddr, TcpListener};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -46,14 +49,58 @@ pub fn read_settings(path: &Path) -> Result<String> {
     Ok(bytes.iter().copied().map(char::from).collect())
 }
 
-/// Writes a file atomically, by renaming a temporary one.
+/// Replaces a file, or the target of a link, atomically and durably. Owner and mode stay.
 pub fn write(path: &Path, text: &str) -> Result<()> {
+    write_like(path, text.as_bytes(), path)
+}
+
+/// The same for any bytes, with the owner and mode of the file `model` if that exists.
+pub fn write_like(path: &Path, bytes: &[u8], model: &Path) -> Result<()> {
+    let model = std::fs::metadata(model).ok();
+    // A link counts only if its owner owns the target too, or is root: the server's user may own
+    // the folder, and must not have root write elsewhere.
+    let owner = |meta: std::io::Result<std::fs::Metadata>| meta.ok().map(|meta| meta.uid());
+    let follows = [Some(0), owner(path.metadata())].contains(&owner(path.symlink_metadata()));
+    let target = path.canonicalize().ok().filter(|_| follows).unwrap_or_else(|| path.to_owned());
+    let fresh = with_suffix(&target, ".new");
+    remove(&fresh)?;
+    let replace = || {
+        let mode = if model.is_some() { 0o600 } else { 0o666 };
+        let mut file = File::options().write(true).create_new(true).mode(mode).open(&fresh)?;
+        if let Some(model) = &model {
+            fchown(&file, Some(model.uid()), Some(model.gid()))?;
+            file.set_permissions(model.permissions())?;
+        }
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        std::fs::rename(&fresh, &target)?;
+        match File::open(parent(&target))?.sync_all() {
+            // Some file systems cannot sync a directory.
+            Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => Ok(()),
+            synced => synced,
+        }
+    };
+    replace().map_err(|error| of_file(path, &error))
+}
+
+/// Removes a file if it exists.
+pub fn remove(path: &Path) -> Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(of_file(path, &error)),
+        _ => Ok(()),
+    }
+}
+
+/// The path of a file beside this one.
+pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
-    name.push(".new");
-    let fresh = PathBuf::from(name);
-    std::fs::write(&fresh, text)
-        .and_then(|()| std::fs::rename(&fresh, path))
-        .map_err(|error| of_file(path, &error))
+    name.push(suffix);
+    PathBuf::from(name)
+}
+
+/// The directory that holds a file.
+pub fn parent(path: &Path) -> &Path {
+    path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."))
 }
 
 /// Finds the dynamic file. Apache's server resolves a relative path against its working directory,
@@ -256,7 +303,7 @@ fn addresses() -> Vec<IpAddr> {
 
 /// Asks on the terminal; without one the answer is no.
 pub fn confirmed(question: &str) -> Result<bool> {
-    use std::io::{IsTerminal, Write};
+    use std::io::IsTerminal;
     if !std::io::stdin().is_terminal() {
         return Ok(false);
     }

@@ -11,6 +11,7 @@ mod duration;
 mod interrupt;
 mod interruptible;
 mod host;
+mod zoo_cfg;
 mod quoting;
 mod suggest;
 mod lines;

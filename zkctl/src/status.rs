@@ -4,25 +4,21 @@
 //! are read from this host's settings, or only the servers of -s are shown.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use zk_wire::ensemble::Ensemble;
-use zk_wire::properties;
 
 use crate::client_addresses::ClientAddresses;
-use crate::cluster::{CONFIG, limit, parse_config, parse_members};
+use crate::cluster::{CONFIG, limit, parse_config};
 use crate::conn::addresses;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
-use crate::host;
 use crate::no_session::quorum_is_lost;
 use crate::quorum::is_quorum;
 use crate::safe::{Status, ask_all};
-
-/// The settings of this host's server, as the packages have them.
-const SETTINGS: &str = "/etc/zk-agent/zoo.cfg";
+use crate::{host, zoo_cfg};
 
 /// Time limit for one answer.
 const ANSWER: Duration = Duration::from_secs(3);
@@ -45,26 +41,6 @@ fn members(ensemble: &Ensemble, named: &[String]) -> Vec<(i64, String)> {
     ensemble.servers.iter().map(|(id, server)| (*id, places.of(server))).collect()
 }
 
-/// The members in the text of a zoo.cfg; `dynamic` reads the dynamic file, if one is named.
-pub fn in_settings(
-    text: &str,
-    dynamic: impl Fn(&str) -> Result<String>,
-) -> Result<Option<Ensemble>> {
-    let wrong = |error: &dyn std::fmt::Display| {
-        Failure::new(exit::FAILED, format!("the settings of this host: {error}"))
-    };
-    let parsed = |text: &str| properties::parse(text).map_err(|error| wrong(&error));
-    let mut entries = parsed(text)?;
-    if let Some(file) = entries.iter().rfind(|entry| entry.key == "dynamicConfigFile") {
-        entries = parsed(&dynamic(file.value.trim())?)?;
-    }
-    let about_members =
-        |key: &str| ["server.", "group.", "weight."].iter().any(|start| key.starts_with(start));
-    let lines = entries.iter().filter(|entry| about_members(&entry.key));
-    let lines: Vec<String> = lines.map(|e| format!("{}={}", e.key, e.value.trim())).collect();
-    parse_members(&lines.join("\n")).map_err(|error| wrong(&error))
-}
-
 /// Whether two addresses of servers are the same one.
 fn same(one: &str, other: &str) -> bool {
     let (Some(one), Some(other)) = (one.rsplit_once(':'), other.rsplit_once(':')) else {
@@ -74,21 +50,12 @@ fn same(one: &str, other: &str) -> bool {
     one.1 == other.1 && (one.0 == other.0 || here(one.0) && here(other.0))
 }
 
-/// The members that a `zoo.cfg` or its dynamic file names.
-pub fn in_file(conf: &Path) -> Result<Option<Ensemble>> {
-    let folder = conf.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
-    in_settings(&host::read_settings(conf)?, |path| {
-        let found = host::dynamic_file(Path::new(path), folder)?;
-        host::read_settings(&found.unwrap_or_else(|| PathBuf::from(path)))
-    })
-}
-
 /// The ensemble of the settings, if the servers of the call belong to it.
 fn of_file(conf: &Path, named: &[String]) -> Result<Option<Ensemble>> {
     if !conf.exists() {
         return Ok(None);
     }
-    Ok(in_file(conf)?.filter(|ensemble| {
+    Ok(zoo_cfg::members(conf)?.filter(|ensemble| {
         let members = members(ensemble, named);
         members.iter().any(|(_, address)| named.iter().any(|named| same(named, address)))
     }))
@@ -100,7 +67,7 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
     let lost = quorum_is_lost(&named, limit(ctx));
     let ensemble = match lost {
         false => Some(configuration(ctx)?),
-        true => of_file(Path::new(SETTINGS), &named).unwrap_or_else(|failure| {
+        true => of_file(Path::new(zoo_cfg::PACKAGED), &named).unwrap_or_else(|failure| {
             eprintln!("zkctl: only the servers of -s are shown: {failure}");
             None
         }),
@@ -147,23 +114,6 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn settings_name_the_members() {
-        let none = |path: &str| -> Result<String> { panic!("{path}: there is no such key") };
-        let text = "tickTime=2000\nserver.1=a:1:2;2181\nserver.2=b:1:2\nclientPort=5\n";
-        let ensemble = in_settings(text, none).unwrap().unwrap();
-        let wanted = [(1, "a:2181".to_owned()), (2, "b:99".to_owned())];
-        let named = ["a:99".to_owned()];
-        assert_eq!(members(&ensemble, &named), wanted);
-        assert_eq!(in_settings("clientPort=5\n", none).unwrap(), None);
-        let dynamic = |path: &str| {
-            assert_eq!(path, "/x/members");
-            Ok("server.7=c:1:2;3\nserver.8=d:1:2;3\nversion=1\n".to_owned())
-        };
-        let ensemble = in_settings("dynamicConfigFile=/x/members\n", dynamic).unwrap().unwrap();
-        assert_eq!(members(&ensemble, &named)[0], (7, "c:3".to_owned()));
-    }
 
     #[test]
     fn the_settings_of_another_ensemble_are_passed_over() {

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::{fs, io};
 
+pub use zk_wire::properties::without_mark;
+
 use crate::settings::given::{Origin, Refusal};
 use crate::settings::properties::{Entry, parse_properties};
 
@@ -12,20 +14,6 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 fn refuse_file(path: &Path, what: &str, reason: String, remedy: &str) -> Refusal {
     let (given, remedy) = (what.to_owned(), remedy.to_owned());
     Refusal { origin: Origin::WholeFile(path.to_owned()), given, reason, remedy, may_pass: false }
-}
-
-/// Strips the UTF-8 byte order mark that editors on Windows add.
-///
-/// # Errors
-/// If the file is UTF-16, which Windows also writes. Read byte by byte it would hold no known key.
-pub fn without_mark(bytes: &[u8]) -> Result<&[u8], &'static str> {
-    match bytes {
-        [0xef, 0xbb, 0xbf, text @ ..] => Ok(text),
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=255, ..] | [1..=255, 0, ..] => {
-            Err("is UTF-16")
-        }
-        text => Ok(text),
-    }
 }
 
 pub const SAVE_AS_UTF8: &str = "save it as UTF-8";

@@ -2,19 +2,7 @@
 //!
 //! Pure. Parses the file without interpreting it.
 
-pub use zk_wire::properties::{BadEscape, Entry};
-
-/// Reads a whole properties file. Keys and values are trimmed as Java's `trim` does it: all
-/// characters up to U+0020 are removed at both ends.
-pub fn parse_properties(bytes: &[u8]) -> Result<Vec<Entry>, BadEscape> {
-    let text: String = bytes.iter().copied().map(char::from).collect();
-    let mut entries = zk_wire::properties::parse(&text)?;
-    for Entry { key, value, .. } in &mut entries {
-        *key = key.trim_matches(|c| c <= ' ').to_owned();
-        *value = value.trim_matches(|c| c <= ' ').to_owned();
-    }
-    Ok(entries)
-}
+pub use zk_wire::properties::{BadEscape, Entry, parse_bytes as parse_properties};
 
 #[cfg(test)]
 mod tests {

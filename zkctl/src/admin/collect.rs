@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use zk_wire::ensemble::Ensemble;
-use zk_wire::properties::is_secret;
+use zk_wire::properties::{Document, is_secret};
 
 use super::checks;
 use super::client::{Client, in_parallel};
@@ -18,7 +18,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{Answer, ask, fields, remedy};
 use crate::output::printable;
-use crate::status::in_settings;
+use crate::zoo_cfg;
 
 /// Most members that are asked beside the servers of `-s`. The index names the number of the others.
 const MEMBERS_MAX: usize = 64;
@@ -124,8 +124,8 @@ fn members(ctx: &Context<'_>, named: &[String], sources: &[Source]) -> Result<Op
     by_session.or_else(|failure| {
         let settings = sources.iter().filter_map(|source| source.file(SETTINGS));
         // A dynamic file is on the server's host, so only the lines in the text itself count.
-        let mut found = settings.map(|text| in_settings(text, |_| Ok(text.to_owned())));
-        found.find_map(|members| members.ok().flatten()).map(Some).ok_or(failure)
+        let mut found = settings.filter_map(|text| Document::parse(text.as_bytes()).ok());
+        found.find_map(|settings| zoo_cfg::listed(&settings).ok()?).map(Some).ok_or(failure)
     })
 }
 

@@ -5,23 +5,23 @@ use std::path::Path;
 use zk_secure::certificate::{self, Facts, printable};
 use zk_secure::store;
 use zk_secure::tls::{ClientCertificates, Names, Server, Settings, trial};
-use zk_wire::properties::Entry;
+use zk_wire::properties::Document;
 
 use super::probe::{self, Found, Store, judged};
-use super::rows::{self, Row, State};
+use super::rows::{Row, State};
 use crate::failure::{Failure, Result, exit};
-use crate::{host, status};
+use crate::zoo_cfg;
 
 const CLIENTS: &str = "ssl.";
 const SERVERS: &str = "ssl.quorum.";
 
 /// The lines of a `zoo.cfg`.
-struct Configured(Vec<Entry>);
+struct Configured(Document);
 
 /// Checks everything that the file names. Each result is labelled with its key.
 pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
-    let text = host::read_settings(path)?;
-    let (file, state) = (Configured(rows::entries(&text)?), State::of(&text)?);
+    let file = Configured(zoo_cfg::read(path)?);
+    let state = State::of(&file.0);
     let mut found = Vec::new();
     if state.clients || state.shown.is_some() {
         found.push((format!("{CLIENTS}keyStore"), file.check_for_clients()));
@@ -42,7 +42,7 @@ pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
 
 impl Configured {
     fn value(&self, family: &str, key: &str) -> Option<&str> {
-        rows::value(&self.0, &format!("{family}{key}"))
+        self.0.value(&format!("{family}{key}"))
     }
 
     fn is(&self, family: &str, key: &str, wanted: &str) -> bool {
@@ -88,13 +88,9 @@ impl Configured {
         settings: &Settings,
         state: &State,
     ) -> Result<Vec<(String, Found)>> {
-        let servers = status::in_file(path)?.unwrap_or_default().servers;
+        let servers = zoo_cfg::members(path)?.unwrap_or_default().servers;
         // Without an id, as on another host, the certificate may be that of any member.
-        let id = state
-            .data
-            .as_ref()
-            .and_then(|data| host::read_settings(&Path::new(data).join("myid")).ok());
-        let me = id.and_then(|text| text.trim().parse::<i64>().ok());
+        let me = state.data.as_ref().and_then(|data| zoo_cfg::my_id(Path::new(data)));
         let own = servers.iter().filter(|(id, _)| me.is_none_or(|me| me == **id));
         let hosts: Vec<&str> =
             own.flat_map(|(_, server)| &server.addresses).map(|a| a.host.as_str()).collect();

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use zk_wire::properties::Document;
 
 use super::args::Enable;
 use super::check;
@@ -68,7 +69,7 @@ impl Enabling<'_, '_> {
             |at: &usize| matches!(&said[*at].1, Status::Serves { mode, .. } if mode == "leader");
         let mut order = Vec::new();
         for (at, member) in self.members.iter().enumerate() {
-            order.push((!State::of(&member.conf.text)?.marked, leads(&at), at));
+            order.push((!State::of(&member.conf.text).marked, leads(&at), at));
         }
         order.sort_unstable();
         Ok(order.into_iter().map(|(.., at)| at).collect())
@@ -107,8 +108,8 @@ impl Enabling<'_, '_> {
             true => member.conf.clone(),
             false => Conf::read(&remote, &self.args.conf)?,
         };
-        let next = towards(&conf.text, row, &member.wanted).map_err(|f| at_host(&remote, &f))?;
-        let state = State::of(&next)?;
+        let next = towards(&conf.text, row, &member.wanted);
+        let state = State::of(&next);
         if !state.marked {
             return Ok(());
         }
@@ -133,7 +134,13 @@ impl Enabling<'_, '_> {
         })
     }
 
-    fn change(&mut self, at: usize, row: Option<Row>, conf: &mut Conf, next: &str) -> Result<()> {
+    fn change(
+        &mut self,
+        at: usize,
+        row: Option<Row>,
+        conf: &mut Conf,
+        next: &Document,
+    ) -> Result<()> {
         self.copy_files(at, conf)?;
         self.wait_until_safe(at, row)?;
         conf.write(next)?;
@@ -151,7 +158,7 @@ impl Enabling<'_, '_> {
         let member = &mut self.members[at];
         let Some(file) = &member.copied else { return Ok(()) };
         let read = |path: &PathBuf| std::fs::read(path).map_err(|e| crate::host::of_file(path, &e));
-        let data = State::of(&conf.text)?.data.unwrap_or_default();
+        let data = State::of(&conf.text).data.unwrap_or_default();
         conf.write_ca(&member.wanted.ca, &read(&self.args.dir.join("ca.pem"))?)?;
         conf.write_key(&member.wanted.own, &data, &read(file)?)?;
         member.copied = None;
@@ -214,7 +221,7 @@ impl Enabling<'_, '_> {
         let file = |name: &str| self.args.dir.join(name);
         let (mut open, mut faults) = (Vec::new(), Vec::new());
         for member in &self.members {
-            let state = State::of(&Conf::read(&member.conf.remote, &self.args.conf)?.text)?;
+            let state = State::of(&Conf::read(&member.conf.remote, &self.args.conf)?.text);
             // With certificates of another CA clients have files of their own.
             let Some(port) =
                 state.port.filter(|_| state.shown.as_ref() == Some(&member.wanted.own))

@@ -6,6 +6,8 @@
 
 use std::path::Path;
 
+use zk_wire::properties::Document;
+
 use super::remote::{Remote, quoted};
 use crate::failure::{Failure, Result, exit};
 
@@ -17,7 +19,7 @@ pub struct Conf {
     /// The absolute path, with links resolved.
     pub path: String,
     /// Its text.
-    pub text: String,
+    pub text: Document,
 }
 
 /// A script that copies standard input to `$n`, and fails unless it has `bytes` bytes.
@@ -35,17 +37,13 @@ impl Conf {
             quoted(path)
         );
         let answer = remote.run(&script, b"")?;
-        let whole = answer.strip_suffix('.').and_then(|answer| answer.split_once('\n'));
-        match whole.filter(|(_, text)| !text.contains(char::REPLACEMENT_CHARACTER)) {
-            Some((path, text)) => {
-                let (path, text) = (path.to_owned(), text.to_owned());
-                Ok(Conf { remote: remote.clone(), path, text })
-            }
-            None => {
-                let what = format!("{}: {path} is not valid UTF-8; convert it first", remote.name);
-                Err(Failure::new(exit::FAILED, what))
-            }
-        }
+        let wrong =
+            |why: &str| Failure::new(exit::FAILED, format!("{}: {path}: {why}", remote.name));
+        let whole = answer.strip_suffix(b".").ok_or_else(|| wrong("it was not read to its end"))?;
+        let mut parts = whole.splitn(2, |byte| *byte == b'\n');
+        let path = String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
+        let text = Document::parse(parts.next().unwrap_or_default()).map_err(|why| wrong(&why))?;
+        Ok(Conf { remote: remote.clone(), path, text })
     }
 
     /// The path of a file beside the settings.
@@ -54,16 +52,17 @@ impl Conf {
     }
 
     /// Replaces the settings, if `check-config` accepts them.
-    pub fn write(&mut self, text: &str) -> Result<()> {
+    pub fn write(&mut self, text: &Document) -> Result<()> {
+        let bytes = text.bytes();
         let script = format!(
             "f={} && n=$f.new && rm -f \"$n\" && cp -p \"$f\" \"$n\" && {} && \
              {{ [ \"$(stat -c %u:%g \"$n\")\" = \"$(stat -c %u:%g \"$f\")\" ] || \
              {{ echo \"$f belongs to another user: run it as root, or with --sudo\" >&2; false; }}; }} && \
              zk-agent check-config \"$n\" > /dev/null && sync \"$n\" && mv -f \"$n\" \"$f\"",
             quoted(&self.path),
-            taken(text.len())
+            taken(bytes.len())
         );
-        self.remote.run(&script, text.as_bytes())?;
+        self.remote.run(&script, &bytes)?;
         text.clone_into(&mut self.text);
         Ok(())
     }
@@ -84,7 +83,7 @@ impl Conf {
     pub fn write_ca(&self, path: &str, bytes: &[u8]) -> Result<()> {
         let there =
             self.remote.run(&format!("f={}; [ ! -e \"$f\" ] || cat \"$f\"", quoted(path)), b"")?;
-        if there.as_bytes() == bytes {
+        if there == bytes {
             return Ok(());
         }
         if !there.is_empty() {

@@ -104,7 +104,7 @@ impl Member {
     ) -> Result<Member> {
         let remote = Remote::new(hosts[0], args.ssh.as_deref(), args.sudo)?;
         let conf = Conf::read(&remote, &args.conf)?;
-        let state = State::of(&conf.text).map_err(|failure| at_host(&remote, &failure))?;
+        let state = State::of(&conf.text);
         let lacks_own = state.own.is_none() && id != 0;
         let lacks = lacks_own || !state.clients && state.shown.is_none();
         let name = match certificate(&args.dir, hosts, all) {
@@ -178,7 +178,7 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
 fn check_stores(list: &[Member]) -> Result<()> {
     let mut own = Vec::new();
     for member in list {
-        own.push(State::of(&member.conf.text)?.own);
+        own.push(State::of(&member.conf.text).own);
     }
     let theirs = list
         .iter()

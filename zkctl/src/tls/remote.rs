@@ -63,7 +63,7 @@ impl Remote {
     }
 
     /// Runs a script and returns its standard output.
-    pub fn run(&self, script: &str, input: &[u8]) -> Result<String> {
+    pub fn run(&self, script: &str, input: &[u8]) -> Result<Vec<u8>> {
         let failed = |why: &str| Failure::new(exit::FAILED, format!("{}: {why}", self.name));
         let mut command = self.command(&format!("echo {BEGIN}; {script}"));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -80,22 +80,25 @@ impl Remote {
         });
         let status = child.wait().map_err(|error| failed(&error.to_string()))?;
         if status.success() {
-            let answer = out.split_once(&format!("{BEGIN}\n")).map(|(_, answer)| answer.to_owned());
+            let begin = format!("{BEGIN}\n");
+            let at = out.windows(begin.len()).position(|bytes| bytes == begin.as_bytes());
+            let answer = at.map(|at| out[at + begin.len()..].to_vec());
             return answer
                 .ok_or_else(|| failed("the login there runs no commands; use one with a shell"));
         }
+        let error = String::from_utf8_lossy(&error);
         let why = error.trim().trim_end_matches('.');
         Err(failed(&if why.is_empty() { status.to_string() } else { why.replace('\n', "; ") }))
     }
 }
 
 /// Returns the first `bytes_max` bytes. The rest is discarded, so that the writer does not block.
-fn first(mut from: impl Read, bytes_max: u64) -> String {
+fn first(mut from: impl Read, bytes_max: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     // The exit code shows a failure.
     let _ = from.by_ref().take(bytes_max).read_to_end(&mut bytes);
     let _ = std::io::copy(&mut from, &mut std::io::sink());
-    String::from_utf8_lossy(&bytes).into_owned()
+    bytes
 }
 
 #[cfg(test)]
@@ -106,7 +109,7 @@ mod tests {
     fn scripts_run_with_their_input() {
         let here = Remote::new("localhost", None, false).unwrap();
         assert_eq!(here.transport, None);
-        assert_eq!(here.run("cat; echo 'it'\"'\"'s'", b"a ").unwrap(), "a it's\n");
+        assert_eq!(here.run("cat; echo 'it'\"'\"'s'", b"a ").unwrap(), b"a it's\n");
         let failure = here.run("echo why >&2; exit 3", b"").unwrap_err();
         assert_eq!(failure.what, "localhost: why");
     }
@@ -120,7 +123,7 @@ mod tests {
         );
         assert!(there.run("true", b"").unwrap_err().what.contains("runs no commands"));
         let greeting = Remote::new("zk1", Some("echo Welcome; shift; sh -c"), false).unwrap();
-        assert_eq!(greeting.run("echo answer", b"").unwrap(), "answer\n");
+        assert_eq!(greeting.run("echo answer", b"").unwrap(), b"answer\n");
         for name in ["-oProxyCommand=x", "", "a b", "a;b"] {
             assert!(Remote::new(name, None, false).is_err(), "{name:?}");
         }

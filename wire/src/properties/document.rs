@@ -1,0 +1,181 @@
+//! A file of properties that is read as servers read it, and edited by key.
+//!
+//! Other lines keep their bytes, whatever their encoding. A byte order mark is dropped, because
+//! Apache's server takes it for a part of the first key. New values are ASCII, with escapes.
+
+use super::{Entry, NaturalLines, ends_with_open_backslash, latin_1, trimmed, without_mark};
+
+/// The contents of a file such as `zoo.cfg`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Document {
+    lines: Vec<Line>,
+}
+
+/// An entry with its continuations, a comment, or an empty line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Line {
+    /// One character for each byte, with the end of the line.
+    text: String,
+    /// Key and value.
+    entry: Option<(String, String)>,
+}
+
+impl Line {
+    fn content(&self) -> &str {
+        let text = self.text.strip_suffix('\n').unwrap_or(&self.text);
+        text.strip_suffix('\r').unwrap_or(text)
+    }
+
+    fn has(&self, key: impl Fn(&str) -> bool) -> bool {
+        self.entry.as_ref().is_some_and(|(own, _)| key(own))
+    }
+}
+
+impl Document {
+    /// Reads the bytes of a file.
+    ///
+    /// # Errors
+    /// Why servers refuse the file, with the remedy.
+    pub fn parse(bytes: &[u8]) -> Result<Document, String> {
+        let body =
+            without_mark(bytes).map_err(|why| format!("the file {why}; save it as UTF-8"))?;
+        let text = latin_1(body);
+        let (mut natural, mut lines) = (NaturalLines { rest: &text, line: 0 }, Vec::new());
+        while !natural.rest.is_empty() {
+            let from = natural.rest;
+            let entry =
+                natural.entry().map_err(|why| format!("{why}; write \\\\ for a backslash"))?;
+            let entry = entry.map(trimmed).map(|Entry { key, value, .. }| (key, value));
+            lines.push(Line { text: from[..from.len() - natural.rest.len()].to_owned(), entry });
+        }
+        Ok(Document { lines })
+    }
+
+    /// The bytes of the file.
+    pub fn bytes(&self) -> Vec<u8> {
+        self.lines.iter().flat_map(|line| line.text.chars()).map(|c| c as u8).collect()
+    }
+
+    /// Keys and values in their order, duplicates too.
+    pub fn entries(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.lines.iter().flat_map(|line| &line.entry).map(|(key, value)| (&**key, &**value))
+    }
+
+    /// The last value of a key, unless it is empty.
+    pub fn value(&self, key: &str) -> Option<&str> {
+        let (_, value) = self.entries().filter(|(own, _)| *own == key).last()?;
+        Some(value).filter(|value| !value.is_empty())
+    }
+
+    /// The same for a path: bytes that are valid UTF-8, which editors write, are read as that.
+    pub fn path(&self, key: &str) -> Option<String> {
+        let value = self.value(key)?;
+        let bytes: Option<Vec<u8>> = value.chars().map(|c| u8::try_from(c).ok()).collect();
+        bytes.and_then(|bytes| String::from_utf8(bytes).ok()).or_else(|| Some(value.to_owned()))
+    }
+
+    /// Whether the value of a key is `true`.
+    pub fn is_on(&self, key: &str) -> bool {
+        self.value(key).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    /// Removes the entries whose key fits.
+    pub fn remove(&mut self, fits: impl Fn(&str) -> bool) {
+        self.lines.retain(|line| !line.has(&fits));
+    }
+
+    /// Gives a key, which needs no escapes, one entry: in place of its first, or else at the end.
+    pub fn set(&mut self, key: &str, value: &str) {
+        let text = format!("{key}={}{}", escaped(value), self.line_end());
+        let line = Line { text, entry: Some((key.to_owned(), value.to_owned())) };
+        let first = self.lines.iter().position(|line| line.has(|own| own == key));
+        self.remove(|own| own == key);
+        match first {
+            Some(at) => self.lines.insert(at, line),
+            None => self.push(line),
+        }
+    }
+
+    /// Whether a line is this comment.
+    pub fn has_comment(&self, comment: &str) -> bool {
+        self.lines.iter().any(|line| line.content() == comment)
+    }
+
+    /// Adds a comment, which is one line of ASCII with its `#`, at the end.
+    pub fn add_comment(&mut self, comment: &str) {
+        self.push(Line { text: format!("{comment}{}", self.line_end()), entry: None });
+    }
+
+    /// Removes the lines that are this comment.
+    pub fn remove_comment(&mut self, comment: &str) {
+        self.lines.retain(|line| line.content() != comment);
+    }
+
+    fn line_end(&self) -> &'static str {
+        let is_windows = self.lines.first().is_some_and(|line| line.text.ends_with("\r\n"));
+        if is_windows { "\r\n" } else { "\n" }
+    }
+
+    fn push(&mut self, line: Line) {
+        let end = self.line_end();
+        if let Some(last) = self.lines.last_mut() {
+            if !last.text.ends_with('\n') {
+                last.text.push_str(if last.text.ends_with('\r') { "\n" } else { end });
+            }
+            // Without an empty line the new one would continue the last value.
+            if last.entry.is_some() && ends_with_open_backslash(last.content()) {
+                last.text.push_str(end);
+            }
+        }
+        self.lines.push(line);
+    }
+}
+
+fn escaped(value: &str) -> String {
+    let unit = |unit: u16| match unit {
+        0x5c => "\\\\".to_owned(),
+        0x20..=0x7e => char::from(unit as u8).to_string(),
+        other => format!("\\u{other:04x}"),
+    };
+    value.encode_utf16().map(unit).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::properties::parse_bytes;
+
+    #[test]
+    fn a_file_stays_as_it_was_saved() {
+        let mut file =
+            Document::parse(b"\xef\xbb\xbfa : 1\r\n# gr\xfc\r\nb=\\\r\n 2\r\nc=/\xc3\xbc").unwrap();
+        assert_eq!((file.value("a"), file.path("c").as_deref()), (Some("1"), Some("/\u{fc}")));
+        file.remove(|key| key == "b");
+        file.set("d", "x\ny");
+        assert_eq!(file.bytes(), b"a : 1\r\n# gr\xfc\r\nc=/\xc3\xbc\r\nd=x\\u000ay\r\n");
+        assert!(Document::parse(b"\xff\xfea\0").unwrap_err().contains("UTF-16"));
+    }
+
+    /// Goal: whatever the file holds, a server reads the edit and no other change.
+    #[test]
+    fn an_edit_changes_only_its_key() {
+        let alphabet = b"aab=:\\\\ \t\n\n\r#\xfc";
+        let read = |bytes: &[u8]| -> (Vec<_>, Vec<_>) {
+            let entries = parse_bytes(bytes).unwrap().into_iter();
+            entries.map(|entry| (entry.key, entry.value)).partition(|(key, _)| key == "a")
+        };
+        let mut state = 1u64;
+        for _ in 0..20_000 {
+            let bytes = [(); 12].map(|()| {
+                state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+                alphabet[(state >> 33) as usize % alphabet.len()]
+            });
+            let mut file = Document::parse(&bytes).unwrap();
+            assert_eq!(file.bytes(), bytes);
+            let value = "=\n\u{1f600}\\";
+            file.set("a", value);
+            let wanted = (vec![("a".to_owned(), value.to_owned())], read(&bytes).1);
+            assert_eq!(read(&file.bytes()), wanted, "{bytes:?}");
+        }
+    }
+}
