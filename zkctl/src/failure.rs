@@ -118,7 +118,7 @@ impl Failure {
             Code::NO_NODE => exit::NO_NODE,
             Code::NODE_EXISTS => exit::EXISTS,
             Code::BAD_VERSION => exit::VERSION,
-            Code::NO_AUTH => exit::NO_AUTH,
+            Code::NO_AUTH | Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => exit::NO_AUTH,
             Code::NOT_EMPTY => exit::NOT_EMPTY,
             Code::INVALID_ACL => exit::USAGE,
             _ => exit::FAILED,

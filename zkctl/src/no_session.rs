@@ -1,9 +1,10 @@
 //! Explains why no session could be opened, from each server's answer to `srvr`.
 
+use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use crate::fourletter::{Answer, DISK_IS_FULL, ask, connect, disk_is_full, fields};
-use crate::reasons::of_connect;
+use crate::reasons::{AT_LIMIT, of_connect};
 
 /// Time limit for one answer.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -13,7 +14,11 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// Why none of the servers is reached; `None` if one accepts a connection.
 pub fn nobody(servers: &[String], limit: Duration) -> Option<String> {
-    let why = |server: &String| connect(server, limit).err().map(|e| of_connect(server, &e));
+    let why = |server: &String| {
+        // Only a server that has accepted the connection resets it.
+        let error = connect(server, limit).err().filter(|e| e.kind() != ErrorKind::ConnectionReset);
+        error.map(|error| of_connect(server, &error))
+    };
     Some(servers.iter().map(why).collect::<Option<Vec<_>>>()?.join(", "))
 }
 
@@ -59,6 +64,7 @@ fn reason(answer: &Answer) -> String {
     match answer {
         answer if has_no_quorum(answer) => "runs but has no quorum".to_owned(),
         Answer::Text(text) if disk_is_full(&fields(text)) => format!("runs, but {DISK_IS_FULL}"),
+        Answer::Unreached(why) if why.contains("reset by peer") => AT_LIMIT.to_owned(),
         Answer::Unreached(why) => format!("was not reached ({why})"),
         _ => "runs but opens no session; its log has the reason, such as a full disk".to_owned(),
     }

@@ -43,6 +43,10 @@ pub fn of_code(verb: &str, path: &str, code: Code) -> String {
         }
         Code::NODE_EXISTS => "the znode exists already; use set, or rm it first",
         Code::NO_AUTH => "not permitted; give an identity that may do it with --auth",
+        Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => {
+            "the server requires a login: --user NAME --password-file FILE (--user NAME:PASSWORD \
+             is only for digest ACLs), or an identity of its enforce.auth.schemes"
+        }
         Code::NOT_EMPTY => "the znode has children; rm -R deletes them too",
         Code::NO_CHILDREN_FOR_EPHEMERALS => "its parent is ephemeral and cannot have children",
         Code::INVALID_ACL => "the server refuses this ACL; check its schemes and ids",
@@ -64,6 +68,10 @@ pub fn of_code(verb: &str, path: &str, code: Code) -> String {
     };
     fixed.to_owned()
 }
+
+/// A server resets a new connection.
+pub const AT_LIMIT: &str = "closes new connections at once: this host may have maxClientCnxns of \
+    them, or the port needs TLS (--ca); the server's log has the reason";
 
 /// A session has expired.
 pub const EXPIRED: &str = "the session has expired; its ephemeral znodes and watches are gone";

@@ -72,8 +72,8 @@ pub struct Clients {
     large_bytes: usize,
     /// TLS handshakes; `None` when no port accepts TLS.
     entrance: Option<Box<Entrance>>,
-    /// Clients that were refused for TLS on a port without it.
-    misdirected: LogLimit,
+    /// For the lines about clients that are over a limit, or at the wrong port.
+    refusals: LogLimit,
     /// The network threads; `None` when the loop drives all sockets.
     pub threads: Option<Box<Threads>>,
     /// Figures for operators.
@@ -109,7 +109,7 @@ impl Clients {
             large_bytes: 0,
             entrance: None,
             threads: None,
-            misdirected: LogLimit::for_clients(),
+            refusals: LogLimit::for_clients(),
             counters: Counters::default(),
             drop_probability: 0.0,
         }
@@ -166,11 +166,19 @@ impl Clients {
     ) -> Option<u32> {
         let from_here = self.per_ip.get(&peer.ip()).copied().unwrap_or(0);
         let full = |max: u32, count: usize| max > 0 && count >= max as usize;
-        if self.live >= self.descriptors_max
-            || full(self.limits.connections_max, self.live)
-            || full(self.limits.connections_per_ip_max, from_here as usize)
-            || !self.admits_handshake(kind)
-        {
+        let limit = if self.live >= self.descriptors_max {
+            Some("the server has no descriptor left; raise its limit of open files")
+        } else if full(self.limits.connections_max, self.live) {
+            Some("the server has maxCnxns connections; raise that limit")
+        } else if full(self.limits.connections_per_ip_max, from_here as usize) {
+            Some("its host has maxClientCnxns connections; close some, or raise that limit")
+        } else {
+            None
+        };
+        if let Some(why) = limit {
+            self.refusals.warn("net: client_refused", peer, why, now.mono_ms);
+        }
+        if limit.is_some() || !self.admits_handshake(kind) {
             self.counters.rejected += 1;
             reset_on_close(&socket);
             return None;

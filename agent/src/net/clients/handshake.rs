@@ -141,7 +141,7 @@ impl Clients {
     /// Answers a client that speaks TLS to a port without it, and logs that.
     pub fn refuse_tls(&mut self, slot: u32, why: BadLength, now_ms: i64) {
         let Some(peer) = self.get(slot).map(|conn| conn.peer) else { return };
-        self.misdirected.warn("net: client_refused", peer, why, now_ms);
+        self.refusals.warn("net: client_refused", peer, why, now_ms);
         self.send_now(slot, &NO_TLS);
     }
 

@@ -61,8 +61,9 @@ fn bind_one(
         let place = format!("{}:{}", name.0, name.1);
         if settings.bind_attempts.is_some_and(|most| attempt >= most) {
             return Err(format!(
-                "cannot listen on the {port} port {place} after {attempt} attempts: {why}; correct \
-                 this server's line in the list, or set quorumListenOnAllIPs=true"
+                "cannot listen on the {port} port {place} after {attempt} attempts: {why}; check \
+                 that myid has the number of this host's line in the list, and that the port is \
+                 free; only behind NAT set quorumListenOnAllIPs=true"
             ));
         }
         log::warn!("peers: bind_failed port={port} address={place} error=\"{why}\"");

@@ -9,11 +9,14 @@ use super::Clients;
 use super::upstream::Upstream;
 use crate::bugs::{self, Bug};
 use crate::conn::{Conn, Phase, SessionScope, Waiting, letters};
-use crate::effect::Effect;
+use crate::effect::{Effect, Level};
 use crate::ids::ConnId;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
 use crate::request::read::{Read, Refused};
+
+/// The least time between two warnings about clients without a required login.
+const LOGIN_WARNING_MS: i64 = 10_000;
 
 fn is_read(op: Op) -> bool {
     matches!(
@@ -125,6 +128,15 @@ impl Clients {
         let (conn, enforced) = (&self.conns[id], &cx.config.enforced_schemes);
         let holds = |scheme: &String| conn.ids.iter().any(|id| id.scheme() == scheme);
         if !enforced.is_empty() && !enforced.iter().any(holds) {
+            if cx.now.mono_ms >= self.login_warning_due_ms {
+                self.login_warning_due_ms = cx.now.mono_ms + LOGIN_WARNING_MS;
+                let peer = conn.ids.iter().find(|id| id.scheme() == "ip").map_or("", |id| id.id());
+                let schemes = enforced.join(",");
+                cx.log(
+                    Level::Warn,
+                    format!("client: login_required peer={peer} schemes={schemes}"),
+                );
+            }
             let code = Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
             self.answer(cx, id, frame.header, Zxid::ZERO, code, &[]);
             return self.close(cx, id);
