@@ -30,7 +30,7 @@ complete -c zkctl -n "__fish_zkctl_needs_command" -s o -l output -d 'Output form
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_needs_command" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_needs_command" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_needs_command" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_needs_command" -l session-timeout -d 'The session timeout to request; a bare number means milliseconds' -r
 complete -c zkctl -n "__fish_zkctl_needs_command" -l auth -d 'An identity, such as digest:user:password; digest:@FILE reads user:password from a file, which keeps it out of the process list' -r
 complete -c zkctl -n "__fish_zkctl_needs_command" -l ca -d 'Use TLS, and trust the CAs in this file (PEM, PKCS#12 or JKS)' -r -F
@@ -125,7 +125,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -s o -l output -d 'Outpu
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -s R -l recursive -d 'List all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -s l -l long -d 'Show kind, size, version, child count and modification time'
 complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -s s -l stat -d 'Print the stat of the znode too'
@@ -135,7 +135,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -s o -l output -d 'Out
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -l sizes -d 'Show the size of each znode\'s data'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -l data -d 'Show the start of each znode\'s data'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -s h -l help -d 'Print help'
@@ -150,7 +150,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand find" -s o -l output -d 'Out
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand find" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand find" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand find" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand find" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand get" -l as -d 'How to show the data' -r -f -a "auto\t'Into a file or pipe the exact bytes; on a terminal text as it is, other data as a hex dump'
 text\t'As text with a newline; invalid UTF-8 becomes U+FFFD'
@@ -162,7 +162,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand get" -s o -l output -d 'Outp
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand get" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand get" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand get" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand get" -s s -l stat -d 'Print the stat too'
 complete -c zkctl -n "__fish_zkctl_using_subcommand get" -s w -l watch -d 'Print the data again after each change, until Ctrl-C or --timeout'
 complete -c zkctl -n "__fish_zkctl_using_subcommand get" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -172,7 +172,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand set" -s o -l output -d 'Outp
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand set" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand set" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand set" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand set" -s b -l base64 -d 'The data is base64'
 complete -c zkctl -n "__fish_zkctl_using_subcommand set" -s s -l stat -d 'Print the stat'
 complete -c zkctl -n "__fish_zkctl_using_subcommand set" -s h -l help -d 'Print help'
@@ -183,7 +183,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand create" -s o -l output -d 'O
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand create" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand create" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand create" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand create" -s b -l base64 -d 'The data is base64'
 complete -c zkctl -n "__fish_zkctl_using_subcommand create" -s e -l ephemeral -d 'Ephemeral: deleted when the session ends; outside the shell, when this command ends'
 complete -c zkctl -n "__fish_zkctl_using_subcommand create" -s s -l sequential -d 'Sequential: append a counter to the name'
@@ -194,7 +194,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand edit" -s o -l output -d 'Out
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand edit" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand edit" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand edit" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand edit" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -s v -l version -d 'Only delete it if it still has this version' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -l limit -d 'Ask for confirmation above N znodes' -r
@@ -202,7 +202,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -s o -l output -d 'Outpu
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -s R -l recursive -d 'Also delete all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -s y -l yes -d 'Do not ask for confirmation'
 complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -s n -l dry-run -d 'Print what would be deleted, and delete nothing'
@@ -211,13 +211,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand stat" -s o -l output -d 'Out
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand stat" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand stat" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand stat" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand stat" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -f -a "get" -d 'Print the ACL of a znode'
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -f -a "set" -d 'Set the ACL of a znode'
@@ -226,7 +226,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcomm
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -s R -l recursive -d 'Include all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -s s -l stat -d 'Print the stat too'
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help'
@@ -235,7 +235,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcomm
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -s R -l recursive -d 'Include all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -s s -l stat -d 'Print the stat'
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
@@ -246,7 +246,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_s
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -f -a "set" -d 'Limit a subtree'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -f -a "list" -d 'Print limits and usage of one subtree, or of all subtrees with a quota'
@@ -260,19 +260,19 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subco
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from set" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from set" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from set" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from list" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from list" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from list" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from list" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -s n -l count -d 'The soft limit of znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -s b -l bytes -d 'The soft limit of bytes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -s N -l hard-count -d 'The hard limit of znodes'
@@ -288,7 +288,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -s o -l output -d 'Ou
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -s 1 -l one -d 'Watch only the znode and its list of children, not all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -s d -l data -d 'Show the data of created and changed znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -s h -l help -d 'Print help'
@@ -298,7 +298,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -s o -l output -d 'Out
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l quorum -d 'Instead of a znode: wait until the servers of -s serve in a quorum'
 complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l synced -d 'Instead of a znode: wait until the servers of -s have caught up with the leader'
 complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l gone -d 'Wait until the znode is gone'
@@ -307,14 +307,14 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand multi" -s o -l output -d 'Ou
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand multi" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand multi" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand multi" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand multi" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand export" -s f -l file -d 'Write to this file, which must not exist (default or -: standard output)' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand export" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand export" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand export" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand export" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand export" -l no-acl -d 'Leave out ACLs'
 complete -c zkctl -n "__fish_zkctl_using_subcommand export" -l ephemerals -d 'Include ephemerals'
 complete -c zkctl -n "__fish_zkctl_using_subcommand export" -s h -l help -d 'Print help'
@@ -323,7 +323,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand import" -s o -l output -d 'O
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l overwrite -d 'Overwrite existing znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l skip -d 'Leave existing znodes unchanged'
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l no-acl -d 'Do not copy ACLs: new znodes are open to everyone'
@@ -333,7 +333,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -s o -l output -d 'Outpu
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l overwrite -d 'Overwrite existing znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l skip -d 'Leave existing znodes unchanged'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l no-acl -d 'Do not copy ACLs: new znodes are open to everyone'
@@ -343,7 +343,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -s o -l output -d 'Outpu
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l overwrite -d 'Overwrite existing znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l skip -d 'Leave existing znodes unchanged'
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l no-acl -d 'Do not copy ACLs: new znodes are open to everyone'
@@ -353,7 +353,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -s o -l output -d 'Out
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l acl -d 'Compare ACLs too'
 complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l ephemerals -d 'Include ephemerals'
 complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -s h -l help -d 'Print help'
@@ -362,13 +362,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand du" -s o -l output -d 'Outpu
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand du" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand du" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand du" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand du" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -s a -l all -d 'Ask all members of the ensemble'
 complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -l session -d 'Only those of this session (0x...)' -r
@@ -376,13 +376,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -s o -l output -
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -l try-once -d 'Fail at once if another session holds the lock'
 complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -l value -d 'The value that identifies this leader (default: HOST:PID)' -r
@@ -390,14 +390,14 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -s o -l output -d 'Ou
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -l who -d 'Print the current leader and do not take part'
 complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand health" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand health" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand health" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand health" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand health" -s a -l all -d 'All members of the ensemble, not only the servers of -s'
 complete -c zkctl -n "__fish_zkctl_using_subcommand health" -l synced -d 'Also require that the server has caught up with the leader'
 complete -c zkctl -n "__fish_zkctl_using_subcommand health" -l alive -d 'Only require an answer, even without a quorum (for liveness probes)'
@@ -408,13 +408,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -s o -l output
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -f -a "init" -d 'Make this host\'s server a member of a new ensemble; run the same command on each host'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -f -a "join" -d 'Add this host\'s server to the ensemble of -s'
@@ -433,7 +433,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l reconfig -d 'Allow adding and removing members later. The server then rewrites its configuration, so /etc/zk-agent will belong to the user zk-agent'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -s n -l dry-run -d 'Only print the settings'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -450,7 +450,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l observer -d 'Join as an observer, without a vote'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -s n -l dry-run -d 'Only print the settings'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -458,14 +458,14 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l force -d 'Remove it even if the remaining members have no quorum'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "init" -d 'Make this host\'s server a member of a new ensemble; run the same command on each host'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "join" -d 'Add this host\'s server to the ensemble of -s'
@@ -476,7 +476,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_su
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -f -a "up" -d 'Start the servers, and wait until they serve'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -f -a "down" -d 'Stop the servers'
@@ -489,14 +489,14 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcom
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from up" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from up" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from up" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from up" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -l dir -d 'The demo\'s directory (default: zk-agent/demo in $XDG_STATE_HOME or ~/.local/state)' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -l purge -d 'Also remove the data'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from status" -l dir -d 'The demo\'s directory (default: zk-agent/demo in $XDG_STATE_HOME or ~/.local/state)' -r -F
@@ -504,7 +504,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcom
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from status" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from status" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from status" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from help" -f -a "up" -d 'Start the servers, and wait until they serve'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from help" -f -a "down" -d 'Stop the servers'
@@ -514,7 +514,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -f -a "from-zookeeper" -d 'Copy the settings and data of Apache\'s server, and start zk-agent in its place'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -f -a "back-to-zookeeper" -d 'Export the current data for Apache\'s server, and start that again'
@@ -529,7 +529,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -s n -l dry-run -d 'Only show what would be done'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -s y -l yes -d 'Do not ask for confirmation'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l force -d 'Continue even if the ensemble loses its quorum meanwhile, or its release is refused'
@@ -542,7 +542,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s n -l dry-run -d 'Only show what would be done'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s y -l yes -d 'Do not ask for confirmation'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l force -d 'Continue even if the ensemble loses its quorum meanwhile, or its release is refused'
@@ -557,7 +557,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l leader-last -d 'Allow this member to be the leader, because all others are migrated'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l force -d 'Continue even if this member is the leader, some members do not serve, or their release is refused'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l options-taken -d 'The Java options of Apache\'s server have been copied into zoo.cfg or --start'
@@ -571,7 +571,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_sub
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "init" -d 'Create a CA, a certificate for each host and one for clients'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "enable" -d 'Switch on TLS in a running ensemble, for clients and between servers'
@@ -585,7 +585,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -l dir -d 'The directory that tls init has created' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -l port -d 'The port for clients with TLS' -r
@@ -597,7 +597,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -l sudo -d 'Become root on the hosts by sudo, which must not ask for a password'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -s n -l dry-run -d 'Only print the steps'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -s y -l yes -d 'Restart a standalone server without asking; its clients wait meanwhile'
@@ -608,7 +608,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -l dir -d 'The folder of the CA' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -l days -d 'Days for which certificates are valid' -r
@@ -616,7 +616,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l ca -d 'The CA\'s certificate' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l cert -d 'A client\'s certificate with its key, for servers that ask for one' -r -F
@@ -625,7 +625,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "init" -d 'Create a CA, a certificate for each host and one for clients'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "enable" -d 'Switch on TLS in a running ensemble, for clients and between servers'
@@ -637,7 +637,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand members" -s o -l output -d '
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand members" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand members" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand members" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand members" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -l add -d 'Servers to add or change: N=host:port:port:role;port,...' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -l remove -d 'Ids of servers to remove' -r
@@ -648,14 +648,14 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -s o -l output -d 
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -s s -l stat -d 'Print the stat too'
 complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand config" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand config" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand config" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand config" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand config" -s c -l clients -d 'Print only the version and the client addresses'
 complete -c zkctl -n "__fish_zkctl_using_subcommand config" -s s -l stat -d 'Print the stat too'
 complete -c zkctl -n "__fish_zkctl_using_subcommand config" -s h -l help -d 'Print help'
@@ -666,26 +666,26 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand top" -s o -l output -d 'Outp
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand top" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand top" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand top" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand top" -s a -l all -d 'All members of the ensemble'
 complete -c zkctl -n "__fish_zkctl_using_subcommand top" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c zkctl -n "__fish_zkctl_using_subcommand ui" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand ui" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand ui" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand ui" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand ui" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand log-level" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand log-level" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand log-level" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand log-level" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand log-level" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -f -a "bundle" -d 'Pack settings, metrics, health, log and status into one file for a report'
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
@@ -693,7 +693,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subco
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from bundle" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from bundle" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from bundle" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from bundle" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from help" -f -a "bundle" -d 'Pack settings, metrics, health, log and status into one file for a report'
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
@@ -701,13 +701,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand backup" -s o -l output -d 'O
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand backup" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand backup" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand backup" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand backup" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -s y -l yes -d 'Do not ask for confirmation'
 complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -s n -l connections -d 'Connections, each with a session, spread over the servers' -r
@@ -724,37 +724,37 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -s o -l output -d 'Ou
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c zkctl -n "__fish_zkctl_using_subcommand word" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand word" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand word" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand word" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand word" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand srvr" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand srvr" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand srvr" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand srvr" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand srvr" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand sync" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand sync" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand sync" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand sync" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand sync" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand whoami" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand whoami" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand whoami" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand whoami" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand whoami" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -f -a "list" -d 'List the contexts'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -f -a "set" -d 'Create or change a context from --servers, --admin, --auth and the options for security'
@@ -765,27 +765,27 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_sub
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from list" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from list" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from list" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -l unset -d 'Remove this option from the context' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -l none -d 'Use no context'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from remove" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from remove" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from remove" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from remove" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from remove" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from help" -f -a "list" -d 'List the contexts'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from help" -f -a "set" -d 'Create or change a context from --servers, --admin, --auth and the options for security'
@@ -796,44 +796,44 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand version" -s o -l output -d '
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand version" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand version" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand version" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand version" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand completions" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand completions" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand completions" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand completions" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand completions" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand man" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand man" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand man" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand man" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand man" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand shell" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand shell" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand shell" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand shell" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand shell" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -s v -d 'Only delete it if it still has this version' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand deleteall" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand deleteall" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand deleteall" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand deleteall" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand deleteall" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -s R -l recursive -d 'Include all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -s s -l stat -d 'Print the stat too'
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -s h -l help -d 'Print help'
@@ -842,7 +842,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -s o -l output -d 'O
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -s R -l recursive -d 'Include all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -s s -l stat -d 'Print the stat'
 complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -s h -l help -d 'Print help'
@@ -854,19 +854,19 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand setquota" -s o -l output -d 
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand setquota" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand setquota" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand setquota" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand setquota" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand listquota" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand listquota" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand listquota" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand listquota" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand listquota" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -s n -l count -d 'The soft limit of znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -s b -l bytes -d 'The soft limit of bytes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -s N -l hard-count -d 'The hard limit of znodes'
@@ -876,19 +876,19 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand getEphemerals" -s o -l outpu
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand getEphemerals" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand getEphemerals" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand getEphemerals" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand getEphemerals" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAllChildrenNumber" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAllChildrenNumber" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand getAllChildrenNumber" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand getAllChildrenNumber" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAllChildrenNumber" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand addauth" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand addauth" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand addauth" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand addauth" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand addauth" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -s m -l mode -d 'PERSISTENT or PERSISTENT_RECURSIVE' -r -f -a "PERSISTENT\t''
 PERSISTENT_RECURSIVE\t''"
@@ -896,13 +896,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -s o -l output -d 
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -s c -d 'Child watches'
 complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -s d -d 'Data watches'
 complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -s p -d 'Persistent watches'
@@ -913,55 +913,55 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand close" -s o -l output -d 'Ou
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand close" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand close" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand close" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand close" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand connect" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand connect" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand connect" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand connect" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand connect" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cd" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cd" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cd" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cd" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cd" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand pwd" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand pwd" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand pwd" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand pwd" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand pwd" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand source" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand source" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand source" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand source" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand source" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand history" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand history" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand history" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand history" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand history" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand redo" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand redo" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand redo" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand redo" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand redo" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand printwatches" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand printwatches" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand printwatches" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand printwatches" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand printwatches" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quit" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand quit" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand quit" -l admin -d 'The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand quit" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quit" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_subcommand_from ls tree find get set create edit rm stat acl quota watch wait multi export import cp mv diff du sessions ephemerals lock elect health safe-to-stop cluster demo migrate tls members reconfig config top ui log-level debug backup restore bench word srvr sync whoami context version completions man shell delete deleteall getAcl setAcl setquota listquota delquota getEphemerals getAllChildrenNumber addauth addWatch removewatches close connect cd pwd source history redo printwatches quit help" -f -a "ls" -d 'List the children of a znode'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_subcommand_from ls tree find get set create edit rm stat acl quota watch wait multi export import cp mv diff du sessions ephemerals lock elect health safe-to-stop cluster demo migrate tls members reconfig config top ui log-level debug backup restore bench word srvr sync whoami context version completions man shell delete deleteall getAcl setAcl setquota listquota delquota getEphemerals getAllChildrenNumber addauth addWatch removewatches close connect cd pwd source history redo printwatches quit help" -f -a "tree" -d 'Show a subtree'

@@ -4,7 +4,7 @@
 
 use clap::{Parser, Subcommand};
 
-use crate::conn::Target;
+use crate::conn::{SERVERS, Target};
 use crate::failure::{EXIT_CODES, Failure, Result};
 use crate::output::Output;
 use crate::secure::{Secure, WITH_VALUE};
@@ -74,7 +74,7 @@ pub struct Globals {
     /// Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default
     #[arg(long, value_name = "DURATION", global = true, value_parser = duration::seconds)]
     pub timeout: Option<f64>,
-    /// The admin port for top VIEW, log-level, debug, backup, restore and health: host:port, a URL or a socket's path
+    /// The admin port, for the commands that use it: host:port, a URL or a socket's path
     // clap does not read the variable, because health must ignore it.
     #[arg(long, value_name = "ADDRESS", global = true)]
     pub admin: Option<String>,
@@ -97,9 +97,6 @@ pub struct Globals {
     )]
     pub format: Format,
 }
-
-/// The default of `--servers`.
-const SERVERS: &str = "localhost:2181";
 
 /// Seconds that a call may take when no limit was given.
 const CALL_SECONDS: f64 = 10.0;
@@ -220,7 +217,7 @@ pub enum Command {
     /// Add up the znodes and bytes of subtrees
     Du(list::Du),
     /// List connected sessions
-    Sessions(cluster::Sessions),
+    Sessions(crate::sessions::Sessions),
     /// List ephemerals with their sessions
     Ephemerals(list::Ephemerals),
     /// Run a command while holding a lock

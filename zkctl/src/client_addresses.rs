@@ -45,10 +45,14 @@ impl ClientAddresses {
         ClientAddresses { tls: secure::security().has_tls(), named: named.to_vec() }
     }
 
-    /// Like [`Self::of`], but `None` without TLS if the line names no client port: the member may
-    /// not serve clients.
-    pub fn known(&self, server: &Server) -> Option<String> {
-        if self.tls { Some(self.of(server)) } else { plain(server) }
+    /// The same for connections that use TLS, or not, whatever the command line has.
+    pub fn with_tls(self, tls: bool) -> ClientAddresses {
+        ClientAddresses { tls, ..self }
+    }
+
+    /// Whether a member's line names no port, so that [`Self::of`] guesses it.
+    pub fn guesses(&self, server: &Server) -> bool {
+        if self.tls { server.secure_client.is_none() } else { server.client.is_none() }
     }
 
     /// A member's address, with the port of `-s` if its line names none.
@@ -102,14 +106,5 @@ mod tests {
                 "{line}"
             );
         }
-    }
-
-    #[test]
-    fn a_member_without_a_plain_port_is_known_by_tls_alone() {
-        let rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
-        let server = Server::parse("a:1:2", &rules).unwrap();
-        let places = |tls: bool| ClientAddresses { tls, named: vec!["c:99".to_owned()] };
-        assert_eq!(places(false).known(&server), None);
-        assert_eq!(places(true).known(&server).as_deref(), Some("a:99"));
     }
 }

@@ -1,20 +1,20 @@
-//! The servers: members, reconfig, sessions, and any four-letter word.
+//! The servers: their addresses, config, reconfig, and any four-letter word.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use zk_wire::ensemble::Ensemble;
 use zk_wire::request::ReconfigRequest;
 
-use crate::client_addresses::{ClientAddresses, plain};
+use crate::client_addresses::plain;
 use crate::conn::addresses;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
-use crate::fourletter::{Answer, WORDS, ask, connections, ephemerals, fields, remedy};
+use crate::fourletter::{Answer, WORDS, ask, fields, remedy};
 use crate::lines::{each_line, file_name};
 use crate::no_session::quorum_is_lost;
 use crate::node::{print_stat, read_file};
+use crate::survey::{Seen, Survey};
 use crate::zoo_cfg::parse_members;
 
 /// The znode with the ensemble's configuration.
@@ -54,14 +54,6 @@ pub struct Config {
     pub stat: bool,
 }
 
-/// Lists the sessions that are connected to the servers of -s.
-#[derive(Clone, Debug, clap::Args)]
-pub struct Sessions {
-    /// Ask all members of the ensemble
-    #[arg(short = 'a', long)]
-    pub all: bool,
-}
-
 /// Sends a four-letter word and prints the answer.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Word {
@@ -71,21 +63,32 @@ pub struct Word {
 
 /// The servers to ask: those of `-s`, or with `all` the members in the configuration.
 pub fn servers(ctx: &mut Context<'_>, all: bool) -> Result<Vec<String>> {
+    let (found, lost) = located(ctx, all)?;
+    for Seen { id, status, .. } in lost {
+        crate::output::remark(&format!("server {id} is {}", status.fault().unwrap_or_default()));
+    }
+    Ok(found)
+}
+
+/// Like [`servers`], and the members whose address leads to another server.
+pub fn located(ctx: &mut Context<'_>, all: bool) -> Result<(Vec<String>, Vec<Seen>)> {
     let named = addresses(&ctx.target.servers)?;
     if !all {
-        return Ok(named);
+        return Ok((named, Vec::new()));
     }
     if quorum_is_lost(&named, limit(ctx)) {
         eprintln!("zkctl: the members are unknown without a quorum; asking only the servers of -s");
-        return Ok(named);
+        return Ok((named, Vec::new()));
     }
-    let conn = ctx.conn()?;
-    let (data, _) = conn.get(CONFIG, false)?;
-    let config = parse_config(&data.unwrap_or_default())?.unwrap_or_default();
-    let places = ClientAddresses::new(&named);
-    let found: Vec<String> =
-        config.servers.values().filter_map(|server| places.known(server)).collect();
-    Ok(if found.is_empty() { named } else { found })
+    let mut members = Survey::new(ctx)?.members(&configuration(ctx)?.unwrap_or_default());
+    let found: Vec<String> = members.iter().filter_map(|member| member.address.clone()).collect();
+    members.retain(|member| member.address.is_none());
+    Ok((if found.is_empty() { named } else { found }, members))
+}
+
+/// Reads the configuration from the servers of `-s`; `None` on a standalone server.
+pub fn configuration(ctx: &mut Context<'_>) -> Result<Option<Ensemble>> {
+    parse_config(&ctx.conn()?.get(CONFIG, false)?.0.unwrap_or_default())
 }
 
 /// The configuration of an ensemble; `None` on a standalone server.
@@ -104,46 +107,6 @@ fn clients(config: &Option<Ensemble>) -> Vec<String> {
 /// Time limit for one answer.
 pub fn limit(ctx: &Context<'_>) -> Duration {
     Duration::from_millis(ctx.target.call_timeout_ms)
-}
-
-/// members
-pub fn members(ctx: &mut Context<'_>) -> Result<()> {
-    let conn = ctx.conn()?;
-    let (data, _) = conn.get(CONFIG, false)?;
-    let Some(config) = parse_config(&data.unwrap_or_default())? else {
-        if !ctx.printer.json() {
-            eprintln!("zkctl: {} is standalone and has no member list", conn.servers());
-        }
-        return ctx.printer.rows(&["id"], Vec::new());
-    };
-    let places = ClientAddresses::new(&addresses(&ctx.target.servers)?);
-    let mut rows = Vec::new();
-    for (id, server) in &config.servers {
-        let client = places.known(server);
-        let mode = match client.as_deref().map(|address| ask(address, "srvr", limit(ctx))) {
-            None => json!("unknown: no address for clients"),
-            Some(Answer::Text(text)) => json!(fields(&text).get("Mode")),
-            Some(Answer::Forbidden) => json!("serves: srvr is forbidden"),
-            Some(Answer::NotServing) => json!("does not serve"),
-            Some(Answer::Unreached(_)) => json!("not reached"),
-        };
-        let quorum: Vec<String> = server
-            .addresses
-            .iter()
-            .map(|a| format!("{}:{}:{}", a.host, a.quorum_port, a.election_port))
-            .collect();
-        rows.push(vec![
-            json!(id),
-            json!(if server.observer { "observer" } else { "participant" }),
-            json!(quorum),
-            json!(client),
-            mode,
-        ]);
-    }
-    if ctx.printer.output == crate::output::Output::Table {
-        ctx.printer.line(&format!("configuration {:x}", config.version))?;
-    }
-    ctx.printer.rows(&["id", "role", "quorum", "client", "mode"], rows)
 }
 
 /// reconfig
@@ -204,72 +167,6 @@ pub fn config(ctx: &mut Context<'_>, args: &Config) -> Result<()> {
         false => ctx.printer.line(&text)?,
     }
     if args.stat { print_stat(ctx, &stat) } else { Ok(()) }
-}
-
-/// sessions
-pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
-    let servers = servers(ctx, args.all)?;
-    let mut rows = Vec::new();
-    let mut owned = BTreeMap::new();
-    let mut answered = false;
-    for server in &servers {
-        match ask(server, "cons", limit(ctx)) {
-            Answer::Text(text) => {
-                answered = true;
-                rows.extend(connections(&text).into_iter().map(|c| (server.clone(), c)));
-            }
-            Answer::Forbidden => {
-                answered = true;
-                eprintln!("zkctl: sessions {server}: {}", remedy("cons"));
-            }
-            Answer::NotServing => eprintln!("zkctl: sessions {server}: the server does not serve"),
-            Answer::Unreached(why) => eprintln!("zkctl: sessions {server}: not reached: {why}"),
-        }
-        if let Answer::Text(text) = ask(server, "dump", limit(ctx)) {
-            owned.extend(ephemerals(&text));
-        }
-    }
-    if !answered {
-        return Err(Failure::new(
-            exit::NOT_REACHED,
-            format!("sessions {}: no server answered; choose others with -s", servers.join(",")),
-        ));
-    }
-    // Connections without a session, such as this one, are not listed.
-    rows.retain(|(_, connection)| connection.fields.contains_key("sid"));
-    let rows = rows.into_iter().map(|(server, connection)| {
-        let field = |name: &str| match connection.fields.get(name) {
-            Some(text) => text.parse::<i64>().map_or_else(|_| json!(text), |number| json!(number)),
-            None => Value::Null,
-        };
-        let id = connection.fields.get("sid");
-        let count = id.and_then(|id| owned.get(id)).copied().unwrap_or(0);
-        vec![
-            json!(id),
-            json!(connection.client),
-            json!(server),
-            field("to"),
-            json!(count),
-            field("queued"),
-            field("recved"),
-            field("sent"),
-            field("lop"),
-            field("maxlat"),
-        ]
-    });
-    let columns = [
-        "session",
-        "client",
-        "server",
-        "timeout_ms",
-        "ephemerals",
-        "queued",
-        "received",
-        "sent",
-        "last_op",
-        "latency_max_ms",
-    ];
-    ctx.printer.rows(&columns, rows.collect())
 }
 
 /// word, srvr

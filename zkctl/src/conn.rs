@@ -24,6 +24,9 @@ use crate::interruptible::Interruptible;
 use crate::no_session::{self, nobody};
 use crate::reasons;
 
+/// The default of `--servers`.
+pub const SERVERS: &str = "localhost:2181";
+
 /// After this time without a session, check whether any server listens at all.
 const QUICK_MS: u64 = 250;
 

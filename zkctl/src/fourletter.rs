@@ -92,8 +92,13 @@ fn exchange(
 
 /// Sends a word and reads until the server closes the connection.
 pub fn ask(address: &str, word: &str, limit: Duration) -> Answer {
+    ask_by(secure::security(), address, word, limit)
+}
+
+/// Like [`ask`], with other certificates than those of the command line.
+pub fn ask_by(security: Security, address: &str, word: &str, limit: Duration) -> Answer {
     let (address, word) = (address.to_owned(), word.to_owned());
-    crate::interrupt::aside(move || ask_with(&secure::security(), &address, &word, limit))
+    crate::interrupt::aside(move || ask_with(&security, &address, &word, limit))
         .unwrap_or_else(|failure| Answer::Unreached(failure.what))
 }
 
@@ -108,6 +113,7 @@ fn ask_with(security: &Security, address: &str, word: &str, limit: Duration) -> 
         Ok(text) if text.contains("is not executed because it is not in the whitelist") => {
             Answer::Forbidden
         }
+        Ok(text) if text.contains("\nTrouble: ") => Answer::Text(text),
         Ok(text) if text.contains("is not currently serving requests") => Answer::NotServing,
         Ok(text) if text.is_empty() => Answer::Unreached("it closed without an answer".to_owned()),
         Ok(text) => Answer::Text(text),
@@ -132,7 +138,12 @@ pub fn fields(text: &str) -> BTreeMap<String, String> {
 
 /// The newest zxid in the fields of `srvr`.
 pub fn zxid(fields: &BTreeMap<String, String>) -> Option<i64> {
-    let digits = fields.get("Zxid")?.strip_prefix("0x")?;
+    hex(fields.get("Zxid")?)
+}
+
+/// Parses a number such as `0x1f`.
+pub fn hex(text: &str) -> Option<i64> {
+    let digits = text.strip_prefix("0x")?;
     u64::from_str_radix(digits, 16).ok().map(|zxid| zxid as i64)
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{limit, servers};
+use crate::cluster::{limit, located};
 use crate::conn::{Conn, Target};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
@@ -46,7 +46,7 @@ enum State {
     Apart,
     /// It serves, but lags behind the leader.
     Behind,
-    /// It is overloaded, has a full disk, or reports no mode or leader.
+    /// It is overloaded, has a full disk or wrong data, or reports no mode or leader.
     Sick,
 }
 
@@ -72,6 +72,13 @@ struct Finding {
     remark: String,
 }
 
+impl Finding {
+    fn away(server: &str, remark: &str) -> Finding {
+        let (server, remark) = (server.to_owned(), remark.to_owned());
+        Finding { server, state: State::Away, mode: None, said: BTreeMap::new(), remark }
+    }
+}
+
 /// Runs `work` in a new session with one server.
 fn session(ctx: &Context<'_>, server: &str, work: impl FnOnce(&Conn) -> Result<()>) -> Result<()> {
     let conn = Conn::open(&Target { servers: server.to_owned(), ..ctx.target.clone() })?;
@@ -93,13 +100,7 @@ fn examine(ctx: &Context<'_>, server: &str, synced: bool) -> Finding {
 }
 
 fn look(ctx: &Context<'_>, server: &str) -> Finding {
-    let mut finding = Finding {
-        server: server.to_owned(),
-        state: State::Away,
-        mode: None,
-        said: BTreeMap::new(),
-        remark: String::new(),
-    };
+    let mut finding = Finding::away(server, "");
     match ask(server, "srvr", limit(ctx)) {
         Answer::Text(text) => finding.said = fields(&text),
         Answer::NotServing => {
@@ -130,6 +131,10 @@ fn look(ctx: &Context<'_>, server: &str) -> Finding {
     let waiting = finding.said.get("Outstanding").and_then(|text| text.parse().ok()).unwrap_or(0);
     finding.state = State::Well;
     match finding.mode.as_deref() {
+        _ if finding.said.contains_key("Trouble") => {
+            finding.state = State::Sick;
+            finding.remark = crate::output::printable(&finding.said["Trouble"]);
+        }
         None => {
             finding.state = State::Sick;
             finding.remark = "it does not say its mode".to_owned();
@@ -178,9 +183,12 @@ fn remark_on(certificates: &[(&str, i64)]) -> String {
 
 /// health
 pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
-    let servers = servers(ctx, args.all)?;
+    let (servers, lost) = located(ctx, args.all)?;
     let mut findings: Vec<Finding> =
         servers.iter().map(|server| examine(ctx, server, args.synced)).collect();
+    findings.extend(lost.iter().map(|member| {
+        Finding::away(&format!("server.{}", member.id), member.status.fault().unwrap_or_default())
+    }));
     ctx.go_on()?;
     let leaders = findings.iter().filter(|f| f.mode.as_deref() == Some("leader")).count();
     let followers = findings.iter().filter(|f| f.mode.as_deref() == Some("follower")).count();
@@ -249,15 +257,16 @@ fn judged(sick: &[&Finding]) -> Result<()> {
     Err(Failure::new(code, format!("health: not well: {}", names.join(", "))))
 }
 
-/// wait --quorum, wait --synced: waits until the servers of `-s` are healthy.
-pub fn wait(ctx: &mut Context<'_>, synced: bool) -> Result<()> {
-    let mut left = servers(ctx, false)?;
-    until_well(ctx, |ctx| {
-        let looked = left.drain(..).map(|server| examine(ctx, &server, synced));
-        let sick: Vec<Finding> = looked.filter(|finding| finding.state != State::Well).collect();
-        left.extend(sick.iter().map(|finding| finding.server.clone()));
-        Ok(sick.into_iter().next().map(|first| (first.server, first.remark)))
-    })
+/// Removes the healthy servers from `left`. Returns the first other one, and what is wrong there.
+pub fn first_sick(
+    ctx: &Context<'_>,
+    left: &mut Vec<String>,
+    synced: bool,
+) -> Option<(String, String)> {
+    let looked = left.drain(..).map(|server| examine(ctx, &server, synced));
+    let sick: Vec<Finding> = looked.filter(|finding| finding.state != State::Well).collect();
+    left.extend(sick.iter().map(|finding| finding.server.clone()));
+    sick.into_iter().next().map(|first| (first.server, first.remark))
 }
 
 /// Polls until `first_sick` finds no server. It returns a server's address and what is wrong there.

@@ -29,10 +29,7 @@ pub fn run(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Acl(args) => acl::run(ctx, args),
         Command::Quota(args) => quota::run(ctx, args),
         Command::Watch(args) => follow::watch(ctx, args),
-        Command::Wait(args) if args.quorum && !args.synced && ctx.admin.is_some() => {
-            admin::wait(ctx)
-        }
-        Command::Wait(args) if args.quorum || args.synced => health::wait(ctx, args.synced),
+        Command::Wait(args) if args.quorum || args.synced => admin::wait(ctx, args.synced),
         Command::Wait(args) => follow::wait(ctx, args),
         Command::Multi(args) => batch::multi(ctx, args),
         Command::Export(args) => copy::export(ctx, args),
@@ -41,7 +38,7 @@ pub fn run(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Mv(args) => copy::mv(ctx, args),
         Command::Diff(args) => copy::diff(ctx, args),
         Command::Du(args) => list::du(ctx, args),
-        Command::Sessions(args) => cluster::sessions(ctx, args),
+        Command::Sessions(args) => crate::sessions::sessions(ctx, args),
         Command::Ephemerals(args) => list::ephemerals(ctx, args),
         Command::Lock(args) => recipes::lock(ctx, args),
         Command::Elect(args) => recipes::elect(ctx, args),
@@ -52,7 +49,7 @@ pub fn run(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Migrate(command) => migrate::run(ctx, command),
         Command::Tls(command) => tls::run(ctx, command),
         Command::SafeToStop(args) => safe::safe_to_stop(ctx, args),
-        Command::Members => cluster::members(ctx),
+        Command::Members => crate::status::members(ctx),
         Command::Reconfig(args) => cluster::reconfig(ctx, args),
         Command::Config(args) => cluster::config(ctx, args),
         Command::Top(args) => top::top(ctx, args),

@@ -1,25 +1,28 @@
 //! safe-to-stop: whether an ensemble keeps its quorum, and all it has acknowledged, without a server.
 //!
-//! Sends `srvr` to the other voters and reads the configuration from the server itself, so it also
-//! works with Apache's servers. It stops nothing and takes no lock: the caller must not stop two
-//! servers at once.
+//! Asks the leader through the local socket. Without one, or with Apache's server as the leader, it
+//! asks each voter at its client port. It stops nothing and takes no lock: the caller must not stop
+//! two servers at once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_json::{Map, Value, json};
 use zk_wire::ensemble::Ensemble;
 
-use crate::client_addresses::ClientAddresses;
+use crate::admin::{Report, local_report};
 use crate::cluster::{CONFIG, parse_config};
 use crate::conn::{Conn, Target, addresses};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
-use crate::fourletter::{Answer, ask, fields, zxid};
 use crate::quorum::is_quorum;
+use crate::survey::{Seen, Status, Survey};
 
-/// Time limit for one answer: a slower server does not count for the quorum.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+/// The state of a member that the leader does not report as up to date.
+pub const NOT_SYNCED: &str = "is not in sync with the leader";
+
+const STANDALONE: &str =
+    "standalone: nothing is lost but itself; its clients wait until it is back";
 
 /// Time for serving members to reach the newest zxid that was seen at the start.
 const CATCH_UP: Duration = Duration::from_secs(2);
@@ -40,14 +43,14 @@ pub struct SafeToStop {
 
 /// The result of the check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Verdict {
-    safe: bool,
+pub struct Verdict {
+    pub safe: bool,
     id: Option<i64>,
     mode: Option<String>,
     /// The voters that keep serving without the server.
     staying: Vec<i64>,
     voters: usize,
-    reason: String,
+    pub reason: String,
 }
 
 impl Verdict {
@@ -70,80 +73,28 @@ impl Verdict {
     }
 }
 
-/// A server's state, from `srvr`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Status {
-    /// It serves; `zxid` is its newest.
-    Serves { mode: String, zxid: i64, remark: Option<String> },
-    /// It does not serve or cannot be asked, with the reason.
-    Not(String),
-}
-
-fn status_of(answer: Answer) -> Status {
-    let text = match answer {
-        Answer::Text(text) => text,
-        Answer::NotServing => return Status::Not("does not serve".to_owned()),
-        Answer::Forbidden => return Status::Not("forbids srvr".to_owned()),
-        Answer::Unreached(why) => return Status::Not(format!("not reached: {why}")),
-    };
-    let fields = fields(&text);
-    match (fields.get("Mode"), zxid(&fields)) {
-        (Some(mode), Some(zxid)) if mode != "read-only" => Status::Serves {
-            mode: mode.clone(),
-            zxid,
-            remark: crate::health::certificate_remark(&fields),
-        },
-        (Some(mode), _) => Status::Not(format!("is {mode}")),
-        (None, _) => Status::Not("does not say its mode".to_owned()),
-    }
-}
-
 /// Whether a server that reports `zxid` has reached `goal`. A follower that was synchronised in an
 /// epoch without txns still reports the last zxid of the epoch before.
 pub fn has(zxid: i64, goal: i64) -> bool {
     zxid >= goal || goal & 0xffff_ffff == 0
 }
 
-/// Asks some voters at once.
-pub fn ask_all(peers: &[&(i64, String)], limit: Duration) -> Vec<(i64, Status)> {
-    std::thread::scope(|scope| {
-        let ask_one = |peer: &&'_ (i64, String)| {
-            let (id, address) = (peer.0, peer.1.clone());
-            (id, scope.spawn(move || status_of(ask(&address, "srvr", limit))))
-        };
-        let asking: Vec<_> = peers.iter().map(ask_one).collect();
-        let fallen = |_| Status::Not("could not be asked".to_owned());
-        asking.into_iter().map(|(id, thread)| (id, thread.join().unwrap_or_else(fallen))).collect()
-    })
-}
-
-/// Returns the servers that serve and have the newest zxid of the first round (at least `zxid`),
-/// and a reason for each other one. Servers that lag are polled for [`CATCH_UP`].
-pub fn staying(
-    peers: &[(i64, String)],
-    zxid: i64,
-    limit: Duration,
-) -> (BTreeSet<i64>, Vec<String>) {
+/// Returns the members that serve and have the newest zxid of the first round, and a reason for
+/// each other one. Members that lag are polled for [`CATCH_UP`].
+pub fn staying(survey: &Survey, ensemble: &Ensemble) -> (BTreeSet<i64>, Vec<String>) {
+    let zxid = |seen: &Seen| match seen.status {
+        Status::Serves { zxid, .. } => Some(zxid),
+        _ => None,
+    };
+    let mut members = survey.members(ensemble);
+    let goal = members.iter().filter_map(zxid).max().unwrap_or(0);
     let until = Instant::now() + CATCH_UP;
-    let mut status: BTreeMap<i64, Status> =
-        ask_all(&peers.iter().collect::<Vec<_>>(), limit).into_iter().collect();
-    let told = status.values().filter_map(|status| match status {
-        Status::Serves { zxid, .. } => Some(*zxid),
-        Status::Not(_) => None,
-    });
-    let goal = told.fold(zxid, i64::max);
-    loop {
-        let lags =
-            |status: &Status| matches!(status, Status::Serves { zxid, .. } if !has(*zxid, goal));
-        let again: Vec<_> = peers.iter().filter(|(id, _)| lags(&status[id])).collect();
-        if again.is_empty() || Instant::now() >= until {
-            break;
-        }
+    while members.iter().filter_map(zxid).any(|zxid| !has(zxid, goal)) && Instant::now() < until {
         std::thread::sleep(PAUSE);
-        status.extend(ask_all(&again, limit));
+        members = survey.members(ensemble);
     }
     let (mut stay, mut missing) = (BTreeSet::new(), Vec::new());
-    for (id, status) in status {
+    for Seen { id, status, .. } in members {
         match status {
             Status::Serves { zxid, .. } if has(zxid, goal) => {
                 stay.insert(id);
@@ -151,80 +102,82 @@ pub fn staying(
             Status::Serves { zxid, .. } => {
                 missing.push(format!("{id} lags: it has {zxid:#x} of {goal:#x}"));
             }
-            Status::Not(why) => missing.push(format!("{id} {why}")),
+            Status::Not(why) | Status::Silent(why) => missing.push(format!("{id} {why}")),
         }
     }
     (stay, missing)
 }
 
-/// The server's id: the first byte of a session id is the last byte of its server's id.
-fn id_of(session: i64, ensemble: &Ensemble) -> Option<i64> {
-    let byte = (session >> 56) & 0xff;
-    let mut like = ensemble.servers.keys().filter(|id| **id & 0xff == byte);
-    let id = like.next().copied();
-    if like.next().is_some() { None } else { id }
+/// Decides for a member from the report of a server.
+pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
+    let mode = (report.serves && id == report.id).then(|| report.mode_of(id).to_owned());
+    let Some(list) = &report.list else { return Verdict::alone(true, mode, STANDALONE) };
+    let verdict = of_member(list, id, mode, || match &report.synced {
+        Some(synced) => {
+            let missing = list.voters().filter(|voter| !synced.contains(voter));
+            (synced.clone(), missing.map(|voter| format!("{voter} {NOT_SYNCED}")).collect())
+        }
+        None => staying(survey, list),
+    });
+    match verdict.safe && report.is_changing && list.servers.contains_key(&id) {
+        true => Verdict { safe: false, reason: "the members are changing".to_owned(), ..verdict },
+        false => verdict,
+    }
 }
 
-/// The client addresses of the other voters.
-pub fn peers(ensemble: &Ensemble, me: i64, addresses: &ClientAddresses) -> Vec<(i64, String)> {
-    let others = ensemble.voters().filter(|id| *id != me);
-    others.map(|id| (id, addresses.of(&ensemble.servers[&id]))).collect()
-}
-
-/// A server's configuration, and the id of the session that read it.
-fn configuration(ctx: &Context<'_>, server: &str) -> Result<(Option<Ensemble>, i64)> {
-    let conn = Conn::open(&Target { servers: server.to_owned(), ..ctx.target.clone() })?;
-    let (data, _) = conn.get(CONFIG, false)?;
-    let session = conn.id();
-    conn.close()?;
-    Ok((parse_config(&data.unwrap_or_default())?, session))
-}
-
-fn judge(ctx: &Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<Verdict> {
-    let limit = ANSWER_MAX.min(Duration::from_millis(ctx.target.call_timeout_ms));
-    let here = servers[0].as_str();
-    let (mode, zxid) = match ask(here, "srvr", limit) {
-        Answer::Unreached(why) if args.id.is_none() || servers.len() == 1 => {
-            let what = format!("safe-to-stop {here}: not reached: {why}; has it stopped already?");
+/// Decides for the first of `servers`, or for the member `id`, by the client ports.
+fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Result<Verdict> {
+    let (survey, here) = (Survey::new(ctx)?.near(servers), &servers[0]);
+    let reply = survey.ask(here);
+    let mode = reply.status.mode().map(str::to_owned);
+    let asked = match &reply.status {
+        Status::Serves { mode: said, .. } if said == "standalone" => {
+            return Ok(Verdict::alone(true, mode, STANDALONE));
+        }
+        Status::Serves { .. } => &servers[..1],
+        // This server is not part of a quorum; only the others can show whether they have one.
+        _ if id.is_some() && servers.len() > 1 => &servers[1..],
+        Status::Silent(why) => {
+            let what = format!("safe-to-stop {here}: {why}; has it stopped already?");
             return Err(Failure::new(exit::NOT_REACHED, what));
         }
-        Answer::Forbidden => (None, 0),
-        answer => match status_of(answer) {
-            Status::Serves { mode, zxid, .. } => (Some(mode), zxid),
-            // This server is not part of a quorum; only the others can show whether they have one.
-            Status::Not(why) if args.id.is_none() || servers.len() == 1 => {
-                let why = format!(
-                    "it {why}: it has no quorum; to judge by the others give -s {here},OTHER and --id"
-                );
-                return Ok(Verdict::alone(false, None, &why));
-            }
-            Status::Not(_) => (None, 0),
-        },
+        Status::Not(why) => {
+            let remedy = format!("to judge by the others give -s {here},OTHER and --id");
+            return Ok(Verdict::alone(
+                false,
+                None,
+                &format!("it {why}: it has no quorum; {remedy}"),
+            ));
+        }
     };
-    if mode.as_deref() == Some("standalone") {
-        let why = "standalone: nothing is lost but itself; its clients wait until it is back";
-        return Ok(Verdict::alone(true, mode, why));
-    }
-    let asked = if mode.is_none() && servers.len() > 1 { &servers[1..] } else { &servers[..1] };
-    let (ensemble, session) = configuration(ctx, &asked.join(","))?;
-    let Some(ensemble) = ensemble else {
+    let conn = Conn::open(&Target { servers: asked.join(","), ..ctx.target.clone() })?;
+    let (data, _) = conn.get(CONFIG, false)?;
+    conn.close()?;
+    let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
         return Ok(Verdict::alone(true, mode, "it is no member of an ensemble"));
     };
-    let Some(id) = args.id.or_else(|| id_of(session, &ensemble)) else {
+    let Some(id) = id.or(reply.member(&ensemble)).or(reply.facts.map(|facts| facts.id)) else {
         let what = format!("safe-to-stop {here}: the server's id is unknown; give --id");
         return Err(Failure::usage(what));
     };
-    let addresses = ClientAddresses::new(servers);
-    Ok(of_member(&ensemble, id, mode, &addresses, |peers| staying(peers, zxid, limit)))
+    Ok(of_member(&ensemble, id, mode, || staying(&survey, &ensemble)))
 }
 
-/// Decides from the answers of the other voters.
-fn of_member(
+fn judge(ctx: &mut Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<Verdict> {
+    match local_report(ctx)? {
+        Some((_, report)) => {
+            Ok(by_report(&Survey::new(ctx)?, &report, args.id.unwrap_or(report.id)))
+        }
+        None => by_client_ports(ctx, args.id, servers),
+    }
+}
+
+/// Decides from the members that are up to date, which `ask` returns as [`staying`] does.
+pub fn of_member(
     ensemble: &Ensemble,
     id: i64,
     mode: Option<String>,
-    addresses: &ClientAddresses,
-    ask: impl FnOnce(&[(i64, String)]) -> (BTreeSet<i64>, Vec<String>),
+    ask: impl FnOnce() -> (BTreeSet<i64>, Vec<String>),
 ) -> Verdict {
     let voters: Vec<i64> = ensemble.voters().collect();
     let all = voters.len();
@@ -241,7 +194,8 @@ fn of_member(
     if !voters.contains(&id) {
         return verdict(true, Vec::new(), "an observer has no vote".to_owned());
     }
-    let (stay, missing) = ask(&peers(ensemble, id, addresses));
+    let (mut stay, missing) = ask();
+    stay.retain(|other| *other != id && voters.contains(other));
     let safe = is_quorum(ensemble, &stay);
     let weighed = if ensemble.hierarchical { ", by groups and weights" } else { "" };
     let mut reason = format!("{} of {all} voters stay{weighed}", stay.len());
@@ -257,13 +211,13 @@ fn of_member(
 /// Whether a member may be stopped, with the reason. The member is the first of `servers`; if it
 /// does not serve, the others are asked.
 pub fn of_id(ctx: &Context<'_>, id: i64, servers: &[String]) -> Result<(bool, String)> {
-    let verdict = judge(ctx, &SafeToStop { id: Some(id), wait: 0.0 }, servers)?;
+    let verdict = by_client_ports(ctx, Some(id), servers)?;
     Ok((verdict.safe, verdict.reason))
 }
 
 /// Whether one server may be stopped, and why or why not.
 pub fn of_server(ctx: &Context<'_>, address: &str) -> Result<(bool, String)> {
-    let verdict = judge(ctx, &SafeToStop { id: None, wait: 0.0 }, &[address.to_owned()])?;
+    let verdict = by_client_ports(ctx, None, &[address.to_owned()])?;
     Ok((verdict.safe, verdict.reason))
 }
 
@@ -312,20 +266,16 @@ mod tests {
         parse_config(THREE.as_bytes()).unwrap().unwrap()
     }
 
-    fn here(server: &str) -> ClientAddresses {
-        ClientAddresses::new(&[server.to_owned()])
-    }
-
     fn judged(id: i64, stay: &[i64], missing: &[&str]) -> Verdict {
         let stay = stay.iter().copied().collect();
         let missing = missing.iter().map(|text| (*text).to_owned()).collect();
-        of_member(&three(), id, None, &here("a:2181"), |_| (stay, missing))
+        of_member(&three(), id, None, || (stay, missing))
     }
 
     #[test]
     fn a_quorum_has_to_stay() {
         assert!(judged(1, &[2, 3], &[]).safe);
-        let no = judged(1, &[2], &["3 not reached: refused"]);
+        let no = judged(1, &[1, 2, 7, 9], &["3 not reached: refused"]);
         assert!(!no.safe);
         assert_eq!(no.reason, "1 of 3 voters stay, which is no quorum; 3 not reached: refused");
         assert!(judged(9, &[], &[]).safe, "an observer");
@@ -333,27 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn others_are_found_where_their_clients_find_them() {
-        let list = peers(&three(), 1, &here("localhost:2199"));
-        assert_eq!(list, [(2, "b:2199".to_owned()), (3, "[fe80:0:0:0:0:0:0:1]:2183".to_owned())]);
-    }
-
-    #[test]
-    fn a_session_tells_who_made_it() {
-        assert_eq!(id_of(0x0300_0000_0000_0001, &three()), Some(3));
-        assert_eq!(id_of(0x0400_0000_0000_0001, &three()), None);
-        let twins = parse_config(b"server.1=a:1:2\nserver.257=b:1:2\nserver.3=c:1:2").unwrap();
-        assert_eq!(id_of(0x0100_0000_0000_0001, &twins.unwrap()), None);
-    }
-
-    #[test]
-    fn what_servers_say() {
-        let text = "Zookeeper version: 3.9\nZxid: 0x200000007\nMode: follower\n";
-        let serves =
-            Status::Serves { mode: "follower".to_owned(), zxid: 0x2_0000_0007, remark: None };
-        assert_eq!(status_of(Answer::Text(text.to_owned())), serves);
-        let apart = "Zxid: 0x2\nMode: read-only\n".to_owned();
-        assert_eq!(status_of(Answer::Text(apart)), Status::Not("is read-only".to_owned()));
+    fn a_zxid_is_reached() {
         assert!(has(0x2_0000_0007, 0x2_0000_0007) && !has(0x2_0000_0006, 0x2_0000_0007));
         assert!(has(0x1_0000_0006, 0x2_0000_0000), "an epoch without txns");
     }

@@ -10,15 +10,15 @@ use std::time::Duration;
 use zk_wire::properties;
 use zk_wire::request::ReconfigRequest;
 
-use crate::client_addresses::ClientAddresses;
+use crate::cluster::configuration;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{Answer, ask, fields};
 use crate::host::{self, agent, must, of_file, wait_for};
 use crate::output::remark;
 use crate::quorum::is_quorum;
-use crate::safe::{Status, ask_all, peers};
-use crate::status::{configuration, status};
+use crate::status::{standalone, status};
+use crate::survey::{Survey, serving};
 
 /// Keys of the settings that a new membership replaces.
 const REPLACED: &[&str] = &["clientPort", "clientPortAddress", "dynamicConfigFile"];
@@ -305,7 +305,7 @@ fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
 }
 
 fn join(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
-    let ensemble = configuration(ctx)?;
+    let ensemble = configuration(ctx)?.ok_or_else(|| standalone(ctx))?;
     let id = args.id.unwrap_or_else(|| ensemble.servers.keys().max().map_or(1, |id| id + 1));
     if ensemble.servers.contains_key(&id) {
         let what = format!("cluster join --id {id}: server {id} exists; choose another id");
@@ -337,10 +337,8 @@ fn join(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     ctx.conn()?.reconfig(&request)?;
     let limit = ctx.limit.unwrap_or(Duration::from_secs(60));
     let address = args.local.own_address(name);
-    let serves = || {
-        let said = ask_all(&[&(id, address.clone())], ANSWER);
-        matches!(said.first(), Some((_, Status::Serves { .. })))
-    };
+    let survey = Survey::new(ctx)?;
+    let serves = || survey.ask(&address).status.mode().is_some();
     match wait_for(limit, serves) {
         true => Ok(()),
         false => {
@@ -351,7 +349,7 @@ fn join(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
 }
 
 fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
-    let mut left = configuration(ctx)?;
+    let mut left = configuration(ctx)?.ok_or_else(|| standalone(ctx))?;
     if left.servers.remove(&args.id).is_none() {
         let ids: Vec<String> = left.servers.keys().map(ToString::to_string).collect();
         let what =
@@ -360,16 +358,12 @@ fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
     }
     left.groups.remove(&args.id);
     left.weights.remove(&args.id);
-    let addresses = ClientAddresses::new(&crate::conn::addresses(&ctx.target.servers)?);
-    let others = peers(&left, args.id, &addresses);
-    let said = ask_all(&others.iter().collect::<Vec<_>>(), ANSWER);
-    let serving = said.iter().filter(|(_, said)| matches!(said, Status::Serves { .. }));
-    let serving = serving.map(|(id, _)| *id).collect();
+    let serving = serving(&Survey::new(ctx)?.members(&left));
     if !args.force && !is_quorum(&left, &serving) {
         let what = format!(
             "cluster remove {}: no quorum would remain: of {} others only {serving:?} serve",
             args.id,
-            others.len()
+            left.servers.len()
         );
         return Err(Failure::new(exit::NO, what));
     }

@@ -1,44 +1,59 @@
-//! cluster status: whether each member serves, and whether it may be stopped.
+//! cluster status and members: whether each member serves, and whether it may be stopped.
 //!
-//! The members are read from the ensemble. Without a quorum there is no session for that: then they
-//! are read from this host's settings, or only the servers of -s are shown.
+//! The members are read from the local socket, or else by a session. Without a quorum there is no
+//! session: then they are read from this host's settings, or only the servers of -s are shown.
 
-use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::Duration;
 
 use serde_json::{Value, json};
-use zk_wire::ensemble::Ensemble;
+use zk_wire::ensemble::{Ensemble, Server};
 
-use crate::client_addresses::ClientAddresses;
-use crate::cluster::{CONFIG, limit, parse_config};
+use crate::admin::{Report, local_report};
+use crate::client_addresses::{ClientAddresses, plain};
+use crate::cluster::{configuration, limit};
 use crate::conn::addresses;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
+use crate::health::certificate_remark;
 use crate::no_session::quorum_is_lost;
+use crate::output::{Output, hex, remark};
 use crate::quorum::is_quorum;
-use crate::safe::{Status, ask_all};
+use crate::safe::NOT_SYNCED;
+use crate::survey::{Seen, Status, Survey, in_parallel, serving};
 use crate::{host, zoo_cfg};
 
-/// Time limit for one answer.
-const ANSWER: Duration = Duration::from_secs(3);
-
-/// The configuration that the ensemble of -s has.
-pub fn configuration(ctx: &mut Context<'_>) -> Result<Ensemble> {
-    let (data, _) = ctx.conn()?.get(CONFIG, false)?;
-    parse_config(&data.unwrap_or_default())?.ok_or_else(|| {
-        let what = format!(
-            "cluster: {} is standalone; set up an ensemble with cluster init",
-            ctx.target.servers
-        );
-        Failure::new(exit::NO, what)
-    })
+/// The failure of a command for ensembles on a standalone server.
+pub fn standalone(ctx: &Context<'_>) -> Failure {
+    let servers = &ctx.target.servers;
+    let remedy = "set up an ensemble with cluster init, or name a member with -s";
+    Failure::new(exit::NO, format!("cluster: {servers} is standalone; {remedy}"))
 }
 
-/// Each member's id, and where this call reaches it; `named` are the servers of -s.
-fn members(ensemble: &Ensemble, named: &[String]) -> Vec<(i64, String)> {
-    let places = ClientAddresses::new(named);
-    ensemble.servers.iter().map(|(id, server)| (*id, places.of(server))).collect()
+/// Asks the members, and corrects their answers by what the leader knows: a client port may be
+/// closed to this command, and a member may not have noticed that it is cut off.
+pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<Seen> {
+    let mut members = survey.members(list);
+    let Some(report) = report else { return members };
+    for Seen { id, status, address, .. } in &mut members {
+        let is_own = *id == report.id;
+        let is_synced = report.synced.as_ref().map(|ids| ids.contains(id));
+        *status = match (&*status, is_synced.or(is_own.then_some(report.serves)), &report.trouble) {
+            (.., Some(trouble)) if is_own => Status::Not(format!("is unhealthy: {trouble}")),
+            (Status::Silent(_), Some(true), _) => {
+                *address = plain(&list.servers[id]);
+                let mode = report.mode_of(*id).to_owned();
+                Status::Serves { mode, zxid: report.zxid, said: Default::default() }
+            }
+            (Status::Silent(_), ..) if is_own => Status::Not("does not serve".to_owned()),
+            (Status::Serves { .. }, Some(false), _) => Status::Not(NOT_SYNCED.to_owned()),
+            _ => continue,
+        };
+    }
+    members
+}
+
+fn role(server: &Server) -> Value {
+    json!(if server.observer { "observer" } else { "participant" })
 }
 
 /// Whether two addresses of servers are the same one.
@@ -56,59 +71,103 @@ fn of_file(conf: &Path, named: &[String]) -> Result<Option<Ensemble>> {
         return Ok(None);
     }
     Ok(zoo_cfg::members(conf)?.filter(|ensemble| {
-        let members = members(ensemble, named);
-        members.iter().any(|(_, address)| named.iter().any(|named| same(named, address)))
+        let places = ClientAddresses::new(named);
+        ensemble.servers.values().any(|it| named.iter().any(|named| same(named, &places.of(it))))
     }))
 }
 
 /// cluster status
 pub fn status(ctx: &mut Context<'_>) -> Result<()> {
-    let named = addresses(&ctx.target.servers)?;
-    let lost = quorum_is_lost(&named, limit(ctx));
-    let ensemble = match lost {
-        false => Some(configuration(ctx)?),
-        true => of_file(Path::new(zoo_cfg::PACKAGED), &named).unwrap_or_else(|failure| {
+    let (named, survey) = (addresses(&ctx.target.servers)?, Survey::new(ctx)?);
+    let mut report = local_report(ctx)?.map(|(_, report)| report);
+    // An election is waited for.
+    let lost = match &mut report {
+        Some(report) if report.serves || report.trouble.is_some() => !report.serves,
+        Some(report) => !host::wait_for(survey.limit(), || {
+            if let Ok(Some((_, newer))) = local_report(ctx) {
+                *report = newer;
+            }
+            report.serves
+        }),
+        None => quorum_is_lost(&named, limit(ctx)),
+    };
+    let list = match &report {
+        Some(report) => Some(report.list.clone().ok_or_else(|| standalone(ctx))?),
+        None if !lost => Some(configuration(ctx)?.ok_or_else(|| standalone(ctx))?),
+        None => of_file(Path::new(zoo_cfg::PACKAGED), &named).unwrap_or_else(|failure| {
             eprintln!("zkctl: only the servers of -s are shown: {failure}");
             None
         }),
     };
-    let all = match &ensemble {
-        Some(ensemble) => members(ensemble, &named),
-        None => (0..).zip(named).collect(),
+    let all = match &list {
+        Some(list) => states(&survey, list, report.as_ref()),
+        None => in_parallel(&named, |address| {
+            let status = survey.ask(address).status;
+            Seen { id: 0, address: Some(address.clone()), status, facts: None }
+        }),
     };
-    let said = ask_all(&all.iter().collect::<Vec<_>>(), ANSWER);
     ctx.go_on()?;
-    let serving = said.iter().filter(|(_, said)| matches!(said, Status::Serves { .. }));
-    let serving: BTreeSet<i64> = serving.map(|(id, _)| *id).collect();
-    let rows = said.iter().zip(&all).map(|((id, said), (_, address))| {
-        let mut others = serving.clone();
-        others.remove(id);
-        let (shown, role, spared) = match &ensemble {
-            Some(ensemble) => {
-                let observer = ensemble.servers[id].observer;
-                let role = if observer { "observer" } else { "participant" };
-                (json!(id), json!(role), is_quorum(ensemble, &others))
-            }
-            None => (Value::Null, Value::Null, false),
-        };
-        let (mode, zxid, remark) = match said {
-            Status::Serves { mode, zxid, remark } => {
-                (json!(mode), json!(crate::output::hex(*zxid)), json!(remark))
-            }
-            Status::Not(why) => (Value::Null, Value::Null, json!(why)),
-        };
-        vec![shown, role, json!(address), mode, zxid, json!(spared), remark]
-    });
     let columns = ["id", "role", "client", "mode", "zxid", "may_stop", "remark"];
-    ctx.printer.rows(&columns, rows.collect())?;
-    let count = format!("{} of {} members serve", serving.len(), all.len());
-    match serving.len() == all.len() {
+    ctx.printer.rows(&columns, all.iter().map(|it| row(it, &all, list.as_ref())).collect())?;
+    ctx.printer.flush()?;
+    report.iter().flat_map(|report| &report.warnings).for_each(|text| remark(text));
+    let serving = all.iter().filter(|seen| seen.status.mode().is_some()).count();
+    let count = format!("{serving} of {} members serve", all.len());
+    match serving == all.len() {
         true => Ok(()),
-        false if lost => {
+        false if lost && (report.is_none() || serving == 0) => {
             Err(Failure::new(exit::NO_QUORUM, format!("cluster: there is no quorum: {count}")))
         }
         false => Err(Failure::new(exit::NO, format!("cluster: {count}"))),
     }
+}
+
+fn row(member: &Seen, all: &[Seen], list: Option<&Ensemble>) -> Vec<Value> {
+    let mut others = serving(all);
+    others.remove(&member.id);
+    let (id, role, spared) = match list {
+        Some(list) => (json!(member.id), role(&list.servers[&member.id]), is_quorum(list, &others)),
+        None => (Value::Null, Value::Null, false),
+    };
+    let (zxid, remark) = match &member.status {
+        // A member that only the leader has reported has no zxid of its own.
+        Status::Serves { zxid, said, .. } => {
+            (json!((!said.is_empty()).then(|| hex(*zxid))), json!(certificate_remark(said)))
+        }
+        other => (Value::Null, json!(other.fault())),
+    };
+    vec![id, role, json!(member.address), json!(member.status.mode()), zxid, json!(spared), remark]
+}
+
+/// members
+pub fn members(ctx: &mut Context<'_>) -> Result<()> {
+    let report = local_report(ctx)?.map(|(_, report)| report);
+    let list = match &report {
+        Some(report) => report.list.clone(),
+        None => configuration(ctx)?,
+    };
+    let Some(list) = list else {
+        if !ctx.printer.json() {
+            eprintln!("zkctl: {} is standalone and has no member list", ctx.target.servers);
+        }
+        return ctx.printer.rows(&["id"], Vec::new());
+    };
+    let rows = states(&Survey::new(ctx)?, &list, report.as_ref()).into_iter().map(|seen| {
+        let mode = match &seen.status {
+            Status::Serves { mode, .. } => mode,
+            Status::Not(why) => why.trim_start_matches("is "),
+            Status::Silent(_) if seen.address.is_none() => "unknown: no address for clients",
+            Status::Silent(_) => "not reached",
+        };
+        let server = &list.servers[&seen.id];
+        let quorum = server.addresses.iter();
+        let quorum = quorum.map(|a| format!("{}:{}:{}", a.host, a.quorum_port, a.election_port));
+        vec![json!(seen.id), role(server), quorum.collect(), json!(seen.address), json!(mode)]
+    });
+    if ctx.printer.output == Output::Table {
+        ctx.printer.line(&format!("configuration {:x}", list.version))?;
+    }
+    ctx.printer.rows(&["id", "role", "quorum", "client", "mode"], rows.collect())
 }
 
 #[cfg(test)]

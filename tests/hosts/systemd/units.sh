@@ -52,7 +52,7 @@ plain() { # plain FILE: the lines that say something, from [Service] on
 }
 if ! diff <(plain "$units/zk-agent.service") \
     <(plain "$units/zk-agent@.service" |
-        sed 's,%i\.cfg,zoo.cfg,; s,%i\.env,zoo.env,; s,Directory=zk-agent/%i,Directory=zk-agent,') >&2; then
+        sed 's,%i\.cfg,zoo.cfg,; s,%i\.env,zoo.env,; s,%i/admin,admin,; s,Directory=zk-agent/%i,Directory=zk-agent,') >&2; then
     bad "zk-agent@.service is not zk-agent.service"
 fi
 

@@ -1,10 +1,11 @@
-//! health --admin, wait --quorum --admin: the server's own checks, from `/health/ready` or `/health/live`.
+//! health --admin, wait --quorum and --synced: the server's own checks, from `/health/ready` or `/health/live`.
 
 use std::path::Path;
 
 use serde_json::json;
 
 use super::client::{Client, Rows};
+use super::ensemble::local_report;
 use super::http::Response;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
@@ -31,17 +32,36 @@ pub fn parse(response: &Response) -> Option<Vec<(&str, Option<&str>)>> {
     (!checks.is_empty() && response.status == status).then_some(checks)
 }
 
-/// wait --quorum --admin
-pub fn wait(ctx: &mut Context<'_>) -> Result<()> {
+/// wait --quorum, wait --synced
+pub fn wait(ctx: &mut Context<'_>, synced: bool) -> Result<()> {
     // After an upgrade the unit is newer than the running server, which may have no such socket.
-    if ctx.admin.as_deref().is_some_and(|path| path == HEALTH_SOCKET && !Path::new(path).exists()) {
-        return health::wait(ctx, false);
+    ctx.admin.take_if(|path| path == HEALTH_SOCKET && !Path::new(path).exists());
+    if ctx.admin.is_some() && !synced {
+        return health::until_well(ctx, |ctx| Ok(first_unready(&Client::each(ctx, false)?)));
     }
-    health::until_well(ctx, first_unready)
+    let mut left = crate::cluster::servers(ctx, false)?;
+    // The socket may appear during the wait.
+    health::until_well(ctx, |ctx| {
+        let (client, report) = match local_report(ctx) {
+            Ok(Some(found)) => found,
+            Ok(None) => return Ok(health::first_sick(ctx, &mut left, synced)),
+            Err(failure) if matches!(failure.exit, exit::USAGE | exit::NO_AUTH) => {
+                return Err(failure);
+            }
+            Err(failure) => return Ok(Some((ctx.target.servers.clone(), failure.what))),
+        };
+        let lags = (client.address.to_string(), "it lags behind the leader".to_owned());
+        Ok(first_unready(&[client]).or_else(|| match &report.synced {
+            _ if !synced || report.list.is_none() => None,
+            Some(ids) => (!ids.contains(&report.id)).then_some(lags),
+            None if report.serves => health::first_sick(ctx, &mut left, synced),
+            None => Some(lags),
+        }))
+    })
 }
 
 /// The first admin port that is not ready, and the reason.
-fn first_unready(ctx: &mut Context<'_>) -> Result<Option<(String, String)>> {
+fn first_unready(clients: &[Client]) -> Option<(String, String)> {
     let reason = |client: &Client| match client.probe(READY) {
         Err(failure) => Some(failure.to_string()),
         Ok(response) => match parse(&response) {
@@ -49,8 +69,7 @@ fn first_unready(ctx: &mut Context<'_>) -> Result<Option<(String, String)>> {
             None => Some(client.unexpected(READY).to_string()),
         },
     };
-    let clients = Client::each(ctx, false)?;
-    Ok(clients.iter().find_map(|client| Some((client.address.to_string(), reason(client)?))))
+    clients.iter().find_map(|client| Some((client.address.to_string(), reason(client)?)))
 }
 
 /// health --admin
@@ -84,6 +103,8 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     if found.failures.windows(2).any(|pair| pair[0].exit != pair[1].exit) {
         found.failures.iter_mut().for_each(|failure| failure.exit = exit::NO);
     }
+    // Kubernetes shows only the first line of a probe that fails.
+    found.rows.sort_by_key(|row| row[3].is_null());
     found.print(ctx, &["server", "check", "health", "remark"])
 }
 

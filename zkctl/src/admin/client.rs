@@ -18,6 +18,7 @@ use crate::cluster::{limit, servers};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::output::printable;
+use crate::survey::in_parallel;
 use crate::{fourletter, secure};
 
 /// The variable with the default of `--admin`.
@@ -75,6 +76,16 @@ impl Client {
         Ok(addresses.into_iter().map(client).collect())
     }
 
+    /// The client of a unix socket.
+    pub fn of_socket(path: &Path, limit: Duration) -> Client {
+        Client { address: Address::Socket(path.to_owned()), digest: None, limit }.with_limit(limit)
+    }
+
+    /// The response to a GET, whatever its status.
+    pub fn get(&self, path: &str) -> Result<Response> {
+        self.send(Request { method: "GET", path: path.to_owned(), logs_in: true, body_bytes: 0 })
+    }
+
     /// The response to a GET without a login, whatever its status.
     pub fn probe(&self, path: &str) -> Result<Response> {
         self.send(Request { method: "GET", path: path.to_owned(), logs_in: false, body_bytes: 0 })
@@ -121,6 +132,14 @@ impl Client {
 
     /// Posts `body_bytes` of `body`, unless the server refuses them first. Returns its JSON object.
     pub fn upload(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<Value> {
+        match self.post(path, body, body_bytes)? {
+            Response { status: 200, body } => self.object(path, &body),
+            refusal => Err(self.refused(path, &refusal)),
+        }
+    }
+
+    /// Like [`Self::upload`], but returns the response, whatever its status.
+    pub fn post(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<Response> {
         let request = Request { method: "POST", path: path.into(), logs_in: true, body_bytes };
         let response = self.start(&request).and_then(|link| {
             let mut from = BufReader::new(link);
@@ -132,10 +151,7 @@ impl Client {
             from.get_mut().flush()?;
             http::read(&mut from)
         });
-        match response.map_err(|error| self.unreached(&error))? {
-            Response { status: 200, body } => self.object(path, &body),
-            refusal => Err(self.refused(path, &refusal)),
-        }
+        response.map_err(|error| self.unreached(&error))
     }
 
     /// The failure for an answer that zk-agent does not give.
@@ -272,14 +288,6 @@ impl<S: Read> Read for Until<S> {
     fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
         if Instant::now() < self.1 { self.0.read(to) } else { Err(ErrorKind::TimedOut.into()) }
     }
-}
-
-/// Calls `ask` for all items at the same time, and returns the results in their order.
-pub fn in_parallel<T: Sync, R: Send>(items: &[T], ask: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    std::thread::scope(|scope| {
-        let asking: Vec<_> = items.iter().map(|item| scope.spawn(|| ask(item))).collect();
-        asking.into_iter().map(|thread| thread.join().expect("a request does not panic")).collect()
-    })
 }
 
 /// The rows of the servers that answered.

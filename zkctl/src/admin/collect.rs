@@ -10,7 +10,7 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::{Document, is_secret};
 
 use super::checks;
-use super::client::{Client, in_parallel};
+use super::client::Client;
 use crate::client_addresses::ClientAddresses;
 use crate::cluster::{CONFIG, limit, parse_config};
 use crate::conn::{Conn, Target, addresses};
@@ -18,6 +18,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{Answer, ask, fields, remedy};
 use crate::output::printable;
+use crate::survey::in_parallel;
 use crate::zoo_cfg;
 
 /// Most members that are asked beside the servers of `-s`. The index names the number of the others.

@@ -7,6 +7,7 @@
 mod address;
 mod http;
 mod client;
+mod ensemble;
 mod checks;
 mod views;
 mod level;
@@ -20,5 +21,6 @@ pub use backup::{Backup, Restore, backup, restore};
 pub use bundle::{DebugCommand, debug};
 pub use checks::{health, wait};
 pub use client::Client;
+pub use ensemble::{Report, local_report};
 pub use level::{LogLevel, log_level};
 pub use views::View;

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::Document;
 
 use super::args::Enable;
@@ -19,10 +20,9 @@ use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::host;
 use crate::host::confirmed;
-use crate::safe::{Status, ask_all, of_id, staying};
+use crate::safe::{of_id, staying};
+use crate::survey::Survey;
 
-/// Time limit for one answer.
-const ANSWER: Duration = Duration::from_secs(3);
 /// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -31,15 +31,19 @@ struct Enabling<'a, 'b> {
     ctx: &'a mut Context<'b>,
     args: &'a Enable,
     members: Vec<Member>,
+    /// `None` for a standalone server.
+    ensemble: Option<Ensemble>,
+    survey: Survey,
 }
 
 /// tls enable
 pub fn run(ctx: &mut Context<'_>, args: &Enable) -> Result<()> {
     let found = members(ctx, args)?;
-    let mut call = Enabling { ctx, args, members: found.list };
-    if found.is_ensemble {
+    let survey = Survey::new(ctx)?;
+    let mut call = Enabling { ctx, args, members: found.list, ensemble: found.ensemble, survey };
+    if call.ensemble.is_some() {
         for row in Row::STEPS {
-            for at in call.order()? {
+            for at in call.order() {
                 call.step(at, Some(row))?;
             }
         }
@@ -62,24 +66,20 @@ impl Enabling<'_, '_> {
     /// The order of restarts. A server whose file is changed but not yet in effect comes first: it
     /// may be down, and then no other can be spared. The leader comes last, so that each row costs
     /// one election.
-    fn order(&self) -> Result<Vec<usize>> {
-        let asked: Vec<(i64, String)> = self.addresses(None);
-        let said = ask_all(&asked.iter().collect::<Vec<_>>(), ANSWER);
-        let leads =
-            |at: &usize| matches!(&said[*at].1, Status::Serves { mode, .. } if mode == "leader");
+    fn order(&self) -> Vec<usize> {
         let mut order = Vec::new();
         for (at, member) in self.members.iter().enumerate() {
-            order.push((!State::of(&member.conf.text).marked, leads(&at), at));
+            let leads = self.survey.ask(&member.address).status.mode() == Some("leader");
+            order.push((!State::of(&member.conf.text).marked, leads, at));
         }
         order.sort_unstable();
-        Ok(order.into_iter().map(|(.., at)| at).collect())
+        order.into_iter().map(|(.., at)| at).collect()
     }
 
     /// The addresses of all servers by id, except that `first` comes first.
-    fn addresses(&self, first: Option<usize>) -> Vec<(i64, String)> {
-        let others = (0..self.members.len()).filter(|at| Some(*at) != first);
-        let all = first.into_iter().chain(others).map(|at| &self.members[at]);
-        all.map(|member| (member.id, member.address.clone())).collect()
+    fn addresses(&self, first: usize) -> Vec<String> {
+        let others = (0..self.members.len()).filter(|at| *at != first);
+        [first].into_iter().chain(others).map(|at| self.members[at].address.clone()).collect()
     }
 
     /// Prints what happens to a server.
@@ -196,7 +196,7 @@ impl Enabling<'_, '_> {
             return Ok(());
         }
         let id = self.members[at].id;
-        let servers: Vec<String> = self.addresses(Some(at)).into_iter().map(|(_, a)| a).collect();
+        let servers = self.addresses(at);
         let late = "it was not restarted, because the ensemble cannot do without it";
         self.wait(at, row, late, |call| match of_id(call.ctx, id, &servers) {
             Ok((true, _)) => None,
@@ -208,10 +208,13 @@ impl Enabling<'_, '_> {
     /// Waits until the server serves and has caught up with the others.
     fn wait_until_back(&mut self, at: usize, row: Option<Row>) -> Result<()> {
         let id = self.members[at].id;
-        let all = self.addresses(Some(at));
         let late = "it was restarted and does not come back; its log has the reason";
-        self.wait(at, row, late, |_| {
-            let (stay, missing) = staying(&all, 0, ANSWER);
+        self.wait(at, row, late, |call| {
+            let Some(ensemble) = &call.ensemble else {
+                let status = call.survey.ask(&call.members[at].address).status;
+                return status.fault().map(|why| format!("the server {why}"));
+            };
+            let (stay, missing) = staying(&call.survey, ensemble);
             (!stay.contains(&id)).then(|| format!("server {}", missing.join("; server ")))
         })
     }

@@ -11,12 +11,12 @@ use super::authority::{self, now_s};
 use super::files::Conf;
 use super::remote::Remote;
 use super::rows::{State, Wanted};
-use crate::client_addresses::ClientAddresses;
 use crate::cluster::{CONFIG, limit, parse_config};
 use crate::conn::addresses;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{Answer, ask, fields, host, remedy};
+use crate::survey::{Seen, Survey};
 
 /// A server.
 #[derive(Clone, Debug)]
@@ -35,8 +35,8 @@ pub struct Member {
 
 /// All servers of the ensemble, or the standalone server.
 pub struct Members {
-    /// Whether there are others.
-    pub is_ensemble: bool,
+    /// `None` for a standalone server.
+    pub ensemble: Option<Ensemble>,
     /// By id.
     pub list: Vec<Member>,
 }
@@ -147,7 +147,7 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
         };
         let found =
             Member::find(args, (0, named[0].clone()), &[&name], std::slice::from_ref(&name))?;
-        return Ok(Members { is_ensemble: false, list: vec![found] });
+        return Ok(Members { ensemble: None, list: vec![found] });
     };
     let voters = ensemble.voters().count();
     if voters < 3 {
@@ -157,7 +157,6 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
         );
         return Err(Failure::new(exit::NO, what));
     }
-    let places = ClientAddresses::new(&named);
     let all: Vec<String> = ensemble
         .servers
         .keys()
@@ -165,13 +164,16 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
         .map(str::to_owned)
         .collect();
     let mut list = Vec::new();
-    for (id, server) in &ensemble.servers {
-        let address = places.of(server);
+    for Seen { id, address, status, .. } in Survey::new(ctx)?.members(&ensemble) {
+        let address = address.ok_or_else(|| {
+            let why = status.fault().unwrap_or_default();
+            Failure::new(exit::NO, format!("tls enable: server {id} is {why}"))
+        })?;
         check_kind(ctx, &address)?;
-        list.push(Member::find(args, (*id, address), &hosts_of(&ensemble, *id), &all)?);
+        list.push(Member::find(args, (id, address), &hosts_of(&ensemble, id), &all)?);
     }
     check_stores(&list)?;
-    Ok(Members { is_ensemble: true, list })
+    Ok(Members { ensemble: Some(ensemble), list })
 }
 
 /// Servers with certificates of another CA would refuse those that get ours.

@@ -78,7 +78,11 @@ pub fn ui(ctx: &mut Context<'_>, args: &Ui) -> Result<()> {
     let reader = Reader::new(ctx.target.clone(), conn.as_ref().map(|conn| conn.client().clone()));
     let mut pages = Pages {
         servers: ctx.target.servers.clone(),
-        members: servers::members(conn.as_deref(), &addresses(&ctx.target.servers)?),
+        members: servers::members(
+            conn.as_deref(),
+            &crate::survey::Survey::new(ctx)?,
+            &addresses(&ctx.target.servers)?,
+        ),
         limit: limit(ctx),
         page: 0,
         tree: Tree::open(reader, start)?,

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::client_addresses::ClientAddresses;
 use crate::cluster::parse_config;
 use crate::conn::Conn;
 use crate::failure::Result;
 use crate::fourletter::{Answer, Connection, ask, connections, remedy};
 use crate::health::short_version;
 use crate::screen::{Board, Column, Found, Grid};
+use crate::survey::Survey;
 use crate::top::{self, Sample};
 
 /// Pause between two refreshes. `cons` is long on a busy server.
@@ -39,15 +39,14 @@ pub struct Member {
 }
 
 /// The members in the configuration; or else the servers of `-s`, which are `named`.
-pub fn members(conn: Option<&Conn>, named: &[String]) -> Vec<Member> {
+pub fn members(conn: Option<&Conn>, survey: &Survey, named: &[String]) -> Vec<Member> {
     // Without the configuration the pages are still useful.
     let client = conn.map(|conn| conn.client().clone());
     let read = crate::interrupt::aside(|| client?.get_config(false).ok()?.0).ok().flatten();
     let config = read.and_then(|data| parse_config(&data).ok().flatten()).unwrap_or_default();
-    let places = ClientAddresses::new(named);
-    let known = config.servers.iter().filter_map(|(id, server)| {
-        let role = if server.observer { "observer" } else { "participant" };
-        Some(Member { address: places.known(server)?, id_and_role: Some((*id, role)) })
+    let known = survey.members(&config).into_iter().filter_map(|seen| {
+        let role = if config.servers[&seen.id].observer { "observer" } else { "participant" };
+        Some(Member { address: seen.address?, id_and_role: Some((seen.id, role)) })
     });
     let known: Vec<Member> = known.collect();
     match known.is_empty() {
