@@ -99,7 +99,7 @@ fn a_word_that_is_forbidden_is_remarked() {
     assert!(good(&server, &["health"]).contains("\twell\tstandalone\t"));
     assert!(good(&server, &["top", "-c", "1"]).contains("\tstandalone\t"));
     let ran = zkctl(server.address(), &["sessions"]);
-    assert_eq!((ran.exit, ran.out.as_str()), (0, ""), "{ran:?}");
+    assert_eq!((ran.exit, ran.out.as_str()), (1, ""), "{ran:?}");
     assert!(ran.error.contains("4lw.commands.whitelist"), "{ran:?}");
     assert!(bad(&server, 1, &["word", "mntr"]).contains("4lw.commands.whitelist"));
 }

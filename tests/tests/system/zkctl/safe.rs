@@ -65,21 +65,40 @@ fn one_after_the_other(kind: Kind) {
     assert!(ran.error.contains("it has no quorum"), "{ran:?}");
 }
 
+/// Goal: members that share a host, and whose lines name no client port, count once each.
+fn each_counts_once(kind: Kind) {
+    let members = [1, 2, 3].map(|id| Member::new(id, kind));
+    let mut ensemble =
+        Ensemble::start_with(&members, |_, it| it.line("4lw.commands.whitelist=srvr"));
+    ensemble.wait_serving(3);
+    let all = [0, 1, 2].map(|at| ensemble.address(at).to_string());
+    let commands = [&["safe-to-stop"][..], &["cluster", "status"], &["health", "--all"]];
+    let exits = |servers: &str| commands.map(|words| finish(spawn(servers, words)).exit);
+    wait::until("all three are found", || exits(&all.join(",")) == [0; 3]);
+    assert!(!exits(&all[0]).contains(&0), "two members have no known address");
+    ensemble.servers[2].kill();
+    ensemble.wait_serving(2);
+    assert_eq!(exits(&all.join(",")), [10, 10, 7]);
+}
+
 #[test]
 fn members_of_ours() {
     one_after_the_other(Kind::Ours);
+    each_counts_once(Kind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn members_of_apache_3_9() {
     one_after_the_other(Kind::Apache(Release::Apache39));
+    each_counts_once(Kind::Apache(Release::Apache39));
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn members_of_apache_3_8() {
     one_after_the_other(Kind::Apache(Release::Debian38));
+    each_counts_once(Kind::Apache(Release::Debian38));
 }
 
 #[test]
