@@ -19,9 +19,9 @@ use crate::secure;
 const ANSWER_BYTES_MAX: u64 = 256 << 20;
 
 /// The words that servers know.
-pub const WORDS: [&str; 18] = [
-    "conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "srst",
-    "srvr", "stat", "stmk", "wchc", "wchp", "wchs",
+pub const WORDS: [&str; 19] = [
+    "conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "self",
+    "srst", "srvr", "stat", "stmk", "wchc", "wchp", "wchs",
 ];
 
 /// The result of a four-letter word.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use zk_core::measures::Sizes;
+use zk_core::start::RESERVED_ZNODES;
 use zk_core::{ConnId, Now, Replica};
 
 use crate::admin::ensemble::NOT_SERVING;
@@ -54,7 +55,10 @@ pub fn answer(
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }
     let role = core.role();
-    let always = matches!(word, Word::Ruok | Word::Envi | Word::Gtmk | Word::Stmk | Word::Telnet);
+    let always = matches!(
+        word,
+        Word::Ruok | Word::Envi | Word::Gtmk | Word::Stmk | Word::Itself | Word::Telnet
+    );
     if role == ServerRole::Looking && !always {
         return match word {
             Word::Isro => "null".to_owned(),
@@ -108,8 +112,24 @@ pub fn answer(
         }
         Word::Wchc => watches_by_session(core),
         Word::Wchp => watches_by_path(core),
+        Word::Itself => itself(core),
         Word::Telnet => String::new(),
     }
+}
+
+/// What `zkctl` needs to tell members apart, and to compare the data of those without a quorum.
+fn itself(core: &Replica) -> String {
+    let (overview, zxid) = (core.overview(), core.status().logged);
+    let (id, epoch) = overview.as_ref().map_or((0, zxid.epoch()), |it| (it.me, it.accepted_epoch));
+    let of_file = core.config().ensemble.iter().map(|ensemble| &ensemble.members);
+    let lists = of_file.chain(overview.iter().map(|it| &it.members));
+    let learners = overview.iter().flat_map(|it| &it.learners).map(|learner| &learner.sid);
+    let id_max = lists.flat_map(|list| list.servers.keys()).chain(learners).max().unwrap_or(&0);
+    let (mode, znodes) =
+        (ensemble::mode(&core.role()), core.tree().len().saturating_sub(RESERVED_ZNODES));
+    format!(
+        "Id: {id}\nMode: {mode}\nZxid: {zxid}\nEpoch: {epoch}\nZnodes: {znodes}\nHighest id: {id_max}\n"
+    )
 }
 
 /// The first lines of `srvr` and `stat`.

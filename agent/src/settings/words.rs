@@ -7,6 +7,8 @@ macro_rules! words {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Word {
             $(#[doc = $what] $name,)*
+            /// `self`: the id and what the server stores, also without a quorum. Always enabled.
+            Itself,
             /// The bytes that telnet sends at an interrupt. Known and never enabled.
             Telnet,
         }
@@ -18,6 +20,7 @@ macro_rules! words {
             pub fn text(self) -> &'static str {
                 match self {
                     $(Word::$name => $text,)*
+                    Word::Itself => "self",
                     Word::Telnet => "telnet close",
                 }
             }
@@ -27,6 +30,7 @@ macro_rules! words {
         pub fn four_letter(bytes: &[u8]) -> Option<Word> {
             match std::str::from_utf8(bytes) {
                 $(Ok($text) => Some(Word::$name),)*
+                Ok("self") => Some(Word::Itself),
                 _ if bytes == [0xff, 0xf4, 0xff, 0xfd] => Some(Word::Telnet),
                 _ => None,
             }
@@ -92,7 +96,7 @@ impl Whitelist {
 
     /// Whether a word is answered.
     pub fn allows(&self, word: Word) -> bool {
-        self.bits & (1 << word as u32) != 0
+        word == Word::Itself || self.bits & (1 << word as u32) != 0
     }
 }
 
