@@ -76,7 +76,7 @@ complete -c zkctl -n "__fish_zkctl_needs_command" -f -a "lock" -d 'Run a command
 complete -c zkctl -n "__fish_zkctl_needs_command" -f -a "elect" -d 'Run a command while being the elected leader'
 complete -c zkctl -n "__fish_zkctl_needs_command" -f -a "health" -d 'Check the health of each server'
 complete -c zkctl -n "__fish_zkctl_needs_command" -f -a "safe-to-stop" -d 'Check that the ensemble keeps its quorum without a server'
-complete -c zkctl -n "__fish_zkctl_needs_command" -f -a "cluster" -d 'Set up an ensemble, add and remove its members'
+complete -c zkctl -n "__fish_zkctl_needs_command" -f -a "cluster" -d 'Set up, change and recover an ensemble'
 complete -c zkctl -n "__fish_zkctl_needs_command" -f -a "demo" -d 'Run an ensemble on this machine, to try things'
 complete -c zkctl -n "__fish_zkctl_needs_command" -f -a "migrate" -d 'Migrate this machine\'s server from Apache ZooKeeper, or back'
 complete -c zkctl -n "__fish_zkctl_needs_command" -f -a "tls" -d 'Create and check TLS certificates, and enable TLS'
@@ -410,57 +410,146 @@ plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -s h -l help -d 'Print help'
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -s h -l help -d 'Print help'
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -f -a "init" -d 'Make this host\'s server a member of a new ensemble; run the same command on each host'
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -f -a "join" -d 'Add this host\'s server to the ensemble of -s'
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -f -a "remove" -d 'Remove a member from the ensemble of -s'
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -f -a "status" -d 'Show the members, and whether each may be stopped'
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join remove status help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -s h -l help -d 'Print help'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "init" -d 'Make this host\'s server a member of a new ensemble; run the same command on each host'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "join" -d 'Add this host\'s server to the ensemble of -s'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "admit" -d 'On a member: let a new host connect, where members check certificates or Kerberos names'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "remove" -d 'Remove a member from the ensemble'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "save-list" -d 'Write the list of members that is in force into this host\'s settings'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "replace" -d 'Replace this member\'s data by the leader\'s; with an id, take the place of that dead member'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "recover" -d 'Go on from this host\'s data after a quorum is lost for good, or from a backup'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "move-leader" -d 'Make a member the leader'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "reset" -d 'Start over: set this host\'s data aside, and run an empty standalone server'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "status" -d 'Show the members, and whether each may be stopped'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l id -d 'This host\'s id, if its name and addresses match none or several of the hosts' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l conf -d 'The server\'s settings' -r -F
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l data-dir -d 'The data directory, if the settings name none' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l client-port -d 'The port for clients' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l listen -d 'Where the port for clients listens' -r -f -a "all\t'Every address of the host'
 host\t'Only the address by which the other members reach it'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l ports -d 'The ports for other servers: quorum and election' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l conf -d 'The server\'s settings' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l data-dir -d 'The data directory, if the settings name none' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l start -d 'The command that starts the server with the new settings' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l stop -d 'The command that stops the server before its data is set aside (default, unless --start is given: systemctl stop zk-agent)' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l reconfig -d 'Allow adding and removing members later. The server then rewrites its configuration, so /etc/zk-agent will belong to the user zk-agent'
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -s n -l dry-run -d 'Only print the settings'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l reconfig -d 'Let permitted clients change the members too. The server then rewrites its configuration, so /etc/zk-agent will belong to the user zk-agent'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l set-aside -d 'Set this host\'s znodes aside, and take those of the others'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -s n -l dry-run -d 'Only check, and print the settings'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l id -d 'The new member\'s id (default: the highest id plus one)' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l id -d 'The new member\'s id (default: the one that this host had, or the highest plus one)' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l host -d 'The name at which other members reach this host (default: its host name)' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l conf -d 'The server\'s settings' -r -F
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l data-dir -d 'The data directory, if the settings name none' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l ssh -d 'The command instead of ssh that runs cluster admit on a member, where that is needed' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l client-port -d 'The port for clients' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l listen -d 'Where the port for clients listens' -r -f -a "all\t'Every address of the host'
 host\t'Only the address by which the other members reach it'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l ports -d 'The ports for other servers: quorum and election' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l conf -d 'The server\'s settings' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l data-dir -d 'The data directory, if the settings name none' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l start -d 'The command that starts the server with the new settings' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l stop -d 'The command that stops the server before its data is set aside (default, unless --start is given: systemctl stop zk-agent)' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l observer -d 'Join as an observer, without a vote'
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -s n -l dry-run -d 'Only print the settings'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l set-aside -d 'Set this host\'s znodes aside, and take those of the ensemble'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l sudo -d 'Run cluster admit there with sudo'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -s n -l dry-run -d 'Only check, and print the settings'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -l id -d 'Its id (default: the highest plus one)' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -l client-port -d 'The port for clients' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -l listen -d 'Where the port for clients listens' -r -f -a "all\t'Every address of the host'
+host\t'Only the address by which the other members reach it'"
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -l ports -d 'The ports for other servers: quorum and election' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
+json\t'JSON; for watch and export one object per line'
+plain\t'Tab-separated fields, one record per line, for scripts'"
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l force -d 'Remove it even if the remaining members have no quorum'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l force -d 'Skip zkctl\'s check that the remaining members are a quorum'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -s h -l help -d 'Print help'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from save-list" -l conf -d 'The server\'s settings' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from save-list" -l reload -d 'The command that has the server read them' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from save-list" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
+json\t'JSON; for watch and export one object per line'
+plain\t'Tab-separated fields, one record per line, for scripts'"
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from save-list" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from save-list" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from save-list" -s h -l help -d 'Print help'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l id -d 'The new member\'s id (default: the one that this host had, or the highest plus one)' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l host -d 'The name at which other members reach this host (default: its host name)' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l ssh -d 'The command instead of ssh that runs cluster admit on a member, where that is needed' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l client-port -d 'The port for clients' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l listen -d 'Where the port for clients listens' -r -f -a "all\t'Every address of the host'
+host\t'Only the address by which the other members reach it'"
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l ports -d 'The ports for other servers: quorum and election' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l conf -d 'The server\'s settings' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l data-dir -d 'The data directory, if the settings name none' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l start -d 'The command that starts the server with the new settings' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l stop -d 'The command that stops the server before its data is set aside (default, unless --start is given: systemctl stop zk-agent)' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
+json\t'JSON; for watch and export one object per line'
+plain\t'Tab-separated fields, one record per line, for scripts'"
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l observer -d 'Join as an observer, without a vote'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l set-aside -d 'Set this host\'s znodes aside, and take those of the ensemble'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l sudo -d 'Run cluster admit there with sudo'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s n -l dry-run -d 'Only check, and print the settings'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l from -d 'A backup: its file or folder, the folder of all backups for the newest, or - for standard input' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l epoch -d 'The new epoch (default: 1000 above the highest that is known)' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l id -d 'This host\'s id, if its name and addresses match none or several of the hosts' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l client-port -d 'The port for clients' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l listen -d 'Where the port for clients listens' -r -f -a "all\t'Every address of the host'
+host\t'Only the address by which the other members reach it'"
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l ports -d 'The ports for other servers: quorum and election' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l conf -d 'The server\'s settings' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l data-dir -d 'The data directory, if the settings name none' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l start -d 'The command that starts the server with the new settings' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l stop -d 'The command that stops the server before its data is set aside (default, unless --start is given: systemctl stop zk-agent)' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
+json\t'JSON; for watch and export one object per line'
+plain\t'Tab-separated fields, one record per line, for scripts'"
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s y -l yes -d 'Confirm that later writes are lost, and that the members which do not answer are off'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s n -l dry-run -d 'Only check, and print the settings'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from move-leader" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
+json\t'JSON; for watch and export one object per line'
+plain\t'Tab-separated fields, one record per line, for scripts'"
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from move-leader" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from move-leader" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from move-leader" -s h -l help -d 'Print help'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l conf -d 'The server\'s settings' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l data-dir -d 'The data directory, if the settings name none' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l start -d 'The command that starts the server with the new settings' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l stop -d 'The command that stops the server before its data is set aside (default, unless --start is given: systemctl stop zk-agent)' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
+json\t'JSON; for watch and export one object per line'
+plain\t'Tab-separated fields, one record per line, for scripts'"
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask for confirmation'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s n -l dry-run -d 'Only check, and print the settings'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
@@ -469,7 +558,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "init" -d 'Make this host\'s server a member of a new ensemble; run the same command on each host'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "join" -d 'Add this host\'s server to the ensemble of -s'
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "remove" -d 'Remove a member from the ensemble of -s'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "admit" -d 'On a member: let a new host connect, where members check certificates or Kerberos names'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "remove" -d 'Remove a member from the ensemble'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "save-list" -d 'Write the list of members that is in force into this host\'s settings'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "replace" -d 'Replace this member\'s data by the leader\'s; with an id, take the place of that dead member'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "recover" -d 'Go on from this host\'s data after a quorum is lost for good, or from a backup'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "move-leader" -d 'Make a member the leader'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "reset" -d 'Start over: set this host\'s data aside, and run an empty standalone server'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "status" -d 'Show the members, and whether each may be stopped'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
@@ -989,7 +1084,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_su
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_subcommand_from ls tree find get set create edit rm stat acl quota watch wait multi export import cp mv diff du sessions ephemerals lock elect health safe-to-stop cluster demo migrate tls members reconfig config top ui log-level debug backup restore bench word srvr sync whoami context version completions man shell delete deleteall getAcl setAcl setquota listquota delquota getEphemerals getAllChildrenNumber addauth addWatch removewatches close connect cd pwd source history redo printwatches quit help" -f -a "elect" -d 'Run a command while being the elected leader'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_subcommand_from ls tree find get set create edit rm stat acl quota watch wait multi export import cp mv diff du sessions ephemerals lock elect health safe-to-stop cluster demo migrate tls members reconfig config top ui log-level debug backup restore bench word srvr sync whoami context version completions man shell delete deleteall getAcl setAcl setquota listquota delquota getEphemerals getAllChildrenNumber addauth addWatch removewatches close connect cd pwd source history redo printwatches quit help" -f -a "health" -d 'Check the health of each server'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_subcommand_from ls tree find get set create edit rm stat acl quota watch wait multi export import cp mv diff du sessions ephemerals lock elect health safe-to-stop cluster demo migrate tls members reconfig config top ui log-level debug backup restore bench word srvr sync whoami context version completions man shell delete deleteall getAcl setAcl setquota listquota delquota getEphemerals getAllChildrenNumber addauth addWatch removewatches close connect cd pwd source history redo printwatches quit help" -f -a "safe-to-stop" -d 'Check that the ensemble keeps its quorum without a server'
-complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_subcommand_from ls tree find get set create edit rm stat acl quota watch wait multi export import cp mv diff du sessions ephemerals lock elect health safe-to-stop cluster demo migrate tls members reconfig config top ui log-level debug backup restore bench word srvr sync whoami context version completions man shell delete deleteall getAcl setAcl setquota listquota delquota getEphemerals getAllChildrenNumber addauth addWatch removewatches close connect cd pwd source history redo printwatches quit help" -f -a "cluster" -d 'Set up an ensemble, add and remove its members'
+complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_subcommand_from ls tree find get set create edit rm stat acl quota watch wait multi export import cp mv diff du sessions ephemerals lock elect health safe-to-stop cluster demo migrate tls members reconfig config top ui log-level debug backup restore bench word srvr sync whoami context version completions man shell delete deleteall getAcl setAcl setquota listquota delquota getEphemerals getAllChildrenNumber addauth addWatch removewatches close connect cd pwd source history redo printwatches quit help" -f -a "cluster" -d 'Set up, change and recover an ensemble'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_subcommand_from ls tree find get set create edit rm stat acl quota watch wait multi export import cp mv diff du sessions ephemerals lock elect health safe-to-stop cluster demo migrate tls members reconfig config top ui log-level debug backup restore bench word srvr sync whoami context version completions man shell delete deleteall getAcl setAcl setquota listquota delquota getEphemerals getAllChildrenNumber addauth addWatch removewatches close connect cd pwd source history redo printwatches quit help" -f -a "demo" -d 'Run an ensemble on this machine, to try things'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_subcommand_from ls tree find get set create edit rm stat acl quota watch wait multi export import cp mv diff du sessions ephemerals lock elect health safe-to-stop cluster demo migrate tls members reconfig config top ui log-level debug backup restore bench word srvr sync whoami context version completions man shell delete deleteall getAcl setAcl setquota listquota delquota getEphemerals getAllChildrenNumber addauth addWatch removewatches close connect cd pwd source history redo printwatches quit help" -f -a "migrate" -d 'Migrate this machine\'s server from Apache ZooKeeper, or back'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_subcommand_from ls tree find get set create edit rm stat acl quota watch wait multi export import cp mv diff du sessions ephemerals lock elect health safe-to-stop cluster demo migrate tls members reconfig config top ui log-level debug backup restore bench word srvr sync whoami context version completions man shell delete deleteall getAcl setAcl setquota listquota delquota getEphemerals getAllChildrenNumber addauth addWatch removewatches close connect cd pwd source history redo printwatches quit help" -f -a "tls" -d 'Create and check TLS certificates, and enable TLS'
@@ -1041,7 +1136,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcom
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from quota" -f -a "del" -d 'Remove limits of a subtree'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from cluster" -f -a "init" -d 'Make this host\'s server a member of a new ensemble; run the same command on each host'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from cluster" -f -a "join" -d 'Add this host\'s server to the ensemble of -s'
-complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from cluster" -f -a "remove" -d 'Remove a member from the ensemble of -s'
+complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from cluster" -f -a "admit" -d 'On a member: let a new host connect, where members check certificates or Kerberos names'
+complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from cluster" -f -a "remove" -d 'Remove a member from the ensemble'
+complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from cluster" -f -a "save-list" -d 'Write the list of members that is in force into this host\'s settings'
+complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from cluster" -f -a "replace" -d 'Replace this member\'s data by the leader\'s; with an id, take the place of that dead member'
+complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from cluster" -f -a "recover" -d 'Go on from this host\'s data after a quorum is lost for good, or from a backup'
+complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from cluster" -f -a "move-leader" -d 'Make a member the leader'
+complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from cluster" -f -a "reset" -d 'Start over: set this host\'s data aside, and run an empty standalone server'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from cluster" -f -a "status" -d 'Show the members, and whether each may be stopped'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from demo" -f -a "up" -d 'Start the servers, and wait until they serve'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from demo" -f -a "down" -d 'Stop the servers'

@@ -229,7 +229,7 @@ pub enum Command {
     Health(health::Health),
     /// Check that the ensemble keeps its quorum without a server
     SafeToStop(safe::SafeToStop),
-    /// Set up an ensemble, add and remove its members
+    /// Set up, change and recover an ensemble
     #[command(subcommand)]
     Cluster(setup::ClusterCommand),
     /// Run an ensemble on this machine, to try things

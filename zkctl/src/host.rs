@@ -284,7 +284,7 @@ pub fn is_here(host: &str) -> bool {
     if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
         return addresses().contains(&ip);
     }
-    let name = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().to_lowercase();
+    let name = name().to_lowercase();
     let host = host.to_lowercase();
     let first = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
     !name.is_empty() && (host == name || first(&host) == first(&name))
@@ -303,17 +303,27 @@ fn addresses() -> Vec<IpAddr> {
 
 /// Asks on the terminal; without one the answer is no.
 pub fn confirmed(question: &str) -> Result<bool> {
+    Ok(matches!(answer(&format!("{question} [y/N]"))?.as_deref(), Some("y" | "Y" | "yes")))
+}
+
+/// The line that is typed after a prompt; `None` without a terminal.
+pub fn answer(prompt: &str) -> Result<Option<String>> {
     use std::io::IsTerminal;
     if !std::io::stdin().is_terminal() {
-        return Ok(false);
+        return Ok(None);
     }
     let mut error = std::io::stderr();
-    write!(error, "{question} [y/N] ")?;
+    write!(error, "{prompt} ")?;
     error.flush()?;
     crate::interrupt::await_line()?;
     let mut line = String::new();
     std::io::stdin().read_line(&mut line)?;
-    Ok(matches!(line.trim(), "y" | "Y" | "yes"))
+    Ok(Some(line.trim().to_owned()))
+}
+
+/// The name of this machine.
+pub fn name() -> String {
+    nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned()
 }
 
 #[cfg(test)]

@@ -19,14 +19,14 @@ use crate::no_session::quorum_is_lost;
 use crate::output::{Output, hex, remark};
 use crate::quorum::is_quorum;
 use crate::safe::NOT_SYNCED;
-use crate::survey::{Seen, Status, Survey, in_parallel, serving};
+use crate::survey::{Seen, Status, Survey, UNHEALTHY, in_parallel, serving};
 use crate::{host, zoo_cfg};
 
 /// The failure of a command for ensembles on a standalone server.
 pub fn standalone(ctx: &Context<'_>) -> Failure {
     let servers = &ctx.target.servers;
     let remedy = "set up an ensemble with cluster init, or name a member with -s";
-    Failure::new(exit::NO, format!("cluster: {servers} is standalone; {remedy}"))
+    Failure::new(exit::NO, format!("{servers} is standalone; {remedy}"))
 }
 
 /// Asks the members, and corrects their answers by what the leader knows: a client port may be
@@ -38,7 +38,7 @@ pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<
         let is_own = *id == report.id;
         let is_synced = report.synced.as_ref().map(|ids| ids.contains(id));
         *status = match (&*status, is_synced.or(is_own.then_some(report.serves)), &report.trouble) {
-            (.., Some(trouble)) if is_own => Status::Not(format!("is unhealthy: {trouble}")),
+            (.., Some(trouble)) if is_own => Status::Not(format!("{UNHEALTHY}{trouble}")),
             (Status::Silent(_), Some(true), _) => {
                 *address = plain(&list.servers[id]);
                 let mode = report.mode_of(*id).to_owned();

@@ -25,6 +25,9 @@ const ANSWER_MS_MAX: u64 = 3000;
 /// The session that identifies a server cannot be closed without a login, so it is short.
 const SESSION_MS: i32 = 6000;
 
+/// The words before the reason why a server's data cannot be trusted.
+pub const UNHEALTHY: &str = "is unhealthy: ";
+
 /// A server's state, from `srvr`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Status {
@@ -46,7 +49,7 @@ impl Status {
             Answer::Unreached(why) => return Status::Silent(format!("not reached: {why}")),
         };
         if let Some(trouble) = said.get("Trouble") {
-            return Status::Not(format!("is unhealthy: {}", printable(trouble)));
+            return Status::Not(format!("{UNHEALTHY}{}", printable(trouble)));
         }
         match (said.get("Mode").cloned(), zxid(&said)) {
             (Some(mode), Some(zxid)) if mode != "read-only" => Status::Serves { mode, zxid, said },

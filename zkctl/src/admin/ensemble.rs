@@ -110,6 +110,11 @@ impl Client {
         }
     }
 
+    /// Whether this is the socket of `zk-agent.service`.
+    pub fn is_of_service(&self) -> bool {
+        self.address == Address::Socket(SERVICE_SOCKET.into())
+    }
+
     /// `None` from a server that lacks this part of the API.
     pub fn report(&self) -> Result<Option<Report>> {
         let response = self.get(PATH)?;
@@ -118,6 +123,15 @@ impl Client {
             404 => Ok(None),
             _ => Err(self.refused(PATH, &response)),
         }
+    }
+
+    /// The highest id in the server's file and in its report.
+    pub fn id_max(&self, report: &Report) -> Result<i64> {
+        let answer = self.json("GET", "/api/settings")?;
+        let keys = fields(answer["settings"].as_str().unwrap_or_default()).into_keys();
+        let of_file = keys.filter_map(|key| key.strip_prefix("server.")?.parse().ok());
+        let listed = report.list.iter().flat_map(|list| list.servers.keys());
+        Ok(listed.chain(report.synced.iter().flatten()).copied().chain(of_file).max().unwrap_or(0))
     }
 
     /// Puts a list in force, unless another has replaced the one with its version.

@@ -6,6 +6,7 @@ use zk_secure::certificate::{self, Facts, printable};
 use zk_secure::store;
 use zk_secure::tls::{ClientCertificates, Names, Server, Settings, trial};
 use zk_wire::properties::Document;
+use zkclient::Tls;
 
 use super::probe::{self, Found, Store, judged};
 use super::rows::{Row, State};
@@ -38,6 +39,17 @@ pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
         }
         false => Ok(found),
     }
+}
+
+/// The server's own stores, for asking the client ports of other members; `None` if the settings
+/// do not name them.
+pub fn as_client(settings: &Document) -> Result<Option<Tls>> {
+    let file = Configured(settings.clone());
+    let stores = file.store(CLIENTS, "trustStore")?.zip(file.store(CLIENTS, "keyStore")?);
+    Ok(stores.map(|((ca, ca_password), (own, password))| {
+        let certificate = Some(own.to_owned().into());
+        Tls { ca_password, certificate, password, ..Tls::new(ca.to_owned()) }
+    }))
 }
 
 impl Configured {

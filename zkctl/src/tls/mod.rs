@@ -26,6 +26,9 @@ use crate::failure::{Failure, Result};
 use args::{Client, Enable, Init, Renew};
 use authority::{Authority, Subject};
 
+pub use configured::as_client;
+pub use remote::{Remote, quoted};
+
 /// Certificates for TLS.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum TlsCommand {

@@ -38,8 +38,7 @@ impl Remote {
         let known = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
         // A host's name from the ensemble's configuration must not be taken by ssh for an option.
         if name.is_empty() || name.starts_with('-') || !name.chars().all(known) {
-            let what =
-                format!("tls enable: {name:?} is not a valid host name; correct its server line");
+            let what = format!("{name:?} is not a valid host name; correct its server line");
             return Err(Failure::new(exit::FAILED, what));
         }
         let is_here = name == "localhost" || host::is_here(name);

@@ -1,5 +1,6 @@
 //! What sets servers up on this machine: demo, cluster, and waiting for them.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -220,8 +221,8 @@ fn an_ensemble_is_set_up_by_the_same_line_on_each_host() {
     let call = |hosts: &[&str], more: &[&str]| {
         alone(&[&["cluster", "init"], hosts, &place, &["--start", "true"], more].concat())
     };
-    let hosts = ["192.0.2.1", "127.0.0.1", "192.0.2.3"];
-    assert_eq!(call(&["192.0.2.1"], &[]).exit, 2, "none is this host");
+    let hosts = ["127.0.0.2", "127.0.0.1", "127.0.0.3"];
+    assert_eq!(call(&["127.0.0.2"], &[]).exit, 2, "none is this host");
     let ran = call(&hosts, &[]);
     assert_eq!(ran.exit, 0, "{ran:?}");
     let text = std::fs::read_to_string(host.conf()).unwrap();
@@ -233,10 +234,34 @@ fn an_ensemble_is_set_up_by_the_same_line_on_each_host() {
     // Once more is no change; another list, or another id, is refused.
     assert_eq!(call(&hosts, &[]).exit, 0);
     assert_eq!(std::fs::read_to_string(host.conf()).unwrap(), text);
-    assert_eq!(call(&["127.0.0.1", "192.0.2.9"], &[]).exit, 4);
+    assert_eq!(call(&["127.0.0.1", "127.0.0.9"], &[]).exit, 4);
     let other = call(&hosts, &["--id", "3"]);
     assert!(other.exit == 1 && other.error.contains("another member"), "{other:?}");
     assert_eq!(std::fs::read_to_string(host.conf()).unwrap(), text);
+}
+
+/// Goal: cluster init finds the directory that the server finds, and the file keeps its other bytes,
+/// its mode and its link.
+#[test]
+fn settings_are_read_as_the_server_reads_them() {
+    let scratch = Scratch::new("zkctl-saved");
+    let host = Host::new(scratch.path(), 1);
+    let (data, real) = (host.folder.join("d\u{e4}ta"), host.folder.join("real.cfg"));
+    let first = format!("dataDir : {}\r\n", data.display());
+    let kept = [first.as_bytes(), b"# gr\xfc\xdfe\r\n  syncLimit=7\r\n"].concat();
+    std::fs::write(&real, [b"\xef\xbb\xbf", &kept[..], b"clientPort=\\\r\n  1"].concat()).unwrap();
+    std::fs::set_permissions(&real, PermissionsExt::from_mode(0o640)).unwrap();
+    std::os::unix::fs::symlink(&real, host.conf()).unwrap();
+    let place = host.words();
+    let mut words = vec!["cluster", "init", "127.0.0.1", "127.0.0.2", "--start", "true"];
+    words.extend(place.iter().map(String::as_str));
+    let ran = alone(&words);
+    assert!(ran.exit == 0 && data.join("myid").exists(), "{ran:?}");
+    let wanted = [&kept[..], b"tickTime=2000\r\ninitLimit=10\r\nserver.1="].concat();
+    assert_eq!(std::fs::read(&real).unwrap()[..wanted.len()], wanted);
+    for file in [real, host.folder.join("zoo.cfg.before-cluster")] {
+        assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o640, "{file:?}");
+    }
 }
 
 /// Goal: a server of Apache's becomes ours with its settings and data, and gets everything back that

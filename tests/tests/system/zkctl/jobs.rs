@@ -1,0 +1,171 @@
+//! The jobs of `cluster`.
+//!
+//! Goal: each works with default settings, changes nothing when it refuses, and can be repeated.
+//! Method: real servers on loopback addresses; see [`Hosts`].
+
+use super::hosts::Hosts;
+
+#[track_caller]
+fn has(said: String, words: &str) {
+    assert!(said.contains(words), "{words:?} is not in: {said}");
+}
+
+#[test]
+fn one_host_brings_its_data_and_all_start_over() {
+    let hosts = Hosts::installed(3);
+    hosts.ends(1, "zkctl create /other && zkctl ls / && zkctl ls /", 0);
+    hosts.ends(2, "zkctl create /precious", 0);
+    hosts.ends(3, "zkctl ls / && zkctl ls /", 0);
+    hosts.job(3, "init @1 @2 @3 --id 3", 0);
+    has(hosts.job(2, "init @1 @2 @3 --id 2", 0), "with its 1 znodes");
+    has(hosts.job(1, "init @1 @2 @3 --id 1", 10), "only one host can bring data");
+    has(hosts.job(1, "init @1 @2 @3 --id 1 --set-aside", 0), "is set aside in");
+    for n in 1..=3 {
+        assert_eq!(hosts.znodes(n), "precious");
+        has(hosts.job(n, &format!("init @1 @2 @3 --id {n} --set-aside"), 0), "nothing was changed");
+    }
+    hosts.job(1, "reset", 9);
+    (1..=3).for_each(|n| drop(hosts.job(n, "reset --yes", 0)));
+    hosts.init();
+    assert_eq!(hosts.znodes(2), "");
+}
+
+#[test]
+fn members_join_lead_and_leave() {
+    let hosts = Hosts::installed(5);
+    hosts.init();
+    hosts.ends(1, "zkctl create /kept", 0);
+    hosts.ends(4, "zkctl create /own", 0);
+    let join = "join --servers @1:$PORT --host @4";
+    has(hosts.job(4, join, 10), "1 znodes of its own");
+    for _ in 0..2 {
+        has(hosts.job(4, &format!("{join} --set-aside"), 0), "server 4 serves as one of 4 voters");
+    }
+    assert_eq!(hosts.znodes(4), "kept");
+    hosts.ends(2, "zkctl cluster move-leader 4", 0);
+    hosts.until(4, "zkctl srvr | grep 'Mode: leader' && zkctl cluster status", 0);
+    has(hosts.ends(5, "zkctl -s @1:$PORT cluster remove 4", 1), "as root on a member's host");
+    has(hosts.ends(2, "zkctl -s @1:$PORT cluster remove 4", 0), "may still serve clients");
+    hosts.until(1, "zkctl cluster status", 0);
+    hosts.has_voters(1, &[1, 2, 3]);
+    has(hosts.job(4, join, 0), "server 4 serves");
+    hosts.until(1, "zkctl cluster status", 0);
+
+    let replace = "replace 3 --servers @1:$PORT --host @5";
+    has(hosts.job(5, replace, 10), "server 3 serves");
+    hosts.stop(3);
+    hosts.until(1, "zkctl sync /", 0);
+    (0..2).for_each(|_| drop(hosts.job(5, replace, 0)));
+    hosts.has_voters(2, &[1, 2, 4, 5]);
+    assert_eq!(hosts.znodes(5), "kept");
+    for id in [5, 4, 2] {
+        hosts.until(1, "zkctl cluster status", 0);
+        hosts.ends(1, &format!("zkctl cluster remove {id}"), 0);
+        hosts.stop(id);
+    }
+    hosts.ends(1, r#"zkctl cluster save-list --conf zoo.cfg --reload "$START""#, 0);
+    assert_eq!(hosts.read(1, "zoo.cfg").matches("server.").count(), 1);
+    assert_eq!(hosts.znodes(1), "kept");
+    hosts.ends(1, "zkctl cluster remove 1", 10);
+    hosts.ends(1, "zkctl cluster admit @5 --id 5 $PORTS", 0);
+    has(hosts.job(5, "join --servers @1:$PORT --host @5", 0), "one of 2 voters");
+}
+
+#[test]
+fn data_is_replaced_only_beside_a_quorum_and_recovered_only_without_one() {
+    let hosts = Hosts::installed(4);
+    hosts.init();
+    hosts.ends(1, "zkctl create /a", 0);
+    has(hosts.job(2, "replace", 0), "is set aside in");
+    assert_eq!(hosts.znodes(2), "a");
+    hosts.stop(1);
+    hosts.until(2, "zkctl sync /", 0);
+    hosts.ends(2, "zkctl create /b", 0);
+    has(hosts.job(2, "replace", 10), "the others are no quorum");
+    has(hosts.job(1, "recover --yes", 10), "serves, so there is a quorum");
+    hosts.stop(2);
+    hosts.until(3, "zkctl health", 12);
+    let probe = hosts.ends(3, "zkctl health --admin ./admin.sock 2>&1 | head -n 1", 0);
+    has(probe, "quorum\tsick");
+    has(hosts.job(1, "recover --yes", 10), "127.0.0.3 has newer data");
+    let recover = "recover @3 @4 @1 --id 1";
+    has(hosts.job(3, recover, 9), "later writes are lost");
+    // The first run ends before the start.
+    let cut = r#"--yes $PORTS --conf zoo.cfg --stop "$STOP" --start false"#;
+    hosts.ends(3, &format!("zkctl cluster {recover} {cut}"), 1);
+    hosts.job(3, &format!("{recover} --yes"), 0);
+    hosts.start(1);
+    hosts.job(4, "init @3 @4 @1 --id 2", 0);
+    has(hosts.job(1, "init @3 @4 @1 --id 3", 0), "is set aside in");
+    [1, 3, 4].into_iter().for_each(|n| assert_eq!(hosts.znodes(n), "a b"));
+    hosts.job(3, &format!("{recover} --yes"), 10);
+}
+
+#[test]
+fn a_backup_is_restored_into_a_server_and_into_an_ensemble() {
+    let hosts = Hosts::installed(3);
+    hosts.ends(1, "zkctl create /saved && zkctl backup ../backup && zkctl create /later", 0);
+    hosts.job(1, "recover --from zoo.cfg --yes", 1);
+    hosts.job(1, "recover --from - --yes < ../backup", 0);
+    assert_eq!(hosts.znodes(1), "saved");
+    hosts.init();
+    hosts.ends(1, "zkctl create /later", 0);
+    let recover = "recover @1 @2 @3 --id 1 --from ../backup --yes";
+    hosts.job(1, recover, 10);
+    (2..=3).for_each(|n| hosts.stop(n));
+    hosts.job(1, recover, 0);
+    // The old members return too early, and are a quorum of their own.
+    (2..=3).for_each(|n| hosts.start(n));
+    assert_eq!(hosts.znodes(2), "later saved");
+    has(hosts.job(2, "init @1 @2 @3 --id 2", 4), "its data may be newer");
+    (1..=3).for_each(|n| drop(hosts.job(n, &format!("init @1 @2 @3 --id {n} --set-aside"), 0)));
+    (1..=3).for_each(|n| assert_eq!(hosts.znodes(n), "saved"));
+}
+
+#[test]
+fn root_needs_no_certificate_and_no_login() {
+    let hosts = Hosts::new(4);
+    let secrets = "umask 077; echo alice:secret > ../users; echo secret > ../password";
+    hosts.ends(1, &format!("{secrets}; zkctl tls init @1 @2 @3 @4 --dir ../tls"), 0);
+    let stores = ["ssl", "ssl.quorum"].map(|family| {
+        format!("{family}.keyStore.location=../tls/HOST.pem\n{family}.trustStore.location=../tls/ca.pem\n")
+    });
+    hosts.install(&format!(
+        "{}secureClientPort=PORT\nsecureClientPortAddress=HOST\nsslQuorum=true\n\
+         sasl.users=../users\nsessionRequireClientSASLAuth=true",
+        stores.concat()
+    ));
+    let tls = "--ca ../tls/ca.pem --cert ../tls/client.pem";
+    let alice = format!("{tls} --user alice --password-file ../password");
+    has(hosts.ends(1, &format!("zkctl {tls} ls /"), 6), "the server requires a login");
+    hosts.until(1, "grep login_required log", 0);
+    hosts.ends(1, &format!("zkctl {alice} create /kept"), 0);
+    hosts.init();
+    assert!(!hosts.read(1, "zoo.cfg").contains(';'), "a plain port was opened");
+    hosts.ends(2, "zkctl --timeout 60 wait --synced && zkctl safe-to-stop --wait 60", 0);
+    let listed = hosts.ends(2, &format!("zkctl {alice} lock /lock -- zkctl sessions -o json"), 0);
+    has(listed, r#""ephemerals":1"#);
+
+    let join = format!("join --servers @1:$PORT {alice} --host @4 --ssh");
+    hosts.ends(4, "sed -i s/^sessionR/#sessionR/ zoo.cfg", 0);
+    has(hosts.job(4, &format!("{join} false"), 10), "the members require a login");
+    hosts.ends(4, "sed -i s/^#// zoo.cfg", 0);
+    has(hosts.job(4, &format!("{join} false"), 6), "zkctl cluster admit 127.0.0.4");
+    hosts.job(4, &format!("{join} 'cd ../1; shift; ZKCTL_SERVERS=@1:$PORT sh -c'"), 0);
+    hosts.has_voters(1, &[1, 2, 3, 4]);
+    hosts.until(1, "zkctl cluster status", 0);
+    hosts.stop(2);
+    hosts.until(1, "zkctl safe-to-stop | grep '2 is not in sync'", 0);
+    hosts.ends(1, "zkctl safe-to-stop", 10);
+    has(hosts.job(2, "recover --yes", 10), "serves, so there is a quorum");
+    hosts.job(2, "replace", 0);
+    hosts.ends(2, &format!("zkctl {alice} stat /kept && zkctl cluster remove 4"), 0);
+}
+
+#[test]
+fn a_client_over_the_limit_is_told_and_logged() {
+    let hosts = Hosts::new(1);
+    hosts.install("clientPort=PORT\nclientPortAddress=HOST\nmaxClientCnxns=1");
+    has(hosts.ends(1, "zkctl lock /lock -- zkctl --timeout 1 ls /", 8), "maxClientCnxns");
+    hosts.until(1, "grep 'client_refused.*maxClientCnxns' log", 0);
+}

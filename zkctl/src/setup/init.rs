@@ -1,0 +1,151 @@
+//! cluster init: makes this host's server a member of a new or a recovered ensemble.
+//!
+//! One host may bring znodes: the first on which the command runs with some.
+
+use std::time::Duration;
+
+use zk_wire::ensemble::Ensemble;
+
+use super::args::Init;
+use super::change::{Change, Data, RECONFIG, tell};
+use super::local::{Local, Stored};
+use super::others::{self, EPOCH_LEAP, Other};
+use crate::context::Context;
+use crate::failure::{Failure, Result, exit};
+use crate::{safe, zoo_cfg};
+
+/// How long the last host waits for the first election, to report its result.
+const ELECTION: Duration = Duration::from_secs(10);
+
+/// cluster init
+pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
+    let local = Local::read(ctx, &args.local)?;
+    let (list, id) = args.ports.list(&args.hosts, args.id, local.is_plain())?;
+    // The others come first: data that this server fetches meanwhile must not look old.
+    let others = others::running(ctx, &local, &list, Some(id))?;
+    let stored = local.own_data(args.set_aside)?;
+    let data = match &local.list {
+        Some(old) => of_member(args, &local, (old, &list), stored, &others)?,
+        None => Data::Keep,
+    };
+    // Data of epoch 0 has never been in an ensemble, whatever the settings are.
+    let is_own = local.list.is_none() || (stored.zxid >> 32 == 0 && !local.serves_as_member());
+    let data = match data {
+        Data::Keep if is_own => of_standalone(args, id, stored, &others)?,
+        data => data,
+    };
+    let is_listed = local.list.as_ref().is_some_and(|old| old.same_members(&list));
+    let mut change = Change::member(&local, &list, id, data);
+    if is_listed && change.data == Data::Keep {
+        change.settings = local.settings.clone();
+    }
+    if args.reconfig && !change.settings.is_on(RECONFIG) {
+        change.settings.set(RECONFIG, "true");
+    }
+    change.check(&local)?;
+    if change.data == Data::Keep
+        && !args.local.dry_run
+        && local.running().is_some_and(|it| it.is_member)
+    {
+        // A restart could cost the quorum.
+        if change.settings == local.settings {
+            local.wait(Duration::ZERO)?;
+            tell(
+                ctx,
+                &format!("server {id} runs with these settings already; nothing was changed"),
+            );
+            return Ok(());
+        }
+        check_restart(ctx, &local, &list)?;
+    }
+    let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
+    let brought = match is_own && change.data == Data::Keep && stored.znodes > 0 {
+        true => format!(" with its {} znodes", stored.znodes),
+        false => String::new(),
+    };
+    let is_last = !others.is_empty() && others.len() + 1 == list.servers.len();
+    let text = match is_last && local.wait(ELECTION)? {
+        true => " and serves; see zkctl cluster status",
+        false => "; start the others, then run: zkctl wait --quorum",
+    };
+    tell(ctx, &format!("server {id} is started{brought}{text}"));
+    Ok(())
+}
+
+fn check_restart(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> Result<()> {
+    let Some(report) = local.report().filter(|report| report.serves) else { return Ok(()) };
+    let verdict = safe::by_report(&local.survey(ctx, list)?, &report, report.id);
+    // Two voters can never spare one.
+    match verdict.safe || report.list.is_some_and(|list| list.voters().count() < 3) {
+        true => Ok(()),
+        false => {
+            Err(Failure::new(exit::NO, format!("it is not safe to restart: {}", verdict.reason)))
+        }
+    }
+}
+
+/// What happens to data that this host has from its time as a standalone server.
+fn of_standalone(args: &Init, id: i64, stored: Stored, others: &[Other]) -> Result<Data> {
+    if args.set_aside {
+        return Ok(Data::SetAside);
+    }
+    let rival = |other: &Other| match &other.facts {
+        Some(facts) if facts.znodes > 0 => Some(format!("has {} too", facts.znodes)),
+        _ if other.serves => Some("serves in an ensemble already".to_owned()),
+        Some(facts) if facts.zxid >> 32 > 0 => Some("has the data of an ensemble".to_owned()),
+        None if id != 1 => Some("runs and does not report whether it has some".to_owned()),
+        _ => None,
+    };
+    let found = others.iter().find_map(|other| Some((&other.host, rival(other)?)));
+    let Some((host, why)) = found.filter(|_| stored.znodes > 0) else { return Ok(Data::Keep) };
+    let what = format!(
+        "this host has {} znodes, and {host} {why}; only one host can bring data. Save these with \
+         zkctl export and add --set-aside, or run zkctl cluster reset there",
+        stored.znodes
+    );
+    Err(Failure::new(exit::NO, what))
+}
+
+/// What happens to the data of a host whose settings have members already.
+fn of_member(
+    args: &Init,
+    local: &Local<'_>,
+    (old, new): (&Ensemble, &Ensemble),
+    stored: Stored,
+    others: &[Other],
+) -> Result<Data> {
+    let facts = others.iter().filter_map(|other| other.facts.as_ref());
+    let lead = facts.map(|facts| (facts.zxid >> 32) - (stored.zxid >> 32)).max().unwrap_or(0);
+    // This host may have seen some elections that the recovered one has not.
+    let is_recovered = lead > EPOCH_LEAP / 2;
+    let serves = local.serves_as_member();
+    let is_dynamic = local.settings.value(zoo_cfg::DYNAMIC).is_some();
+    let fits = old.same_members(new)
+        || (!is_dynamic && old.servers.iter().all(|(id, it)| new.servers.get(id) == Some(it)));
+    // Settings that were copied from a member come without data and `myid`.
+    let is_copy = zoo_cfg::my_id(&local.data).is_none() && stored.zxid >> 32 == 0 && !serves;
+    let has_own_znodes = stored.zxid >> 32 == 0 && stored.znodes > 0;
+    let is_refused = || local.running().is_some_and(|it| it.trouble.is_some());
+    let why = match args.set_aside {
+        _ if is_copy || (fits && has_own_znodes) => return Ok(Data::Keep),
+        true if is_recovered || !serves && (!fits || is_refused()) => return Ok(Data::SetAside),
+        false
+            if is_recovered
+                && !serves
+                && !has_own_znodes
+                && others::overlap(old, local.id, new) =>
+        {
+            return Ok(Data::SetAside);
+        }
+        false if is_recovered => {
+            "has the members of an ensemble other than the recovered one, and its data may be \
+             newer; to give that up, add --set-aside"
+        }
+        _ if fits => return Ok(Data::Keep),
+        _ => {
+            "has members already; change them with cluster join and remove, or start over with \
+             cluster reset"
+        }
+    };
+    Err(Failure::new(exit::EXISTS, format!("{} {why}", local.args.conf.display())))
+}
