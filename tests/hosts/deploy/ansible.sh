@@ -3,8 +3,8 @@
 #
 # Goal: one run of the playbook makes an ensemble of three bare hosts; run again it changes nothing; an
 # upgrade of the packages, a change of a setting and TLS roll through while a client writes, which loses no
-# acknowledged write. A standalone server with data is not
-# joined with empty servers.
+# acknowledged write; nor does a change to one member and back, which restarts none that stays. Changes that
+# would lose data are refused.
 # Method: hosts in containers, the packages of this tree, and for the upgrade the same ones with a
 # higher version; a client on this machine creates a znode after the other and writes down each answer.
 #   DEBS       folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
@@ -90,6 +90,24 @@ for n in 1 2 3; do
 done
 say "TLS without a stop, and new certificates, after $((SECONDS - began)) s"
 
+# --- from three members to one, and back with an old and an empty one
+members_are() { [ "$(host_exec zk1 zkctl members | cut -f 1 | xargs)" = "$1" ] || fail "the members are not $1"; }
+cp "$work/inventory.yml" "$work/three.yml"
+without() { sed "/^    zk[$1]:/d" "$work/three.yml" > "$work/inventory.yml"; } # without DIGITS
+began=$SECONDS
+without 23
+secure shrink only || fail "it did not shrink"
+members_are 1
+host_exec zk2 systemctl stop zk-agent
+host_exec zk3 sh -c 'ZK_AGENT_PURGE_DATA=1 apt-get purge -q -y zk-agent' > /dev/null
+without 0
+secure grow only || fail "it did not grow"
+members_are '1 2 3'
+started zk1 | cmp -s - "$work/before.1" || fail "a change of the members has restarted zk1"
+secure grown only || fail "it did not run again"
+unchanged grown
+say "to one member and back after $((SECONDS - began)) s"
+
 writer_ends
 writes_are_there w
 
@@ -97,14 +115,18 @@ writes_are_there w
 refuses() { # refuses REASON ARGUMENT..
     ! play refused site.yml -e "$next" "${@:2}" 2> /dev/null || fail "this was not refused: $1"
     grep -q "$1" "$work/refused.log" || fail "the reason is not said: $(tail -n 20 "$work/refused.log")"
+    ! grep 'changed=[1-9]' "$work/refused.log" || fail "something was changed before: $1"
 }
 refuses 'reconfigEnabled: a server would rewrite' -e '{"zk_agent_config": {"reconfigEnabled": true}}'
-# A member that is standalone again keeps the data that it has written since.
-sed '/^    zk[12]:/d' "$work/inventory.yml" > "$work/alone.yml"
-ansible-playbook -i "$work/alone.yml" -e "$next" "$top/packaging/ansible/site.yml" > "$work/alone.log" 2>&1 ||
-    fail "zk3 alone: $(tail -n 40 "$work/alone.log")"
-"$zkctl" -s "$net.13:2181" srvr | grep -x 'Mode: standalone' > /dev/null || fail "zk3 does not stand alone"
-"$zkctl" -s "$net.13:2181" create /alone > /dev/null
+without 1
+refuses 'it is server 2, and would become 1'
+without 3
+refuses 'run site.yml, without --limit' --limit zk1
+without 0
+host_exec zk3 sh -c 'zkctl cluster reset --yes && zkctl create /alone' > /dev/null 2>&1
 refuses 'it stands alone and has data'
-"$zkctl" -s "$net.13:2181" get /alone > /dev/null || fail "zk3 was changed"
+host_exec zk2 systemctl stop zk-agent
+wait_for host_exec zk1 sh -c '! zkctl health'
+without 23
+refuses 'those have no quorum'
 say "what would do harm is refused"

@@ -10,8 +10,17 @@
     installed() { rpm -q --qf '%{NAME}=%{VERSION}-%{RELEASE}\n' zk-agent zkctl | grep =; }
     version() { rpm -qp --qf '%{NAME}=%{VERSION}-%{RELEASE}\n' "$@"; }
     {% endif %}
-    echo mode "$(zkctl -s 127.0.0.1:{{ zk_agent_client_port }} --timeout 5 srvr | sed -n 's/^Mode: //p')"
-    echo zxid "$(zkctl -s 127.0.0.1:{{ zk_agent_client_port }} --timeout 5 srvr | sed -n 's/^Zxid: //p')"
+    ask() { zkctl -s 127.0.0.1:{{ zk_agent_client_port }} --timeout 5 "$@"; }
+    mode=$(ask srvr | sed -n 's/^Mode: //p')
+    echo mode "$mode"
+    echo znodes "$(ask srvr | awk '/^Node count:/ { print $3 - 5 }')"
+    echo id "$(ask word self | sed -n 's/^Id: //p')"
+    case $mode in
+        '' | standalone) echo members ;;
+        *) echo members "$(ask members | cut -f 1-3 | tr '\t' = | xargs)" ;;
+    esac
+    echo listed "$(zk-agent check-config /etc/zk-agent/zoo.cfg |
+        sed -En 's/^server[.]([0-9]+)=(.*):(participant|observer).*/\1=\3=\2/p' | xargs)"
     echo unit "$(systemctl is-active zk-agent.service) $(systemctl is-enabled zk-agent.service)"
     echo migrated "$(cat /etc/zk-agent/zoo.cfg.migrated-from)"
     echo waits "$(ls /run/zk-agent-restart-required)"

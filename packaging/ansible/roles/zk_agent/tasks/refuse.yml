@@ -1,11 +1,48 @@
-# Checks before any change. Two members without data are a quorum, and would discard the data of the third.
+# Checks before any change.
 - name: Protect the data of a standalone server
   ansible.builtin.assert:
-    that: zk_agent_is.mode != 'standalone' or zk_agent_is.zxid == '0x0' or groups[zk_agent_group][0] == inventory_hostname
+    that: groups[zk_agent_group][0] == inventory_hostname and not zk_agent_serving
     fail_msg: >-
-      it stands alone and has data (zxid {{ zk_agent_is.zxid }}), which would be lost beside members without:
-      let it be the first of the group, or stop it and move {{ zk_agent_data_dir }} away
+      it stands alone and has data ({{ zk_agent_is.znodes }} znodes), and only the first host of a new ensemble can
+      bring data: let it be the first of the group, or run zkctl cluster reset there
     quiet: true
+  when: zk_agent_is.mode == 'standalone' and zk_agent_is.znodes | int > 0
+
+- name: Keep the id of a member
+  ansible.builtin.assert:
+    that: zk_agent_is.myid == zk_agent_id | string
+    fail_msg: >-
+      it is server {{ zk_agent_is.myid }}, and would become {{ zk_agent_id }}: give each host its zk_agent_id
+    quiet: true
+  when: zk_agent_is.listed != '' and zk_agent_is.myid != ''
+
+- name: Give a new host a new id
+  vars:
+    known: "{{ zk_agent_now | select('match', zk_agent_id ~ '=') | map('regex_replace', '.*=', '') | list }}"
+  ansible.builtin.assert:
+    that: not known or known[0] == (zk_agent_list | regex_findall(zk_agent_own_line))[0][0]
+    fail_msg: "server {{ zk_agent_id }} is {{ known | join }}: give this host a zk_agent_id that no member has had"
+    quiet: true
+  when: zk_agent_is.listed == '' and zk_agent_serving | length > 0
+
+- name: Refuse a change of the members that could not be completed
+  ansible.builtin.assert:
+    that: item.holds
+    fail_msg: "the inventory has other members than {{ zk_agent_now | join(' ') }}, and {{ item.otherwise }}"
+    quiet: true
+  loop:
+    - holds: "{{ zk_agent_by_site | default(false) and zk_agent_all | length == groups[zk_agent_group] | length }}"
+      otherwise: "not all hosts take part: run site.yml, without --limit"
+    - holds: "{{ zk_agent_serving | length > 0 }}"
+      otherwise: "those have no quorum: start them, or see zkctl cluster recover"
+    - holds: "{{ zk_agent_serving | rejectattr('id') | list | length == 0 }}"
+      otherwise: "a server is too old to change them safely: first upgrade with the old list of hosts"
+    - holds: >-
+        {{ not zk_agent_is.listed or zk_agent_list | regex_findall(zk_agent_own_line)
+           == zk_agent_is.settings | b64decode | regex_findall(zk_agent_own_line) }}
+      otherwise: "this host's line changes too: first run with the old list of hosts"
+  loop_control: {label: check}
+  when: zk_agent_resizes
 
 - name: TLS between servers
   ansible.builtin.assert:
@@ -21,3 +58,9 @@
       reconfigEnabled: a server would rewrite the file that the role writes, and each would undo what the other did:
       change members in the inventory, or use zkctl cluster without the role
     quiet: true
+
+- name: Find the hosts that stay and those that join
+  ansible.builtin.group_by:
+    key: "zk_agent_{{ 'staying' if zk_agent_is.listed else 'joining' }}"
+  changed_when: false
+  when: zk_agent_resizes

@@ -10,3 +10,19 @@ zk_agent_new_id: "{{ groups[zk_agent_group] | length > 1 and zk_agent_is.myid !=
 zk_agent_changes: >-
   {{ zk_agent_new_packages or zk_agent_new_config or zk_agent_new_id or zk_agent_is.waits != ''
      or zk_agent_is.unit != 'active enabled' }}
+zk_agent_list: "{{ lookup('ansible.builtin.template', 'list.j2') }}"
+# The members as ID=ROLE.
+zk_agent_wanted: >-
+  {{ zk_agent_list | regex_findall('(?m)^server[.]([0-9]+)=.*:(participant|observer);') | map('join', '=') | sort }}
+zk_agent_all: >-
+  {{ groups[zk_agent_group] | map('extract', hostvars) | selectattr('zk_agent_is', 'defined')
+     | map(attribute='zk_agent_is') | list }}
+zk_agent_serving: "{{ zk_agent_all | selectattr('mode', 'in', ['leader', 'follower', 'observer']) | list }}"
+# The members in force as ID=ROLE=ADDRESS; without a quorum, those of a file.
+zk_agent_now: >-
+  {{ (((zk_agent_serving | map(attribute='members') | list) + (zk_agent_all | map(attribute='listed') | list))
+      | select | first | default('')).split() }}
+zk_agent_resizes: >-
+  {{ zk_agent_now | length > 0 and zk_agent_now | map('regex_replace', '=[^=]*$', '') | sort != zk_agent_wanted }}
+# Finds the address and the client port in this host's line.
+zk_agent_own_line: "(?m)^server[.]{{ zk_agent_id }}=(.*):(?:participant|observer);(.*)$"

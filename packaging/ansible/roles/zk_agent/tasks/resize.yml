@@ -1,0 +1,27 @@
+# Runs on all members at once, and restarts none. The leader puts the list in force when enough files have it.
+- name: Replace only the list in the settings
+  ansible.builtin.set_fact:
+    zk_agent_is: "{{ zk_agent_is | combine({'settings': (rest ~ zk_agent_list) | b64encode}) }}"
+  vars:
+    rest: "{{ zk_agent_is.settings | b64decode | regex_replace('(?m)^(server[.]|standaloneEnabled=).*\\s*', '') }}"
+
+- name: Write the list
+  ansible.builtin.copy:
+    content: "{{ zk_agent_is.settings | b64decode }}"
+    dest: /etc/zk-agent/zoo.cfg
+    mode: "0644"
+    validate: zk-agent check-config %s
+
+- name: Reload the server
+  ansible.builtin.systemd: {name: zk-agent, state: reloaded}
+
+- name: Wait until the list is in force and its members serve
+  ansible.builtin.command: "zkctl -s 127.0.0.1:{{ zk_agent_client_port }} cluster status"
+  register: zk_agent_status
+  changed_when: false
+  until: >-
+    zk_agent_status.rc == 0 and zk_agent_wanted
+    == zk_agent_status.stdout | regex_findall('(?m)^([0-9]+).([a-z]+)') | map('join', '=') | sort
+  retries: "{{ zk_agent_wait }}"
+  delay: 1
+  when: not ansible_check_mode
