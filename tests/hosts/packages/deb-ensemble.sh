@@ -50,8 +50,6 @@ ensemble_by_one_line() { # ensemble_by_one_line NETWORK
     for name in h1 h2 h3; do
         sh_on "$name" 'ZK_AGENT_PURGE_DATA=1 apt-get purge -q -y zk-agent' > /dev/null
         apt_on "$name" next > /dev/null
-        # The permission to reconfigure is tested elsewhere.
-        sh_on "$name" 'echo skipACL=yes >> /etc/zk-agent/zoo.cfg'
         check "one line makes $name a member" on "$name" zkctl cluster init --reconfig "$net.11" "$net.12" "$net.13"
     done
     check "they have a quorum" on h1 zkctl wait --quorum --timeout "$DEADLINE_S"
@@ -71,7 +69,7 @@ ensemble_by_one_line() { # ensemble_by_one_line NETWORK
     check "... and the process" is "$before" property h1 MainPID
 }
 
-# The restore of docs/OPERATING.md: all members get one member's backup, and later writes are gone. Then a host loses
+# A restore by hand: all members get one member's backup, and later writes are gone. Then a host loses
 # its disk.
 ensemble_is_restored() {
     local name

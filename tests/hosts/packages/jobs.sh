@@ -1,0 +1,140 @@
+#!/usr/bin/env bash
+# jobs.sh - the commands of docs/OPERATING.md and docs/FAILURES.md, as they are written.
+#
+# Goal: each job works with the packages' own settings and units, and leaves the data that its page promises.
+# Method: five hosts with systemd as PID 1. In a block of a page, "# on zk1, zk2" names the hosts of the lines below
+# it. A block with such a line that no step here runs fails the test.
+#   DEBS    folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
+# Needs root and tests/setup.sh.
+set -euo pipefail
+top=$(cd "$(dirname "$0")/../../.." && pwd)
+# shellcheck source=tests/lib/common.sh
+. "$top/tests/lib/common.sh"
+debs=${DEBS:-${CARGO_TARGET_DIR:-$top/target}/deb}
+temp_dir
+export HOSTS_DIR=$work/docker
+# shellcheck source=/dev/null
+. "$top/tests/hosts/systemd/hosts.sh"
+at_exit hosts_down
+
+on_failure() {
+    for n in 1 2 3 4 5; do host_exec "zk$n" journalctl -n 20 --no-pager -u zk-agent < /dev/null || true; done
+}
+
+try() { host_exec "$1" bash -c "cd /srv && $2" < /dev/null; } # try HOST LINE
+on() { # on HOSTS LINE
+    local host
+    for host in $1; do
+        echo "$host# $2"
+        try "$host" "$2" || fail "$host: $2"
+    done
+}
+
+# Each block becomes the file "HEADING.N", with the lines "HOSTS|COMMAND".
+mkdir "$work/blocks" "$work/run"
+awk -v to="$work/blocks" '
+    /^```/ { inside = !inside; hosts = ""; count += inside; next }
+    !inside && /^#+ / { heading = $0; sub(/^#+ /, "", heading); count = 0 }
+    inside && /^# on / { hosts = substr($0, 6); gsub(/,/, "", hosts); next }
+    hosts != "" { print hosts "|" $0 > (to "/" heading "." count) }
+' "$top/docs/OPERATING.md" "$top/docs/FAILURES.md"
+
+job() { # job HEADING [N]
+    local block=$1.${2:-1} hosts line
+    say "$block"
+    while IFS='|' read -r hosts line; do on "$hosts" "$line"; done < "$work/blocks/$block"
+    touch "$work/run/$block"
+}
+
+# holds HOSTS IDS ZNODES: these are the members, in force and in the files, and each has these znodes.
+holds() {
+    local host
+    for host in $1; do
+        wait_for try "$host" 'zkctl cluster status && zkctl sync /' || fail "$host: not all members serve"
+        prints "$host" 'zkctl members | cut -f 1' "$2"
+        prints "$host" "grep -Po '^server[.]\K[0-9]+' /etc/zk-agent/zoo.cfg" "$2"
+        prints "$host" 'zkctl ls /' "${3:+$3 }zookeeper"
+    done
+}
+prints() { # prints HOST LINE WORDS
+    local said
+    said=$(try "$1" "$2" | xargs) || true
+    [ "$said" = "$3" ] || fail "$1: $2: \"$said\" instead of \"$3\""
+}
+reinstall() { on "$1" '(ZK_AGENT_PURGE_DATA=1 apt purge zk-agent && apt install ./*.deb) > /dev/null 2>&1'; }
+
+hosts_up
+net=$(host_network zk)
+for n in 1 2 3 4 5; do HOSTS_OPTIONS+=(--add-host "zk$n:$net.1$n"); done
+for n in 1 2 3 4 5; do
+    host_start "zk$n" zk "$net.1$n"
+    host_copy "$debs"/zk-agent_*.deb "$debs"/zkctl_*.deb "zk$n:/srv"
+    try "zk$n" "echo 'APT::Get::Assume-Yes true; Quiet 2;' > /etc/apt/apt.conf.d/test
+        echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/test"
+done
+three='zk1 zk2 zk3'
+
+job Install
+on 'zk4 zk5' 'apt install ./*.deb > /dev/null 2>&1'
+on zk1 'zkctl create /a'
+job 'Back up'
+on zk1 'zkctl create /later'
+job Restore
+prints zk1 'zkctl ls /' 'a zookeeper'
+
+on 'zk2 zk3 zk4' 'zkctl ls /'
+job 'From one server to three'
+holds "$three" '1 2 3' a
+job 'Add members'
+holds "$three zk4 zk5" '1 2 3 4 5' a
+job 'Remove members'
+holds "$three" '1 2 3' a
+job 'Move the leader'
+on zk2 'zkctl srvr | grep "Mode: leader"'
+job 'Restart and upgrade'
+job 'Move a directory'
+job 'Move a directory' 2
+holds "$three" '1 2 3' a
+job 'When something fails'
+
+on zk1 'zkctl create /b'
+job 'Back up'
+job 'Back up' 2
+on zk1 'zkctl create /later'
+job Restore 2
+holds "$three" '1 2 3' 'a b'
+
+job 'Replace the data of a member'
+holds "$three" '1 2 3' 'a b'
+on zk3 'systemctl stop zk-agent'
+reinstall 'zk4 zk5'
+job 'Replace a member'
+holds 'zk1 zk2 zk4' '1 2 4' 'a b'
+
+# The lost members have a write that the survivor lacks, and return after the recovery.
+on zk1 'systemctl stop zk-agent'
+on zk2 'zkctl --timeout 60 create /lost'
+on 'zk2 zk4' 'systemctl stop zk-agent'
+on zk1 'systemctl start zk-agent'
+reinstall zk4
+job 'Recover from a lost quorum'
+on 'zk2 zk3' 'systemctl start zk-agent'
+on zk1 'zkctl create /c'
+holds 'zk1 zk4 zk5' '1 2 3' 'a b c'
+job 'Recover from a lost quorum' 2
+holds "$three zk4 zk5" '1 2 3 4 5' 'a b c'
+
+on 'zk4 zk5' 'systemctl stop zk-agent'
+job 'Start over'
+holds "$three" '1 2 3' ''
+
+# The package's own check before a restart needs no login.
+on "$three" 'install -g zk-agent -m 640 <(echo alice:secret) /etc/zk-agent/users &&
+    printf "%s\n" sasl.users=/etc/zk-agent/users sessionRequireClientSASLAuth=true >> /etc/zk-agent/zoo.cfg'
+job 'Restart and upgrade'
+on zk1 '! zkctl ls / && apt install --reinstall ./*.deb && test ! -e /run/zk-agent-restart-required'
+job 'Add members' 2
+prints zk1 'zkctl members | cut -f 1' '1 2 3 4'
+
+diff <(ls "$work/blocks") <(ls "$work/run") || fail "the pages have blocks that were not run"
+say "all jobs are done after $SECONDS s"
