@@ -24,6 +24,7 @@ const USER: &str = "zk-agent";
 
 pub const RECONFIG: &str = "reconfigEnabled";
 const SECURE_ADDRESS: &str = "secureClientPortAddress";
+const CLOSED: &str = "# zkctl cluster reset: until this server is a member again";
 pub const LOOPBACK: &str = "127.0.0.1";
 
 /// What happens to the server's data.
@@ -109,9 +110,8 @@ impl Change {
     pub fn member(local: &Local<'_>, list: &Ensemble, id: i64, data: Data) -> Change {
         let mut settings = without_list(local);
         settings.remove(|key| ["clientPort", "clientPortAddress"].contains(&key));
-        // As `cluster reset` leaves it. It would close the port to the clients of other hosts.
-        let is_alone = local.list.is_none() && list.servers[&id].addresses[0].host != LOOPBACK;
-        if is_alone && settings.value(SECURE_ADDRESS) == Some(LOOPBACK) {
+        if settings.has_comment(CLOSED) && settings.value(SECURE_ADDRESS) == Some(LOOPBACK) {
+            settings.remove_comment(CLOSED);
             settings.remove(|key| key == SECURE_ADDRESS);
         }
         for (key, value) in [("tickTime", "2000"), ("initLimit", "10"), ("syncLimit", "5")] {
@@ -135,7 +135,9 @@ impl Change {
             settings.set("clientPort", &place.port.to_string());
             settings.set("clientPortAddress", host.filter(|_| !is_loopback).unwrap_or(&place.host));
         }
-        if let Some(host) = host.filter(|_| local.list.is_some() && local.secure_port().is_some()) {
+        let is_open = local.secure_port().is_some() && settings.value(SECURE_ADDRESS).is_none();
+        if let Some(host) = host.filter(|_| local.list.is_some() && is_open) {
+            settings.add_comment(CLOSED);
             settings.set(SECURE_ADDRESS, host);
         }
         Change { settings, id: None, data }
