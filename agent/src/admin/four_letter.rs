@@ -16,6 +16,10 @@ use crate::settings::{Whitelist, Word};
 use crate::sys::date::Date;
 use zk_core::replica::ServerRole;
 
+/// The words that a server answers without a quorum.
+const WITHOUT_QUORUM: [Word; 6] =
+    [Word::Ruok, Word::Envi, Word::Gtmk, Word::Stmk, Word::Itself, Word::Telnet];
+
 /// The version as clients and operators parse it.
 pub fn version() -> String {
     let seconds: i64 = env!("ZK_AGENT_BUILT").parse().unwrap_or(0);
@@ -55,11 +59,7 @@ pub fn answer(
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }
     let role = core.role();
-    let always = matches!(
-        word,
-        Word::Ruok | Word::Envi | Word::Gtmk | Word::Stmk | Word::Itself | Word::Telnet
-    );
-    if role == ServerRole::Looking && !always {
+    if role == ServerRole::Looking && !WITHOUT_QUORUM.contains(&word) {
         return match word {
             Word::Isro => "null".to_owned(),
             Word::Hash => NOT_SERVING.trim_end().to_owned(),

@@ -11,7 +11,7 @@ use super::change::{Change, Data, RECONFIG, tell};
 use super::local::{Local, is_wildcard, patience};
 use super::orders::{free_id, no_such_member, reconfig};
 use super::others::{id_in, overlap};
-use crate::cluster::configuration;
+use crate::cluster::{CONFIG, configuration};
 use crate::conn::{Conn, Target, addresses};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
@@ -54,11 +54,10 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
     let place = place(args, &local, &list, &seen, dead)?;
     let (id, wanted) = (place.id, place.within(&list));
     check_protection(ctx, &local, &list)?;
-    // No list has this version, so the answer only shows whether a reconfig is permitted.
-    let refusal = reconfig(ctx, None, Some(id), i64::MAX).err();
+    let refusal = may_reconfigure(ctx, id).err();
     let code = refusal.as_ref().and_then(|failure| failure.code);
-    let is_permitted = matches!(code, Some(Code::BAD_VERSION | Code::RECONFIG_IN_PROGRESS));
-    if let Some(refusal) = refusal.filter(|_| !is_permitted && (wanted != list || code.is_none())) {
+    let is_permitted = refusal.is_none();
+    if let Some(refusal) = refusal.filter(|_| wanted != list || code.is_none()) {
         check_socket(&local, &seen, refusal)?;
     }
     let mut change = settings(&local, &wanted, &place, data(args, &local, &list, id)?);
@@ -97,6 +96,18 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
     Ok(())
 }
 
+/// Fails as a reconfig of this client would. Both requests name a version that does not exist, so
+/// they change nothing. A reconfig checks its version before the ACL, and a write after it.
+fn may_reconfigure(ctx: &mut Context<'_>, id: i64) -> Result<()> {
+    let judged = |failure: Failure| match failure.code {
+        Some(Code::BAD_VERSION | Code::RECONFIG_IN_PROGRESS) => Ok(()),
+        Some(code) => Err(Failure::server("reconfig", "", code)),
+        None => Err(failure),
+    };
+    reconfig(ctx, None, Some(id), i64::MAX).map(drop).or_else(judged)?;
+    ctx.conn()?.set(CONFIG, None, i32::MIN).map(drop).or_else(judged)
+}
+
 /// The list in force, with the hosts at which this one reaches its members.
 fn members(ctx: &mut Context<'_>) -> Result<Ensemble> {
     let mut list = configuration(ctx)?.ok_or_else(|| standalone(ctx))?;
@@ -133,7 +144,8 @@ fn place(
             .or_else(|| Some(*list.servers.iter().find(|it| is_here(it.1))?.0))?;
         Some((id, list.servers[&id].clone()))
     };
-    let former = local.list.as_ref().filter(|own| overlap(own, local.id, list)).and_then(line_in);
+    let related = local.list.as_ref().filter(|own| overlap(own, local.id, list));
+    let former = related.and_then(line_in);
     let (listed, serving) = (line_in(list), serving(seen));
     let id = match &listed {
         Some((id, _)) if args.id.is_some_and(|given| given != *id) => {
@@ -146,8 +158,10 @@ fn place(
         }
         Some((id, _)) => *id,
         None => {
-            let former =
-                former.as_ref().map(|(id, _)| *id).filter(|id| !list.servers.contains_key(id));
+            // With reconfigEnabled the file of a removed member has lost its line.
+            let unlisted = |id: &i64| related.is_some_and(|own| !own.servers.contains_key(id));
+            let former = former.as_ref().map(|(id, _)| *id).or(local.id.filter(unlisted));
+            let former = former.filter(|id| !list.servers.contains_key(id));
             free_id(list, args.id.or(former), seen)?
         }
     };

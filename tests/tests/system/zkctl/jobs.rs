@@ -72,6 +72,20 @@ fn members_join_lead_and_leave() {
 }
 
 #[test]
+fn root_needs_no_permission_where_clients_do() {
+    let hosts = Hosts::installed(4);
+    (1..=3).for_each(|n| drop(hosts.job(n, &format!("init @1 @2 @3 --id {n} --reconfig"), 0)));
+    hosts.until(1, "zkctl cluster status", 0);
+    hosts.ends(4, "zkctl -s @1:$PORT cluster remove 3", 6);
+    for _ in 0..2 {
+        hosts.job(4, "join --servers @1:$PORT --host @4", 0);
+        hosts.has_voters(2, &[1, 2, 3, 4]);
+        hosts.ends(2, "zkctl cluster remove 4", 0);
+        hosts.has_voters(4, &[1, 2, 3]);
+    }
+}
+
+#[test]
 fn data_is_replaced_only_beside_a_quorum_and_recovered_only_without_one() {
     let hosts = Hosts::installed(4);
     hosts.init();
