@@ -1,0 +1,193 @@
+//! Variables become settings on a volume.
+
+use super::*;
+
+const THREE: &str = "server.1=zk-0.zk:2888:3888;2181 server.2=zk-1.zk:2888:3888;2181 \
+    server.3=zk-2.zk:2888:3888;2181";
+
+struct Volume(tempfile::TempDir);
+
+impl Volume {
+    fn new() -> Volume {
+        Volume(tempfile::tempdir().unwrap())
+    }
+
+    fn prepare(&self, given: &[(&str, &str)], host: &str) -> Result<Prepared, String> {
+        let mut variables: Variables =
+            given.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+        for (name, below) in
+            [("ZOO_CONF_DIR", "c"), ("ZOO_DATA_DIR", "d"), ("ZOO_DATA_LOG_DIR", "l")]
+        {
+            variables.insert(name.to_owned(), self.0.path().join(below).display().to_string());
+        }
+        let host = Host { name: host.to_owned(), addresses: vec!["10.0.0.7".parse().unwrap()] };
+        prepare(&variables, &host)
+    }
+
+    fn settings(&self) -> String {
+        fs::read_to_string(self.0.path().join("d/conf/zoo.cfg")).unwrap()
+    }
+
+    fn id(&self) -> Option<String> {
+        fs::read_to_string(self.0.path().join("d/myid")).ok()
+    }
+}
+
+#[test]
+fn without_variables_it_stands_alone() {
+    let volume = Volume::new();
+    let prepared = volume.prepare(&[], "box").unwrap();
+    assert!(prepared.remarks.is_empty(), "{prepared:?}");
+    let text = volume.settings();
+    for line in ["tickTime=2000", "initLimit=5", "syncLimit=2", "maxClientCnxns=60"] {
+        assert!(text.contains(&format!("\n{line}\n")), "{line}: {text}");
+    }
+    assert!(text.ends_with("\nserver.1=localhost:2888:3888;2181\n"), "{text}");
+    assert!(!text.contains("purgeInterval") && !text.contains("admin."), "{text}");
+    assert_eq!(volume.id().as_deref(), Some("1\n"));
+}
+
+#[test]
+fn variables_become_settings_and_extra_ones_stand_last() {
+    let volume = Volume::new();
+    let given = [
+        ("ZOO_MY_ID", "2"),
+        ("ZOO_SERVERS", THREE),
+        ("ZOO_TICK_TIME", "500"),
+        ("ZOO_4LW_COMMANDS_WHITELIST", "srvr, mntr"),
+        ("ZOO_CFG_EXTRA", "snapCount=5000  syncLimit=9"),
+        ("ZOO_TICKTIME", "1"),
+    ];
+    let prepared = volume.prepare(&given, "box").unwrap();
+    assert_eq!(prepared.remarks, ["$ZOO_TICKTIME has no effect: there is no such variable"]);
+    let text = volume.settings();
+    assert!(text.contains("tickTime=500\n") && text.contains("whitelist=srvr, mntr\n"), "{text}");
+    assert!(text.ends_with("snapCount=5000\nsyncLimit=9\n"), "{text}");
+    assert!(!text.contains("clientPort"), "it stands in the line: {text}");
+    assert_eq!(volume.id().as_deref(), Some("2\n"));
+    // A changed variable takes effect on the old volume.
+    volume.prepare(&[given[1], ("ZOO_TICK_TIME", "700")], "box").unwrap();
+    assert!(volume.settings().contains("tickTime=700\n"));
+}
+
+#[test]
+fn servers_may_be_extra_lines() {
+    let volume = Volume::new();
+    let extra = "server.1=zk-0.zk:2888:3888 server.2=zk-1.zk:2888:3888 syncLimit=9";
+    volume.prepare(&[("ZOO_CFG_EXTRA", extra)], "zk-1").unwrap();
+    assert_eq!(volume.id().as_deref(), Some("2\n"));
+    let text = volume.settings();
+    for key in ["server.1=", "server.2=", "syncLimit="] {
+        assert_eq!(text.matches(key).count(), 1, "{key}: {text}");
+    }
+}
+
+#[test]
+fn other_images_variables_are_understood_or_refused() {
+    let volume = Volume::new();
+    let list = ("ZOO_SERVERS", "zk1:2888:3888::1,zk2:2888:3888::2,zk3:2888:3888::3");
+    let login = [list, ("ZOO_SERVER_ID", "3"), ("ZOO_TLS_QUORUM_ENABLE", "yes")];
+    let told = volume.prepare(&login, "box").unwrap_err();
+    assert!(told.starts_with("$ZOO_TLS_QUORUM_ENABLE: TLS between servers "), "{told}");
+    let told = volume.prepare(&[("ZOO_SERVERS", "zk1:2181")], "box").unwrap_err();
+    assert!(told.starts_with("$ZOO_SERVERS: zk1:2181: it is not a server address; "), "{told}");
+    assert_eq!(volume.id(), None);
+    volume.prepare(&login[..2], "box").unwrap();
+    assert_eq!(volume.id().as_deref(), Some("3\n"));
+    assert!(volume.settings().contains("\nserver.2=zk2:2888:3888\n"), "{}", volume.settings());
+}
+
+/// Goal: users and their passwords become settings that the server takes, and a refusal names the
+/// variable and leaves no password on the volume.
+#[test]
+fn clients_authenticate_by_users_of_variables() {
+    let volume = Volume::new();
+    let login = [
+        ("ZOO_ENABLE_AUTH", "yes"),
+        ("ZOO_SERVER_USERS", "ann"),
+        ("ZOO_SERVER_PASSWORDS", "hidden"),
+    ];
+    volume.prepare(&login, "box").unwrap();
+    let text = volume.settings();
+    assert!(text.contains("/d/conf/sasl-users\n") && !text.contains("hidden"), "{text}");
+    assert!(text.contains("\nsessionRequireClientSASLAuth=true\n"), "{text}");
+    assert!(volume.0.path().join("d/conf/sasl-users").exists());
+    let extra = ("ZOO_CFG_EXTRA", "sessionRequireClientSASLAuth=false");
+    volume.prepare(&[&login[..], &[extra]].concat(), "box").unwrap();
+    assert!(!volume.settings().contains("SASLAuth=true"), "{}", volume.settings());
+    let store = [("ZOO_TLS_CLIENT_ENABLE", "yes"), ("ZOO_TLS_CLIENT_AUTH", "none")];
+    let store = [&store[..], &[("ZOO_TLS_CLIENT_KEYSTORE_FILE", "/none")]].concat();
+    let told = volume.prepare(&[&login[..], &store].concat(), "box").unwrap_err();
+    assert!(told.starts_with("$ZOO_TLS_CLIENT_KEYSTORE_FILE: ssl.keyStore.location="), "{told}");
+    assert!(!volume.0.path().join("d/conf/sasl-users").exists());
+}
+
+#[test]
+fn a_file_goes_before_variables() {
+    let volume = Volume::new();
+    fs::create_dir_all(volume.0.path().join("c")).unwrap();
+    fs::write(volume.0.path().join("c/zoo.cfg"), "dataDir=/data\n").unwrap();
+    let prepared = volume.prepare(&[("ZOO_TICK_TIME", "nonsense")], "box").unwrap();
+    assert_eq!(prepared.config, volume.0.path().join("c/zoo.cfg"));
+    assert!(!volume.0.path().join("d").exists());
+}
+
+#[test]
+fn who_it_is() {
+    let ids = [("zk-1", "2"), ("zk-1.zk.default.svc", "2"), ("other-2", "3")];
+    for (host, id) in ids {
+        let volume = Volume::new();
+        volume.prepare(&[("ZOO_SERVERS", THREE)], host).unwrap();
+        assert_eq!(volume.id(), Some(format!("{id}\n")), "{host}");
+    }
+    let volume = Volume::new();
+    let servers = "server.4=10.0.0.6:2888:3888 server.5=10.0.0.7:2888:3888";
+    volume.prepare(&[("ZOO_SERVERS", servers)], "box").unwrap();
+    assert_eq!(volume.id().as_deref(), Some("5\n"));
+    assert!(volume.settings().contains("clientPort=2181\n"));
+}
+
+#[test]
+fn mistakes_name_the_variable() {
+    let volume = Volume::new();
+    let three = ("ZOO_SERVERS", THREE);
+    for (given, host, start) in [
+        (vec![three], "box", "$ZOO_MY_ID: not given, and no server in $ZOO_SERVERS is box; "),
+        (vec![three], "box-9", "$ZOO_MY_ID: not given"),
+        (vec![three, ("ZOO_MY_ID", "one")], "box", "$ZOO_MY_ID=one: no whole number; "),
+        (vec![("ZOO_TICK_TIME", "2s")], "box", "$ZOO_TICK_TIME: tickTime=2s: "),
+        (
+            vec![("ZOO_SERVERS", "server.1=a"), ("ZOO_MY_ID", "1")],
+            "box",
+            "$ZOO_SERVERS: server.1=a: ",
+        ),
+        (vec![("ZOO_CFG_EXTRA", "snapCount=many")], "box", "$ZOO_CFG_EXTRA: snapCount=many: "),
+    ] {
+        let told = volume.prepare(&given, host).unwrap_err();
+        assert!(told.starts_with(start), "{given:?}: {told}");
+        assert_eq!(volume.id(), None, "{given:?} left a mark");
+    }
+    volume.prepare(&[three, ("ZOO_MY_ID", "1")], "box").unwrap();
+    let told = volume.prepare(&[three, ("ZOO_MY_ID", "2")], "box").unwrap_err();
+    assert!(told.starts_with("$ZOO_MY_ID=2: ") && told.contains("says 1"), "{told}");
+}
+
+#[test]
+fn members_outlive_a_start_only_by_reconfig() {
+    let volume = Volume::new();
+    let extra = ("ZOO_CFG_EXTRA", "reconfigEnabled=true");
+    let given = [("ZOO_SERVERS", THREE), ("ZOO_MY_ID", "1")];
+    volume.prepare(&[given[0], given[1], extra], "box").unwrap();
+    let dynamic = volume.0.path().join("d/conf/zoo.cfg.dynamic.100000003");
+    let members = "server.1=zk-0.zk:2888:3888:participant;2181\n\
+        server.2=zk-1.zk:2888:3888:participant;2181\n";
+    fs::write(&dynamic, members).unwrap();
+    let kept = format!("dynamicConfigFile={}\n", dynamic.display());
+    fs::write(volume.0.path().join("d/conf/zoo.cfg"), &kept).unwrap();
+    volume.prepare(&[given[0], extra], "box").unwrap();
+    let text = volume.settings();
+    assert!(text.contains(&kept) && !text.contains("server."), "{text}");
+    // Without reconfigs the variables define the members.
+    volume.prepare(&[given[0]], "box").unwrap();
+    assert!(volume.settings().contains("server.3="));
+}
