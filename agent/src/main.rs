@@ -35,6 +35,11 @@ fn main() -> ExitCode {
             Err(refusal) => refuse(&refusal),
         },
         Command::Container => run_contained(),
+        Command::AwaitList(leaving) => {
+            let list = std::env::var("ZOO_SERVERS").unwrap_or_default();
+            let done = container::await_list(&list, leaving.as_deref(), logging::say);
+            done.map_or_else(|why| refuse(&why), |()| ExitCode::SUCCESS)
+        }
         Command::Run { config, overrides } => run(config, overrides),
         Command::Tool(tool, arguments) => run_tool(tool, arguments),
         Command::Offline(config, job) => run_job(config, &job),
@@ -53,8 +58,16 @@ fn run_job(config: Option<PathBuf>, job: &Job) -> ExitCode {
 }
 
 fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
-    match start::run(&line::source(config, overrides)) {
-        Ok(()) => ExitCode::SUCCESS,
+    if let Some(Err(error)) = config.clone().map(container::follow_list) {
+        logging::say(&format!("cannot follow the list of $ZOO_SERVERS: {error}"));
+        return ExitCode::FAILURE;
+    }
+    match start::run(&line::source(config.clone(), overrides)) {
+        Ok(()) => config.filter(|_| container::restarts()).map_or(ExitCode::SUCCESS, |config| {
+            let error = container::execute_again(&config, &[]);
+            logging::say(&format!("cannot start again: {error}"));
+            ExitCode::FAILURE
+        }),
         Err(failure) => {
             logging::log_failure(&failure.to_string(), failure.exit_code());
             ExitCode::from(failure.exit_code() as u8)

@@ -12,6 +12,8 @@ mod variables;
 mod passwords;
 mod servers;
 mod secure;
+mod list;
+mod voters;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,8 +23,10 @@ use crate::settings::files::without_mark;
 use crate::settings::given::{Origin, Refusal};
 use crate::settings::load::load_bytes;
 use crate::settings::paths;
-pub use passwords::hide_passwords;
+pub use list::{follow_list, restarts};
+pub use passwords::{execute_again, hide_passwords};
 use secure::Secure;
+pub use voters::await_list;
 
 /// The environment variables.
 pub type Variables = BTreeMap<String, String>;
@@ -59,6 +63,9 @@ const OTHERS: &[&str] = &[
 const CONF_DIR: &str = "/conf";
 const DATA_DIR: &str = "/data";
 const LOG_DIR: &str = "/datalog";
+
+/// The first line of the settings.
+const HEADING: &str = "# Made at each start from the variables ZOO_*.";
 
 /// The default client port.
 const CLIENT_PORT: u16 = 2181;
@@ -129,7 +136,7 @@ impl Lines {
 
     fn text(&self) -> String {
         let lines = self.0.iter().map(|(line, _)| format!("{line}\n"));
-        format!("# Made at each start from the variables ZOO_*.\n{}", lines.collect::<String>())
+        format!("{HEADING}\n{}", lines.collect::<String>())
     }
 
     /// The variable that a line of the text comes from; the first line is 1, and a comment.
@@ -218,16 +225,16 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
         None if extra.is_empty() => "server.1=localhost:2888:3888;2181".to_owned(),
         None => extra.join(" "),
     };
-    let servers = servers::lines(&list).map_err(|(entry, reason, remedy)| {
-        refused("ZOO_SERVERS", "", &format!("{entry}: {reason}"), remedy)
-    })?;
     let given_id = variables::id(get("ZOO_MY_ID"), get("ZOO_SERVER_ID"))?;
-    let conf = data.join("conf");
+    let (conf, config) = (data.join("conf"), data.join("conf/zoo.cfg"));
+    let servers = match list::file(&list) {
+        Some(file) => list::at_start(file, &config, given_id, host)?,
+        None => server_lines(&list)?,
+    };
     let secure = secure::from(variables, &conf)?;
     remarks.extend_from_slice(&secure.remarks);
     fs::create_dir_all(&conf).map_err(|error| failed(&conf, "ZOO_DATA_DIR", &error))?;
     fs::create_dir_all(&log).map_err(|error| failed(&log, "ZOO_DATA_LOG_DIR", &error))?;
-    let config = conf.join("zoo.cfg");
 
     let id = identity(given_id, &servers, &data, host)?;
     let before = read(&config);
@@ -251,11 +258,23 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
         return Err(by_variable(refusal, &lines));
     }
     if before.as_deref() != Some(&text) {
-        let fresh = conf.join("zoo.cfg.new");
-        let written = fs::write(&fresh, &text).and_then(|()| fs::rename(&fresh, &config));
-        written.map_err(|error| failed(&config, "ZOO_DATA_DIR", &error))?;
+        write_settings(&config, &text)?;
     }
     Ok(Prepared { config, remarks })
+}
+
+fn server_lines(list: &str) -> Result<Vec<String>, String> {
+    servers::lines(list).map_err(|(entry, reason, remedy)| {
+        refused("ZOO_SERVERS", "", &format!("{entry}: {reason}"), remedy)
+    })
+}
+
+/// Durably, because the next start may need the list in them.
+fn write_settings(config: &Path, text: &str) -> Result<(), String> {
+    let fresh = config.with_extension("cfg.new");
+    let written = fs::write(&fresh, text).and_then(|()| fs::File::open(&fresh)?.sync_all());
+    let renamed = written.and_then(|()| fs::rename(&fresh, config));
+    renamed.map_err(|error| failed(config, "ZOO_DATA_DIR", &error))
 }
 
 /// Replaces the line number in a refusal by the variable.
@@ -332,7 +351,11 @@ fn lines(
     }
     let extra: Vec<&str> = get("ZOO_CFG_EXTRA").unwrap_or("").split_whitespace().collect();
     let has_extra = |key: &str| extra.iter().any(|entry| entry.split('=').next() == Some(key));
+    let stays_member =
+        get("ZOO_SERVERS").and_then(list::file).is_some() && before.is_some_and(list::is_member);
     for (name, key, default) in PLAIN {
+        let default =
+            if stays_member && *key == "standaloneEnabled" { Some("false") } else { *default };
         // A key in `ZOO_CFG_EXTRA` replaces the default; with both lines there would be a warning.
         if let Some(value) = get(name).or(default.filter(|_| !has_extra(key))) {
             lines.add(format!("{key}={value}"), name);

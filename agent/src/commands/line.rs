@@ -19,7 +19,7 @@ zk-agent, a ZooKeeper-compatible coordination server
 
 usage: zk-agent [--config FILE] [--port PORT] [-Dname=value ...]
        zk-agent check-config FILE
-       zk-agent container
+       zk-agent container [await-list [LEAVING-HOST]]
        zk-agent reload --config FILE PID
        zk-agent backup --config FILE --to DIR|- [--keep N]
        zk-agent recover --config FILE [--from BACKUP|-] [--epoch N] [--if-empty] [--dry-run] [--json]
@@ -38,7 +38,8 @@ $XDG_STATE_HOME/zk-agent or ~/.local/state/zk-agent.
   --help           print this
 
 commands:
-  container        serve with the settings of the variables ZOO_*, as in a container
+  container        serve with the settings of the variables ZOO_*, as in a container;
+                   await-list only waits until the servers of $ZOO_SERVERS are the voters
   check-config     print the settings of FILE, and the lines that have no effect
   reload           check FILE, and have the server PID read it again; waits until it has
   backup           write and check a copy of the data of a running or stopped server
@@ -71,6 +72,8 @@ pub enum Command {
     Reload(PathBuf, i32),
     /// Serve with settings from the environment.
     Container,
+    /// Wait for the list of a container; with a host, only until that may be removed.
+    AwaitList(Option<String>),
     /// One of the offline tools, with its arguments.
     Tool(Tool, Arguments),
     /// A command on the directories of these settings.
@@ -154,6 +157,11 @@ fn command(name: &str, parser: &mut Parser) -> Result<Command, Error> {
         }
         "container" => match parser.next()? {
             None => Ok(Command::Container),
+            Some(Arg::Value(word)) if word == "await-list" => match parser.next()? {
+                None => Ok(Command::AwaitList(None)),
+                Some(Arg::Value(host)) => Ok(Command::AwaitList(Some(host.string()?))),
+                Some(other) => Err(other.unexpected()),
+            },
             Some(Arg::Value(word)) if word == "zkctl" => {
                 Err("the image starts the server; for zkctl give --entrypoint zkctl".into())
             }
@@ -182,7 +190,7 @@ fn reload_command(parser: &mut Parser) -> Result<Command, Error> {
             other => return Err(other.unexpected()),
         }
     }
-    let given = file.zip(pid.filter(|pid| *pid > 1));
+    let given = file.zip(pid.filter(|pid| *pid > 0));
     let (file, pid) = given.ok_or("reload needs --config FILE and the server's process id")?;
     Ok(Command::Reload(file, pid))
 }
@@ -326,6 +334,7 @@ mod tests {
         let rest = Arguments { json: true, path: Some("dir".into()), ..Arguments::default() };
         assert_eq!(parsed("log --json dir"), Ok(Command::Tool(Tool::Log, rest)));
         assert_eq!(parsed("container"), Ok(Command::Container));
+        assert_eq!(parsed("reload --config a 1"), Ok(Command::Reload("a".into(), 1)));
         assert_eq!(parsed("--port 2182"), Ok(run(None, &[("clientPort", "2182")])));
         for line in ["--help", "help", "container --help", "check-config -h", "backup --help"] {
             assert_eq!(parsed(line), Ok(Command::Help), "{line}");
@@ -339,7 +348,7 @@ mod tests {
         for line in [
             "reload 12",
             "reload --config a",
-            "reload --config a 1",
+            "reload --config a 0",
             "--confg a",
             "zoo.cfg",
             "check-config",

@@ -17,6 +17,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// # Errors
 /// Why it was refused, or that there is no such server, or that it took too long; one line.
 pub fn ask(pid: i32) -> Result<String, String> {
+    // Outside a container that is the init system, which a mistyped number must not signal.
+    let name = |process| std::fs::read(format!("/proc/{process}/comm")).ok();
+    if pid == 1 && name("1") != name("self") {
+        return Err("process 1 is not zk-agent; give the server's process id".to_owned());
+    }
     let before = read(pid).map_or(0, |stored| stored.count);
     kill(Pid::from_raw(pid), Signal::SIGHUP).map_err(|e| format!("cannot signal {pid}: {e}"))?;
     if file().is_none() {

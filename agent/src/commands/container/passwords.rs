@@ -16,25 +16,29 @@ use super::Variables;
 /// does, or the error of `exec`.
 pub fn hide_passwords(variables: &Variables, config: &Path) -> Option<Error> {
     let names = secrets(variables);
-    if names.is_empty() {
-        return None;
-    }
+    (!names.is_empty()).then(|| execute_again(config, &names))
+}
+
+/// Replaces this process by a server with `config`, without the variables `names`.
+pub fn execute_again(config: &Path, names: &[&str]) -> Error {
     // Use the real path: the kernel names a process after its last part.
     let program = match std::env::current_exe() {
         Ok(program) => program,
-        Err(error) => return Some(error),
+        Err(error) => return error,
     };
     let mut command = Command::new(program);
     command.arg("--config").arg(config);
     for name in names {
         command.env_remove(name);
     }
-    Some(command.exec())
+    command.exec()
 }
 
 /// The variables of the container that hold a password, by their name or as a line of the settings.
 fn secrets(variables: &Variables) -> Vec<&str> {
-    let ours = variables.iter().filter(|(name, _)| name.starts_with("ZOO_"));
+    // The path of a list may well have the word "secret" in it.
+    let ours =
+        variables.iter().filter(|(name, _)| name.starts_with("ZOO_") && *name != "ZOO_SERVERS");
     let found = ours.filter(|(name, value)| is_secret(name) || is_secret(value));
     found.map(|(name, _)| name.as_str()).collect()
 }

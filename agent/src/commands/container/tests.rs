@@ -191,3 +191,23 @@ fn members_outlive_a_start_only_by_reconfig() {
     volume.prepare(&[given[0]], "box").unwrap();
     assert!(volume.settings().contains("server.3="));
 }
+
+/// Goal: a pod that the list does not name never takes another one's id, and one that is being removed
+/// can still start.
+#[test]
+fn a_list_in_a_file_need_not_name_a_server_that_leaves() {
+    let (stays, leaves, new) = (Volume::new(), Volume::new(), Volume::new());
+    let file = stays.0.path().join("list");
+    let given = [("ZOO_SERVERS", &*format!("@{}", file.display()))];
+    assert!(new.prepare(&given, "zk-2").unwrap_err().contains("no readable text"));
+    for list in [THREE, "\u{feff}server.1=zk-0.zk:2888:3888;2181\r\n"] {
+        fs::write(&file, list).unwrap();
+        stays.prepare(&given, "zk-0").unwrap();
+        leaves.prepare(&given, "zk-1").unwrap();
+    }
+    let text = stays.settings();
+    assert!(!text.contains("server.2") && text.contains("standaloneEnabled=false"), "{text}");
+    assert!(leaves.settings().contains("server.3"));
+    assert!(new.prepare(&given, "zk-2").unwrap_err().contains("is zk-2; add it there"));
+    assert_eq!(new.id(), None);
+}

@@ -2,6 +2,7 @@
 
 mod audit;
 mod catch_up;
+mod container;
 mod crowd;
 mod disk_reload;
 mod epochs;

@@ -1,0 +1,90 @@
+//! `zk-agent container await-list`: waits until the ensemble has as many voters as `ZOO_SERVERS`.
+//!
+//! The chart's hooks run it, before pods are removed and after pods were added. It asks by `mntr`,
+//! which needs no login, and changes nothing. The caller limits its time.
+
+use std::io::{Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::time::Duration;
+
+use super::{CLIENT_PORT, member, server_lines};
+
+const PATIENCE: Duration = Duration::from_secs(3);
+const ANSWER_BYTES_MAX: u64 = 1 << 20;
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Looks in a row that must agree: a server may just be taking the list before this one.
+const LOOKS: usize = 3;
+
+/// Returns when the list is in force. With `leaving`, the first host that is about to be removed, it
+/// returns as soon as no voter would be removed.
+///
+/// # Errors
+/// If the list is malformed.
+pub fn await_list(list: &str, leaving: Option<&str>, say: fn(&str)) -> Result<(), String> {
+    let lines = server_lines(list)?;
+    if lines.is_empty() {
+        return Err("$ZOO_SERVERS: not given; give the list to wait for".to_owned());
+    }
+    let (mut looks, mut before) = (0, Vec::new());
+    while looks < LOOKS {
+        let voters: Vec<Option<usize>> = lines.iter().map(|line| voters_at(line)).collect();
+        let exists = leaving.map(may_exist);
+        looks = if is_done(&voters, exists) { looks + 1 } else { 0 };
+        if voters != before {
+            let word = |count: &Option<usize>| count.map_or("no answer".into(), |n| n.to_string());
+            let words = voters.iter().map(word).collect::<Vec<_>>().join(", ");
+            say(&format!(
+                "waiting for {} voters; the servers report by mntr: {words}",
+                lines.len()
+            ));
+        }
+        before = voters;
+        std::thread::sleep(LOOK_EVERY);
+    }
+    Ok(())
+}
+
+/// False only if a name server denies the name, not if none answers. std has only a text for that.
+fn may_exist(host: &str) -> bool {
+    !(host, 0).to_socket_addrs().is_err_and(|error| error.to_string().ends_with("not known"))
+}
+
+fn is_done(voters: &[Option<usize>], leaving_exists: Option<bool>) -> bool {
+    match (leaving_exists, voters.iter().flatten().max()) {
+        (None, _) => voters.iter().all(|count| *count == Some(voters.len())),
+        (Some(_), Some(most)) => *most <= voters.len(),
+        // An ensemble that is down must take a rollback, unless that removes a server.
+        (Some(exists), None) => !exists,
+    }
+}
+
+/// The number of voters that the server of a line reports, if it serves.
+fn voters_at(line: &str) -> Option<usize> {
+    let port = line.split_once(';').and_then(|(_, client)| client.rsplit(':').next()?.parse().ok());
+    let mut found = (member(line)?.host, port.unwrap_or(CLIENT_PORT)).to_socket_addrs().ok()?;
+    let mut socket = found.find_map(|at| TcpStream::connect_timeout(&at, PATIENCE).ok())?;
+    socket.set_read_timeout(Some(PATIENCE)).and_then(|()| socket.write_all(b"mntr")).ok()?;
+    let mut answer = String::new();
+    socket.take(ANSWER_BYTES_MAX).read_to_string(&mut answer).ok()?;
+    answer.lines().find_map(|line| match line.split_once('\t')? {
+        ("zk_server_state", "standalone") => Some(1),
+        ("zk_quorum_size", count) => count.parse().ok(),
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_voter_is_removed_and_a_dead_ensemble_can_be_mended() {
+        assert!(is_done(&[Some(3); 3], None));
+        assert!(!is_done(&[Some(3), Some(3), None], None));
+        assert!(is_done(&[Some(3), Some(3), None], Some(true)));
+        assert!(is_done(&[Some(1), None, None], Some(false)), "it grows");
+        assert!(!is_done(&[Some(3), Some(5), None], Some(false)), "DNS may be late");
+        assert!(!is_done(&[None], Some(true)));
+        assert!(is_done(&[None], Some(false)));
+    }
+}
