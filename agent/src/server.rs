@@ -12,6 +12,7 @@ mod members;
 mod peers;
 mod reload;
 mod sasl;
+mod users;
 
 use std::io;
 use std::os::fd::AsRawFd;

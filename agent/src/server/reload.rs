@@ -4,6 +4,7 @@
 use crate::logging;
 use crate::net::certificates::InUse;
 use crate::reload_result::{self, Outcome};
+use crate::server::users::UsersWatch;
 use crate::server::{Parts, Server};
 use crate::settings::{self, Settings, Source};
 use crate::worker::{Pool, Wake};
@@ -20,13 +21,15 @@ pub struct Reloader {
     /// Another reload was requested while one was running.
     again: bool,
     count: u64,
+    pub(super) users: UsersWatch,
 }
 
 impl Reloader {
     /// For a server that was started with `settings` from `source`.
     pub fn new(source: Source, settings: &Settings, wake: &Wake) -> Reloader {
         let pool = Pool::new("reload", 1, wake);
-        Reloader { source, current: settings.to_string(), pool, again: false, count: 0 }
+        let users = UsersWatch::new(source.clone(), wake);
+        Reloader { users, source, current: settings.to_string(), pool, again: false, count: 0 }
     }
 
     /// The settings as they were last read, as text.
@@ -52,6 +55,7 @@ impl Server {
 
     #[inline]
     pub(super) fn take_reloaded(&mut self) {
+        self.watch_users();
         if let Some(reloaded) = self.parts.reloader.pool.next_result() {
             let outcome = reloaded.map(|new| self.apply(new.0, new.1));
             self.end_reload(&outcome);

@@ -89,6 +89,11 @@ impl Sasl {
         }
     }
 
+    /// The settings in use.
+    pub fn settings(&self) -> Option<&SaslSettings> {
+        self.settings.as_ref()
+    }
+
     /// Takes the settings as they were read again. Exchanges that have begun go on with the users that were
     /// known then. Returns what has changed, unless the settings themselves show it.
     pub fn replace(&mut self, new: Option<SaslSettings>) -> Option<String> {

@@ -58,6 +58,8 @@ pub struct SaslSettings {
     pub naming: Naming,
     /// The settings as `key=value`, without passwords.
     pub lines: Vec<String>,
+    /// The file of `sasl.users`.
+    pub users_file: Option<PathBuf>,
 }
 
 /// How the tokens of clients are verified.
@@ -123,7 +125,8 @@ pub fn read(
     // Without users a token is answered as if there were no SASL: the client stays, without an id.
     let sasl = SaslConfig { admits_failed: rules.admits_failed || !authenticates, ..rules };
     let core = Config { sasl: Some(sasl), enforced_schemes, ..core };
-    Ok((core, Some(SaslSettings { judge, naming, lines })))
+    let users_file = text(values, USERS).map(PathBuf::from);
+    Ok((core, Some(SaslSettings { judge, naming, lines, users_file })))
 }
 
 /// A value decoded as UTF-8 if possible (the file is read as ISO-8859-1). `None` if it is empty.

@@ -245,12 +245,14 @@ impl Stores {
                 paths.push(path);
             }
         }
-        let stamp = |path: &Path| {
-            let meta = std::fs::metadata(path).ok()?;
-            Some((meta.dev(), meta.ino(), meta.len(), meta.mtime(), meta.mtime_nsec()))
-        };
-        paths.into_iter().map(|path| (path.to_owned(), stamp(path))).collect()
+        paths.into_iter().map(stamp).collect()
     }
+}
+
+/// The stamp of a file as it is now.
+pub fn stamp(path: &Path) -> Stamp {
+    let meta = std::fs::metadata(path).ok();
+    (path.to_owned(), meta.map(|it| (it.dev(), it.ino(), it.len(), it.mtime(), it.mtime_nsec())))
 }
 
 fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {

@@ -334,6 +334,20 @@ fn a_reload_takes_new_users() {
     assert!(!server.output().contains("secret"), "{}", server.output());
 }
 
+#[test]
+fn a_changed_file_of_users_needs_no_reload() {
+    let options = Options::new(Kind::Ours).file("users", b"bob:bobsecret\n".to_vec());
+    let server = Server::start(options.line("sasl.users=data/users"));
+    let file = server.home().join("data/users");
+    std::fs::remove_file(&file).expect("a file");
+    server.wait_line("users_refused");
+    client(&server, &BOB);
+    std::fs::write(file, "ann:annsecret\n").expect("a file");
+    server.wait_line("reloaded users of SASL");
+    client(&server, &ANN);
+    assert_eq!(respond(&mut Conn::open(server.address()), &BOB), (Code::AUTH_FAILED, None));
+}
+
 /// J18: the settings for principals of Kerberos leave users with passwords as they are.
 #[test]
 fn users_keep_their_names() {
