@@ -1,6 +1,8 @@
 //! The connections of the election port, without I/O: bytes come in, and actions go out.
 //!
-//! Of two servers the one with the larger id dials. The other one connects only to announce itself.
+//! Of two servers the one with the larger id dials. The other one connects to announce itself, and
+//! Apache's server closes that connection. Two of ours use it until the right one is made, because a
+//! name server may still have the old address of a server that has moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,6 +56,8 @@ pub struct Links {
     address: String,
     links: BTreeMap<PeerId, Link>,
     active: BTreeMap<Sid, PeerId>,
+    /// The connections that the smaller id has dialed, while they stand in for an active one.
+    interim: BTreeMap<Sid, PeerId>,
     last: BTreeMap<Sid, Vec<u8>>,
     /// Servers whose connection has ended or could not be made, and that have not connected since.
     down: BTreeSet<Sid>,
@@ -65,7 +69,8 @@ impl Links {
     /// No connections. `address`: the own election address, as `host:port`.
     pub fn new(me: Sid, address: String) -> Links {
         let (links, active, last) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Links { me, address, links, active, last, down: BTreeSet::new(), next: 0, anonymous: 0 }
+        let (interim, down) = (BTreeMap::new(), BTreeSet::new());
+        Links { me, address, links, active, interim, last, down, next: 0, anonymous: 0 }
     }
 
     /// Changes this server's election address.
@@ -75,13 +80,14 @@ impl Links {
 
     /// The servers that are connected, or were sent a notification.
     pub fn known(&self) -> BTreeSet<Sid> {
-        self.active.keys().chain(self.last.keys()).copied().collect()
+        self.active.keys().chain(self.interim.keys()).chain(self.last.keys()).copied().collect()
     }
 
     /// Closes the connections of a server that was removed or has moved.
     pub fn forget(&mut self, sid: Sid, out: &mut Vec<LinkAction>) {
         self.last.remove(&sid);
         self.active.remove(&sid);
+        self.interim.remove(&sid);
         let of = |link: &Link| link.sid == Some(sid) || link.dialed == Some(sid);
         let gone: Vec<PeerId> =
             self.links.iter().filter(|(_, link)| of(link)).map(|(peer, _)| *peer).collect();
@@ -108,16 +114,19 @@ impl Links {
 
     /// Whether a server's connection has ended or could not be made, and it has not connected since.
     pub fn is_down(&self, sid: Sid) -> bool {
-        self.down.contains(&sid)
+        self.down.contains(&sid) && !self.interim.contains_key(&sid)
     }
 
     /// Sends a notification. It replaces one that could not be sent yet.
     pub fn send(&mut self, sid: Sid, payload: &[u8], out: &mut Vec<LinkAction>) {
         let mut frame = Vec::with_capacity(4 + payload.len());
         frame.put_buffer(Some(payload));
-        match self.active.get(&sid) {
-            Some(peer) => out.push(LinkAction::Send(*peer, frame.clone())),
-            None => self.dial(sid, Vec::new(), out),
+        if let Some(peer) = self.active.get(&sid).or(self.interim.get(&sid)) {
+            out.push(LinkAction::Send(*peer, frame.clone()));
+        }
+        // Another announcement would replace the connection on which the answer comes.
+        if sid < self.me || !self.interim.contains_key(&sid) {
+            self.dial(sid, Vec::new(), out);
         }
         self.last.insert(sid, frame);
     }
@@ -152,8 +161,7 @@ impl Links {
         out.push(LinkAction::Send(peer, hello));
         if self.me < sid {
             // It will dial us.
-            self.links.remove(&peer);
-            out.push(LinkAction::Close(peer));
+            self.use_meanwhile(peer, sid, out);
         } else {
             self.adopt(peer, sid, out);
         }
@@ -168,7 +176,9 @@ impl Links {
     pub fn on_closed(&mut self, peer: PeerId) {
         let Some(link) = self.links.remove(&peer) else { return };
         let Some(sid) = link.sid.or(link.dialed) else { return };
-        if self.active.get(&sid).is_none_or(|active| *active == peer) {
+        if self.interim.get(&sid) == Some(&peer) {
+            self.interim.remove(&sid);
+        } else if self.active.get(&sid).is_none_or(|active| *active == peer) {
             self.active.remove(&sid);
             if self.down.len() >= DOWN_MAX {
                 self.down.clear();
@@ -178,13 +188,30 @@ impl Links {
     }
 
     fn adopt(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<LinkAction>) {
+        self.down.remove(&sid);
+        let old = [self.active.insert(sid, peer), self.interim.remove(&sid)];
+        self.replace(&old, peer, sid, out);
+    }
+
+    fn use_meanwhile(&mut self, peer: PeerId, sid: Sid, out: &mut Vec<LinkAction>) {
+        let old = self.interim.insert(sid, peer);
+        self.replace(&[old], peer, sid, out);
+    }
+
+    /// Closes a server's `old` connections, and repeats the last notification on its new one.
+    fn replace(
+        &mut self,
+        old: &[Option<PeerId>],
+        peer: PeerId,
+        sid: Sid,
+        out: &mut Vec<LinkAction>,
+    ) {
         if let Some(link) = self.links.get_mut(&peer) {
             link.sid = Some(sid);
         }
-        self.down.remove(&sid);
-        if let Some(old) = self.active.insert(sid, peer) {
-            self.links.remove(&old);
-            out.push(LinkAction::Close(old));
+        for old in old.iter().flatten() {
+            self.links.remove(old);
+            out.push(LinkAction::Close(*old));
         }
         if let Some(frame) = self.last.get(&sid) {
             out.push(LinkAction::Send(peer, frame.clone()));
@@ -234,12 +261,11 @@ impl Links {
         if sid > self.me {
             return self.adopt(peer, sid, out);
         }
-        self.links.remove(&peer);
-        out.push(LinkAction::Close(peer));
         if let Some(old) = self.active.remove(&sid) {
             self.links.remove(&old);
             out.push(LinkAction::Close(old));
         }
+        self.use_meanwhile(peer, sid, out);
         self.down.remove(&sid);
         self.dial(sid, addresses, out);
     }
@@ -336,10 +362,7 @@ mod tests {
             links.on_bytes(accepted(1), &golden[cut..], &mut out);
             let named = vec![("zk1".to_owned(), 3888)];
             // The smaller id has announced itself, and is dialed at the address that it sent.
-            assert_eq!(
-                out,
-                [LinkAction::Close(accepted(1)), LinkAction::Dial(PeerId(2), 1, named)]
-            );
+            assert_eq!(out, [LinkAction::Dial(PeerId(2), 1, named)]);
         }
     }
 
@@ -352,13 +375,14 @@ mod tests {
         out.clear();
         links.on_connected(PeerId(2), &mut out);
         assert!(
-            matches!(&out[..], [LinkAction::Send(_, _), LinkAction::Close(PeerId(2))]),
+            matches!(&out[..], [LinkAction::Send(..), LinkAction::Send(PeerId(2), _)]),
             "{out:?}"
         );
         out.clear();
         links.on_accepted(accepted(1));
         links.on_bytes(accepted(1), &hello_of(3), &mut out);
-        assert_eq!(out, [LinkAction::Send(accepted(1), b"\0\0\0\x06second".to_vec())]);
+        let last = LinkAction::Send(accepted(1), b"\0\0\0\x06second".to_vec());
+        assert_eq!(out, [LinkAction::Close(PeerId(2)), last]);
         out.clear();
         links.on_bytes(accepted(1), b"\0\0\0\x02hi\0\0", &mut out);
         assert_eq!(out, [LinkAction::Heard(3, b"hi".to_vec())]);
@@ -370,6 +394,20 @@ mod tests {
         assert!(!links.has(accepted(1)) && links.is_up(3));
         links.on_closed(accepted(2));
         assert!(!links.is_up(3));
+    }
+
+    #[test]
+    fn a_smaller_id_that_cannot_be_dialed_is_heard_and_answered() {
+        let (mut links, mut out) = (links(), Vec::new());
+        links.on_accepted(accepted(1));
+        links.on_bytes(accepted(1), &[&hello_of(1), &b"\0\0\0\x02hi"[..]].concat(), &mut out);
+        assert_eq!(out.pop(), Some(LinkAction::Heard(1, b"hi".to_vec())));
+        links.on_closed(PeerId(2));
+        assert!(!links.is_down(1));
+        links.send(1, b"ho", &mut out);
+        assert!(out.contains(&LinkAction::Send(accepted(1), b"\0\0\0\x02ho".to_vec())));
+        links.on_connected(PeerId(4), &mut out);
+        assert!(links.is_up(1) && !links.has(accepted(1)));
     }
 
     #[test]
