@@ -6332,12 +6332,16 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__tls__subcmd__init)
-            opts="-o -h --dir --days --output --timeout --admin --help"
+            opts="-o -h --also --dir --days --output --timeout --admin --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --also)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --dir)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0

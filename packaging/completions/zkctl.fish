@@ -674,6 +674,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "renew" -d 'Reissue the certificates of a folder, with the same names'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "check" -d 'Check the certificates of a file, a zoo.cfg, or a server (host:port)'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l also -d 'Another name in each host\'s certificate, such as that of a Service; may be repeated' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l dir -d 'The directory for the new files' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l days -d 'Validity of the certificates in days; the CA is valid for ten years' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'

@@ -8,6 +8,9 @@ pub struct Init {
     /// The servers' hosts, by the names that clients and servers connect to
     #[arg(required = true)]
     pub hosts: Vec<String>,
+    /// Another name in each host's certificate, such as that of a Service; may be repeated
+    #[arg(long, value_name = "NAME")]
+    pub also: Vec<String>,
     /// The directory for the new files
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,

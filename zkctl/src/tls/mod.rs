@@ -57,8 +57,10 @@ pub fn run(ctx: &mut Context<'_>, command: &TlsCommand) -> Result<()> {
 
 fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     let mut subjects: Vec<Subject> = Vec::new();
+    let also = args.also.iter().map(|name| plain_name(name)).collect::<Result<Vec<_>>>()?;
     for host in &args.hosts {
-        let subject = Subject { name: plain_name(host)?, hosts: hosts_of(host), server: true };
+        let hosts = [hosts_of(host), also.clone()].concat();
+        let subject = Subject { name: plain_name(host)?, hosts, server: true };
         if subjects.iter().any(|other| other.name == subject.name) {
             return Err(Failure::usage(format!("tls init: {host} is given twice")));
         }

@@ -18,6 +18,24 @@ fn alone(words: &[&str]) -> Ran {
     finish(spawn("localhost:1", words))
 }
 
+#[test]
+fn a_shared_name_is_in_each_hosts_certificate_and_outlives_a_renewal() {
+    let scratch = Scratch::new("tls-also");
+    let dir = scratch.path().join("tls").display().to_string();
+    let made = alone(&["tls", "init", "127.0.0.1", "::1", "--also", "zk.example", "--dir", &dir]);
+    assert_eq!((made.exit, alone(&["tls", "renew", "--dir", &dir]).exit), (0, 0), "{made:?}");
+    for (name, has) in [("127.0.0.1", true), ("client", false)] {
+        let checked = alone(&[
+            "tls",
+            "check",
+            &format!("{dir}/{name}.pem"),
+            "--ca",
+            &format!("{dir}/ca.pem"),
+        ]);
+        assert_eq!(checked.out.contains("zk.example"), has, "{checked:?}");
+    }
+}
+
 /// Goal: what `init` makes serves at once: a server takes its file, a client gets in with its own.
 #[test]
 fn one_command_makes_certificates_that_work() {
