@@ -1,11 +1,13 @@
 //! The memory limit of this process's control group, and the bounds derived from it.
 //!
-//! The limit bounds only the memory that clients can cause: queued replies and incomplete requests.
-//! The tree is user data: nearing the limit is logged, but nothing is refused or discarded. The
-//! limit is read at the start and at each reload, because it can be raised while the server runs.
+//! The tree gets less than half of it, because a member that receives the leader's database holds two
+//! trees. Queues get smaller shares. The limit is read at the start and at each reload, and a
+//! limited server reads it every ten seconds, because it can be raised while the server runs.
 
 use std::fs;
 use std::path::{Path, PathBuf};
+
+use zk_core::{Config, Replica};
 
 use crate::net::clients::{INPUT_TOTAL_BYTES, OUTPUT_TOTAL_BYTES};
 use crate::sys::process::page_bytes;
@@ -18,6 +20,8 @@ const NO_LIMIT: u64 = 1 << 60;
 const SCARCE_TENTHS: u64 = 9;
 /// Queues are never bounded below this, in bytes: a single client may have 16 MiB queued.
 const QUEUES_MIN: usize = 32 << 20;
+/// Bytes that a server needs whatever its data; at most half of the limit is set aside for them.
+const BASE_BYTES: u64 = 32 << 20;
 
 /// A limit and the file that sets it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +54,21 @@ impl Bounds {
             input_bytes: share(16, INPUT_TOTAL_BYTES),
         }
     }
+}
+
+/// A warning for operators while the tree is near its limit.
+pub fn tree_warning(core: &Replica) -> Option<String> {
+    is_near_limit(core).then(|| {
+        let percent = core.tree().weight() * 100 / core.config().tree_bytes_max.max(1);
+        format!(
+            "the tree takes {percent} % of its share of the memory, and writes that grow it \
+             beyond that share are refused; delete znodes, or raise the memory limit"
+        )
+    })
+}
+
+fn is_near_limit(core: &Replica) -> bool {
+    core.tree().weight() >= core.config().tree_bytes_max / 10 * SCARCE_TENTHS
 }
 
 /// The least limit of this process's control group and those above it; `None` without one.
@@ -143,6 +162,10 @@ impl Crowd {
 #[derive(Debug, Default)]
 pub struct Watch {
     limit: Option<Limit>,
+    /// The tree's share of the limit; 0 for no bound.
+    pub tree_percent: u64,
+    /// When a tree near its limit may be logged again, `Now::mono_ms`.
+    tree_line_ms: i64,
     /// The used share of the limit in percent, while memory is scarce.
     scarce: Option<u64>,
     /// The time of the next check, `Now::mono_ms`.
@@ -153,11 +176,60 @@ pub struct Watch {
 
 /// Time between two checks, in ms.
 const LOOK_EVERY_MS: i64 = 10_000;
+/// Time between two lines about a tree near its limit, in ms.
+const TREE_LINE_EVERY_MS: i64 = 600_000;
 
 impl Watch {
+    /// Reads the limit, and lowers the core's bounds to their shares of it.
+    pub fn new(tree_percent: u64, core: &mut Config) -> Watch {
+        let mut watch = Watch { tree_percent, ..Watch::default() };
+        watch.read();
+        let queue = watch.queue_bytes();
+        (core.tree_bytes_max, core.pending_bytes_max) = (watch.tree_bytes(), queue);
+        for bytes in [&mut core.history_bytes_max, &mut core.history_few_bytes_max] {
+            *bytes = queue.saturating_mul(2).min(*bytes);
+        }
+        core.history_pinned_bytes_max = queue.saturating_mul(4).min(core.history_pinned_bytes_max);
+        watch
+    }
+
+    /// The greatest weight of the tree.
+    pub fn tree_bytes(&self) -> u64 {
+        let limit = self.limit.as_ref().filter(|_| self.tree_percent > 0);
+        limit.map_or(u64::MAX, |Limit { bytes, .. }| {
+            (bytes - BASE_BYTES.min(bytes / 2)) / 100 * self.tree_percent
+        })
+    }
+
+    /// Bytes of txns that may wait in one place: to be committed, logged or sent to the leader.
+    pub fn queue_bytes(&self) -> usize {
+        self.limit.as_ref().map_or(usize::MAX, |limit| (limit.bytes / 64) as usize)
+    }
+
+    /// Logs a tree that is near its limit.
+    #[inline]
+    pub fn look_at_tree(&mut self, core: &Replica, now_ms: i64) {
+        if now_ms >= self.tree_line_ms && is_near_limit(core) {
+            self.tree_line_ms = now_ms + TREE_LINE_EVERY_MS;
+            log::error!(
+                "memory: tree_near_limit bytes={} bytes_max={} (writes that grow it beyond that \
+                 are refused; delete znodes, or raise the memory limit)",
+                core.tree().weight(),
+                core.config().tree_bytes_max
+            );
+        }
+    }
+
+    /// Whether there is a limit, and its next check is due.
+    pub fn is_due(&self, now_ms: i64) -> bool {
+        self.limit.is_some() && now_ms >= self.look_ms
+    }
+
     /// Reads the limit again, logs it if it has changed, and returns the bounds.
     pub fn read(&mut self) -> Bounds {
-        let limit = limit();
+        // A server without a free descriptor cannot read the files, and still has its limit.
+        let limit =
+            limit().or_else(|| self.limit.clone().filter(|old| fs::read(&old.file).is_err()));
         let bounds = Bounds::of(limit.as_ref());
         if let Some(Limit { bytes, file }) = limit.as_ref().filter(|_| limit != self.limit) {
             log::info!(
@@ -262,6 +334,16 @@ mod tests {
         let small = of(1 << 30);
         assert_eq!((small.output_bytes, small.input_bytes), (256 << 20, 64 << 20));
         assert_eq!(of(1 << 20).output_bytes, QUEUES_MIN);
+    }
+
+    #[test]
+    fn two_trees_fit_into_the_limit() {
+        let mib = |bytes, tree_percent| {
+            let limit = Some(Limit { bytes, file: PathBuf::new() });
+            Watch { limit, tree_percent, ..Watch::default() }.tree_bytes() >> 20
+        };
+        assert_eq!([32 << 20, 128 << 20, 1 << 30].map(|bytes| mib(bytes, 40)), [6, 38, 396]);
+        assert_eq!(mib(1 << 30, 0), u64::MAX >> 20);
     }
 
     #[test]

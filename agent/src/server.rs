@@ -158,8 +158,6 @@ pub struct Server {
 impl Server {
     /// Registers everything with the poll.
     pub fn new(mut parts: Parts) -> io::Result<Server> {
-        let bounds = parts.memory.read();
-        parts.clients.bound(bounds.output_bytes, bounds.input_bytes);
         let registry = parts.poll.registry();
         parts.ports.register(registry, LISTENER, SECURE)?;
         let signals = parts.signals.as_raw_fd();
@@ -366,9 +364,16 @@ impl Server {
         }
     }
 
-    /// While the log is far behind, no client is served: its requests would only wait.
+    /// While the log or the leader is far behind, no client is served: its requests would only wait.
     fn may_serve(&self) -> bool {
-        self.parts.disk.queued_bytes() < LOG_QUEUED_BYTES_MAX && self.stop_by_ms.is_none()
+        let Parts { disk, peers, memory, .. } = &self.parts;
+        disk.queued_bytes() < self.log_queued_bytes_max()
+            && peers.as_ref().is_none_or(|peers| peers.bytes_for_leader() < memory.queue_bytes())
+            && self.stop_by_ms.is_none()
+    }
+
+    fn log_queued_bytes_max(&self) -> usize {
+        LOG_QUEUED_BYTES_MAX.min(self.parts.memory.queue_bytes())
     }
 
     fn serve_clients(&mut self) {

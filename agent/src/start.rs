@@ -183,7 +183,11 @@ fn settings_in_time(source: &Source, signals: &mut Signals) -> Result<Option<Set
 ///
 /// # Errors
 /// The first step that fails.
-pub fn assemble(source: &Source, settings: Settings, signals: Signals) -> Result<Server, Failure> {
+pub fn assemble(
+    source: &Source,
+    mut settings: Settings,
+    signals: Signals,
+) -> Result<Server, Failure> {
     let started = clock::now();
     let systemd = Systemd::from_environment();
     let descriptors = descriptors_for_clients(&settings);
@@ -202,6 +206,7 @@ pub fn assemble(source: &Source, settings: Settings, signals: Signals) -> Result
     drop(passed);
     keep_sockets(&systemd, &ports, peers.as_deref());
     let admin = open_admin(&settings, wake)?;
+    let memory = memory::Watch::new(settings.tree_memory_percent, &mut settings.core);
     directories::check(&settings)?;
     let members = membership(&settings, wake)?;
     let (core, disk, loaded, epoch) = data::recover(&settings, wake)?;
@@ -226,7 +231,7 @@ pub fn assemble(source: &Source, settings: Settings, signals: Signals) -> Result
         throttle: Throttle::new(settings.throttle.clone(), now.mono_ms),
         whitelist: settings.whitelist,
         facts: Facts { secure_address, ..Facts::new(&settings, address, epoch, started) },
-        memory: memory::Watch::default(),
+        memory,
         reloader: Reloader::new(source.clone(), &settings, wake),
         meters: Meters::new(loaded),
         admin,

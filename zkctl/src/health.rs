@@ -151,6 +151,10 @@ fn look(ctx: &Context<'_>, server: &str) -> Finding {
             finding.state = State::Sick;
             finding.remark = format!("{waiting} requests wait");
         }
+        // Still healthy: clients must reach it to delete znodes.
+        Some(_) if finding.said.contains_key("Memory") => {
+            finding.remark = finding.said["Memory"].clone();
+        }
         Some(_) => finding.remark = remark_on(&certificates(&finding.said)),
     }
     finding

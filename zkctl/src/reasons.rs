@@ -62,7 +62,8 @@ pub fn of_code(verb: &str, path: &str, code: Code) -> String {
         Code::THROTTLED_OP => "the server is overloaded and dropped the request; try again",
         Code::BAD_ARGUMENTS => "the server refuses the arguments; check them with --help",
         Code::SYSTEM_ERROR => {
-            "the server could not do it, for example because its disk is full; see zkctl health"
+            "the server could not do it, for example because its disk is full or its memory limit \
+             is near; see zkctl health and its log"
         }
         code => return format!("the server refused it with {code}; see the server's log"),
     };

@@ -77,9 +77,15 @@ pub struct Config {
     pub history_txns_min: usize,
     /// Above this many bytes, older ones are dropped.
     pub history_bytes_max: usize,
+    /// The limit also for a few large txns. A learner that lacks them is sent the log on disk.
+    pub history_few_bytes_max: usize,
     /// The limit while a learner that is being brought up needs them. They are sent at once, so a
     /// connection must be able to queue as much.
     pub history_pinned_bytes_max: usize,
+    /// The tree's weight above which writes that grow it are refused.
+    pub tree_bytes_max: u64,
+    /// Bytes of pending txns above which connections with something outstanding are not read.
+    pub pending_bytes_max: usize,
     /// Bytes of log, in thousandths of the database, up to which a learner is brought up from the
     /// log on disk (`snapshotSizeFactor`); 0 for any number, `None` for never.
     pub log_sync_permille: Option<u32>,
@@ -145,7 +151,10 @@ impl Default for Config {
             epoch_txns_max: 0xff00_0000,
             history_txns_min: 500,
             history_bytes_max: 32 << 20,
+            history_few_bytes_max: 64 << 20,
             history_pinned_bytes_max: 128 << 20,
+            tree_bytes_max: u64::MAX,
+            pending_bytes_max: usize::MAX,
             log_sync_permille: Some(330),
             repair: true,
             ensemble: None,

@@ -76,6 +76,11 @@ pub enum Event<'a> {
         /// True: writes may go on.
         available: bool,
     },
+    /// The memory limit has changed.
+    TreeLimit {
+        /// The new `Config::tree_bytes_max`.
+        bytes_max: u64,
+    },
     /// The shell can take more of the running snapshot.
     SnapshotSlice {
         /// About how many bytes to give at most.

@@ -7,8 +7,6 @@ use zk_wire::Zxid;
 
 use crate::config::Config;
 
-/// The limit in bytes also for a few large txns. A learner that lacks them is sent the log on disk.
-const FEW_BYTES_MAX: usize = 64 << 20;
 /// Bytes of a chunk, unless one txn is larger.
 const CHUNK_BYTES: usize = 64 << 10;
 
@@ -25,8 +23,9 @@ struct Entry {
 /// that the window moves and grows without copying them.
 #[derive(Debug)]
 pub struct History {
-    /// Txns that are kept at least, as far as [`FEW_BYTES_MAX`] allows.
+    /// Txns that are kept at least, as far as `few_bytes_max` allows.
     txns_min: usize,
+    few_bytes_max: usize,
     /// Above this many bytes, older txns are dropped.
     bytes_max: usize,
     /// The limit while a learner needs the oldest txn.
@@ -54,6 +53,7 @@ impl History {
     pub fn new(config: &Config, before: Zxid) -> History {
         History {
             txns_min: config.history_txns_min,
+            few_bytes_max: config.history_few_bytes_max,
             bytes_max: config.history_bytes_max,
             pinned_bytes_max: config.history_pinned_bytes_max,
             entries: VecDeque::new(),
@@ -83,7 +83,7 @@ impl History {
         self.bytes
             > match (wanted, few) {
                 (true, _) => self.pinned_bytes_max,
-                (false, true) => FEW_BYTES_MAX,
+                (false, true) => self.few_bytes_max,
                 (false, false) => self.bytes_max,
             }
     }
@@ -249,7 +249,7 @@ mod tests {
         assert!(history.entries.len() * 400_000 <= history.pinned_bytes_max);
         history.pin(None);
         history.push(Zxid::new(1, 1000), &txn);
-        assert_eq!(history.entries.len(), FEW_BYTES_MAX / 400_000);
+        assert_eq!(history.entries.len(), Config::default().history_few_bytes_max / 400_000);
     }
 
     /// Goal: a few large txns are limited too, and their memory is freed.
@@ -260,9 +260,12 @@ mod tests {
         for counter in 1..400 {
             history.push(Zxid::new(1, counter), &large);
             let kept: usize = history.after(history.before()).map(|(_, txn)| txn.len()).sum();
-            assert!(kept <= FEW_BYTES_MAX && history.memory_bytes() <= FEW_BYTES_MAX);
+            assert!(
+                kept <= Config::default().history_few_bytes_max
+                    && history.memory_bytes() <= Config::default().history_few_bytes_max
+            );
         }
-        assert_eq!(history.entries.len(), FEW_BYTES_MAX / 1_000_000);
+        assert_eq!(history.entries.len(), Config::default().history_few_bytes_max / 1_000_000);
         for counter in 400..400 + 2 * TXNS_MIN as u32 {
             history.push(Zxid::new(1, counter), &small);
         }
@@ -270,7 +273,7 @@ mod tests {
         assert!(history.entries.len() >= TXNS_MIN);
         // One that is above the bound by itself stays until the next one comes.
         let next = Zxid(history.last().0 + 1);
-        history.push(next, &vec![7u8; FEW_BYTES_MAX + 1]);
+        history.push(next, &vec![7u8; Config::default().history_few_bytes_max + 1]);
         assert_eq!(history.zxids().collect::<Vec<_>>(), [next]);
     }
 

@@ -70,6 +70,12 @@ impl PendingQueue {
         self.entries.len()
     }
 
+    /// The bytes of the txns.
+    pub fn bytes(&self) -> usize {
+        let ends = self.entries.front().zip(self.entries.back());
+        ends.map_or(0, |(first, last)| last.bytes.end - first.bytes.start)
+    }
+
     /// True when everything is applied.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()

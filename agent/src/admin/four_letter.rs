@@ -192,6 +192,9 @@ fn srvr(core: &Replica, clients: &Clients, facts: &Facts, now: Now) -> String {
         let _ = writeln!(out, "Proposal sizes last/min/max: {last}/{min}/{max}");
     }
     // Apache's server has no such lines. They appear only when they apply; `zkctl health` reads them.
+    if let Some(warning) = crate::memory::tree_warning(core) {
+        let _ = writeln!(out, "Memory: {warning}");
+    }
     if !status.disk_has_room {
         out.push_str("Disk: full\n");
     }

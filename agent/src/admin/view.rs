@@ -53,6 +53,13 @@ pub struct View<'a> {
 }
 
 impl View<'_> {
+    /// What an operator should know, although no check fails for it.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.core.warnings(self.now);
+        warnings.extend(crate::memory::tree_warning(self.core));
+        warnings
+    }
+
     /// Whether clients are served, perhaps only readers.
     pub fn serves(&self) -> bool {
         self.core.role() != ServerRole::Looking

@@ -89,6 +89,8 @@ pub struct Peers {
     resolver: Resolver<Lookup>,
     connect_ms: i64,
     keepalive: bool,
+    /// [`OUTPUT_BYTES_MAX`], or less under a memory limit.
+    output_bytes_max: usize,
     news: VecDeque<News<'static>>,
     ready: VecDeque<PeerId>,
     dirty: Vec<PeerId>,
@@ -148,6 +150,7 @@ impl Peers {
             resolver: Resolver::new(wake),
             connect_ms: settings.connect_timeout_ms,
             keepalive: settings.tcp_keepalive,
+            output_bytes_max: OUTPUT_BYTES_MAX,
             news: VecDeque::new(),
             ready: VecDeque::new(),
             dirty: Vec::new(),
@@ -158,6 +161,17 @@ impl Peers {
             unreachable: Unreachable::default(),
             lines: LogLimit::new(LOGGED_LINES_MAX),
         })
+    }
+
+    /// Lowers the bytes that may be queued for one peer.
+    pub fn bound(&mut self, output_bytes: usize) {
+        self.output_bytes_max = output_bytes.min(OUTPUT_BYTES_MAX);
+    }
+
+    /// Bytes that a learner has queued for its leader.
+    pub fn bytes_for_leader(&self) -> usize {
+        let to_leader = |link: &&Link| !link.accepted && link.port == Port::Quorum;
+        self.links.values().filter(to_leader).map(Link::queued_bytes).sum()
     }
 
     /// Connections, made and being made.
@@ -230,7 +244,7 @@ impl Peers {
             return;
         }
         let queued = link.queued_bytes();
-        if queued + bytes.len() > OUTPUT_BYTES_MAX {
+        if queued + bytes.len() > self.output_bytes_max {
             let address = link.address.map_or(String::new(), |address| address.to_string());
             log::warn!("peers: overflow peer={peer} address={address} queued={queued}");
             return self.drop_link(peer);

@@ -6,6 +6,7 @@ use zk_core::{Event, Port};
 
 use crate::admin::ensemble::role_line;
 use crate::admin::health::STUCK_MS;
+use crate::memory::tree_warning;
 use crate::net::socket_activation::{self, KEPT};
 use crate::net::{Peers, Ports};
 use crate::server::{End, Parts, STOP_MS, Server};
@@ -49,7 +50,11 @@ impl Server {
             self.moved = false;
             self.keep_sockets();
         }
-        let Parts { systemd, disk, memory, clients, .. } = &mut self.parts;
+        if self.parts.memory.is_due(self.now.mono_ms) {
+            self.fit_memory();
+        }
+        let Parts { systemd, disk, memory, clients, core, .. } = &mut self.parts;
+        memory.look_at_tree(core, self.now.mono_ms);
         memory.look(self.now.mono_ms);
         if memory.crowd.has_left(clients.count(), self.now.mono_ms) {
             clients.shrink();
@@ -59,6 +64,22 @@ impl Server {
             Some(disk.busy_ms()).filter(|busy_ms| *busy_ms > STUCK_MS)
         });
         self.notify_status();
+    }
+
+    /// Reads the memory limit, and applies the bounds that can change while the server runs.
+    pub(super) fn fit_memory(&mut self) {
+        let Parts { memory, clients, peers, core, .. } = &mut self.parts;
+        let bounds = memory.read();
+        clients.bound(bounds.output_bytes, bounds.input_bytes);
+        if let Some(peers) = peers {
+            // A learner is sent the txns in memory at once, and the pending ones after them.
+            let at_once = core.config().history_pinned_bytes_max + core.config().request_bytes_max;
+            peers.bound(2 * at_once);
+        }
+        let bytes_max = memory.tree_bytes();
+        if bytes_max != core.config().tree_bytes_max {
+            self.step(Event::TreeLimit { bytes_max });
+        }
     }
 
     /// Sends the status line when it is due.
@@ -91,6 +112,7 @@ impl Server {
             )
         };
         let scarce = memory.scarce().map(|percent| format!("MEMORY {percent} % of the limit"));
+        let scarce = scarce.or_else(|| tree_warning(core));
         let trouble = core.trouble().map(|(kind, why)| match kind {
             Trouble::Repairing => format!("REPAIRING: {why}"),
             Trouble::Diverged | Trouble::WrongTree => format!("DIVERGED: {why}"),

@@ -5,12 +5,12 @@ use zk_core::{Effect, Event, Now};
 
 use crate::admin::ensemble::EnsembleFacts;
 use crate::net::{Clients, News, Peers};
-use crate::server::{LOG_QUEUED_BYTES_MAX, Parts, Server};
+use crate::server::{Parts, Server};
 use crate::systemd::Systemd;
 
-/// Bytes handed to the log and not yet on disk above which other servers are not read: four times
-/// the limit for clients, so that the ensemble continues while clients wait.
-const PEERS_QUEUED_BYTES_MAX: usize = 4 * LOG_QUEUED_BYTES_MAX;
+/// Other servers are not read while the log lags by this many times the limit for clients. So the
+/// ensemble continues while clients wait.
+const PEERS_QUEUED_FACTOR: usize = 4;
 /// How often in a turn the core may refill a drained connection.
 const REFILLS_PER_TURN: usize = 8;
 
@@ -48,7 +48,7 @@ impl Ensemble<'_> {
 
 impl Server {
     fn peers_are_held(&self) -> bool {
-        self.parts.disk.queued_bytes() > PEERS_QUEUED_BYTES_MAX
+        self.parts.disk.queued_bytes() > PEERS_QUEUED_FACTOR * self.log_queued_bytes_max()
     }
 
     /// Whether a connection to another server needs work now.

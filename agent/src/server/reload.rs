@@ -68,6 +68,7 @@ impl Server {
             self.step(zk_core::Event::FileRead { members: &ensemble.members });
             self.on_list_read();
         }
+        self.parts.memory.tree_percent = new.tree_memory_percent;
         let Parts { reloader, sasl, whitelist, clients, peers, certificates, .. } = &mut self.parts;
         reloader.current = new.to_string();
         changes.extend(sasl.replace(new.sasl));
@@ -90,9 +91,8 @@ impl Server {
     }
 
     fn end_reload(&mut self, outcome: &Outcome) {
-        let Parts { reloader, systemd, memory, clients, .. } = &mut self.parts;
-        let bounds = memory.read();
-        clients.bound(bounds.output_bytes, bounds.input_bytes);
+        self.fit_memory();
+        let Parts { reloader, systemd, .. } = &mut self.parts;
         // A second reload was requested meanwhile: only its result is reported.
         if reloader.again {
             systemd.ready();
@@ -105,8 +105,14 @@ impl Server {
 }
 
 /// The settings that a reload applies, by the beginnings of their lines.
-const TAKES_EFFECT: [&str; 5] =
-    ["4lw.commands.whitelist=", "maxClientCnxns=", "maxCnxns=", "agent.logLevel=", "ssl."];
+const TAKES_EFFECT: [&str; 6] = [
+    "4lw.commands.whitelist=",
+    "maxClientCnxns=",
+    "maxCnxns=",
+    "agent.logLevel=",
+    "agent.treeMemoryPercent=",
+    "ssl.",
+];
 /// The same where there is SASL for clients.
 const SASL_TAKES_EFFECT: [&str; 4] =
     ["java.security.auth.login.config=", "sasl.", "kerberos.", "security.auth_to_local="];

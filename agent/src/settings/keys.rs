@@ -174,6 +174,7 @@ pub const KEYS: &[Key] = &[
     key("ioThreads", Text, Honoured),
     key("agent.logLevel", Text, Honoured),
     key("agent.slowRequestMs", Int, Honoured),
+    key("agent.treeMemoryPercent", Int, Honoured),
     key("agent.adminSocket", Text, Honoured),
     key("agent.epochTxnsMax", Int, Honoured),
     key("agent.repair", Flag, Honoured),

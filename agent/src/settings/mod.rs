@@ -71,6 +71,8 @@ pub struct Settings {
     pub lone_line: Option<String>,
     /// Length of the accept queue; `None` for the largest that the kernel has.
     pub backlog: Option<i32>,
+    /// The tree's share of the memory limit; 0 for no bound.
+    pub tree_memory_percent: u64,
     /// Resource limits for clients.
     pub limits: ClientLimits,
     /// Syncing, purging and creating of directories.
@@ -252,6 +254,7 @@ impl fmt::Display for Settings {
         }
         write!(f, "{}", self.admin)?;
         writeln!(f, "ioThreads={}", limits.io_threads)?;
+        writeln!(f, "agent.treeMemoryPercent={}", self.tree_memory_percent)?;
         writeln!(f, "agent.slowRequestMs={}", core.slow_request_ms.unwrap_or(0))?;
         writeln!(f, "agent.logLevel={}", self.log_level.as_str().to_ascii_lowercase())
     }

@@ -82,6 +82,7 @@ impl Replica {
                 with_role(ensemble, |up| clients.on_closed(cx, pipeline, up, conn));
             }
             Event::DiskSpace { available } => pipeline.on_disk_space(cx, available),
+            Event::TreeLimit { bytes_max } => config.tree_bytes_max = bytes_max,
             Event::SnapshotSlice { bytes_max } => pipeline.on_snapshot_slice(cx, bytes_max),
             Event::SnapshotWanted if clients.are_served() => pipeline.begin_snapshot_if_idle(cx),
             Event::SnapshotWanted => {}

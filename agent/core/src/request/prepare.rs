@@ -22,7 +22,7 @@ use crate::tree::acl_table::OPEN;
 use crate::tree::digest::{crc_of, digested, node_digest};
 use crate::tree::quota::{Verdict, breaks_apache};
 use crate::tree::znode::{CONTAINER_OWNER, TTL_MAX_MS};
-use crate::tree::{DataTree, Kind};
+use crate::tree::{DataTree, Kind, weight};
 use crate::txn;
 
 /// The znode that holds the ensemble's configuration.
@@ -57,6 +57,8 @@ pub struct Preparer<'a> {
     pub no_ephemerals: Option<Code>,
     /// A member of the ensemble may be Apache's.
     pub apache: bool,
+    /// The weight that this write may still add to the tree.
+    pub room_bytes: u64,
 }
 
 type Prepared = Result<(), Code>;
@@ -160,10 +162,11 @@ impl Preparer<'_> {
         }
         let data_bytes = request.data.map_or(0, <[u8]>::len);
         self.check_quota(path, 1, data_bytes as i64)?;
+        let added = weight::of(1, (path.len() + data_bytes) as u64);
+        self.take_room(added + self.tree.acls.added_weight(acl))?;
         let counted = parent.stat.cversion.wrapping_add(1);
         let list = self.tree.acls.bytes(acl);
-        let ttl = request.ttl_ms;
-        txn::encode_create(out, op, path, request.data, list, ephemeral, counted, ttl);
+        txn::encode_create(out, op, path, request.data, list, ephemeral, counted, request.ttl_ms);
         let ephemeral_owner = match op {
             Op::CREATE_CONTAINER => CONTAINER_OWNER,
             Op::CREATE_TTL => Kind::ttl_owner(request.ttl_ms),
@@ -224,6 +227,12 @@ impl Preparer<'_> {
                 Err(Code::QUOTA_EXCEEDED)
             }
         }
+    }
+
+    /// Refuses growth beyond the memory limit, with the error of a full disk.
+    fn take_room(&mut self, bytes: u64) -> Prepared {
+        self.room_bytes = self.room_bytes.checked_sub(bytes).ok_or(Code::SYSTEM_ERROR)?;
+        Ok(())
     }
 
     /// Refuses a quota that would make an Apache member exit, while there may be such a member.
@@ -291,6 +300,7 @@ impl Preparer<'_> {
         let data_bytes = request.data.map_or(0, <[u8]>::len);
         self.check_quota(path, 0, data_bytes as i64 - view.data_bytes as i64)?;
         check_version(view.stat.version, request.version)?;
+        self.take_room(weight::of(0, data_bytes.saturating_sub(view.data_bytes) as u64))?;
         let mut after = view;
         after.stat.version = next_version(view.stat.version);
         after.stat.mzxid = self.zxid.0;
@@ -332,6 +342,7 @@ impl Preparer<'_> {
         let view = self.view(path).ok_or(Code::NO_NODE)?;
         self.permit(&view, perms::ADMIN)?;
         check_version(view.stat.aversion, request.version)?;
+        self.take_room(self.tree.acls.added_weight(acl))?;
         let mut after = view;
         after.stat.aversion = next_version(view.stat.aversion);
         after.acl = acl;

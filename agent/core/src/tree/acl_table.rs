@@ -19,6 +19,13 @@ struct Entry {
     uses: u64,
 }
 
+impl Entry {
+    /// Its memory: the bytes twice, and the decoded list.
+    fn weight(&self) -> u64 {
+        (3 * self.bytes.len() + 128 * (self.list.len() + 1)) as u64
+    }
+}
+
 /// The table.
 #[derive(Debug)]
 pub struct AclTable {
@@ -26,6 +33,8 @@ pub struct AclTable {
     by_bytes: BTreeMap<Box<[u8]>, u32>,
     free: Vec<u32>,
     open_bytes: Vec<u8>,
+    /// Of the lists that znodes have.
+    weight: u64,
 }
 
 impl Default for AclTable {
@@ -37,6 +46,7 @@ impl Default for AclTable {
             by_bytes: BTreeMap::new(),
             free: Vec::new(),
             open_bytes: open_bytes.clone(),
+            weight: 0,
         };
         let number = table.insert(&open_bytes);
         assert_eq!(number, OPEN, "the open list is the first one");
@@ -89,7 +99,11 @@ impl AclTable {
 
     /// Counts one more znode with this list.
     pub fn hold(&mut self, number: u32) {
-        self.entries[number as usize].as_mut().expect("a list in use").uses += 1;
+        let entry = self.entries[number as usize].as_mut().expect("a list in use");
+        if entry.uses == 0 {
+            self.weight += entry.weight();
+        }
+        entry.uses += 1;
     }
 
     /// Counts one less. Only `sweep` drops unused lists, because a pending txn may hold the number.
@@ -97,6 +111,19 @@ impl AclTable {
         let entry = self.entries[number as usize].as_mut().expect("a list in use");
         assert!(entry.uses > 0, "ACL list {number} is released more often than held");
         entry.uses -= 1;
+        if entry.uses == 0 {
+            self.weight -= entry.weight();
+        }
+    }
+
+    /// Bytes of memory for the lists that znodes have.
+    pub fn weight(&self) -> u64 {
+        self.weight
+    }
+
+    /// What that grows by when one more znode has this list.
+    pub fn added_weight(&self, number: u32) -> u64 {
+        Some(self.entry(number)).filter(|entry| entry.uses == 0).map_or(0, Entry::weight)
     }
 
     /// Number of lists that are kept.

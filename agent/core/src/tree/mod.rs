@@ -9,6 +9,7 @@ pub mod slab;
 pub mod digest;
 pub mod data_tree;
 pub mod kinds;
+pub mod weight;
 pub mod visit;
 pub mod quota;
 pub mod snapshot;

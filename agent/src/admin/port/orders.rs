@@ -83,7 +83,7 @@ fn describe(view: &mut View<'_>) -> Json {
         "members": Json::list(members),
         "groups": Json::list(groups),
         "trouble": view.core.trouble().map(|(_, text)| text),
-        "warnings": Json::list(view.core.warnings(view.now)),
+        "warnings": Json::list(view.warnings()),
     }
 }
 

@@ -184,7 +184,7 @@ fn probe(shared: &Shared, request: &Request, only_vital: bool) -> Response {
         };
     }
     if request.argument("verbose").is_some() && !only_vital {
-        let warnings = shared.asker.ask_at_once(|view| view.core.warnings(view.now));
+        let warnings = shared.asker.ask_at_once(|view| view.warnings());
         text.extend(warnings.iter().flatten().map(|warning| format!("warning: {warning}\n")));
     }
     let (status, word) = if passes { (200, "ok\n") } else { (503, "failing\n") };

@@ -31,7 +31,7 @@ pub fn status(shared: &Shared) -> Outcome<Json> {
             ("turn", &meters.turn_us),
         ];
         let times = BTreeMap::from(all.map(|(name, times)| (name, Value::of(times))));
-        let mut of_data = view.core.warnings(view.now);
+        let mut of_data = view.warnings();
         of_data.extend(view.core.trouble().map(|(_, why)| why));
         (of_loop(view), times, view.now, of_data)
     })?;

@@ -325,8 +325,9 @@ impl Clients {
 
     /// Whether a connection's requests must not be read, because of its own queue or the server's.
     fn is_overloaded(&self, cx: &Cx, pipeline: &Pipeline, id: ConnId) -> bool {
-        let crowded =
-            pipeline.pending().len().max(self.throttled.len()) > cx.config.outstanding_max;
+        let crowded = pipeline.pending().len().max(self.throttled.len())
+            > cx.config.outstanding_max
+            || pipeline.pending().bytes() > cx.config.pending_bytes_max;
         self.conns[id].is_full() || (crowded && self.conns[id].outstanding > 0)
     }
 

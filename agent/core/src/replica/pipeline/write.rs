@@ -21,6 +21,7 @@ use crate::replica::cx::Cx;
 use crate::request::prepare::Preparer;
 use crate::session::table::Session;
 use crate::time::Now;
+use crate::tree::weight;
 use crate::txn::{TxnHeader, encode_digest};
 
 /// A write without its body.
@@ -251,7 +252,10 @@ impl Pipeline {
         let start = out.len();
         let header = TxnHeader { session, cxid: request.xid, zxid, time_ms, op: request.op };
         header.encode(out);
+        // Each pending txn counts as if it added all its bytes. A create makes two changes.
+        let pending = weight::of(self.outstanding.len() as u64 / 2, self.pending.bytes() as u64);
         let mut preparer = Preparer {
+            room_bytes: cx.config.tree_bytes_max.saturating_sub(self.tree.weight() + pending),
             digest: self.outstanding.digest(&self.tree),
             config: cx.config,
             tree: &mut self.tree,

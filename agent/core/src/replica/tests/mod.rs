@@ -10,6 +10,7 @@ mod ensemble_id;
 mod failover;
 mod local;
 mod lost_members;
+mod memory;
 mod queues;
 mod quota;
 mod read_only;

@@ -1,0 +1,51 @@
+//! A tree at its limit.
+
+use zk_wire::request::encode_create;
+use zk_wire::{Acl, Code, Op, Writer};
+
+use super::testbed::Testbed;
+use crate::event::Event;
+
+const BYTES_MAX: u64 = 20_000;
+
+fn create(bed: &mut Testbed, number: usize) -> Option<Code> {
+    let xid = bed.ask(1, Op::CREATE, |out| {
+        encode_create(out, &format!("/{number}"), Some(&[0; 1000]), &Acl::open(), 0, None);
+    });
+    bed.answer(1, xid)
+}
+
+/// Changes `/0` through server 2, whose session is opened by the first call.
+fn change(bed: &mut Testbed, op: Op, middle: impl FnOnce(&mut Vec<u8>)) -> Option<Code> {
+    let xid = bed.ask(2, op, |out| {
+        out.put_string("/0");
+        middle(out);
+        out.put_int(-1);
+    });
+    bed.answer(2, xid)
+}
+
+/// Goal: no kind of write grows the tree beyond its limit, and the ways out stay open.
+/// Method: the leader's disk is slow, so it has to count txns that it has not applied.
+#[test]
+fn only_growth_is_refused() {
+    let bed = &mut Testbed::with(&[1, 2, 3], |config| config.tree_bytes_max = BYTES_MAX);
+    assert_eq!((bed.leader(), create(bed, 0)), (Some(3), Some(Code::OK)));
+    bed.slow.insert(3);
+    (1..30).for_each(|number| assert!(create(bed, number).is_some()));
+    bed.hurry(3);
+    let last = (30..40).map(|number| create(bed, number)).fold(None, |_, code| code);
+    assert_eq!(last, Some(Code::SYSTEM_ERROR));
+    assert!((BYTES_MAX - 1300..=BYTES_MAX).contains(&bed.replica(1).tree().weight()));
+    for (bytes, code) in [(3000, Code::SYSTEM_ERROR), (1000, Code::OK)] {
+        let data = vec![1; bytes];
+        assert_eq!(change(bed, Op::SET_DATA, |out| out.put_buffer(Some(&data))), Some(code));
+    }
+    let list: Vec<Acl> = (1..32).map(|perms| Acl { perms, ..Acl::open()[0].clone() }).collect();
+    let set = change(bed, Op::SET_ACL, |out| Acl::encode_list(&list, out));
+    assert_eq!(set, Some(Code::SYSTEM_ERROR));
+    assert_eq!(change(bed, Op::DELETE, |_| ()), Some(Code::OK));
+    assert_eq!([create(bed, 0), create(bed, 50)], [Some(Code::OK), Some(Code::SYSTEM_ERROR)]);
+    bed.step(3, Event::TreeLimit { bytes_max: 2 * BYTES_MAX });
+    assert_eq!(create(bed, 50), Some(Code::OK));
+}
