@@ -1,6 +1,7 @@
 # Three servers as a StatefulSet: kubectl apply -f zk-agent.yaml
 # Rendered from packaging/helm/zk-agent, where the reasons stand, by
-# tests/hosts/deploy/kubernetes.sh --write. In another namespace than default change ZOO_SERVERS.
+# tests/hosts/deploy/kubernetes.sh --write. In another namespace than default change the ConfigMap.
+# docs/DEPLOY.md describes how to change the number of servers.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -35,6 +36,14 @@ spec:
       port: 2888
     - protocol: TCP
       port: 3888
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: zk-agent-job
+          app.kubernetes.io/instance: zk
+    ports:
+    - protocol: TCP
+      port: 2181
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -85,6 +94,7 @@ metadata:
     app.kubernetes.io/instance: zk
     app.kubernetes.io/version: 0.1.0
 spec:
+  type: ClusterIP
   selector:
     app.kubernetes.io/name: zk-agent
     app.kubernetes.io/instance: zk
@@ -115,20 +125,20 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: zk-agent
         app.kubernetes.io/instance: zk
+        app.kubernetes.io/name: zk-agent
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 90
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
         seccompProfile:
           type: RuntimeDefault
+      terminationGracePeriodSeconds: 90
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
@@ -141,15 +151,21 @@ spec:
       - name: zk-agent
         image: zk-agent:0.1.0
         imagePullPolicy: IfNotPresent
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
         env:
         - name: ZOO_SERVERS
-          value: server.1=zk-0.zk-headless.default.svc.cluster.local:2888:3888;2181 server.2=zk-1.zk-headless.default.svc.cluster.local:2888:3888;2181 server.3=zk-2.zk-headless.default.svc.cluster.local:2888:3888;2181
+          value: '@/servers/list'
         - name: ZOO_CFG_EXTRA
           value: 4lw.commands.whitelist=srvr,mntr,ruok initLimit=10 quorumListenOnAllIPs=true syncLimit=5 tickTime=2000
         - name: RUNTIME_DIRECTORY
-          value: /run/zk-agent
+          value: /dev/shm
         - name: ZKCTL_ADMIN
-          value: /run/zk-agent/admin.sock
+          value: /dev/shm/admin.sock
         - name: ZOO_DATA_LOG_DIR
           value: /data
         ports:
@@ -159,19 +175,13 @@ spec:
           containerPort: 2888
         - name: election
           containerPort: 3888
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop:
-            - ALL
         startupProbe:
           exec:
             command:
             - zkctl
             - health
             - --admin
-            - /run/zk-agent/admin.sock
+            - /dev/shm/admin.sock
             - --alive
             - --timeout
             - '4'
@@ -184,7 +194,7 @@ spec:
             - zkctl
             - health
             - --admin
-            - /run/zk-agent/admin.sock
+            - /dev/shm/admin.sock
             - --alive
             - --timeout
             - '8'
@@ -197,7 +207,7 @@ spec:
             - zkctl
             - health
             - --admin
-            - /run/zk-agent/admin.sock
+            - /dev/shm/admin.sock
             - --timeout
             - '4'
           periodSeconds: 5
@@ -220,13 +230,13 @@ spec:
         volumeMounts:
         - name: data
           mountPath: /data
-        - name: run
-          mountPath: /run/zk-agent
+        - name: servers
+          mountPath: /servers
+          readOnly: true
       volumes:
-      - name: run
-        emptyDir:
-          medium: Memory
-          sizeLimit: 1Mi
+      - name: servers
+        configMap:
+          name: zk-servers
   volumeClaimTemplates:
   - metadata:
       name: data
@@ -236,3 +246,20 @@ spec:
       resources:
         requests:
           storage: 8Gi
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: zk-servers
+  labels:
+    app.kubernetes.io/name: zk-agent
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: 0.1.0
+data:
+  list: 'server.1=zk-0.zk-headless.default.svc.cluster.local:2888:3888;2181
+
+    server.2=zk-1.zk-headless.default.svc.cluster.local:2888:3888;2181
+
+    server.3=zk-2.zk-headless.default.svc.cluster.local:2888:3888;2181
+
+    '

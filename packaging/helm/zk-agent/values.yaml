@@ -1,5 +1,5 @@
-# Voters. An odd number: four survive no more failures than three. A change rolls through all pods,
-# because each of them has the list of all.
+# Voters. An odd number: four survive no more failures than three. Change it by helm upgrade, not by kubectl scale.
+# No pod restarts for it.
 replicas: 3
 
 image:
@@ -17,6 +17,7 @@ config:
   tickTime: 2000
   initLimit: 10
   syncLimit: 5
+  # A change of replicas needs mntr.
   4lw.commands.whitelist: srvr,mntr,ruok
   # A pod's DNS name may appear a little later than the pod.
   quorumListenOnAllIPs: true
@@ -39,6 +40,30 @@ tls:
   # with accept, then dial, then only.
   quorum: ""
 
+# Passwords, by SASL with DIGEST-MD5.
+auth:
+  # A Secret whose key users has lines name:password. A change is loaded without a restart.
+  secret: ""
+  # Whether clients without a password are let in too.
+  optional: false
+  # A Secret whose key password the servers log in to each other with. Only for a new ensemble.
+  quorumSecret: ""
+
+# A CronJob that writes checked backups of the first pod's data. It runs on that pod's node.
+backup:
+  # Such as "17 * * * *"; without it there is no CronJob.
+  schedule: ""
+  # An existing PersistentVolumeClaim for the backups.
+  claim: ""
+  keep: 7
+
+# Fills a new ensemble from a backup. Only helm install reads this.
+restore:
+  # The PersistentVolumeClaim with the backup.
+  claim: ""
+  # A backup's file or folder on it. Default: the newest one of the CronJob.
+  path: ""
+
 # For Prometheus: a port named metrics, of the pods and the headless service. It serves only /metrics, without TLS.
 metrics:
   enabled: false
@@ -47,22 +72,29 @@ metrics:
   # [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
   from:
     - podSelector: {}
+  # For the Prometheus operator: a ServiceMonitor, a PrometheusRule with our alerts, and the labels by which it selects
+  # both. The rules cover all ensembles of a Prometheus, so one release with them is enough.
+  serviceMonitor: false
+  rules: false
+  labels: {}
 
 data:
   size: 8Gi
   # Default: the cluster's storage class.
   storageClass: ""
-# A separate volume for the log; faster if it is on another disk.
+# A separate volume for the log; faster if it is on another disk. Only for a new ensemble.
 log:
   enabled: false
   size: 8Gi
   storageClass: ""
 
+# The memory limit bounds the data: 1Gi holds about 350 MiB in large znodes, or 1.5 million znodes of 100 bytes, and
+# 128Mi a tenth of that. Beyond it, writes that grow the tree are refused; deletes and sessions still work.
 resources:
   requests: {cpu: 100m, memory: 128Mi}
   limits: {memory: 1Gi}
 
-# Most pods that a voluntary eviction, such as a drain, takes down at a time.
+# Most pods that a voluntary eviction, such as a drain, takes down at a time. A quorum must stay.
 maxUnavailable: 1
 
 # Seconds that a stopping pod waits until it is safe to stop; and its total time to hand over, save its state and
@@ -75,11 +107,35 @@ terminationGracePeriod: 90
 networkPolicy:
   enabled: true
   clients: {}
+  # More clients, as peers of the NetworkPolicy. For another namespace:
+  # [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kafka}}}]
+  from: []
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  annotations: {}
 
 # One server per node where there are enough; DoNotSchedule insists on it.
 spread: ScheduleAnyway
+# The same for zones; "" ignores them.
+zoneSpread: ""
 
 serviceAccountName: ""
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
+podLabels: {}
+affinity: {}
+priorityClassName: ""
+
+# Pods run as user and group 1000, and pass the Pod Security level restricted. These fields replace the chart's.
+podSecurityContext: {}
+securityContext: {}
+# Leaves user and groups to the cluster, as OpenShift requires.
+assignedUser: false
+
+# More variables, volumes and mounts for the servers, as in a pod.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

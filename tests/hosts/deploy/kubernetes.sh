@@ -4,9 +4,9 @@
 # Goal: the chart renders with the values of all its switches, everything it renders is what the API
 # takes, the plain manifests are what the chart renders, and the names of pods, of the list of servers
 # and of the services fit together.
-# Method: a real helm (from the npm package that carries it), the API's JSON schemas (from the Python
+# Method: helm 3 (the drill on a cluster has helm 4), the API's JSON schemas (from the Python
 # package kubernetes-validate, strict: an unknown field fails) and a look at the documents.
-#   --write   makes packaging/kubernetes/zk-agent.yaml anew
+#   --write   makes packaging/kubernetes/zk-agent.yaml and the chart's copy of rules.yml anew
 # Needs tests/setup.sh gate.
 set -euo pipefail
 . "$(dirname "$0")/../../lib/common.sh"
@@ -16,7 +16,7 @@ chart=$top/packaging/helm/zk-agent plain=$top/packaging/kubernetes/zk-agent.yaml
 versions="1.25.4 1.33.0"
 
 temp_dir
-helm=$ZKPEER/helm/helm venv=$ZKPEER/schemas-venv
+helm=$ZKPEER/helm3/env/bin/helm venv=$ZKPEER/schemas-venv
 need "$helm" "$venv/bin/kubernetes-validate"
 say "$("$helm" version --short)"
 
@@ -39,9 +39,50 @@ render open --set networkPolicy.enabled=false,image.tag=7,image.repository=regis
 render secure --set tls.secret=zk-tls,tls.plain=false,tls.quorum=only
 render clients --set 'tls.secret=zk-tls,tls.port=3181,tls.certificate=$(POD_NAME).pem,log.enabled=true'
 render servers --set tls.secret=zk-tls,tls.port=0,tls.quorum=dial
-! "$helm" template zk "$chart" --set tls.secret=zk-tls,tls.quorum=yes > "$work/refused" 2>&1 ||
-    fail "a wrong word for TLS between servers is taken"
-grep -q 'tls.quorum=yes: neither accept nor dial nor only' "$work/refused" || fail "$(cat "$work/refused")"
+render single --set replicas=1
+render extras --values - << 'END'
+config: {a: 0.5, b: 10000000, c: x y}
+auth: {secret: users, quorumSecret: servers}
+backup: {schedule: "17 * * * *", claim: backups}
+networkPolicy: {from: [{namespaceSelector: {}}]}
+service: {type: NodePort, annotations: {a: b}}
+extraEnv: [{name: A, value: "b: c"}]
+extraVolumes: [{name: more, secret: {secretName: more}}]
+extraVolumeMounts: [{name: more, mountPath: /more}]
+assignedUser: true
+securityContext: {readOnlyRootFilesystem: false}
+zoneSpread: DoNotSchedule
+priorityClassName: high
+podLabels: {team: a, app.kubernetes.io/name: other}
+affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: rack}]}}
+END
+# The Prometheus operator's kinds have no schema here.
+"$helm" template zk "$chart" --set metrics.enabled=true,metrics.serviceMonitor=true,metrics.rules=true \
+    --set metrics.labels.release=prometheus > "$work/operator.yaml"
+# A chart can read only its own files.
+[ "${1-}" != --write ] || cp "$top/packaging/monitoring/rules.yml" "$chart"
+cmp "$top/packaging/monitoring/rules.yml" "$chart/rules.yml" || fail "the chart's rules are stale; run $0 --write"
+
+while read -r values text; do
+    ! "$helm" template zk "$chart" --set "$values" > "$work/refused" 2>&1 || fail "$values is taken"
+    grep -qF "$text" "$work/refused" || fail "$values: $(cat "$work/refused")"
+done << 'END'
+tls.secret=zk-tls,tls.quorum=yes neither accept nor dial nor only
+replicaCount=5 replicaCount
+auth.secrets=users secrets
+replicas=three replicas
+tls.quorum=only without tls.secret
+tls.plain=false no port with TLS
+handOver=120 raise terminationGracePeriod
+handOver=2m raise terminationGracePeriod
+maxUnavailable=2 give 1 at most
+maxUnavailable=50%,replicas=5 give 2 at most
+backup.schedule=@daily backup.claim
+restore.path=a without restore.claim
+restore.claim=backups no such claim
+metrics.serviceMonitor=true metrics.enabled
+extraEnv[0].name=ZOO_SERVERS the chart decides
+END
 
 "$venv/bin/python" - "$work" "$plain" "${1-}" << 'END'
 import re, sys, yaml
@@ -52,7 +93,9 @@ def load(path):
         return {(d["kind"], d["metadata"]["name"]): d for d in yaml.safe_load_all(file) if d}
 
 def bare(documents):
-    """Without what names helm."""
+    """Without what names helm, or needs it."""
+    documents = {key: value for key, value in documents.items() if key[0] not in ("Job", "Pod")}
+    del documents[("ConfigMap", "zk-servers")]["metadata"]["annotations"]
     for document in documents.values():
         labels = document["metadata"]["labels"]
         for label in ("app.kubernetes.io/managed-by", "helm.sh/chart"):
@@ -64,7 +107,7 @@ def check(documents, replicas):
     pod = one["template"]["spec"]
     container = pod["containers"][0]
     env = {e["name"]: e.get("value") for e in container["env"]}
-    servers = env["ZOO_SERVERS"].split()
+    servers = documents[("ConfigMap", "zk-servers")]["data"]["list"].split()
     assert one["replicas"] == len(servers) == replicas, servers
     for i, line in enumerate(servers):
         host = f"zk-{i}.{one['serviceName']}.default.svc.cluster.local"
@@ -87,8 +130,8 @@ def check(documents, replicas):
     mounts = {m["name"] for m in container["volumeMounts"]}
     volumes = {v["name"] for v in pod.get("volumes", [])}
     assert mounts == {c["metadata"]["name"] for c in one["volumeClaimTemplates"]} | volumes, mounts
-    # The probes use the server's socket, in a volume that it can write; no admin port is open.
-    assert {"name": "run", "mountPath": env["RUNTIME_DIRECTORY"]} in container["volumeMounts"]
+    # The probes use the server's socket, and no admin port is open. An emptyDir would stop a drain.
+    assert env["RUNTIME_DIRECTORY"] == "/dev/shm" and not any("emptyDir" in v for v in pod["volumes"])
     assert env["ZKCTL_ADMIN"] == env["RUNTIME_DIRECTORY"] + "/admin.sock" and "admin." not in env["ZOO_CFG_EXTRA"]
     for probe in ("startup", "liveness", "readiness"):
         words = container[probe + "Probe"]["exec"]["command"]
@@ -126,7 +169,7 @@ assert reached(usual) == {2181}
 watched, unwatched = (load(f"{work}/{name}.yaml") for name in ("watched", "unwatched"))
 assert check(watched, 3)["metricsProvider.httpPort"] == "7001" and reached(watched) == {2181}
 assert "metricsProvider.className" not in check(usual, 3)
-scrapers = [documents[("NetworkPolicy", "zk")]["spec"]["ingress"][2:] for documents in (usual, unwatched, watched)]
+scrapers = [documents[("NetworkPolicy", "zk")]["spec"]["ingress"][3:] for documents in (usual, unwatched, watched)]
 assert scrapers == [[], [], [{"from": [{"podSelector": {}}], "ports": [{"protocol": "TCP", "port": 7001}]}]], scrapers
 secure, clients, servers = (load(f"{work}/{name}.yaml") for name in ("secure", "clients", "servers"))
 settings = check(secure, 3)
@@ -138,12 +181,28 @@ assert stores(settings) == {"ssl": "/tls/$(POD_NAME).pem"} and reached(clients) 
 settings = check(servers, 3)
 assert (settings["sslQuorum"], settings["portUnification"]) == ("true", "true") and "secureClientPort" not in settings
 assert set(stores(settings)) == {"ssl.quorum"} and reached(servers) == {2181}
+def template(documents):
+    return documents[("StatefulSet", "zk")]["spec"]["template"]
+assert template(load(f"{work}/single.yaml")) == template(usual), "a change of replicas would restart the pods"
+extras = load(f"{work}/extras.yaml")
+settings = check(extras, 3)
+assert [settings[key] for key in "abc"] == ["0.5", "10000000", r"x\u0020y"], settings
+assert (settings["sasl.users"], settings["sessionRequireClientSASLAuth"]) == ("/auth/users", "true")
+pod = template(extras)["spec"]
+assert "runAsUser" not in pod["securityContext"] and len(pod["topologySpreadConstraints"]) == 2
+assert pod["containers"][0]["securityContext"]["readOnlyRootFilesystem"] is False
+assert {"name": "A", "value": "b: c"} in pod["containers"][0]["env"] and ("CronJob", "zk-backup") in extras
+assert {"namespaceSelector": {}} in extras[("NetworkPolicy", "zk")]["spec"]["ingress"][0]["from"]
+operator = load(f"{work}/operator.yaml")
+assert operator[("PrometheusRule", "zk")]["spec"]["groups"][0]["rules"]
+assert operator[("ServiceMonitor", "zk")]["metadata"]["labels"]["release"] == "prometheus"
 rendered = bare(usual)
 if mode == "--write":
     with open(plain, "w") as file:
         file.write("# Three servers as a StatefulSet: kubectl apply -f zk-agent.yaml\n"
                    "# Rendered from packaging/helm/zk-agent, where the reasons stand, by\n"
-                   "# tests/hosts/deploy/kubernetes.sh --write. In another namespace than default change ZOO_SERVERS.\n")
+                   "# tests/hosts/deploy/kubernetes.sh --write. In another namespace than default change the ConfigMap.\n"
+                   "# docs/DEPLOY.md describes how to change the number of servers.\n")
         yaml.safe_dump_all(rendered.values(), file, sort_keys=False, width=1000)
 if load(plain) != rendered:
     sys.exit("kubernetes: FAILED: packaging/kubernetes/zk-agent.yaml is stale; "

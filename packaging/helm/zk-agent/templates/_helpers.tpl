@@ -1,3 +1,4 @@
+{{- /* With --reuse-values, a release of an older chart lacks the newer values. Hence (.Values.a).b and `default`. */ -}}
 {{- define "zk.labels" -}}
 app.kubernetes.io/name: zk-agent
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -8,11 +9,25 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
+{{- /* The pods of jobs must not match the selectors of the servers. */ -}}
+{{- define "zk.jobLabels" -}}
+app.kubernetes.io/name: zk-agent-job
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+{{- /* The full name of a pod. Takes a list of the context and the ordinal. */ -}}
+{{- define "zk.host" -}}
+{{- $top := first . -}}
+{{ $top.Release.Name }}-{{ last . }}.{{ $top.Release.Name }}-headless.{{ $top.Release.Namespace }}.svc.{{ $top.Values.clusterDomain }}
+{{- end }}
+{{- /* The replicas of the running StatefulSet; empty if there is none, or helm has no cluster to ask. */ -}}
+{{- define "zk.running" -}}
+{{- dig "spec" "replicas" "" (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name) -}}
+{{- end }}
 {{- /* Pod N is server N+1: some old clients do not accept the id 0. */ -}}
 {{- define "zk.servers" -}}
 {{- $lines := list -}}
 {{- range $i := until (int .Values.replicas) -}}
-{{- $host := printf "%s-%d.%s-headless.%s.svc.%s" $.Release.Name $i $.Release.Name $.Release.Namespace $.Values.clusterDomain -}}
+{{- $host := include "zk.host" (list $ $i) -}}
 {{- $lines = append $lines (printf "server.%d=%s:2888:3888;2181" (add1 $i) $host) -}}
 {{- end -}}
 {{- join " " $lines -}}
@@ -21,8 +36,13 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- $lines := list -}}
 {{- range $key, $value := .Values.config -}}
 {{- $text := printf "%v" $value -}}
-{{- if kindIs "float64" $value -}}{{- $text = printf "%d" (int64 $value) -}}{{- end -}}
-{{- $lines = append $lines (printf "%s=%s" $key $text) -}}
+{{- if kindIs "float64" $value -}}{{- $text = toJson $value -}}{{- end -}}
+{{- /* White space separates the lines, so within a value it is escaped as in a properties file. */ -}}
+{{- $text = trim $text | replace " " "\\u0020" | replace "\t" "\\t" | replace "\r" "\\r" | replace "\n" "\\n" -}}
+{{- if not (kindIs "invalid" $value) -}}{{- $lines = append $lines (printf "%s=%s" $key $text) -}}{{- end -}}
+{{- end -}}
+{{- if (.Values.auth).secret -}}
+{{- $lines = append $lines (printf "sasl.users=/auth/users sessionRequireClientSASLAuth=%t" (not .Values.auth.optional)) -}}
 {{- end -}}
 {{- if .Values.metrics.enabled -}}
 {{- $lines = append $lines "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider" -}}

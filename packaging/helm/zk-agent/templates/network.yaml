@@ -19,6 +19,9 @@ spec:
             {{- else }}
             matchLabels: {}
             {{- end }}
+        {{- range .Values.networkPolicy.from }}
+        - {{ toJson . }}
+        {{- end }}
       ports:
         {{- if include "zk.plain" . }}
         - {protocol: TCP, port: 2181}
@@ -34,6 +37,12 @@ spec:
         - {protocol: TCP, port: 2181}
         - {protocol: TCP, port: 2888}
         - {protocol: TCP, port: 3888}
+    - from:
+        - podSelector:
+            matchLabels:
+              {{- include "zk.jobLabels" . | nindent 14 }}
+      ports:
+        - {protocol: TCP, port: 2181}
     {{- /* A rule with an empty list would admit everybody. */}}
     {{- if and .Values.metrics.enabled .Values.metrics.from }}
     - from:

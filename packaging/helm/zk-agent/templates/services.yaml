@@ -28,7 +28,11 @@ metadata:
   name: {{ .Release.Name }}
   labels:
     {{- include "zk.meta" . | nindent 4 }}
+  {{- with (.Values.service).annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   selector:
     {{- include "zk.labels" . | nindent 4 }}
   ports:

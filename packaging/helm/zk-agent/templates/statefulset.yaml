@@ -18,52 +18,33 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "zk.labels" . | nindent 8 }}
+        {{- merge (include "zk.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.serviceAccountName }}
-      serviceAccountName: {{ . }}
-      {{- end }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "zk.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriod }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
+        {{- range $key, $when := dict "kubernetes.io/hostname" .Values.spread "topology.kubernetes.io/zone" .Values.zoneSpread }}
+        {{- if $when }}
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: {{ .Values.spread }}
+          topologyKey: {{ $key }}
+          whenUnsatisfiable: {{ $when }}
           labelSelector:
             matchLabels:
-              {{- include "zk.labels" . | nindent 14 }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
+              {{- include "zk.labels" $ | nindent 14 }}
+        {{- end }}
+        {{- end }}
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
       {{- end }}
       containers:
-        - name: zk-agent
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # The server finds its id in the list by the name of its pod.
+        - {{ include "zk.container" . | indent 10 | trim }}
+          # The server finds its id in the list by the name of its pod. Nothing here may depend on replicas.
           env:
-            - name: ZOO_SERVERS
-              value: {{ include "zk.servers" . | quote }}
+            - {name: ZOO_SERVERS, value: "@/servers/list"}
             {{- if .Values.tls.secret }}
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -72,10 +53,20 @@ spec:
               value: {{ include "zk.extra" . | quote }}
             # The server makes admin.sock there, for the probes and for zkctl in the pod. So no admin port has to
             # be open to the network, where it would show paths and sessions without a client certificate.
-            - {name: RUNTIME_DIRECTORY, value: /run/zk-agent}
-            - {name: ZKCTL_ADMIN, value: /run/zk-agent/admin.sock}
+            - {name: RUNTIME_DIRECTORY, value: /dev/shm}
+            - {name: ZKCTL_ADMIN, value: /dev/shm/admin.sock}
             {{- if not .Values.log.enabled }}
             - {name: ZOO_DATA_LOG_DIR, value: /data}
+            {{- end }}
+            {{- with (.Values.auth).quorumSecret }}
+            - {name: ZOO_ENABLE_QUORUM_AUTH, value: "yes"}
+            - {name: ZOO_QUORUM_LEARNER_USER, value: server}
+            - {name: ZOO_QUORUM_SERVER_USERS, value: server}
+            - {name: ZOO_QUORUM_LEARNER_PASSWORD, valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}}
+            - {name: ZOO_QUORUM_SERVER_PASSWORDS, valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}}
+            {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
             {{- end }}
           ports:
             - {name: client, containerPort: 2181}
@@ -87,23 +78,19 @@ spec:
             {{- if .Values.metrics.enabled }}
             - {name: metrics, containerPort: {{ .Values.metrics.port }}}
             {{- end }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           # Loading the data and waiting for a quorum may take long, and are no reason to kill the pod.
           startupProbe:
-            exec: {command: [zkctl, health, --admin, /run/zk-agent/admin.sock, --alive, --timeout, "4"]}
+            exec: {command: [zkctl, health, --admin, /dev/shm/admin.sock, --alive, --timeout, "4"]}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 150
           livenessProbe:
-            exec: {command: [zkctl, health, --admin, /run/zk-agent/admin.sock, --alive, --timeout, "8"]}
+            exec: {command: [zkctl, health, --admin, /dev/shm/admin.sock, --alive, --timeout, "8"]}
             periodSeconds: 10
             timeoutSeconds: 9
             failureThreshold: 3
           readinessProbe:
-            exec: {command: [zkctl, health, --admin, /run/zk-agent/admin.sock, --timeout, "4"]}
+            exec: {command: [zkctl, health, --admin, /dev/shm/admin.sock, --timeout, "4"]}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 2
@@ -113,42 +100,38 @@ spec:
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: run, mountPath: /run/zk-agent}
-            {{- if .Values.log.enabled }}
-            - {name: log, mountPath: /datalog}
-            {{- end }}
+            {{- include "zk.dataMounts" . | nindent 12 }}
+            - {name: servers, mountPath: /servers, readOnly: true}
             {{- if .Values.tls.secret }}
             - {name: tls, mountPath: /tls, readOnly: true}
             {{- end }}
+            {{- if (.Values.auth).secret }}
+            - {name: auth, mountPath: /auth, readOnly: true}
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
-        - name: run
-          emptyDir: {medium: Memory, sizeLimit: 1Mi}
-        {{- with .Values.tls.secret }}
-        - name: tls
+        - name: servers
+          configMap: {name: {{ .Release.Name }}-servers}
+        {{- range $name, $secret := dict "tls" .Values.tls.secret "auth" (.Values.auth).secret }}
+        {{- if $secret }}
+        - name: {{ $name }}
           # Readable only by the server's group.
-          secret: {secretName: {{ . }}, defaultMode: 0440}
+          secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
+        {{- end }}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.data.storageClass }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.data.size }}
+        {{- include "zk.claim" .Values.data | nindent 8 }}
     {{- if .Values.log.enabled }}
     - metadata:
         name: log
       spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.log.storageClass }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.log.size }}
+        {{- include "zk.claim" .Values.log | nindent 8 }}
     {{- end }}

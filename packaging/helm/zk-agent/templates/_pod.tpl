@@ -1,0 +1,62 @@
+{{- /* What the pods of servers and of jobs have in common. */ -}}
+{{- define "zk.pod" -}}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- if not .Values.assignedUser -}}
+{{- $context = merge $context (dict "runAsUser" 1000 "runAsGroup" 1000 "fsGroup" 1000) -}}
+{{- end -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext: {{ include "zk.replaced" (list $context .Values.podSecurityContext) }}
+{{- range $key := list "imagePullSecrets" "serviceAccountName" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $key }}
+{{ $key }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "zk.container" -}}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
+name: zk-agent
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext: {{ include "zk.replaced" (list $context .Values.securityContext) }}
+{{- end }}
+
+{{- /* The first of two maps with the fields of the second, also those that are false or 0. */ -}}
+{{- define "zk.replaced" -}}
+{{- range $key, $value := last . }}{{ $_ := set (first $) $key $value }}{{ end -}}
+{{ toJson (first .) }}
+{{- end }}
+
+{{- /* For a container that only asks the servers. A quota may require both. */ -}}
+{{- define "zk.smallResources" -}}
+resources: {requests: {cpu: 10m, memory: 16Mi}, limits: {cpu: 500m, memory: 64Mi}}
+{{- end }}
+
+{{- /* The folders of the first server, for a job: the settings that name them, their mounts and their volumes. */ -}}
+{{- define "zk.folders" -}}
+-DdataDir=/data {{- if .Values.log.enabled }} -DdataLogDir=/datalog{{ end }}
+{{- end }}
+{{- define "zk.dataMounts" -}}
+- {name: data, mountPath: /data}
+{{- if .Values.log.enabled }}
+- {name: log, mountPath: /datalog}
+{{- end }}
+{{- end }}
+{{- define "zk.firstVolumes" -}}
+- {name: data, persistentVolumeClaim: {claimName: data-{{ .Release.Name }}-0}}
+{{- if .Values.log.enabled }}
+- {name: log, persistentVolumeClaim: {claimName: log-{{ .Release.Name }}-0}}
+{{- end }}
+{{- end }}
+
+{{- /* Takes the values data or log. */ -}}
+{{- define "zk.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .storageClass }}
+storageClassName: {{ . }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .size }}
+{{- end }}

@@ -1,0 +1,49 @@
+{{- if (.Values.backup).schedule }}
+# It reads the files of the first server, so it needs neither an admin port nor a login.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ .Release.Name | trunc 45 }}-backup
+  labels:
+    {{- include "zk.meta" . | nindent 4 }}
+spec:
+  schedule: {{ quote .Values.backup.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      # A job that finds no node must not hold up the later ones for ever.
+      activeDeadlineSeconds: 3600
+      # Until its pod is gone, the server's claim cannot be deleted.
+      ttlSecondsAfterFinished: 600
+      template:
+        metadata:
+          labels:
+            {{- include "zk.jobLabels" . | nindent 12 }}
+        spec:
+          {{- include "zk.pod" . | nindent 10 }}
+          restartPolicy: Never
+          affinity:
+            podAffinity:
+              requiredDuringSchedulingIgnoredDuringExecution:
+                - topologyKey: kubernetes.io/hostname
+                  labelSelector: {matchLabels: {statefulset.kubernetes.io/pod-name: {{ .Release.Name }}-0}}
+          # The data of a server that does not serve may be old or empty, and would push out good backups.
+          initContainers:
+            - {{ include "zk.container" . | replace "name: zk-agent" "name: serves" | indent 14 | trim }}
+              {{- include "zk.smallResources" . | nindent 14 }}
+              command: [zkctl, -s, "{{ include "zk.host" (list . 0) }}:2181", health]
+          containers:
+            - {{ include "zk.container" . | indent 14 | trim }}
+              resources: {{ toJson .Values.resources }}
+              command: [zk-agent, backup, --config, /dev/null, --to, /backups, --keep, "{{ .Values.backup.keep | default 7 }}"]
+              env:
+                - name: JVMFLAGS
+                  value: {{ include "zk.folders" . }} -DclientPort=2181 -DclientPortAddress={{ include "zk.host" (list . 0) }}
+              volumeMounts:
+                {{- include "zk.dataMounts" . | replace "}" ", readOnly: true}" | nindent 16 }}
+                - {name: backups, mountPath: /backups}
+          volumes:
+            {{- include "zk.firstVolumes" . | nindent 12 }}
+            - {name: backups, persistentVolumeClaim: {claimName: {{ quote .Values.backup.claim }}}}
+{{- end }}

@@ -1,0 +1,61 @@
+{{- /* With 0 replicas the ensemble only pauses, and keeps its list. */ -}}
+{{- $replicas := int .Values.replicas -}}
+{{- if $replicas }}
+# The servers follow this list, and their leader changes the members to it. It is a hook, because it has to change
+# before the StatefulSet removes pods: the old quorum must agree to the new one.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-servers
+  labels:
+    {{- include "zk.meta" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
+    helm.sh/hook-weight: "-1"
+data:
+  list: |
+    {{- include "zk.servers" . | replace " " "\n" | nindent 4 }}
+
+{{- /* A rollback runs the hooks of its target, which cannot know the size that it will come from. */ -}}
+{{- $running := include "zk.running" . -}}
+{{- $mayShrink := or (not $running) (gt (int $running) $replicas) -}}
+{{- $jobs := dict "shrink" (ternary "pre-upgrade,pre-rollback" "pre-rollback" $mayShrink) -}}
+{{- $byHand := eq (toString (.Values.config).reconfigEnabled) "true" -}}
+{{- if and (int $running) (lt (int $running) $replicas) (not $byHand) -}}
+{{- $_ := set $jobs "grow" "post-upgrade" -}}
+{{- end }}
+{{- range $job, $hooks := $jobs }}
+---
+# Waits for the change. If it fails, helm stops and no pod is removed.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $.Release.Name }}-{{ $job }}
+  labels:
+    {{- include "zk.meta" $ | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ $hooks }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  activeDeadlineSeconds: 3600
+  ttlSecondsAfterFinished: 600
+  template:
+    metadata:
+      labels:
+        {{- include "zk.jobLabels" $ | nindent 8 }}
+    spec:
+      {{- include "zk.pod" $ | nindent 6 }}
+      restartPolicy: Never
+      terminationGracePeriodSeconds: 1
+      containers:
+        - {{ include "zk.container" $ | indent 10 | trim }}
+          {{- include "zk.smallResources" $ | nindent 10 }}
+          args:
+            - await-list
+            {{- if eq $job "shrink" }}
+            - {{ include "zk.host" (list $ $replicas) }}.
+            {{- end }}
+          env:
+            - {name: ZOO_SERVERS, value: {{ include "zk.servers" $ | quote }}}
+{{- end }}
+{{- end }}

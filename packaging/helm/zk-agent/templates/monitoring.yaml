@@ -1,0 +1,24 @@
+{{- $labels := merge (dict) (.Values.metrics.labels | default dict) (include "zk.meta" . | fromYaml) }}
+{{- if .Values.metrics.serviceMonitor }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ toJson $labels }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "zk.labels" . | nindent 6 }}
+  # Only the headless service has this port.
+  endpoints: [{port: metrics}]
+{{- end }}
+{{- if .Values.metrics.rules }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ toJson $labels }}
+spec:
+  {{- .Files.Get "rules.yml" | fromYaml | toYaml | nindent 2 }}
+{{- end }}

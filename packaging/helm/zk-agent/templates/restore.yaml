@@ -1,0 +1,66 @@
+{{- /*
+Fills the first server's volume before any server runs; the others get the data from it. No pod knows of the backup, so
+one that loses its volume later cannot go back to it.
+
+Helm deletes what has the name of a hook. So the claims are rendered only when the cluster has shown that there are none.
+*/ -}}
+{{- if and .Release.IsInstall (.Values.restore).claim }}
+{{- $found := false }}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+{{- $found = or $found (eq .metadata.name $.Values.restore.claim) }}
+{{- if regexMatch (printf "^(data|log)-%s-[0-9]+$" (regexQuoteMeta $.Release.Name)) .metadata.name }}
+{{- fail (printf "restore: the claim %s may hold newer data; delete the claims of the old servers, give the release another name, or leave restore out" .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- if not $found }}
+{{- fail (printf "restore.claim=%s: no such claim is found; create it, and use helm install, which can ask the cluster" .Values.restore.claim) }}
+{{- end }}
+{{- range $name := ternary (list "data" "log") (list "data") .Values.log.enabled }}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ $name }}-{{ $.Release.Name }}-0
+  labels:
+    {{- include "zk.labels" $ | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install
+    helm.sh/hook-weight: "-1"
+spec:
+  {{- include "zk.claim" (get $.Values $name) | nindent 2 }}
+---
+{{- end }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-restore
+  labels:
+    {{- include "zk.meta" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels:
+        {{- include "zk.jobLabels" . | nindent 8 }}
+    spec:
+      {{- include "zk.pod" . | nindent 6 }}
+      restartPolicy: Never
+      {{- /* The volume is made where this pod runs. */}}
+      {{- with (.Values.affinity).nodeAffinity }}
+      affinity: {nodeAffinity: {{ toJson . }}}
+      {{- end }}
+      containers:
+        - {{ include "zk.container" . | indent 10 | trim }}
+          resources: {{ toJson .Values.resources }}
+          command: [zk-agent, recover, --config, /dev/null, --from, {{ print "/backups/" (.Values.restore.path | default "") | replace "$" "$$" | quote }}]
+          env:
+            - {name: JVMFLAGS, value: {{ include "zk.folders" . }} -DclientPort=2181}
+          volumeMounts:
+            {{- include "zk.dataMounts" . | nindent 12 }}
+            - {name: backups, mountPath: /backups, readOnly: true}
+      volumes:
+        {{- include "zk.firstVolumes" . | nindent 8 }}
+        - {name: backups, persistentVolumeClaim: {claimName: {{ quote .Values.restore.claim }}}}
+{{- end }}

@@ -1,0 +1,23 @@
+{{- $servers := list }}
+{{- range until (int .Values.replicas) }}
+{{- $servers = append $servers (printf "%s:2181" (include "zk.host" (list $ .))) }}
+{{- end }}
+# helm test: each server is reached by its name, and serves.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ .Release.Name }}-test
+  labels:
+    {{- include "zk.jobLabels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  {{- include "zk.pod" . | nindent 2 }}
+  # DNS may still deny the name of a new pod.
+  restartPolicy: OnFailure
+  activeDeadlineSeconds: 120
+  containers:
+    - {{ include "zk.container" . | indent 6 | trim }}
+      {{- include "zk.smallResources" . | nindent 6 }}
+      command: [zkctl, -s, {{ join "," $servers | quote }}, health]
