@@ -4,6 +4,9 @@
 # its id by its host name in ZOO_SERVERS, unless ZOO_MY_ID is set. The ports for other servers are not published. A
 # rolling restart, one server at a time:
 #   docker exec zk1 zkctl safe-to-stop --wait 60 && docker restart zk1
+#
+# To grow, add services and their lines of ZOO_SERVERS. Before you take a service and its line away:
+#   docker exec zk1 zkctl cluster remove 3
 x-server: &server
   image: ${ZK_IMAGE:-zk-agent:0.1.0}
   # The server writes only to its volumes.

@@ -3,7 +3,7 @@
 #
 # Goal: the image is as documented (small, not root, nothing to write to but its volumes, reproducible),
 # mistakes name the variable, and three servers by compose go on when the leader dies. With compose.tls.yaml they
-# have TLS, and the same data.
+# have TLS, and the same data. Their number changes safely, or not at all.
 # Method: packed twice from the same binaries; started by docker-compose; a write is answered before
 # and after SIGKILL of the leader, and through a rolling restart that asks safe-to-stop.
 #   BINARIES   folder of zk-agent and zkctl (target/dist)
@@ -120,6 +120,27 @@ compose up -d > "$work/compose.log" 2>&1
 wait_for on 2 health || fail "nothing comes back from the volumes"
 on 2 sync / && [ "$(on 2 get /count)" = $count ] || fail "a write is missing on the volumes"
 say "rolling restart, and a start from the volumes: nothing is missing"
+
+# --- one server, and three again
+cat > "$work/one.yaml" << 'END'
+services: {zk1: {restart: "no", environment: {ZOO_SERVERS: "server.1=zk1:2888:3888;2181"}}}
+END
+alone() { compose -f "$work/one.yaml" up -d zk1 > "$work/compose.log" 2>&1 || fail "$(cat "$work/compose.log")"; }
+has_three() { on "$1" sync / && [ "$(on "$1" members -o plain | wc -l)" = 3 ] && [ "$(on "$1" get /count)" = $count ]; }
+three() {
+    compose up -d > "$work/compose.log" 2>&1 || fail "$(cat "$work/compose.log")"
+    for n in 1 2 3; do wait_for has_three $n || fail "zk$n is not one of three with all writes"; done
+}
+alone
+[ "$(timeout 60 docker wait zk1)" = 78 ] || fail "one of three serves alone"
+three
+for n in 3 2; do wait_for on 1 cluster remove $n || fail "$(on 1 cluster remove $n 2>&1)"; done
+compose down -t 60 > /dev/null 2>&1
+alone
+count=$((count + 1))
+wait_for on 1 set /count $count || fail "the last member does not serve"
+three
+say "from three servers to one only by cluster remove, and back with the old volumes"
 
 # --- the same with TLS
 compose down -t 60 > /dev/null 2>&1
