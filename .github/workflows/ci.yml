@@ -21,7 +21,7 @@ jobs:
         stages: >-
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[""]' ||
           '["full rust", "full faults", "full clients", "full packages", "full deploy",
-          "oldest-rust", "advisories", "reproduce"]') }}
+          "full kubernetes", "full kubernetes-jobs", "oldest-rust", "advisories", "reproduce"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
@@ -33,6 +33,7 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
       - run: |
           git config --global safe.directory "$PWD"
           rustup component add clippy rustfmt
