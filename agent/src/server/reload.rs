@@ -151,7 +151,10 @@ fn read_again(source: &Source, before: &str) -> Reloaded {
     for line in after.lines().filter(|line| !before.lines().any(|old| old == *line)) {
         // A reconfig changes these lines without a restart.
         let listed = ["# ", "server.", "group.", "weight."].iter().any(|key| line.starts_with(key));
-        if listed && settings.core.reconfig_enabled {
+        // This line of a member only reflects the length of its list.
+        let is_implied = line.starts_with("standaloneEnabled=")
+            && [before, &after].iter().all(|text| text.contains("# server "));
+        if is_implied || (listed && settings.core.reconfig_enabled) {
             continue;
         }
         let own =
