@@ -1,8 +1,7 @@
 //! The memory limit of this process's control group, and the bounds derived from it.
 //!
-//! The tree gets less than half of it, because a member that receives the leader's database holds two
-//! trees. Queues get smaller shares. The limit is read at the start and at each reload, and a
-//! limited server reads it every ten seconds, because it can be raised while the server runs.
+//! The tree gets most of it, and queues get small shares. The limit is read at the start and at each
+//! reload, and a limited server reads it every ten seconds, because it can be raised meanwhile.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -337,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn two_trees_fit_into_the_limit() {
+    fn the_tree_has_a_share_of_what_the_server_leaves() {
         let mib = |bytes, tree_percent| {
             let limit = Some(Limit { bytes, file: PathBuf::new() });
             Watch { limit, tree_percent, ..Watch::default() }.tree_bytes() >> 20

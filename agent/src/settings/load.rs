@@ -120,7 +120,7 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
         client_host: client.unresolved,
         lone_line: lone.map(|line| line.given.clone()),
         backlog: backlog(values)?,
-        tree_memory_percent: values.int("agent.treeMemoryPercent", 40, 0..=100)? as u64,
+        tree_memory_percent: values.int("agent.treeMemoryPercent", 75, 0..=100)? as u64,
         limits: client_limits(values, source)?,
         disk: disk(values)?,
         throttle: throttle(values, local_sessions(values, ensemble.as_ref()))?,

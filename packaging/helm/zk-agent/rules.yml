@@ -168,6 +168,14 @@ groups:
           summary: "{{ $labels.instance }} could not write a snapshot"
           description: The line snapshot_failed in its log has the reason.
 
+      # A repair at the start may end before the first scrape, so the counter is never seen to rise.
+      - alert: ZkAgentRepaired
+        expr: zk_agent_repairs_total > 0 unless zk_agent_repairs_total == zk_agent_repairs_total offset 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has replaced damaged data"
+          description: Check its disk and memory. Its log names the cause, and the folder with the old files.
+
       # The names with _total are those of metricsProvider.naming=3.10.
       - alert: ZkAgentDigestMismatch
         expr: |

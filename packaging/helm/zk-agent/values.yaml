@@ -88,8 +88,10 @@ log:
   size: 8Gi
   storageClass: ""
 
-# The memory limit bounds the data: 1Gi holds about 350 MiB in large znodes, or 1.5 million znodes of 100 bytes, and
-# 128Mi a tenth of that. Beyond it, writes that grow the tree are refused; deletes and sessions still work.
+# The memory limit bounds the data: 1Gi holds about 650 MiB in large znodes, or 2.8 million znodes of 100 bytes, and
+# 128Mi a tenth of that. Beyond it, writes that grow the tree are refused; deletes and sessions still work. Above half of
+# that, a pod that lags far behind may be killed while it catches up; then delete its claim and the pod. To rule that
+# out, set agent.treeMemoryPercent to 40 in config.
 resources:
   requests: {cpu: 100m, memory: 128Mi}
   limits: {memory: 1Gi}
@@ -134,6 +136,9 @@ podSecurityContext: {}
 securityContext: {}
 # Leaves user and groups to the cluster, as OpenShift requires.
 assignedUser: false
+
+# Puts the admin socket into an emptyDir at /run/zk-agent, instead of /dev/shm. A drain then needs --delete-emptydir-data.
+runVolume: false
 
 # More variables, volumes and mounts for the servers, as in a pod.
 extraEnv: []

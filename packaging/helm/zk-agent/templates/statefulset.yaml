@@ -1,3 +1,4 @@
+{{- $run := ternary "/dev/shm" "/run/zk-agent" (not .Values.runVolume) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -53,8 +54,8 @@ spec:
               value: {{ include "zk.extra" . | quote }}
             # The server makes admin.sock there, for the probes and for zkctl in the pod. So no admin port has to
             # be open to the network, where it would show paths and sessions without a client certificate.
-            - {name: RUNTIME_DIRECTORY, value: /dev/shm}
-            - {name: ZKCTL_ADMIN, value: /dev/shm/admin.sock}
+            - {name: RUNTIME_DIRECTORY, value: {{ $run }}}
+            - {name: ZKCTL_ADMIN, value: {{ $run }}/admin.sock}
             {{- if not .Values.log.enabled }}
             - {name: ZOO_DATA_LOG_DIR, value: /data}
             {{- end }}
@@ -80,17 +81,17 @@ spec:
             {{- end }}
           # Loading the data and waiting for a quorum may take long, and are no reason to kill the pod.
           startupProbe:
-            exec: {command: [zkctl, health, --admin, /dev/shm/admin.sock, --alive, --timeout, "4"]}
+            exec: {command: [zkctl, health, --admin, {{ $run }}/admin.sock, --alive, --timeout, "4"]}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 150
           livenessProbe:
-            exec: {command: [zkctl, health, --admin, /dev/shm/admin.sock, --alive, --timeout, "8"]}
+            exec: {command: [zkctl, health, --admin, {{ $run }}/admin.sock, --alive, --timeout, "8"]}
             periodSeconds: 10
             timeoutSeconds: 9
             failureThreshold: 3
           readinessProbe:
-            exec: {command: [zkctl, health, --admin, /dev/shm/admin.sock, --timeout, "4"]}
+            exec: {command: [zkctl, health, --admin, {{ $run }}/admin.sock, --timeout, "4"]}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 2
@@ -108,6 +109,9 @@ spec:
             {{- if (.Values.auth).secret }}
             - {name: auth, mountPath: /auth, readOnly: true}
             {{- end }}
+            {{- if .Values.runVolume }}
+            - {name: run, mountPath: {{ $run }}}
+            {{- end }}
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
@@ -120,6 +124,9 @@ spec:
           # Readable only by the server's group.
           secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
         {{- end }}
+        {{- end }}
+        {{- if .Values.runVolume }}
+        - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
         {{- end }}
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}

@@ -36,29 +36,46 @@ lost_volume_() {
     judge
 }
 
-# The data grows to the limit, and clients send more than the limit at once. One server hangs meanwhile, restarts, and
-# gets the leader's database beside its own tree.
-memory_() {
-    local part=0 n m
-    install --set resources.limits.memory=128Mi,config.snapshotSizeFactor=-1 && write
+# The data grows to the limit, and then clients send more than the whole limit at once.
+to_the_limit() { # to_the_limit LEAST-MB VALUES..
+    local part=0
+    install --set resources.limits.memory=128Mi "${@:2}" && write
     while [ $part -lt 40 ] && fill /big$part 50 100000; do part=$((part + 1)); done
     note "refused after $((part * 5)) MB"
-    ((part >= 5 && part < 40)) || fault "that is not the tree's share of the limit"
+    ((part * 5 >= $1 && part < 40)) || fault "that is not the tree's share of the limit"
     k logs zk-0 | grep 'memory: tree_near_limit' || fault "no warning in the log"
     "$zkctl" -s "zk.$space:2181" health | grep 'share of the memory' || fault "no warning by zkctl health"
     "$zkctl" -s "zk.$space:2181" rm -R --yes /big0 || fault "a delete is refused"
-    flood() { "$zkctl" -s "$(address "$1"):2181" bench write -z 2 -b 500000 -n 4 -d 100 -t 5 || fault "large writes fail"; }
-    n=$(follower) m=$(leader)
-    flood "$n"
-    signal STOP "$n"
-    flood "$m"
-    crash "$n"
-    has_database() { k logs "zk-$n" | grep -A99 'syncing kind=15' | grep following && [ "$(restarts "$n")" = 1 ]; }
-    within 90 has_database || fault "zk-$n does not catch up by the database"
+    flood "$(follower)"
+}
+flood() { "$zkctl" -s "$(address "$1"):2181" bench write -z 2 -b 500000 -n 4 -d 100 -t 5 || fault "large writes fail"; }
+# The server crashes, and no other start may be needed.
+returns_in_the_limit() {
+    local n
+    crash "$1"
+    is_back() { [ "$(restarts "$1")" -ge 1 ] && [ -n "$(mode "$1")" ]; }
+    within 90 is_back "$1" || fault "zk-$1 does not return"
     fill /again 20 100000 || fault "no room after a delete"
     for n in 0 1 2; do note "zk-$n at most $(peak_mib "$n") MiB"; done
     [ $(($(restarts 0) + $(restarts 1) + $(restarts 2))) = 1 ] || fault "a server was killed: $(pods)"
     judge any
+}
+
+memory_() {
+    to_the_limit 60
+    flood "$(leader)"
+    returns_in_the_limit "$(follower)"
+}
+
+# With the smaller share, a server that has hung takes the leader's database beside its own tree.
+two_trees_() {
+    local n m
+    to_the_limit 30 --set 'config.snapshotSizeFactor=-1,config.agent\.treeMemoryPercent=40'
+    n=$(follower) m=$(leader)
+    signal STOP "$n"
+    flood "$m"
+    returns_in_the_limit "$n"
+    k logs "zk-$n" | grep 'syncing kind=15' || broken "zk-$n has caught up without the database"
 }
 
 # A server with little processor time loads for longer than its liveness probe would allow.

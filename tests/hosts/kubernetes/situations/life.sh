@@ -25,7 +25,8 @@ manifests_() {
 
 upgrade_() {
     install && write
-    upgrade --set image.tag=next,metrics.enabled=true && settles "new image and setting" 400
+    upgrade --set image.tag=next,metrics.enabled=true,runVolume=true && settles "new image and setting" 400
+    on 0 health --admin /run/zk-agent/admin.sock || fault "runVolume does not move the socket"
     /usr/bin/python3 -c 'import sys, urllib.request as r; assert b"zk_agent_" in r.urlopen(sys.argv[1]).read()' \
         "http://$(address 0):7000/metrics" || fault "no metrics"
     judge
@@ -78,3 +79,9 @@ from_release() { # from_release REPLICAS LATER-REPLICAS
 }
 released_() { from_release 3 5; judge; }
 released_single_() { from_release 1 3; judge any; }
+downgrade_() {
+    from_release 3 4 && resize 3
+    helm -n "$space" rollback zk 1 || fault "helm rollback fails"
+    settles "back at the release after" 400
+    judge
+}
