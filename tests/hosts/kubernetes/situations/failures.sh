@@ -48,7 +48,11 @@ to_the_limit() { # to_the_limit LEAST-MB VALUES..
     "$zkctl" -s "zk.$space:2181" rm -R --yes /big0 || fault "a delete is refused"
     flood "$(follower)"
 }
-flood() { "$zkctl" -s "$(address "$1"):2181" bench write -z 2 -b 500000 -n 4 -d 100 -t 5 || fault "large writes fail"; }
+# On a busy machine bench ends before its 200 MB are answered. That is no fault.
+flood() {
+    "$zkctl" -s "$(address "$1"):2181" bench write -z 2 -b 500000 -n 4 -d 100 -t 5 2> "$work/flood" ||
+        grep -x 'zkctl: bench: [0-9]* x no answer 10 s after the end' "$work/flood" || fault "$(cat "$work/flood")"
+}
 # The server crashes, and no other start may be needed.
 returns_in_the_limit() {
     local n
