@@ -105,16 +105,18 @@ pub fn answer(
             connections(&mut out, core, clients, false);
             out + &srvr(core, clients, facts, now)
         }
-        Word::Wchs => {
-            let (sessions, paths) = (paths_by_session(core).len(), core.watched_paths().len());
-            let watches = core.status().data_watches;
-            format!("{sessions} connections watching {paths} paths\nTotal watches:{watches}\n")
-        }
+        Word::Wchs => watch_counts(core),
         Word::Wchc => watches_by_session(core),
         Word::Wchp => watches_by_path(core),
         Word::Itself => itself(core),
         Word::Telnet => String::new(),
     }
+}
+
+fn watch_counts(core: &Replica) -> String {
+    let (sessions, paths) = (paths_by_session(core).len(), core.watched_paths().len());
+    let watches = core.status().data_watches;
+    format!("{sessions} connections watching {paths} paths\nTotal watches:{watches}\n")
 }
 
 /// What `zkctl` needs to tell members apart, and to compare the data of those without a quorum.
