@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn both_files_keep_their_format_and_damage_is_refused() {
-        let list = "server.1=a:1:2:participant;0.0.0.0:3\tserver.2=[::1]:1:2:observer\tversion=";
+        let list = "server.1=a:1:2:participant;0.0.0.0:3\tserver.2=[0:0:0:0:0:0:0:1]:1:2:observer\tversion=";
         let provenance = "floor=0x500000017\nlineage=400000000:0:ffffffffffffffff:ab 500000000:400000002:4:cd\n\
                           standalone_after=0x500000017\nrepair=catching_up\nrepaired_ms=17\n";
         let members = format!(
