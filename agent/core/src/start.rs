@@ -78,6 +78,10 @@ impl Stored {
             return self.check_standalone(owner);
         };
         let Some(after) = provenance.standalone_after.take() else { return Start::Loaded };
+        if let Some(list) = &mut self.list {
+            // The file listed no other voter meanwhile, so a return to the old list is an edit.
+            list.file = list.committed.clone();
+        }
         // In a later epoch an earlier release has been a member here.
         if last > after && last.epoch() == after.epoch() {
             let has_others = member.members.voters().any(|sid| sid != member.me);
