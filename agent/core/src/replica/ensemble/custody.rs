@@ -115,11 +115,11 @@ impl Custody {
         self.save(cx, false);
         let text = "this server's data may have been of another history than the leader's; it is kept \
                     in a folder damaged-* of the data directory";
-        self.warn(cx, "set_aside", text.to_owned());
+        self.warn(cx, "history: set_aside", text.to_owned());
     }
 
     pub fn warn(&mut self, cx: &mut Cx, event: &str, text: String) {
-        cx.log(Level::Warn, format!("history: {event} reason=\"{text}\""));
+        cx.log(Level::Warn, format!("{event} reason=\"{text}\""));
         self.warning = Some((text, cx.now.mono_ms + WARNING_MS));
     }
 

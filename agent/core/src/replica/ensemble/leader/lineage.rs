@@ -137,6 +137,6 @@ impl Leader {
              after {last}{time} may be missing",
             Vec::from_iter(&self.empty)
         );
-        host.peers.custody.warn(&mut host.cx, "quorum_was_empty", text);
+        host.peers.custody.warn(&mut host.cx, "history: quorum_was_empty", text);
     }
 }
