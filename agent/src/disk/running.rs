@@ -451,7 +451,11 @@ impl Disk {
                 None
             }
             Err(error) => {
-                self.fail(error.to_string());
+                // A cut by hand would take txns from a member that it has acknowledged.
+                self.fail(match error.is_damage() && self.config.ensemble.is_some() {
+                    true => error.cause() + "; the next start repairs this member, or says why not",
+                    false => error.to_string(),
+                });
                 (self.wake)();
                 None
             }
