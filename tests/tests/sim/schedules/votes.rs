@@ -70,24 +70,27 @@ fn c18_a_silent_peer() {
 #[test]
 fn c18_both_dial() {
     let mut stage = Stage::new(3, 3);
+    let mut interim = None;
     for round in 0..5 {
-        // Server 1 dials although 3 has the larger id: it is to be called back.
+        // Server 1 dials although 3 has the larger id: that serves until it is called back.
         let knock = stage.connect(Port::Election);
         stage.send(knock, &Stage::initial(1));
-        assert!(stage.is_closed(knock), "round {round}");
+        assert!(!stage.is_closed(knock), "round {round}");
+        assert!(interim.replace(knock).is_none_or(|old| stage.is_closed(old)), "round {round}");
         if round < 4 {
             assert!(stage.refuse_calls(1) > 0, "round {round}: it calls back");
             stage.pass(1_000);
         }
     }
     let first = stage.take_call(1, Port::Election).expect("it calls back");
+    assert!(stage.is_closed(interim.unwrap()), "one connection is kept");
     stage.vote(first, State::Looking, vote(1, 0, 1), ALL);
     assert!(!named(&mut stage, first).is_empty());
     // The other side has lost that connection and knocks again.
     let knock = stage.connect(Port::Election);
     stage.send(knock, &Stage::initial(1));
     let second = stage.take_call(1, Port::Election).expect("it calls back once more");
-    assert!(stage.is_closed(first), "one connection is kept");
+    assert!(stage.is_closed(first) && stage.is_closed(knock), "one connection is kept");
     stage.vote(second, State::Looking, vote(1, 0, 1), ALL);
     assert!(!named(&mut stage, second).is_empty());
 }
