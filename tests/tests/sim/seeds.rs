@@ -11,9 +11,9 @@ use zk_tests::sim::{Tally, World, trial};
 /// each seed has its own subset of the faults. Invariants are checked after every step, the history
 /// of the clients is compared with the committed txns at the end.
 #[test]
-fn two_hundred_ensembles_keep_their_promises() {
+fn four_hundred_ensembles_keep_their_promises() {
     let (mut tally, mut reads, mut watches, mut unknown) = (Tally::default(), 0, 0, 0);
-    for seed in 1..=200 {
+    for seed in 1..=400 {
         let outcome = trial::run(seed, false);
         match outcome.result {
             Ok(summary) => {
