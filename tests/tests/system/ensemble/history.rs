@@ -1,7 +1,9 @@
 //! Edited lists, restored disks, standalone pasts and repairs, on real servers.
 
 use std::fs;
+use std::io::{Read, Write};
 use std::os::unix::fs::FileExt;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -97,6 +99,38 @@ fn an_edited_list_comes_into_force_for_all_at_once() {
     ensemble.servers[0].wait_line("its data belongs to an ensemble in which server 2 votes");
     ensemble.servers[3..].iter_mut().for_each(|removed| removed.kill());
     write(&ensemble, &[1, 2], "/after");
+}
+
+/// Goal: the last member may run standalone, and then grows again by the list that it had before.
+#[test]
+fn the_old_list_returns_after_a_standalone_period() {
+    let (mut ensemble, _) = three();
+    let list = ensemble.members.clone();
+    write(&ensemble, &[0, 1, 2], "/before");
+    let socket = ensemble.servers[0].home().join("socket");
+    ensemble.servers[0].configure(&format!("agent.adminSocket={}", socket.display()));
+    ensemble.respawn(0);
+    ensemble.wait_serving(3);
+    // An order leaves the file as it is. It is refused while this member catches up.
+    let line = list[0].line();
+    ensemble.wait_until("one voter", |all| {
+        let mut link = UnixStream::connect(&socket).unwrap();
+        let head = "POST /api/ensemble/members HTTP/1.1\r\nHost: localhost\r\nX-Requested-With: a";
+        let length = line.len();
+        write!(link, "{head}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{line}")
+            .unwrap();
+        link.read_to_end(&mut Vec::new()).unwrap();
+        voters(all, 0) == Some(1)
+    });
+    ensemble.servers.iter_mut().rev().for_each(|server| _ = server.terminate());
+    edit_list(&ensemble, 0, &[]);
+    ensemble.servers[0].respawn_as_left();
+    ensemble.wait_until("a standalone server", |all| all.mode(0).is_some());
+    Conn::open(ensemble.address(0)).create("/alone", 0);
+    ensemble.servers[0].terminate();
+    ensemble.servers.iter_mut().for_each(|server| server.respawn());
+    ensemble.wait_until("three voters", |all| (0..3).all(|at| voters(all, at) == Some(3)));
+    write(&ensemble, &[0, 1, 2], "/alone/child");
 }
 
 /// Goal: two members that go back to old disks do not erase the third, which reports it.
