@@ -2,7 +2,7 @@
 //!
 //! `cargo run -p zk-tests -- sim SEED 1 -v` shows one run in full.
 
-use zk_tests::sim::plan::{Fault, Plan};
+use zk_tests::sim::plan::{Fault, Plan, Story};
 use zk_tests::sim::{Tally, World, trial};
 
 /// Goal: what was acknowledged is never lost, servers never disagree, clients get correct replies,
@@ -13,8 +13,10 @@ use zk_tests::sim::{Tally, World, trial};
 #[test]
 fn four_hundred_ensembles_keep_their_promises() {
     let (mut tally, mut reads, mut watches, mut unknown) = (Tally::default(), 0, 0, 0);
-    for seed in 1..=400 {
-        let outcome = trial::run(seed, false);
+    let plain = (1..=200).map(|seed| (Plan::without_operator(seed), seed));
+    let operated = (1..).map(|seed| (Plan::of(seed), seed)).filter(|it| it.0.story != Story::None);
+    for (plan, seed) in plain.chain(operated.take(200)) {
+        let outcome = trial::run_plan(plan, seed, false);
         match outcome.result {
             Ok(summary) => {
                 reads += summary.reads;
