@@ -93,6 +93,11 @@ impl Lineage {
         &self.0
     }
 
+    /// The first zxid of the recovery with which this history begins; 0 if there is none.
+    pub fn recovery(&self) -> Zxid {
+        self.0.first().filter(|it| it.parent_epoch < 0).map_or(Zxid::ZERO, |it| it.first)
+    }
+
     /// Makes a branch the newest one.
     pub fn push(&mut self, branch: Branch) {
         self.0.retain(|older| older.first < branch.first);

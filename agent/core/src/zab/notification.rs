@@ -60,6 +60,8 @@ pub struct Trailer {
     pub version: i64,
     /// Its list decides, and not each server's file.
     pub binds: bool,
+    /// The first zxid of the recovery from which its list descends; 0 if it knows none.
+    pub recovery: Zxid,
 }
 
 impl Trailer {
@@ -68,6 +70,7 @@ impl Trailer {
         extension::put(self.cluster, out);
         out.put_long(self.version);
         out.put_boolean(self.binds);
+        out.put_long(self.recovery.0);
     }
 
     /// That of a notification; `None` from Apache's servers and earlier releases.
@@ -75,7 +78,8 @@ impl Trailer {
         let (_, mark) = config_and_rest(payload)?;
         let mut reader = Reader::new(extension::after_mark(mark)?);
         let (version, binds) = (reader.long("version").ok()?, reader.boolean("binds").ok()?);
-        Some(Trailer { cluster: extension::cluster(mark)?, version, binds })
+        let recovery = Zxid(reader.long("recovery").unwrap_or(0));
+        Some(Trailer { cluster: extension::cluster(mark)?, version, binds, recovery })
     }
 }
 

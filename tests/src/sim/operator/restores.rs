@@ -155,6 +155,10 @@ impl World {
         for other in (0..self.servers.len()).filter(|other| *other != returning || !is_harmless) {
             self.empty_disk(other, &list);
         }
+        // An ensemble has no id in its first second, or while a voter is Apache's.
+        if let Some(old) = self.servers.get_mut(returning).filter(|_| self.now_ms % 3 == 0) {
+            old.member().cluster = Cluster::default();
+        }
         self.put_image(
             server,
             &list,

@@ -116,8 +116,6 @@ impl Hosts {
     pub fn init(&self) {
         (1..=3).for_each(|n| drop(self.job(n, &format!("init @1 @2 @3 --id {n}"), 0)));
         self.until(1, "zkctl cluster status", 0);
-        // The id comes with the leader's pings. A member without it takes a recovered server's list.
-        (2..=3).for_each(|n| self.until(n, "grep 'ensemble: id=' log", 0));
     }
 
     /// The znodes below the root once the host has caught up, with spaces between them.

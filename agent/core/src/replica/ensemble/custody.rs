@@ -99,6 +99,25 @@ impl Custody {
              cluster replace` here to set them aside, or stop the others and run `zkctl cluster recover` \
              here to go on from them"
         );
+        self.set_diverged(cx, why);
+    }
+
+    /// Whether this server's data, which ends at `last`, is from before a recovery. That is reported.
+    pub fn predates(&mut self, cx: &mut Cx, last: Zxid, recovery: Zxid) -> bool {
+        let last = last.max(self.floor());
+        let predates = Zxid::ZERO < last && last < recovery;
+        if predates {
+            let why = format!(
+                "the ensemble was recovered without this server, which has txns through {last}, so it \
+                 keeps its files and does not join; to set them aside, run `zkctl cluster init` here \
+                 with the new hosts, or `zkctl cluster join --set-aside` if this host is not among them"
+            );
+            self.set_diverged(cx, why);
+        }
+        predates
+    }
+
+    fn set_diverged(&mut self, cx: &mut Cx, why: String) {
         if self.diverged.as_ref() != Some(&why) {
             cx.log(Level::Error, format!("history: diverged reason=\"{why}\""));
         }

@@ -17,6 +17,7 @@ use crate::provenance::Lineage;
 use crate::replica::cx::Cx;
 use crate::time::Now;
 use crate::zab::epoch;
+use crate::zab::notification::Trailer;
 
 /// How long the votes of a server with another ensemble's data, or an impossible epoch, are ignored,
 /// in ms. It could win every election and then have no followers.
@@ -95,6 +96,7 @@ pub struct Peers {
     pub answers: BTreeMap<i64, Answer>,
     /// Odd; the election port has the even numbers.
     last_dialed: u64,
+    next_clash_log_ms: i64,
 }
 
 impl Peers {
@@ -122,6 +124,7 @@ impl Peers {
             inbox: BTreeMap::new(),
             answers: BTreeMap::new(),
             last_dialed: 1,
+            next_clash_log_ms: 0,
         }
     }
 
@@ -207,11 +210,32 @@ impl Peers {
             return Ok(());
         }
         self.voting.ignore(sid, now.mono_ms + IGNORED_MS);
-        Err(format!(
+        Err(self.describe_clash(sid, theirs))
+    }
+
+    /// Whether a notification comes from another ensemble. That is logged.
+    pub fn is_foreign(&mut self, cx: &mut Cx, sid: Sid, theirs: &Trailer) -> bool {
+        if !self.id.clashes(theirs.cluster) {
+            return false;
+        }
+        let until_ms = cx.now.mono_ms + IGNORED_MS;
+        // A member from before a recovery wins no election, and a new member may have its id.
+        if theirs.version >= self.voting.trailer.recovery.0 {
+            self.voting.ignore(sid, until_ms);
+        } else if cx.now.mono_ms < self.next_clash_log_ms {
+            return true;
+        }
+        self.next_clash_log_ms = until_ms;
+        cx.log(Level::Warn, format!("election: {}", self.describe_clash(sid, theirs.cluster)));
+        true
+    }
+
+    fn describe_clash(&self, sid: Sid, theirs: Cluster) -> String {
+        format!(
             "server {sid} has data of ensemble {:032x}, this server of {:032x}; give the one that is \
              wrong its own dataDir, or an empty one",
             theirs.id, self.id.id
-        ))
+        )
     }
 
     pub fn save_id(&mut self, cx: &mut Cx, cluster: Cluster) {

@@ -223,12 +223,16 @@ impl Role {
             return Ok(());
         };
         let trailer = Trailer::of(payload);
-        if let Err(why) = peers.check_id(now, from, trailer.unwrap_or_default().cluster) {
-            cx.log(Level::Warn, format!("election: {why}"));
-            // Neither the vote nor the list counts. A settled server answers, so that the other knows why.
-            if matches!(self, Role::Looking) {
+        let (origin, logged) = (trailer.unwrap_or_default(), host.pipeline.logged());
+        let is_foreign = peers.is_foreign(cx, from, &origin);
+        // No vote or list of another history counts. A settled server answers, so that the other knows why.
+        if matches!(self, Role::Looking) {
+            if peers.custody.predates(cx, logged, origin.recovery) {
+                return Ok(());
+            }
+            if is_foreign {
                 if heard.state != State::Looking {
-                    peers.custody.on_diverged(cx, heard.vote.leader, host.pipeline.logged());
+                    peers.custody.on_diverged(cx, heard.vote.leader, logged);
                 }
                 return Ok(());
             }

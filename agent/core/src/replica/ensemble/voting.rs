@@ -37,8 +37,8 @@ impl Voting {
         let me = config.me;
         let links = Links::new(me, own_address(me, &config.members).unwrap_or_default());
         let election = Election::new(me, config.settle_ms);
-        let (list, trailer) =
-            (String::new(), Trailer { cluster: config.cluster, ..Trailer::default() });
+        let (cluster, recovery) = (config.cluster, config.provenance.lineage.recovery());
+        let (list, trailer) = (String::new(), Trailer { cluster, recovery, ..Trailer::default() });
         Voting { me, election, links, designated: None, list, trailer, ignored: BTreeMap::new() }
     }
 

@@ -221,6 +221,7 @@ impl Membership {
             return false;
         }
         let (members, before) = (members.with_version(version), self.known.committed.clone());
+        voting.trailer.recovery = voting.trailer.recovery.max(trailer.unwrap_or_default().recovery);
         self.take(cx, voting, members);
         if self.source == Source::File {
             self.source = Source::Peer;
