@@ -101,6 +101,22 @@ fn an_edited_list_comes_into_force_for_all_at_once() {
     write(&ensemble, &[1, 2], "/after");
 }
 
+#[test]
+fn an_edited_list_waits_for_the_voter_that_it_adds() {
+    let (mut ensemble, _) = three();
+    let four = [ensemble.members.clone(), vec![Member::new(4, Kind::Ours)]].concat();
+    for at in 0..3 {
+        edit_list(&ensemble, at, &four);
+        ensemble.restart_as_left(at);
+        ensemble.wait_serving(3);
+    }
+    // The leader looks at the edits five times a second.
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    assert_eq!(voters(&ensemble, 0), Some(3));
+    ensemble.servers.push(four[3].spawn(&four, |options| options));
+    ensemble.wait_until("four voters", |all| voters(all, 0) == Some(4));
+}
+
 /// Goal: the last member may run standalone, and then grows again by the list that it had before.
 #[test]
 fn the_old_list_returns_after_a_standalone_period() {

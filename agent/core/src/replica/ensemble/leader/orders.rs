@@ -86,7 +86,7 @@ impl Leader {
         Ok(())
     }
 
-    /// Begins the reconfig that a voter's edited file asks for, once the new voters have that list too.
+    /// Begins the reconfig that a voter's edited file asks for, once the new voters follow with that list.
     pub(super) fn follow_edits(&mut self, host: &mut Host) {
         let (known, own) = (host.peers.known(), host.peers.members.file());
         let voters = self.learners.values().filter(|f| known.committed.is_voter(f.sid));
@@ -98,13 +98,16 @@ impl Leader {
                 None => f.is_settled(),
             };
             let leader_agrees = !edit.is_voter(self.me) || own.same_quorums(edit);
-            !edit.same_roles(&known.committed)
+            let follows = |sid| self.learners.values().any(|f| f.sid == sid && is_able(host, f));
+            // Five voters of which two have never started would survive no failure.
+            edit.voters().all(|sid| known.committed.is_voter(sid) || follows(sid))
+                && !edit.same_roles(&known.committed)
                 && leader_agrees
                 && self.learners.values().all(agrees)
         };
         let agreed = known.edited.iter().chain(edits).filter(is_agreed);
         let agreed: Vec<_> = agreed.flat_map(|it| Ensemble::parse(&it.text, &LENIENT)).collect();
-        // What stands in the way passes, or shows in the warning of the server whose file was edited.
+        // A refused change is tried again. Meanwhile the server with the edited file shows a warning.
         let _begun = agreed.into_iter().any(|next| self.change_members(host, next).is_ok());
     }
 

@@ -104,9 +104,9 @@ impl Membership {
                 "a voter is Apache's or of an earlier release, so restart this server"
             }
             Some(_) => {
-                "the change waits until all running voters of the new list have it in their files, and \
-                 quorums of both lists follow one leader; if the old quorum is gone for good, run `zkctl \
-                 cluster recover`"
+                "the change waits until the added voters run, all running voters of the new list have it in \
+                 their files, and quorums of both lists follow one leader; if the old quorum is gone for \
+                 good, run `zkctl cluster recover`"
             }
             None if self.is_dynamic || self.file.same_quorums(committed) => return None,
             None => {
