@@ -15,7 +15,7 @@ use crate::client_addresses::ClientAddresses;
 use crate::conn::{Conn, Target, addresses};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
-use crate::fourletter::{Answer, ask_by, fields, zxid};
+use crate::fourletter::{Answer, ask_by, fields, hex, zxid};
 use crate::output::printable;
 use crate::secure;
 
@@ -75,6 +75,8 @@ pub struct Facts {
     pub id: i64,
     pub is_standalone: bool,
     pub zxid: i64,
+    /// Below `zxid` if nothing was written since the last election.
+    pub last_txn: i64,
     /// The accepted epoch.
     pub epoch: i64,
     /// Without the server's own.
@@ -92,6 +94,7 @@ impl Facts {
             id: number("Id")?,
             is_standalone: said.get("Mode")? == "standalone",
             zxid: zxid(&said)?,
+            last_txn: hex(said.get("Last txn").or(said.get("Zxid"))?)?,
             epoch: number("Epoch")?,
             znodes: number("Znodes")?,
             id_max: number("Highest id")?,

@@ -123,6 +123,7 @@ fn watch_counts(core: &Replica) -> String {
 fn itself(core: &Replica) -> String {
     let (overview, zxid) = (core.overview(), core.status().logged);
     let (id, epoch) = overview.as_ref().map_or((0, zxid.epoch()), |it| (it.me, it.accepted_epoch));
+    let last_txn = overview.as_ref().map_or(zxid, |it| it.last_txn);
     let of_file = core.config().ensemble.iter().map(|ensemble| &ensemble.members);
     let lists = of_file.chain(overview.iter().map(|it| &it.members));
     let learners = overview.iter().flat_map(|it| &it.learners).map(|learner| &learner.sid);
@@ -130,7 +131,8 @@ fn itself(core: &Replica) -> String {
     let (mode, znodes) =
         (ensemble::mode(&core.role()), core.tree().len().saturating_sub(RESERVED_ZNODES));
     format!(
-        "Id: {id}\nMode: {mode}\nZxid: {zxid}\nEpoch: {epoch}\nZnodes: {znodes}\nHighest id: {id_max}\n"
+        "Id: {id}\nMode: {mode}\nZxid: {zxid}\nEpoch: {epoch}\nZnodes: {znodes}\n\
+         Highest id: {id_max}\nLast txn: {last_txn}\n"
     )
 }
 

@@ -114,8 +114,9 @@ fn check(
                 Some(facts) if is_backup && facts.zxid > 0 => {
                     return refuse(format!("{host} runs; {stop}"));
                 }
-                Some(facts) if facts.zxid > stored.zxid => {
-                    let zxids = format!("zxid {:#x}, and this host {:#x}", facts.zxid, stored.zxid);
+                Some(facts) if facts.last_txn > stored.zxid => {
+                    let zxids =
+                        format!("zxid {:#x}, and this host {:#x}", facts.last_txn, stored.zxid);
                     return refuse(format!(
                         "{host} has newer data: {zxids}; run this command there"
                     ));

@@ -95,7 +95,7 @@ impl Replica {
 
     /// What a member knows of the others.
     pub fn overview(&self) -> Option<Overview> {
-        self.ensemble.as_deref().map(Ensemble::overview)
+        self.ensemble.as_deref().map(|ensemble| ensemble.overview(&self.pipeline))
     }
 
     /// Why this member's data must not be served.

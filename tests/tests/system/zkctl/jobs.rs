@@ -116,6 +116,20 @@ fn data_is_replaced_only_beside_a_quorum_and_recovered_only_without_one() {
 }
 
 #[test]
+fn an_election_without_writes_is_no_newer_data() {
+    let hosts = Hosts::installed(3);
+    hosts.init();
+    hosts.ends(1, "zkctl create /a", 0);
+    for leader in [2, 3] {
+        hosts.until(1, &format!("zkctl cluster move-leader {leader}"), 0);
+    }
+    (1..=2).for_each(|n| hosts.stop(n));
+    hosts.until(3, "zkctl health --admin ./admin.sock | grep quorum.sick", 0);
+    hosts.job(1, "recover --yes", 0);
+    assert_eq!(hosts.znodes(1), "a");
+}
+
+#[test]
 fn a_backup_is_restored_into_a_server_and_into_an_ensemble() {
     let hosts = Hosts::installed(3);
     hosts.ends(1, "zkctl create /saved && zkctl backup ../backup && zkctl create /later", 0);

@@ -153,7 +153,7 @@ impl Ensemble {
         }
     }
 
-    pub fn overview(&self) -> Overview {
+    pub fn overview(&self, pipeline: &Pipeline) -> Overview {
         let (me, accepted_epoch) = (self.peers.me, self.peers.epochs.saved.accepted);
         let Known { committed: members, proposed, edited } = self.peers.known().clone();
         let (leader, learners) = match &self.role {
@@ -164,7 +164,19 @@ impl Ensemble {
         let all = members.servers.keys().copied();
         let linked = all.filter(|sid| self.peers.voting.links.is_up(*sid)).collect();
         let phase = self.phase();
-        Overview { me, members, proposed, edited, accepted_epoch, phase, leader, linked, learners }
+        let last_txn = self.peers.custody.lineage().txn_through(pipeline.logged());
+        Overview {
+            me,
+            members,
+            proposed,
+            edited,
+            accepted_epoch,
+            last_txn,
+            phase,
+            leader,
+            linked,
+            learners,
+        }
     }
 
     pub fn trouble(&self, pipeline: &Pipeline) -> Option<(Trouble, String)> {

@@ -65,6 +65,8 @@ pub struct Overview {
     pub edited: Option<Members>,
     /// The newest epoch that this server has accepted.
     pub accepted_epoch: i64,
+    /// The newest txn in its log. Unlike its last zxid, this does not rise with an election.
+    pub last_txn: Zxid,
     /// This server's phase.
     pub phase: ZabPhase,
     /// The leader that was elected.
