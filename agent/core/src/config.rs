@@ -93,6 +93,8 @@ pub struct Config {
     pub epoch_txns_max: u32,
     /// Whether a member with damaged files or a wrong tree fetches the data again (`agent.repair`).
     pub repair: bool,
+    /// Whether all of Apache's members apply a create2 in a multi (`agent.create2InMulti`).
+    pub create2_in_multi: bool,
     /// The ensemble; `None` for a standalone server.
     pub ensemble: Option<EnsembleConfig>,
     /// How servers are treated whose certificates do not name their hosts (`ssl.quorum.members`).
@@ -157,6 +159,7 @@ impl Default for Config {
             pending_bytes_max: usize::MAX,
             log_sync_permille: Some(330),
             repair: true,
+            create2_in_multi: false,
             ensemble: None,
             peer_names: PeerNames::Required,
             local_sessions: LocalSessions::Off,

@@ -178,6 +178,7 @@ pub const KEYS: &[Key] = &[
     key("agent.adminSocket", Text, Honoured),
     key("agent.epochTxnsMax", Int, Honoured),
     key("agent.repair", Flag, Honoured),
+    key("agent.create2InMulti", Flag, Honoured),
     // Ensembles.
     key("dynamicConfigFile", Text, Honoured),
     key("standaloneEnabled", Flag, Honoured),

@@ -315,6 +315,7 @@ fn core(
         // Any other value leaves it on, as in Apache's server.
         leader_serves: values.text("leaderServes") != Some("no"),
         repair: values.flag("agent.repair", true),
+        create2_in_multi: values.flag("agent.create2InMulti", false),
         reconfig_enabled: values.flag("reconfigEnabled", false),
         standalone_enabled: values.flag("standaloneEnabled", true),
         several_addresses: values.flag("multiAddress.enabled", false),

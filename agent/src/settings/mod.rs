@@ -235,6 +235,7 @@ impl fmt::Display for Settings {
         if let (Some(ensemble), Some(peers)) = (&core.ensemble, &self.peers) {
             writeln!(f, "reconfigEnabled={}", core.reconfig_enabled)?;
             writeln!(f, "agent.repair={}", core.repair)?;
+            writeln!(f, "agent.create2InMulti={}", core.create2_in_multi)?;
             writeln!(f, "leaderServes={}", if core.leader_serves { "yes" } else { "no" })?;
             let (local, upgraded) = match core.local_sessions {
                 LocalSessions::Off => (false, false),

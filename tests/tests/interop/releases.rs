@@ -121,6 +121,17 @@ fn a_member_of_3_9_follows() {
     follows(Release::Apache39);
 }
 
+#[test]
+fn a_setting_gives_clients_of_3_9_the_stat_of_a_create2_in_a_multi() {
+    let kinds = [Kind::Apache(Release::Apache39), Kind::Ours, Kind::Ours];
+    let lines = [LINES[0], LINES[1], "agent.create2InMulti=true"];
+    let mut ensemble = Ensemble::start(&kinds.map(|kind| (kind, "participant")), &lines);
+    assert_ne!(ensemble.wait_serving(3), 0, "a higher id leads");
+    let multi = record::multi(&[(Op::CREATE2, record::create("/a", b"", 0))]);
+    let reply = Conn::open(ensemble.address(0)).call(Op::MULTI, &multi);
+    assert_eq!(multi_results(&reply.record), [(Op::CREATE2.0, 0)]);
+}
+
 /// Runs `zkctl migrate` in a server's home. Returns the exit code and the last line.
 fn migrate(server: &Server, words: &str, stop: &str, start: &str) -> (i32, String) {
     let mut command = Command::new(zkctl_binary());

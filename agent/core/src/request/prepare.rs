@@ -57,6 +57,8 @@ pub struct Preparer<'a> {
     pub no_ephemerals: Option<Code>,
     /// A member of the ensemble may be Apache's.
     pub apache: bool,
+    /// A create2 in a multi is logged as a create; see [`txn::WAS_CREATE2`].
+    pub hides_create2: bool,
     /// The weight that this write may still add to the tree.
     pub room_bytes: u64,
 }
@@ -426,8 +428,7 @@ impl Preparer<'_> {
 
     fn sub(&mut self, sub: &SubRequest<'_>, out: &mut Vec<u8>) -> Result<Op, Code> {
         match sub {
-            // Also while all members are ours: one may return as Apache's, and get this txn by a DIFF.
-            SubRequest::Create(Op::CREATE2, request) if self.config.ensemble.is_some() => {
+            SubRequest::Create(Op::CREATE2, request) if self.hides_create2 => {
                 self.create(Op::CREATE, request, out)?;
                 out.extend_from_slice(&txn::WAS_CREATE2);
                 Ok(Op::CREATE)

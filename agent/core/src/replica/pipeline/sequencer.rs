@@ -51,6 +51,11 @@ pub trait Sequencer {
         false
     }
 
+    /// Whether a create2 in a multi is logged as a create.
+    fn hides_create2(&self, _: &Config) -> bool {
+        false
+    }
+
     /// The error for a request that is too large for a member.
     fn check_size(&mut self, _: &mut Cx, _body_bytes: usize) -> Option<Code> {
         None

@@ -268,6 +268,7 @@ impl Pipeline {
             quota_refusals: &mut cx.measures.quota_refusals,
             no_ephemerals,
             apache: sequencer.has_apache_member(),
+            hides_create2: request.op == Op::MULTI && sequencer.hides_create2(cx.config),
         };
         let prepared = body(&mut preparer, out);
         let (digest, soft_quota) = (preparer.digest, preparer.soft_quota);

@@ -7,9 +7,9 @@ use zk_wire::{Acl, Code, Op, Writer, Zxid};
 
 use super::testbed::Testbed;
 use crate::event::Event;
-use crate::ids::{Cluster, ConnId};
+use crate::ids::{Cluster, ConnId, PeerId, Port};
 use crate::members::Sid;
-use crate::txn::TxnHeader;
+use crate::txn::{TxnHeader, WAS_CREATE2};
 use crate::zab::packet::{self, kind};
 
 const GUEST: ConnId = ConnId(7);
@@ -243,6 +243,35 @@ fn a_quota_that_ends_an_apache_member_is_refused() {
     }
     met(&mut bed, true);
     assert_eq!(create(&mut bed, 1, false), Some(Code::OK));
+}
+
+/// Goal: an earlier release of ours gets a create2 in a multi as such, unless a member is Apache's.
+#[test]
+fn a_create2_is_not_hidden_during_an_upgrade() {
+    let is_hidden = |bed: &mut Testbed, path: &str| {
+        let xid = bed.ask(3, Op::MULTI, |out| {
+            multi::encode_header(out, Op::CREATE2.0, false, -1);
+            encode_create(out, path, None, &Acl::open(), 0, None);
+            multi::encode_header(out, -1, true, -1);
+        });
+        assert_eq!(bed.answer(3, xid), Some(Code::OK));
+        let (_, txn) = bed.nodes[&3].log.last().unwrap();
+        let digest_bytes = 12;
+        txn[..txn.len() - digest_bytes].ends_with(&WAS_CREATE2)
+    };
+    let mut bed = Testbed::of(&[1, 2, 3]);
+    assert!(is_hidden(&mut bed, "/a"));
+    let (peer, mut info, mut bytes) = (PeerId(PeerId::ACCEPTED + 1_000), Vec::new(), Vec::new());
+    info.put_long(4);
+    info.put_int(packet::PROTOCOL);
+    info.put_long(0);
+    info.extend_from_slice(b"zkag\0\0\0\x01");
+    packet::put(kind::OBSERVERINFO, Zxid::ZERO, Some(&info), &mut bytes);
+    bed.step(3, Event::PeerAccepted { peer, port: Port::Quorum });
+    bed.step(3, Event::PeerBytes { peer, bytes: &bytes });
+    assert!(!is_hidden(&mut bed, "/b"));
+    bed.peers(3).kinds.meet(1, false);
+    assert!(is_hidden(&mut bed, "/c"));
 }
 
 /// Goal: a member that was not met yet counts as Apache's, until all voters have agreed on an id.

@@ -7,6 +7,7 @@ use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
 use super::Leading;
+use super::follower::Follower;
 use super::requests::SyncFrom;
 use crate::config::Config;
 use crate::ids::{Client, PeerId};
@@ -17,6 +18,7 @@ use crate::replica::cx::Cx;
 use crate::replica::ensemble::apache;
 use crate::replica::pipeline::{Duty, Pipeline, Sequencer};
 use crate::txn::TxnHeader;
+use crate::zab::extension;
 
 impl Sequencer for Leading<'_> {
     fn duty(&self) -> Duty {
@@ -33,6 +35,15 @@ impl Sequencer for Leading<'_> {
 
     fn has_apache_member(&self) -> bool {
         self.peers.apache_member().is_some()
+    }
+
+    /// Also among our own members: one may return as Apache's, and get the txn by a DIFF. But not during
+    /// an upgrade, because our earlier releases would reply without the stat.
+    fn hides_create2(&self, config: &Config) -> bool {
+        let is_earlier =
+            |f: &Follower| f.supports(extension::PINGS) && !f.supports(extension::PROVENANCE);
+        let is_upgrade = !self.has_apache_member() && self.leader.learners.values().any(is_earlier);
+        !config.create2_in_multi && !is_upgrade
     }
 
     fn check_size(&mut self, cx: &mut Cx, body_bytes: usize) -> Option<Code> {
