@@ -242,6 +242,10 @@ impl Role {
         match self {
             Role::Flushing => return Ok(()),
             Role::Looking => {
+                let waits = voting.election.abstains() && heard.state == State::Looking;
+                if waits && members.would_skip_voter(payload) {
+                    return Ok(());
+                }
                 if members.adopt(cx, voting, host.pipeline, payload) {
                     // The election begins again, with the new voters.
                     *self = Role::Flushing;

@@ -82,8 +82,8 @@ impl Voting {
         let missing: Vec<Sid> = self.election.unheard(&known.electorate()).collect();
         let line = format!(
             "ensemble: waiting missing={missing:?} reason=\"this disk is empty: it may be a replaced \
-             one, so this server votes only when every voter has answered; start them, or create \
-             the file initialize in a new ensemble\""
+             one, so this server votes only when every voter has answered; start them, take \
+             removed ones out of its settings, or create the file initialize in a new ensemble\""
         );
         cx.log(Level::Warn, line);
     }

@@ -48,6 +48,8 @@ pub struct Membership {
     is_dynamic: bool,
     /// The voters that store no list, as of their last notification.
     without_list: BTreeSet<Sid>,
+    /// The voters of the file that have sent a notification since the start.
+    heard: BTreeSet<Sid>,
     /// The start has changed what is stored.
     is_unsaved: bool,
 }
@@ -198,6 +200,16 @@ impl Membership {
             }
         });
         before
+    }
+
+    /// Whether a notification's list would let this server vote without a voter of its file that it has
+    /// not heard yet. That voter may have a newer list, and newer data.
+    pub fn would_skip_voter(&self, payload: &[u8]) -> bool {
+        let text = notification::config(payload).filter(|_| self.source == Source::File);
+        text.and_then(|it| Members::parse(it).ok()).is_some_and(|list| {
+            let is_skipped = |sid| !list.is_voter(sid) && !self.heard.contains(&sid);
+            list.is_voter(self.me) && self.file.voters().any(is_skipped)
+        })
     }
 
     /// Takes over the configuration of a notification if it is newer, or if it is stored and this server

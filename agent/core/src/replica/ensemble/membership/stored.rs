@@ -31,6 +31,7 @@ impl Membership {
             file: file.clone(),
             is_dynamic,
             without_list: BTreeSet::new(),
+            heard: BTreeSet::new(),
             is_unsaved: false,
         };
         let recovery = config.provenance.lineage.branches().last().filter(|it| it.parent_epoch < 0);
@@ -161,6 +162,7 @@ impl Membership {
 
     /// Notes whether a server stores its list.
     pub fn meet(&mut self, cx: &mut Cx, voting: &mut Voting, sid: Sid, stores_list: bool) {
+        self.heard.extend(self.file.is_voter(sid).then_some(sid));
         let is_voter = self.known.electorate().is_voter(sid) || self.file.is_voter(sid);
         let has_changed = match stores_list || !is_voter {
             true => self.without_list.remove(&sid),
