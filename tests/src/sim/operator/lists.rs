@@ -69,7 +69,7 @@ impl World {
     fn edit_file(&mut self, server: usize, list: &Members) {
         let state = &mut self.servers[server];
         if state.disk.stored.list.is_none() {
-            // An empty server that is told of no member with data would begin a new ensemble.
+            // An empty server whose file lists no member with data would begin a new ensemble.
             return;
         }
         (state.member().members, state.member().proposed) = (list.clone(), None);
@@ -100,7 +100,11 @@ impl World {
 
     /// 35: a healthy ensemble takes any list, by edited files or by an order.
     pub(in crate::sim) fn i35_a_list_comes_into_force(&mut self) {
-        let is_whole = |world: &World| (0..world.servers.len()).all(|it| world.is_healthy(it));
+        // A paused leader still looks healthy after the others have replaced it.
+        let runs = |world: &World, it: usize| world.servers[it].paused_until_ms <= world.now_ms;
+        let is_whole = |world: &World| {
+            (0..world.servers.len()).all(|it| world.is_healthy(it) && runs(world, it))
+        };
         // Earlier edits take effect first.
         self.pass(1_000);
         self.pass_until(CHANGE_MS, |world| is_whole(world) && world.settled_list().is_some());
