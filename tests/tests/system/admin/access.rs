@@ -1,8 +1,6 @@
 //! Who may do what, and that no answer holds a secret.
 
-use std::io::{BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::net::UnixStream;
 
 use zk_tests::fixture::Conn;
 use zk_tests::record;
@@ -13,7 +11,7 @@ use zk_tests::tunnel::{self, Tunnel};
 use zk_wire::{Acl, Op, perms};
 
 use super::http::{
-    ALICE, AS_ALICE, Admin, Answer, BY_ADDRESS, give_to_alice, options, request, standalone,
+    ALICE, AS_ALICE, Admin, BY_ADDRESS, call_socket, give_to_alice, options, standalone,
 };
 
 const NO_LIMIT: &str = "admin.rateLimiterIntervalInMS=0";
@@ -174,19 +172,15 @@ fn the_unix_socket_is_private_and_its_callers_may_do_everything() {
     server.restart();
     assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     for line in ["GET /api/children?path=/", "GET /api/log", "GET /commands/snapshot"] {
-        let mut link = BufReader::new(UnixStream::connect(&path).unwrap());
-        link.get_mut().write_all(&request(line, &["Host: any"], b"")).unwrap();
-        assert_eq!(Answer::read(&mut link, true).status, 200, "{line}");
+        assert_eq!(call_socket(&path, line, b"").status, 200, "{line}");
     }
     let open = home.path().join("health.sock");
     assert_eq!(open.metadata().unwrap().permissions().mode() & 0o777, 0o666);
     let pages =
         ["health/ready", "health/live", "api/log", "commands/snapshot", "metrics", "console/"];
     for page in pages {
-        let mut link = BufReader::new(UnixStream::connect(&open).unwrap());
-        link.get_mut().write_all(&request(&format!("GET /{page}"), &["Host: any"], b"")).unwrap();
         let status = if page.starts_with("health") { 200 } else { 404 };
-        assert_eq!(Answer::read(&mut link, true).status, status, "{page}");
+        assert_eq!(call_socket(&open, &format!("GET /{page}"), b"").status, status, "{page}");
     }
     assert!(server.terminate().success() && !path.exists() && !open.exists());
 }
@@ -248,7 +242,6 @@ fn no_answer_holds_a_secret() {
 
 #[test]
 fn a_caller_on_the_socket_changes_a_protected_znode_without_a_login() {
-    use std::io::{Read, Write};
     let (mut server, _, mut conn) = standalone(&["admin.console.writes=true"]);
     conn.create("/a", 0);
     give_to_alice(&mut conn, "/a", perms::ALL);
@@ -256,11 +249,5 @@ fn a_caller_on_the_socket_changes_a_protected_znode_without_a_login() {
     server.configure(&format!("agent.adminSocket={}", path.display()));
     server.configure("enforce.auth.enabled=true\nenforce.auth.schemes=digest");
     server.restart();
-    let (mut link, mut answer) =
-        (std::os::unix::net::UnixStream::connect(path).unwrap(), String::new());
-    let fields =
-        "Host: localhost\r\nX-Requested-With: test\r\nConnection: close\r\nContent-Length: 1";
-    write!(link, "POST /api/set?path=/a HTTP/1.1\r\n{fields}\r\n\r\nx").unwrap();
-    link.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    assert_eq!(call_socket(&path, "POST /api/set?path=/a", b"x").status, 200);
 }

@@ -2,6 +2,8 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
 
 use serde_json::Value;
 use zk_tests::ensemble::Ensemble;
@@ -118,6 +120,13 @@ pub fn request(line: &str, headers: &[&str], body: &[u8]) -> Vec<u8> {
         (!headers.iter().any(|header| header.starts_with("Host:"))).then_some("Host: localhost");
     headers.iter().copied().chain(host).for_each(|header| head.extend([header, "\r\n"]));
     [head.as_bytes(), b"\r\n", body].concat()
+}
+
+/// Calls a unix socket of the admin port, which accepts any host name.
+pub fn call_socket(path: &Path, line: &str, body: &[u8]) -> Answer {
+    let mut link = BufReader::new(UnixStream::connect(path).unwrap());
+    link.get_mut().write_all(&request(line, &["Host: any", "X-Requested-With: a"], body)).unwrap();
+    Answer::read(&mut link, true)
 }
 
 /// Whether the other side has closed the connection, and has sent nothing more.

@@ -1,9 +1,7 @@
 //! Edited lists, restored disks, standalone pasts and repairs, on real servers.
 
 use std::fs;
-use std::io::{Read, Write};
 use std::os::unix::fs::FileExt;
-use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -130,12 +128,7 @@ fn the_old_list_returns_after_a_standalone_period() {
     // An order leaves the file as it is. It is refused while this member catches up.
     let line = list[0].line();
     ensemble.wait_until("one voter", |all| {
-        let mut link = UnixStream::connect(&socket).unwrap();
-        let head = "POST /api/ensemble/members HTTP/1.1\r\nHost: localhost\r\nX-Requested-With: a";
-        let length = line.len();
-        write!(link, "{head}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{line}")
-            .unwrap();
-        link.read_to_end(&mut Vec::new()).unwrap();
+        http::call_socket(&socket, "POST /api/ensemble/members", line.as_bytes());
         voters(all, 0) == Some(1)
     });
     ensemble.servers.iter_mut().rev().for_each(|server| _ = server.terminate());
