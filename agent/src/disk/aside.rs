@@ -2,7 +2,7 @@
 //!
 //! The files move into `zk-agent/aside-TIME/` of their own directory, so they stay on their
 //! filesystem. Nothing removes that folder. The intent is saved first in the file `set-aside`, and
-//! whoever locks the directory next finishes it.
+//! the next process that locks the directory finishes it.
 
 use std::fs;
 use std::path::{Path, PathBuf};

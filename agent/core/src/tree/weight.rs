@@ -7,7 +7,8 @@ use super::data_tree::DataTree;
 /// A wide slot, an entry of the index, and the rounding of a small block.
 const ZNODE_BYTES: u64 = 136;
 
-/// The weight of some znodes with so many bytes of paths and data. Blocks grow in eighths.
+/// Estimates the memory of `znodes` znodes whose paths and data have `bytes` bytes. An eighth is added,
+/// because the sizes of blocks are rounded up.
 pub fn of(znodes: u64, bytes: u64) -> u64 {
     znodes * ZNODE_BYTES + bytes + bytes / 8
 }

@@ -56,7 +56,7 @@ fn read(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Sto
     let stored = whole::stored_zxid(folders)?;
     let mut load = Loading { newest_txn: Some(Vec::new()), ..Loading::new(config, None) };
     let (zxid, epochs) = recover::read(folders, through, &mut load)?;
-    // The first zxid of an epoch is in no log, and stands for all txns before it.
+    // The first zxid of an epoch has no txn, so the log may end before it.
     if through.is_some_and(|through| zxid < through && through.counter() != 0) {
         return Err(DiskError::History {
             detail: format!("the log ends at {zxid}, before what the server has committed"),
