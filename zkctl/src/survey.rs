@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use zk_wire::ensemble::Ensemble;
+use zk_wire::ensemble::{Ensemble, Server};
 use zkclient::Tls;
 use zkclient::security::Security;
 
@@ -192,9 +192,19 @@ impl Survey {
         Some(id)
     }
 
+    /// The id of the member that answers at a server's client address.
+    pub fn id_at(&self, server: &Server) -> Option<i64> {
+        let facts = self.ask(&self.places().of(server)).facts?;
+        (!facts.is_standalone).then_some(facts.id)
+    }
+
+    fn places(&self) -> ClientAddresses {
+        ClientAddresses::new(&self.named).with_tls(self.security.has_tls())
+    }
+
     /// Asks all members at once; returns them by id.
     pub fn members(&self, ensemble: &Ensemble) -> Vec<Seen> {
-        let places = ClientAddresses::new(&self.named).with_tls(self.security.has_tls());
+        let places = self.places();
         let expected: BTreeMap<i64, String> =
             ensemble.servers.iter().map(|(id, server)| (*id, places.of(server))).collect();
         let mut asked: BTreeSet<&String> = expected.values().collect();

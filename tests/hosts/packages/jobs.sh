@@ -85,6 +85,7 @@ prints zk1 'zkctl ls /' 'a zookeeper'
 on 'zk2 zk3 zk4' 'zkctl ls /'
 job 'From one server to three'
 holds "$three" '1 2 3' a
+on zk4 'zkctl -s zk1 cluster join --host zk5 2>&1 | grep "no address of this host"'
 job 'Add members'
 holds "$three zk4 zk5" '1 2 3 4 5' a
 job 'Remove members'

@@ -12,6 +12,7 @@ use super::local::{Local, Stored};
 use super::others::{self, EPOCH_LEAP, Other};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
+use crate::survey::in_parallel;
 use crate::{safe, zoo_cfg};
 
 /// How long the last host waits for the first election, to report its result.
@@ -23,9 +24,10 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     let (list, id) = args.ports.list(&args.hosts, args.id, local.is_plain())?;
     // The others come first: data that this server fetches meanwhile must not look old.
     let others = others::running(ctx, &local, &list, Some(id))?;
+    warn_of_other_ids(ctx, &local, &list, &others)?;
     let stored = local.own_data(args.set_aside)?;
     let data = match &local.list {
-        Some(old) => of_member(args, &local, (old, &list), stored, &others)?,
+        Some(old) => of_member(args, &local, (old, &list, id), stored, &others)?,
         None => Data::Keep,
     };
     // Data of epoch 0 has never been in an ensemble, whatever the settings are.
@@ -72,6 +74,26 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     Ok(())
 }
 
+fn warn_of_other_ids(
+    ctx: &Context<'_>,
+    local: &Local<'_>,
+    list: &Ensemble,
+    others: &[Other],
+) -> Result<()> {
+    let survey = local.survey(ctx, list)?;
+    let found = in_parallel(others, |other| survey.id_at(&list.servers[&other.id]));
+    for (Other { host, id, .. }, found) in others.iter().zip(found) {
+        if let Some(found) = found.filter(|found| found != id) {
+            let remedy = "run this command with the same hosts in the same order on all";
+            tell(
+                ctx,
+                &format!("{host} runs as server {found}, and is {id} in this list; {remedy}"),
+            );
+        }
+    }
+    Ok(())
+}
+
 fn check_restart(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> Result<()> {
     let Some(report) = local.report().filter(|report| report.serves) else { return Ok(()) };
     let verdict = safe::by_report(&local.survey(ctx, list)?, &report, report.id);
@@ -110,7 +132,7 @@ fn of_standalone(args: &Init, id: i64, stored: Stored, others: &[Other]) -> Resu
 fn of_member(
     args: &Init,
     local: &Local<'_>,
-    (old, new): (&Ensemble, &Ensemble),
+    (old, new, id): (&Ensemble, &Ensemble, i64),
     stored: Stored,
     others: &[Other],
 ) -> Result<Data> {
@@ -142,6 +164,11 @@ fn of_member(
              newer; to give that up, add --set-aside"
         }
         _ if fits => return Ok(Data::Keep),
+        // The server still waits for its first election, so a mistyped list can be corrected.
+        _ if stored.epoch == 0 && local.running().is_some_and(|it| it.is_member && !it.serves) => {
+            let keeps = has_own_znodes || local.id == Some(id);
+            return Ok(if keeps { Data::Keep } else { Data::SetAside });
+        }
         _ => {
             "has members already; change them with cluster join and remove, or start over with \
              cluster reset"

@@ -3,6 +3,9 @@
 //! The server first follows without a vote, and then asks for one through its socket. A client
 //! that may reconfigure the ensemble does that instead, which works with Apache's servers too.
 
+use std::io::ErrorKind;
+use std::net::UdpSocket;
+
 use zk_wire::Code;
 use zk_wire::ensemble::{Ensemble, Server};
 
@@ -53,6 +56,7 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
     let seen = Survey::new(ctx)?.members(&list);
     let place = place(args, &local, &list, &seen, dead)?;
     let (id, wanted) = (place.id, place.within(&list));
+    check_address(&local, &place.server.addresses[0].host)?;
     check_protection(ctx, &local, &list)?;
     let refusal = may_reconfigure(ctx, id).err();
     let code = refusal.as_ref().and_then(|failure| failure.code);
@@ -177,6 +181,13 @@ fn place(
                 let what = format!("server {dead} serves; stop it, or use cluster join and remove");
                 return Err(Failure::new(exit::NO, what));
             }
+            Some((dead, Some(_))) if dead != id && list.voters().any(|voter| voter == id) => {
+                let what = format!(
+                    "this host is server {id} already; run this on the new host, or go on with one \
+                     member less: zkctl cluster remove {dead}"
+                );
+                return Err(Failure::new(exit::EXISTS, what));
+            }
             Some((_, Some(line))) => line.observer,
             // An earlier run has replaced it.
             Some((_, None)) if serving.contains(&id) => list.servers[&id].observer,
@@ -188,6 +199,19 @@ fn place(
         Failure::new(exit::NO, format!("{why}; edit the list in the members' files instead"))
     })?;
     Ok(place)
+}
+
+/// Refuses a name at which the server could not listen.
+fn check_address(local: &Local<'_>, host: &str) -> Result<()> {
+    let is_bound = !local.args.dry_run && !local.settings.is_on("quorumListenOnAllIPs");
+    let is_elsewhere = |error: std::io::Error| error.kind() == ErrorKind::AddrNotAvailable;
+    match is_bound && UdpSocket::bind((host, 0)).is_err_and(is_elsewhere) {
+        true => Err(Failure::new(
+            exit::FAILED,
+            format!("{host} is no address of this host; correct --host, or run this there"),
+        )),
+        false => Ok(()),
+    }
 }
 
 /// Refuses a host that would serve the data to clients which the members turn away.

@@ -88,9 +88,10 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
     let mut serving = serving(&seen);
     serving.remove(&id);
     if !args.force && !is_quorum(&list, &serving) {
-        let others = list.voters().count();
+        let (others, count) =
+            (list.voters().count(), list.voters().filter(|id| serving.contains(id)).count());
         let what = format!(
-            "no quorum would remain: of {others} others only {serving:?} serve; start more of \
+            "no quorum would remain: of {others} others only {count} serve; start more of \
              them. If a quorum is lost for good, see zkctl cluster recover"
         );
         return Err(Failure::new(exit::NO, what));

@@ -14,6 +14,8 @@ pub const EPOCH_LEAP: i64 = 1000;
 
 /// A server that runs as a member of some ensemble.
 pub struct Other {
+    /// In the list that was asked.
+    pub id: i64,
     pub host: String,
     pub serves: bool,
     /// `None` for Apache's server, an older zk-agent, or a client port that is closed to this host.
@@ -36,7 +38,7 @@ pub fn running(
         // Every member listens for votes.
         let election = joined(&address.host, &address.election_port.to_string());
         let runs = serves || facts.is_some() || connect(&election, survey.limit()).is_ok();
-        runs.then(|| Other { host: address.host.clone(), serves, facts })
+        runs.then(|| Other { id: seen.id, host: address.host.clone(), serves, facts })
     });
     Ok(found.into_iter().flatten().collect())
 }

@@ -102,7 +102,7 @@ fn check(
     for (mut list, me) in own.chain(new.map(|(list, id)| (list.clone(), Some(*id)))) {
         list.servers.retain(|_, server| !asked.contains(&server.addresses));
         asked.extend(list.servers.values().map(|server| server.addresses.clone()));
-        for Other { host, serves, facts } in others::running(ctx, local, &list, me)? {
+        for Other { host, serves, facts, .. } in others::running(ctx, local, &list, me)? {
             let stop = "run systemctl stop zk-agent on all other members first";
             match facts {
                 _ if serves => {

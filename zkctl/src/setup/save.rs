@@ -22,6 +22,10 @@ pub fn save_list(ctx: &mut Context<'_>, SaveList { conf, reload }: &SaveList) ->
         {
             list
         }
+        Some(Report { id, list: Some(list), .. }) if !list.servers.contains_key(&id) => {
+            let what = format!("server {id} is not in the list in force; run this on the members");
+            return Err(Failure::new(exit::NO, what));
+        }
         _ => {
             let what = "no member that serves answers on this server's socket, or the list is \
                         changing; see zkctl cluster status, as root";

@@ -31,6 +31,21 @@ fn one_host_brings_its_data_and_all_start_over() {
 }
 
 #[test]
+fn a_mistyped_list_is_corrected_by_the_same_command() {
+    let hosts = Hosts::installed(4);
+    hosts.ends(1, "zkctl create /precious", 0);
+    hosts.job(1, "init @1 @2 @4 --id 1", 0);
+    hosts.job(3, "init @1 @3 @2 --id 2", 0);
+    let said = hosts.job(1, "init @1 @2 @3 --id 1", 0);
+    has(said, "127.0.0.3 runs as server 2, and is 3 in this list");
+    for n in [3, 2] {
+        hosts.job(n, &format!("init @1 @2 @3 --id {n}"), 0);
+    }
+    (1..=3).for_each(|n| assert_eq!(hosts.znodes(n), "precious"));
+    has(hosts.job(1, "init @1 @2 @4 --id 1", 4), "has members already");
+}
+
+#[test]
 fn members_join_lead_and_leave() {
     let hosts = Hosts::installed(5);
     hosts.init();
@@ -48,6 +63,7 @@ fn members_join_lead_and_leave() {
     has(hosts.ends(2, "zkctl -s @1:$PORT cluster remove 4", 0), "may still serve clients");
     hosts.until(1, "zkctl cluster status", 0);
     hosts.has_voters(1, &[1, 2, 3]);
+    hosts.until(4, "zkctl cluster save-list --conf zoo.cfg 2>&1 | grep 'not in the list'", 0);
     has(hosts.job(4, join, 0), "server 4 serves");
     hosts.until(1, "zkctl cluster status", 0);
 
@@ -55,6 +71,7 @@ fn members_join_lead_and_leave() {
     has(hosts.job(5, replace, 10), "server 3 serves");
     hosts.stop(3);
     hosts.until(1, "zkctl sync /", 0);
+    has(hosts.job(2, "replace 3 --servers @1:$PORT --host @2", 4), "server 2 already");
     (0..2).for_each(|_| drop(hosts.job(5, replace, 0)));
     hosts.has_voters(2, &[1, 2, 4, 5]);
     assert_eq!(hosts.znodes(5), "kept");
