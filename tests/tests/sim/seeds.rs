@@ -48,6 +48,15 @@ fn a_vote_for_a_joiner_blocks_no_election() {
     }
 }
 
+/// Goal: an old member that runs during a recovery gets no quorum from empty ones, and reports why it
+/// does not join.
+#[test]
+fn an_old_member_stays_out_of_a_recovery() {
+    for seed in [100_019, 102_253, 102_996, 213_481, 217_956] {
+        assert_eq!(trial::run(seed, false).result.err().map(|failure| failure.text), None);
+    }
+}
+
 /// Goal: the same seed gives the same run, to the byte.
 #[test]
 fn a_seed_is_a_run() {
