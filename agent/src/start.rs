@@ -208,6 +208,7 @@ pub fn assemble(
     let admin = open_admin(&settings, wake)?;
     let memory = memory::Watch::new(settings.tree_memory_percent, &mut settings.core);
     directories::check(&settings)?;
+    directories::warn_of_data_left_behind(&settings, source.state_dir.as_deref());
     let members = membership(&settings, wake)?;
     let (core, disk, loaded, epoch) = data::recover(&settings, wake)?;
     let mut clients = Clients::new(settings.limits.clone(), descriptors as usize);

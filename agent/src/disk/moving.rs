@@ -151,7 +151,8 @@ fn make_like(dir: &Path, model: &Path) -> Result<()> {
 
 /// Refuses to overwrite anything, or to mix the files with others.
 fn check_target(old: &Folders, new: &Folders) -> Result<()> {
-    const REMEDY: &str = "choose an empty directory, or move these files away";
+    const REMEDY: &str = "choose an empty directory; if a server has started there by mistake, run `zk-agent \
+                          set-aside` with the new settings first";
     let ours = Identity::load(&old.data.join("identity"))?.map(|found| found.cluster);
     for (from, to, prefixes) in [
         (&old.data, &new.data, &[SNAPSHOT_PREFIX, EXTENT, "epochs", MOVING][..]),

@@ -7,6 +7,8 @@ use std::path::Path;
 use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
 
 use super::Failure;
+use crate::disk::extent::Extent;
+use crate::disk::folders::{APACHES, OURS};
 use crate::settings::Settings;
 
 /// The exit code, as in Apache's server.
@@ -33,6 +35,22 @@ pub(super) fn check(settings: &Settings) -> Result<(), Failure> {
         })?;
     }
     Ok(())
+}
+
+/// Warns if `dataDir` is new and the default directory has txns. It is no error: the package starts a
+/// server there before the operator has chosen a directory.
+pub(super) fn warn_of_data_left_behind(settings: &Settings, default: Option<&Path>) {
+    let is_new = [OURS, APACHES].iter().all(|name| !settings.data_dir.join(name).exists());
+    if let Some(old) = default.filter(|_| is_new)
+        && let Ok(Some(Extent { zxid, .. })) = Extent::load(&old.join(OURS))
+        && zxid.0 > 0
+    {
+        log::warn!(
+            "start: data_left_behind zxid={zxid} old={old:?} reason=\"dataDir is empty, and the default \
+             directory has data; to use that, stop this server, then run `zk-agent set-aside` and \
+             `zk-agent move-data --from OLD`\""
+        );
+    }
 }
 
 fn name(user: Uid) -> String {

@@ -19,7 +19,7 @@ use zk_tests::raw::{Raw, framed, new_session, request};
 use zk_tests::scratch::Scratch;
 use zk_tests::wait::DEADLINE;
 use zk_tests::{record, wait, words};
-use zk_wire::Op;
+use zk_wire::{Code, Op};
 
 /// Writes a zoo.cfg that leaves all but the place and these lines at the defaults.
 fn write_config(scratch: &Scratch, more: &str) -> PathBuf {
@@ -105,6 +105,29 @@ fn without_a_file_it_serves_loopback_from_the_state_directory() {
     let (_daemon, address) = start(&mut command, &scratch);
     assert!(words::ask(address, "srvr").contains("Mode: standalone\n"));
     assert!(scratch.path().join("state").is_dir());
+}
+
+#[test]
+fn data_that_a_new_data_dir_leaves_behind_is_named_and_can_follow() {
+    let scratch = Scratch::new("left");
+    let (old, config) = (scratch.path().join("state"), write_config(&scratch, ""));
+    let run = |arguments: &[&str]| {
+        let output = Scratch::new("left-output");
+        let (mut daemon, address) =
+            start(command().env("STATE_DIRECTORY", &old).args(arguments), &output);
+        let code = Conn::open(address).code(Op::CREATE, &record::create("/a", b"", 0));
+        daemon.signal("TERM");
+        daemon.wait_exit();
+        (code, daemon.output().contains("data_left_behind"))
+    };
+    let new = ["--config", config.to_str().unwrap()];
+    assert_eq!(run(&["-DclientPort=0"]), (Code::OK, false));
+    assert_eq!(run(&new), (Code::OK, true));
+    for tool in [&["set-aside"][..], &["move-data", "--from", old.to_str().unwrap()]] {
+        let ran = command().args(tool).args(new).output().unwrap();
+        assert!(ran.status.success(), "{ran:?}");
+    }
+    assert_eq!(run(&new), (Code::NODE_EXISTS, false));
 }
 
 #[test]
