@@ -274,6 +274,12 @@ impl Ensemble {
     }
 }
 
+/// A checksum of ids with their hosts, by which lists can be compared without showing them.
+pub fn hosts_checksum<'a>(hosts: impl Iterator<Item = (i64, &'a str)>) -> u32 {
+    let bytes = hosts.flat_map(|(id, host)| id.to_be_bytes().into_iter().chain(host.bytes()));
+    bytes.fold(0, |sum, byte| sum.wrapping_mul(131).wrapping_add(byte.to_ascii_lowercase().into()))
+}
+
 impl std::fmt::Display for Ensemble {
     /// The text, to the byte as an Apache server writes it.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -83,6 +83,8 @@ pub struct Facts {
     pub znodes: i64,
     /// Of the list in force and of the server's file.
     pub id_max: i64,
+    /// [`zk_wire::ensemble::hosts_checksum`] of its list.
+    pub hosts: Option<i64>,
 }
 
 impl Facts {
@@ -98,6 +100,7 @@ impl Facts {
             epoch: number("Epoch")?,
             znodes: number("Znodes")?,
             id_max: number("Highest id")?,
+            hosts: number("Hosts"),
         })
     }
 }
@@ -192,10 +195,9 @@ impl Survey {
         Some(id)
     }
 
-    /// The id of the member that answers at a server's client address.
-    pub fn id_at(&self, server: &Server) -> Option<i64> {
-        let facts = self.ask(&self.places().of(server)).facts?;
-        (!facts.is_standalone).then_some(facts.id)
+    /// What the member at a server's client address reports, whatever its id is.
+    pub fn facts_at(&self, server: &Server) -> Option<Facts> {
+        self.ask(&self.places().of(server)).facts.filter(|facts| !facts.is_standalone)
     }
 
     fn places(&self) -> ClientAddresses {

@@ -6,6 +6,7 @@ use std::fmt::Write;
 use zk_core::measures::Sizes;
 use zk_core::start::RESERVED_ZNODES;
 use zk_core::{ConnId, Now, Replica};
+use zk_wire::ensemble::hosts_checksum;
 
 use crate::admin::ensemble::NOT_SERVING;
 use crate::admin::facts::Facts;
@@ -124,6 +125,8 @@ fn itself(core: &Replica) -> String {
     let (overview, zxid) = (core.overview(), core.status().logged);
     let (id, epoch) = overview.as_ref().map_or((0, zxid.epoch()), |it| (it.me, it.accepted_epoch));
     let last_txn = overview.as_ref().map_or(zxid, |it| it.last_txn);
+    let servers = overview.iter().flat_map(|it| &it.members.servers);
+    let hosts = hosts_checksum(servers.map(|(id, member)| (*id, &*member.quorum[0].0)));
     let of_file = core.config().ensemble.iter().map(|ensemble| &ensemble.members);
     let lists = of_file.chain(overview.iter().map(|it| &it.members));
     let learners = overview.iter().flat_map(|it| &it.learners).map(|learner| &learner.sid);
@@ -132,7 +135,7 @@ fn itself(core: &Replica) -> String {
         (ensemble::mode(&core.role()), core.tree().len().saturating_sub(RESERVED_ZNODES));
     format!(
         "Id: {id}\nMode: {mode}\nZxid: {zxid}\nEpoch: {epoch}\nZnodes: {znodes}\n\
-         Highest id: {id_max}\nLast txn: {last_txn}\n"
+         Highest id: {id_max}\nLast txn: {last_txn}\nHosts: {hosts}\n"
     )
 }
 

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use zk_wire::ensemble::Ensemble;
+use zk_wire::ensemble::{Ensemble, hosts_checksum};
 
 use super::args::Init;
 use super::change::{Change, Data, RECONFIG, tell};
@@ -12,7 +12,7 @@ use super::local::{Local, Stored};
 use super::others::{self, EPOCH_LEAP, Other};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
-use crate::survey::in_parallel;
+use crate::survey::{Facts, in_parallel};
 use crate::{safe, zoo_cfg};
 
 /// How long the last host waits for the first election, to report its result.
@@ -24,7 +24,7 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     let (list, id) = args.ports.list(&args.hosts, args.id, local.is_plain())?;
     // The others come first: data that this server fetches meanwhile must not look old.
     let others = others::running(ctx, &local, &list, Some(id))?;
-    warn_of_other_ids(ctx, &local, &list, &others)?;
+    compare_lists(ctx, &local, &list, &others)?;
     let stored = local.own_data(args.set_aside)?;
     let data = match &local.list {
         Some(old) => of_member(args, &local, (old, &list, id), stored, &others)?,
@@ -74,22 +74,30 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     Ok(())
 }
 
-fn warn_of_other_ids(
+/// Warns of hosts that run with another list. Fails if one of them was just recovered: it would take this
+/// host for the member that has the same id there.
+fn compare_lists(
     ctx: &Context<'_>,
     local: &Local<'_>,
     list: &Ensemble,
     others: &[Other],
 ) -> Result<()> {
+    let own = hosts_checksum(list.servers.iter().map(|(id, it)| (*id, &*it.addresses[0].host)));
     let survey = local.survey(ctx, list)?;
-    let found = in_parallel(others, |other| survey.id_at(&list.servers[&other.id]));
-    for (Other { host, id, .. }, found) in others.iter().zip(found) {
-        if let Some(found) = found.filter(|found| found != id) {
-            let remedy = "run this command with the same hosts in the same order on all";
-            tell(
-                ctx,
-                &format!("{host} runs as server {found}, and is {id} in this list; {remedy}"),
+    let found = in_parallel(others, |other| survey.facts_at(&list.servers[&other.id]));
+    let newest = found.iter().flatten().map(|facts| facts.last_txn).max();
+    for (Other { host, serves, .. }, facts) in others.iter().zip(found) {
+        let differs = |facts: &Facts| facts.hosts.is_some_and(|hosts| hosts != i64::from(own));
+        let Some(Facts { last_txn, .. }) = facts.filter(differs) else { continue };
+        let is_recovered = last_txn >> 32 >= EPOCH_LEAP && last_txn as u32 == 0;
+        if is_recovered && !serves && Some(last_txn) == newest {
+            let what = format!(
+                "{host} was recovered with other hosts; name the same ones here, or repeat zkctl \
+                 cluster recover there with these"
             );
+            return Err(Failure::new(exit::NO, what));
         }
+        tell(ctx, &format!("{host} runs with another list; give all the same hosts, in one order"));
     }
     Ok(())
 }

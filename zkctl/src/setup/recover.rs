@@ -95,7 +95,11 @@ fn check(
     let refuse = |what: String| Err(Failure::new(exit::NO, what));
     let is_backup = args.from.is_some();
     if !is_backup && local.running().is_some_and(|it| it.serves && it.trouble.is_none()) {
-        return refuse("this server serves, so nothing is lost; for a backup give --from".into());
+        return refuse(
+            "this server serves, so it has a quorum; if the others have only just stopped, repeat \
+             this after syncLimit. For a backup give --from"
+                .into(),
+        );
     }
     let own = [local.in_force(), local.list.clone()].into_iter().flatten().map(|it| (it, local.id));
     let (mut asked, mut epoch) = (Vec::new(), 0);

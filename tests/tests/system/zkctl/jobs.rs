@@ -37,7 +37,7 @@ fn a_mistyped_list_is_corrected_by_the_same_command() {
     hosts.job(1, "init @1 @2 @4 --id 1", 0);
     hosts.job(3, "init @1 @3 @2 --id 2", 0);
     let said = hosts.job(1, "init @1 @2 @3 --id 1", 0);
-    has(said, "127.0.0.3 runs as server 2, and is 3 in this list");
+    has(said, "127.0.0.3 runs with another list");
     for n in [3, 2] {
         hosts.job(n, &format!("init @1 @2 @3 --id {n}"), 0);
     }
@@ -126,6 +126,7 @@ fn data_is_replaced_only_beside_a_quorum_and_recovered_only_without_one() {
     hosts.ends(3, &format!("zkctl cluster {recover} {cut}"), 1);
     hosts.job(3, &format!("{recover} --yes"), 0);
     hosts.start(1);
+    has(hosts.job(4, "init @3 @4 @2 --id 2", 10), "127.0.0.3 was recovered with other hosts");
     hosts.job(4, "init @3 @4 @1 --id 2", 0);
     has(hosts.job(1, "init @3 @4 @1 --id 3", 0), "is set aside in");
     [1, 3, 4].into_iter().for_each(|n| assert_eq!(hosts.znodes(n), "a b"));
