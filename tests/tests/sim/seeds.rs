@@ -57,6 +57,11 @@ fn an_old_member_stays_out_of_a_recovery() {
     }
 }
 
+#[test]
+fn a_list_from_before_a_restore_keeps_no_member_out() {
+    assert_eq!(trial::run(302_364, false).result.err().map(|failure| failure.text), None);
+}
+
 /// Goal: the same seed gives the same run, to the byte.
 #[test]
 fn a_seed_is_a_run() {

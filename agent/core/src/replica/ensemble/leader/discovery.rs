@@ -212,6 +212,7 @@ impl Leader {
             self.check_claim(host, peer, sid, &claim)?;
         }
         if config > host.peers.known().newest().version {
+            self.supersede_list(host, config);
             return refuse(format!("server {sid} has a newer configuration, {config:#x}"));
         }
         self.check_duplicate(host, peer, sid, extensions)?;

@@ -111,6 +111,18 @@ impl Leader {
         let _begun = agreed.into_iter().any(|next| self.change_members(host, next).is_ok());
     }
 
+    /// A learner's list has a newer version. If this history has passed that zxid, the list is from before a
+    /// restore. A reconfig to the same members then makes the list in force the newer one.
+    pub(super) fn supersede_list(&mut self, host: &mut Host, version: i64) {
+        if self.serves()
+            && version <= host.pipeline.committed().0
+            && let Ok(same) = Ensemble::parse(&host.peers.known().committed.text, &LENIENT)
+        {
+            // If that is refused, the learner's next attempt repeats it.
+            let _begun = self.change_members(host, same);
+        }
+    }
+
     fn check_successor(&self, host: &Host, sid: Sid) -> Result<(), String> {
         self.check_idle(host)?;
         let (electorate, found) =
