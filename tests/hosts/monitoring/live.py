@@ -140,7 +140,7 @@ def selectors(query):
     """The series that a query reads, each as a name with its label matchers."""
     query = re.sub(r"\b(by|on|without) \([^)]*\)|\[[^\]]*\]", "", query)
     found = re.findall(r'"[^"]*"|\b([a-zA-Z_][\w:]*\b(?:\{[^}]*\})?)(\s*\()?', query)
-    return {name for name, call in found if name and not call and name not in ("and", "or", "unless")}
+    return {name for name, call in found if name and not call and name not in ("and", "or", "unless", "offset")}
 
 
 def check_format(site):
