@@ -16,12 +16,18 @@ pub struct Transport {
     stream: TcpStream,
     /// Boxed, because most connections have none.
     sealed: Option<Box<Sealed>>,
+    /// TCP has connected. An earlier write would consume the error that `connected` waits for.
+    is_open: bool,
 }
 
 impl Transport {
     /// Begins to connect, with TLS if it is given.
     pub fn connect(address: SocketAddr, sealed: Option<Sealed>) -> io::Result<Transport> {
-        Ok(Transport { stream: TcpStream::connect(address)?, sealed: sealed.map(Box::new) })
+        Ok(Transport {
+            stream: TcpStream::connect(address)?,
+            sealed: sealed.map(Box::new),
+            is_open: false,
+        })
     }
 
     /// Registers the socket: edge-triggered, both directions.
@@ -52,6 +58,7 @@ impl Transport {
                 Err(io::ErrorKind::ConnectionRefused.into())
             }
             Ok(_) => {
+                self.is_open = true;
                 self.stream.set_nodelay(true)?;
                 match &mut self.sealed {
                     None => Ok(true),
@@ -110,7 +117,9 @@ impl Transport {
 
     /// Writes the output that TLS has buffered. The next read reports any error.
     pub fn flush(&mut self) {
-        if let Some(sealed) = self.sealed.as_mut().filter(|sealed| sealed.owed() > 0) {
+        if let Some(sealed) =
+            self.sealed.as_mut().filter(|sealed| self.is_open && sealed.owed() > 0)
+        {
             let _ = sealed.flush(&mut self.stream);
         }
     }
@@ -187,7 +196,7 @@ mod tests {
 
     fn transport(stream: std::net::TcpStream) -> Transport {
         stream.set_nonblocking(true).unwrap();
-        Transport { stream: TcpStream::from_std(stream), sealed: None }
+        Transport { stream: TcpStream::from_std(stream), sealed: None, is_open: false }
     }
 
     /// In real life the kernel picks this port at random; the test binds it beforehand.

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use zk_tests::certificates::{Authority, Wish};
+use zk_tests::ports::free_address;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::Release;
@@ -99,7 +100,8 @@ fn reasons_for_no_session(kind: Kind) {
     let (options, address) = files.secure(Options::new(kind));
     let server = Server::start(options);
     let other = Authority::new(files.home(), "other").path();
-    let cases: [(&str, SocketAddr, Tls, &str); 3] = [
+    let cases: [(&str, SocketAddr, Tls, &str); 4] = [
+        ("closed port", free_address(), alice(&files), "connection refused"),
         ("unknown issuer", address, Tls::new(other), "which the trust store does not hold"),
         ("no certificate", address, Tls::new(files.ca.clone()), "requires a certificate"),
         ("plain port", server.address(), alice(&files), "its port for TLS"),
