@@ -115,7 +115,9 @@ fn ask_with(security: &Security, address: &str, word: &str, limit: Duration) -> 
         }
         Ok(text) if text.contains("\nTrouble: ") => Answer::Text(text),
         Ok(text) if text.contains("is not currently serving requests") => Answer::NotServing,
-        Ok(text) if text.is_empty() => Answer::Unreached("it closed without an answer".to_owned()),
+        Ok(text) if text.is_empty() => {
+            Answer::Unreached("it closed without an answer; a port for TLS needs --ca".to_owned())
+        }
         Ok(text) => Answer::Text(text),
         Err(error) => Answer::Unreached(match error.kind() {
             std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut => {

@@ -116,6 +116,9 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
     match serving == all.len() {
         true => Ok(()),
         false if lost && (report.is_none() || serving == 0) => {
+            if report.is_some() && ctx.target.tls.is_none() {
+                remark("members that accept only TLS are reached only with -s and --ca");
+            }
             Err(Failure::new(exit::NO_QUORUM, format!("cluster: there is no quorum: {count}")))
         }
         false => Err(Failure::new(exit::NO, format!("cluster: {count}"))),

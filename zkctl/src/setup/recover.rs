@@ -116,7 +116,10 @@ fn check(
                 }
                 None => return refuse(format!("{host} runs and does not report its zxid; {stop}")),
                 Some(facts) if is_backup && facts.zxid > 0 => {
-                    return refuse(format!("{host} runs; {stop}"));
+                    return refuse(format!(
+                        "{host} runs; if the backup was restored there, run zkctl cluster init here. \
+                         Otherwise {stop}"
+                    ));
                 }
                 Some(facts) if facts.last_txn > stored.zxid => {
                     let zxids =
