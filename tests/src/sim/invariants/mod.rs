@@ -47,6 +47,8 @@ struct Known {
     received: Zxid,
     /// What it served last, on this boot; the zxid of the tree.
     served: Option<Zxid>,
+    /// The epoch that it led after its last step.
+    led: Option<i64>,
     /// Its disk was wiped: txns up to this zxid count as present until it has them again.
     excused: Zxid,
     /// The version of the configuration in force.
@@ -192,7 +194,8 @@ impl Monitor {
         let shared = self.i03_one_content(server, zxid, txn, now_ms)?;
         if let Some(fresh) = shared.fresh {
             self.i04_counters_have_no_gap(zxid)?;
-            self.i08_integrity(server, leads, fresh, txn)?;
+            // A leader may propose and step down in one step.
+            self.i08_integrity(server, leads.or(self.servers[server].led), fresh, txn)?;
         }
         self.i05_log_matching(server, zxid, disk)?;
         Ok(shared.txn)
@@ -264,6 +267,7 @@ impl Monitor {
             return Ok(false);
         }
         self.i02_one_leader(server, replica.leads())?;
+        self.servers[server].led = replica.leads();
         if !serving {
             self.servers[server].served = None;
             return Ok(false);
