@@ -3,6 +3,7 @@
 //! The server first follows without a vote, and then asks for one through its socket. A client
 //! that may reconfigure the ensemble does that instead, which works with Apache's servers too.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::UdpSocket;
 
@@ -174,31 +175,40 @@ fn place(
         server.client =
             server.client.map(|own| known.client.filter(|_| listed.is_some()).unwrap_or(own));
     }
-    server.observer = args.observer
-        || match dead.map(|dead| (dead, list.servers.get(&dead))) {
-            None => false,
-            Some((dead, Some(_))) if dead != id && serving.contains(&dead) => {
-                let what = format!("server {dead} serves; stop it, or use cluster join and remove");
-                return Err(Failure::new(exit::NO, what));
-            }
-            Some((dead, Some(_))) if dead != id && list.voters().any(|voter| voter == id) => {
-                let what = format!(
-                    "this host is server {id} already; run this on the new host, or go on with one \
-                     member less: zkctl cluster remove {dead}"
-                );
-                return Err(Failure::new(exit::EXISTS, what));
-            }
-            Some((_, Some(line))) => line.observer,
-            // An earlier run has replaced it.
-            Some((_, None)) if serving.contains(&id) => list.servers[&id].observer,
-            Some((dead, None)) => return Err(no_such_member(list, dead)),
-        };
+    server.observer = args.observer || replaces_observer(list, &serving, id, dead)?;
     let dead = dead.filter(|dead| *dead != id && list.servers.contains_key(dead));
     let place = Place { id, server, dead };
     place.within(list).complete(&zoo_cfg::RULES).map_err(|why| {
         Failure::new(exit::NO, format!("{why}; edit the list in the members' files instead"))
     })?;
     Ok(place)
+}
+
+/// Whether the member `dead` is an observer. Fails if the server `id` cannot replace it.
+fn replaces_observer(
+    list: &Ensemble,
+    serving: &BTreeSet<i64>,
+    id: i64,
+    dead: Option<i64>,
+) -> Result<bool> {
+    Ok(match dead.map(|dead| (dead, list.servers.get(&dead))) {
+        None => false,
+        Some((dead, Some(_))) if dead != id && serving.contains(&dead) => {
+            let what = format!("server {dead} serves; stop it, or use cluster join and remove");
+            return Err(Failure::new(exit::NO, what));
+        }
+        Some((dead, Some(_))) if dead != id && list.voters().any(|voter| voter == id) => {
+            let what = format!(
+                "this host is server {id} already; run this on the new host, or go on with one \
+                     member less: zkctl cluster remove {dead}"
+            );
+            return Err(Failure::new(exit::EXISTS, what));
+        }
+        Some((_, Some(line))) => line.observer,
+        // An earlier run has replaced it.
+        Some((_, None)) if serving.contains(&id) => list.servers[&id].observer,
+        Some((dead, None)) => return Err(no_such_member(list, dead)),
+    })
 }
 
 /// Refuses a name at which the server could not listen.
