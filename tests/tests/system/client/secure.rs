@@ -95,13 +95,21 @@ fn refused(settings: Settings) -> String {
     error.to_string()
 }
 
+/// Goal: the client learns that a server is down, and does not wait for its handshake.
+#[test]
+fn a_refused_connection_is_noticed() {
+    let files = Files::new();
+    let settings = Settings { call_timeout_ms: 3000, ..settings(free_address(), alice(&files)) };
+    let text = settings.connect().unwrap_err().to_string();
+    assert!(text.contains("connection refused"), "{text}");
+}
+
 fn reasons_for_no_session(kind: Kind) {
     let files = Files::new();
     let (options, address) = files.secure(Options::new(kind));
     let server = Server::start(options);
     let other = Authority::new(files.home(), "other").path();
-    let cases: [(&str, SocketAddr, Tls, &str); 4] = [
-        ("closed port", free_address(), alice(&files), "connection refused"),
+    let cases: [(&str, SocketAddr, Tls, &str); 3] = [
         ("unknown issuer", address, Tls::new(other), "which the trust store does not hold"),
         ("no certificate", address, Tls::new(files.ca.clone()), "requires a certificate"),
         ("plain port", server.address(), alice(&files), "its port for TLS"),
