@@ -8,11 +8,12 @@ use crate::ids::Epochs;
 use crate::load::Recovered;
 use crate::members::Sid;
 use crate::provenance::{Branch, Provenance, Repair, StoredList};
+use crate::tree::DataTree;
 use crate::tree::znode::ROOT;
 use crate::zab::epoch::first_zxid;
 
 /// The root, `/zookeeper` and its two children.
-pub const RESERVED_ZNODES: usize = 4;
+const RESERVED_ZNODES: usize = 4;
 
 /// What a directory holds beside txns and epochs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -85,12 +86,13 @@ impl Stored {
         // In a later epoch an earlier release has been a member here.
         if last > after && last.epoch() == after.epoch() {
             let has_others = member.members.voters().any(|sid| sid != member.me);
-            if last.epoch() == 0 && has_others && self.list.is_none() && has_no_znodes(state) {
+            let is_unused = self.list.is_none() && clients_znodes(&state.tree) == 0;
+            if last.epoch() == 0 && has_others && is_unused {
                 return Start::Empty;
             }
             // Copies of one directory get the same id, so they may form an ensemble.
             let id = (state.tree.digest() ^ (last.0 as u64).rotate_left(40)).max(1);
-            let (first, parent_epoch) = (Zxid(after.0 + 1), last.epoch());
+            let (first, parent_epoch) = (Zxid(after.0 + 1), last.epoch().max(epochs.current));
             provenance.lineage.push(Branch { first, after, parent_epoch, id });
             provenance.floor = last;
         }
@@ -162,7 +164,10 @@ fn forget_what_is_outdated(provenance: &mut Provenance, epochs: Epochs) {
     }
 }
 
-fn has_no_znodes(state: &Recovered) -> bool {
-    let root = &state.tree.node(ROOT).stat;
-    state.tree.len() <= RESERVED_ZNODES && root.version == 0 && root.aversion == 0
+/// The znodes that clients have made, with ephemerals and quotas, and the root if they have changed it.
+/// A standalone server without any joins an ensemble as an empty one.
+pub fn clients_znodes(tree: &DataTree) -> usize {
+    let root = &tree.node(ROOT).stat;
+    tree.len().saturating_sub(RESERVED_ZNODES)
+        + usize::from((root.version, root.aversion) != (0, 0))
 }

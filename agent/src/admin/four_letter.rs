@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use zk_core::measures::Sizes;
-use zk_core::start::RESERVED_ZNODES;
+use zk_core::start::clients_znodes;
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::ensemble::hosts_checksum;
 
@@ -131,11 +131,12 @@ fn itself(core: &Replica) -> String {
     let lists = of_file.chain(overview.iter().map(|it| &it.members));
     let learners = overview.iter().flat_map(|it| &it.learners).map(|learner| &learner.sid);
     let id_max = lists.flat_map(|list| list.servers.keys()).chain(learners).max().unwrap_or(&0);
-    let (mode, znodes) =
-        (ensemble::mode(&core.role()), core.tree().len().saturating_sub(RESERVED_ZNODES));
+    let (mode, znodes) = (ensemble::mode(&core.role()), clients_znodes(core.tree()));
+    let agreed = overview.as_ref().map(|it| it.id).filter(|it| it.agreed);
+    let ensemble = agreed.map_or(String::new(), |it| format!("Ensemble: {:032x}\n", it.id));
     format!(
         "Id: {id}\nMode: {mode}\nZxid: {zxid}\nEpoch: {epoch}\nZnodes: {znodes}\n\
-         Highest id: {id_max}\nLast txn: {last_txn}\nHosts: {hosts}\n"
+         Highest id: {id_max}\nLast txn: {last_txn}\nHosts: {hosts}\n{ensemble}"
     )
 }
 

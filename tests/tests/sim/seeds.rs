@@ -52,7 +52,7 @@ fn a_vote_for_a_joiner_blocks_no_election() {
 /// does not join.
 #[test]
 fn an_old_member_stays_out_of_a_recovery() {
-    for seed in [100_019, 102_253, 102_996, 213_481, 217_956] {
+    for seed in [100_019, 102_253, 102_996, 213_481, 217_956, 1_138_702] {
         assert_eq!(trial::run(seed, false).result.err().map(|failure| failure.text), None);
     }
 }
@@ -60,6 +60,15 @@ fn an_old_member_stays_out_of_a_recovery() {
 #[test]
 fn a_list_from_before_a_restore_keeps_no_member_out() {
     assert_eq!(trial::run(302_364, false).result.err().map(|failure| failure.text), None);
+}
+
+/// Goal: a learner at the first zxid of an epoch gets the txns that its leader has since written, as a
+/// standalone server, with lower zxids.
+#[test]
+fn a_learner_gets_the_txns_of_a_standalone_period() {
+    for seed in [1_123_911, 1_171_289] {
+        assert_eq!(trial::run(seed, false).result.err().map(|failure| failure.text), None);
+    }
 }
 
 /// Goal: the same seed gives the same run, to the byte.

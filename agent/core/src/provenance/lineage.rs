@@ -17,7 +17,8 @@ pub struct Branch {
     pub first: Zxid,
     /// The history has no txn between this zxid and `first`.
     pub after: Zxid,
-    /// No epoch between this one and the branch's had a quorum. -1 for a recovery, which continues none.
+    /// The last epoch that the writer had entered; none between it and the branch's had a quorum. That of
+    /// a standalone period may be above the branch's. -1 for a recovery, which continues no epoch.
     pub parent_epoch: i64,
     /// Not 0.
     pub id: u64,
@@ -41,7 +42,7 @@ pub enum Found {
     Unknown,
     /// Its writer belongs to the history, which has left out this txn.
     Tail,
-    /// The same, and a standalone server has used the zxids of that epoch again.
+    /// The same, and a standalone server has since written txns with this zxid or lower ones.
     Reused,
     /// Its writer does not belong to the history.
     Apart,
@@ -146,10 +147,14 @@ impl Lineage {
                 (false, _) => Found::Reused,
             };
         }
+        // A standalone server continues its last txn, also if it had entered later epochs without txns.
+        let is_overwritten =
+            |it: &Branch| it.first.epoch() < zxid.epoch() && zxid.epoch() <= it.parent_epoch;
         let had_no_quorum = zxid.epoch() > epoch.max(last.epoch())
             || later.any(|it| it.parent_epoch < zxid.epoch() && zxid.epoch() < it.first.epoch());
         match () {
             () if had_no_quorum || (branch != 0 && own != 0) => Found::Apart,
+            () if self.0.iter().any(is_overwritten) => Found::Reused,
             () if is_left_out => Found::Tail,
             () => Found::Unknown,
         }
@@ -170,7 +175,9 @@ impl Lineage {
             _ if !has_floor => Verdict::Diverged,
             Found::Apart => Verdict::Diverged,
             Found::Reused => Verdict::Database,
-            _ if self.find(claim.end, end) == Found::Apart => Verdict::Database,
+            _ if matches!(self.find(claim.end, end), Found::Apart | Found::Reused) => {
+                Verdict::Database
+            }
             Found::Unknown => by_digest(),
             Found::Within | Found::Tail => Verdict::Continues,
         }
@@ -221,6 +228,21 @@ mod tests {
             let claim = Claim { floor: at(floor), last: at(9), end: at(9), ..Claim::default() };
             assert_eq!(lineage().judge(&claim, (4, at(7).zxid), || unreachable!()), verdict);
         }
+    }
+
+    #[test]
+    fn an_epoch_without_txns_does_not_include_later_standalone_txns() {
+        let branch = |first, after, parent_epoch, id| Branch { first, after, parent_epoch, id };
+        let (last, mut lineage) = (Position { zxid: Zxid::new(4, 7), branch: 40 }, lineage());
+        lineage.push(branch(Zxid::new(5, 0), last.zxid, 4, 50));
+        let end = lineage.position(Zxid::new(5, 0));
+        let claim = Claim { floor: last, last, end, ..Claim::default() };
+        assert_eq!(lineage.judge(&claim, (5, end.zxid), || unreachable!()), Verdict::Continues);
+        lineage.push(branch(Zxid::new(4, 8), last.zxid, 5, 41));
+        let own = (5, Zxid::new(4, 9));
+        assert_eq!(lineage.judge(&claim, own, || unreachable!()), Verdict::Database);
+        // Apache's servers name no branch.
+        assert_eq!(lineage.find(Position { branch: 0, ..end }, own), Found::Reused);
     }
 
     #[test]

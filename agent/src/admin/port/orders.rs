@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use zk_core::Members;
 use zk_core::order::{Answer, Order};
 use zk_core::replica::{Overview, ZabPhase};
-use zk_core::start::RESERVED_ZNODES;
+use zk_core::start::clients_znodes;
 use zk_wire::ensemble::TEXT_BYTES_MAX;
 
 use super::access::Caller;
@@ -77,7 +77,7 @@ fn describe(view: &mut View<'_>) -> Json {
         "leader": serving(view).and_then(|it| it.leader),
         "zxid": Json::hex(logged.0),
         "epoch": overview.map_or(logged.epoch(), |it| it.accepted_epoch),
-        "znodes": view.core.tree().len().saturating_sub(RESERVED_ZNODES),
+        "znodes": clients_znodes(view.core.tree()),
         "version": Json::hex(overview.map_or(0, |it| it.members.version)),
         "changing": overview.is_some_and(|it| it.proposed.is_some()),
         "members": Json::list(members),

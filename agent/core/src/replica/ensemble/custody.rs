@@ -102,13 +102,14 @@ impl Custody {
         self.set_diverged(cx, why);
     }
 
-    /// Whether this server's data, which ends at `last`, is from before a recovery. That is reported.
+    /// Whether this server's history is from before a recovery. That is reported. `last`: its last txn,
+    /// or the beginning of its current epoch if that is later.
     pub fn predates(&mut self, cx: &mut Cx, last: Zxid, recovery: Zxid) -> bool {
         let last = last.max(self.floor());
         let predates = Zxid::ZERO < last && last < recovery;
         if predates {
             let why = format!(
-                "the ensemble was recovered without this server, which has txns through {last}, so it \
+                "the ensemble was recovered without this server, whose history ends at {last}, so it \
                  keeps its files and does not join; to set them aside, run `zkctl cluster init` here \
                  with the new hosts, or `zkctl cluster join --set-aside` if this host is not among them"
             );

@@ -167,6 +167,7 @@ impl Ensemble {
         let last_txn = self.peers.custody.lineage().txn_through(pipeline.logged());
         Overview {
             me,
+            id: self.peers.id,
             members,
             proposed,
             edited,

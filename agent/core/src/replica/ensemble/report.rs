@@ -2,7 +2,7 @@
 
 use zk_wire::Zxid;
 
-use crate::ids::PeerId;
+use crate::ids::{Cluster, PeerId};
 use crate::members::{Members, Sid};
 
 /// How far this server has come with its leader, in the terms of Apache's `zabstate`.
@@ -57,6 +57,8 @@ pub struct LearnerStatus {
 pub struct Overview {
     /// This server.
     pub me: Sid,
+    /// The id of the ensemble whose data it has.
+    pub id: Cluster,
     /// The configuration in force.
     pub members: Members,
     /// One that a leader has proposed.

@@ -19,6 +19,7 @@ use crate::members::{Members, Sid};
 use crate::order::Order;
 use crate::replica::pipeline::Pipeline;
 use crate::zab::election::{Candidate, State};
+use crate::zab::epoch::first_zxid;
 use crate::zab::message::Message;
 use crate::zab::notification::{self, Trailer};
 
@@ -227,7 +228,8 @@ impl Role {
         let is_foreign = peers.is_foreign(cx, from, &origin);
         // No vote or list of another history counts. A settled server answers, so that the other knows why.
         if matches!(self, Role::Looking) {
-            if peers.custody.predates(cx, logged, origin.recovery) {
+            let last = logged.max(first_zxid(peers.epochs.saved.current));
+            if peers.custody.predates(cx, last, origin.recovery) {
                 return Ok(());
             }
             if is_foreign {

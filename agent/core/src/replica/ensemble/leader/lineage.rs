@@ -111,13 +111,12 @@ impl Leader {
         if follower.supports(extension::PROVENANCE) || zxid <= Zxid::ZERO {
             return Ok(());
         }
-        let is_apart =
-            lineage.find(Position { zxid, branch: 0 }, end_of_history(host)) == Found::Apart;
-        if is_apart && zxid.counter() != 0 {
+        let found = lineage.find(Position { zxid, branch: 0 }, end_of_history(host));
+        if found == Found::Apart && zxid.counter() != 0 {
             return diverged(follower.sid, zxid);
         }
         let by_standalone = lineage.branch_of(zxid).is_some_and(|it| it.first.counter() != 0);
-        if is_apart || by_standalone || zxid.epoch() == 0 {
+        if matches!(found, Found::Apart | Found::Reused) || by_standalone || zxid.epoch() == 0 {
             follower.verdict = Verdict::Database;
         }
         Ok(())

@@ -34,14 +34,12 @@ impl Membership {
             heard: BTreeSet::new(),
             is_unsaved: false,
         };
-        let recovery = config.provenance.lineage.branches().last().filter(|it| it.parent_epoch < 0);
-        match (&config.list, recovery) {
+        let recovery = config.provenance.lineage.recovery().0;
+        match &config.list {
             // A file with a newer version was written by a reconfig.
-            (Some(stored), _) if stored.committed.version >= file.version => new.resume(stored),
+            Some(stored) if stored.committed.version >= file.version => new.resume(stored),
             // No list of the ensemble before the recovery is newer.
-            (None, Some(it)) => {
-                new.known.committed = file.with_version(it.first.0.max(file.version))
-            }
+            None if recovery > file.version => new.known.committed = file.with_version(recovery),
             _ => {}
         }
         let Known { committed, proposed, .. } = &mut new.known;
