@@ -85,6 +85,8 @@ pub struct Facts {
     pub id_max: i64,
     /// [`zk_wire::ensemble::hosts_checksum`] of its list.
     pub hosts: Option<i64>,
+    /// The id of its ensemble, once all voters have it.
+    pub ensemble: Option<String>,
 }
 
 impl Facts {
@@ -101,6 +103,7 @@ impl Facts {
             znodes: number("Znodes")?,
             id_max: number("Highest id")?,
             hosts: number("Hosts"),
+            ensemble: said.get("Ensemble").cloned(),
         })
     }
 }
@@ -195,9 +198,9 @@ impl Survey {
         Some(id)
     }
 
-    /// What the member at a server's client address reports, whatever its id is.
-    pub fn facts_at(&self, server: &Server) -> Option<Facts> {
-        self.ask(&self.places().of(server)).facts.filter(|facts| !facts.is_standalone)
+    /// The address at which a member is expected to serve clients.
+    pub fn address_of(&self, server: &Server) -> String {
+        self.places().of(server)
     }
 
     fn places(&self) -> ClientAddresses {

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use zk_core::start::clients_znodes;
 use zk_core::txn::TxnHeader;
 use zk_core::{Config, Epochs, Recovered};
 use zk_wire::{Reader, Zxid};
@@ -20,12 +21,23 @@ use crate::disk::folders::Folders;
 use crate::disk::identity::{EPOCH_MAX, Identity, load_epochs, save_epochs};
 use crate::disk::layout::{list_segments, list_snapshots, snapshot_path};
 use crate::disk::scan::{SegmentFile, first_zxid};
-use crate::disk::{aside, files, restore, whole};
+use crate::disk::{aside, files, provenance, restore, whole};
 use crate::sys::clock;
 
 /// Elections that the lost members may have held without this server.
 const EPOCH_LEAP: i64 = 1000;
-const FIELDS: [&str; 6] = ["zxid", "time_ms", "znodes", "epoch", "new_epoch", "aside"];
+const FIELDS: [&str; 10] = [
+    "members",
+    "ensemble",
+    "found_znodes",
+    "warning",
+    "zxid",
+    "time_ms",
+    "znodes",
+    "epoch",
+    "new_epoch",
+    "aside",
+];
 
 /// The options of the command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -60,7 +72,10 @@ pub fn run(
             false => format!("{} has data, which stays\n", folders.data_dir.display()),
         });
     }
-    let Stored { mut recovered, txn, .. } = load(folders, config, options, say)?;
+    let Stored { mut recovered, txn, lack } = load(folders, config, options)?;
+    let warning = lack.map(|lack| lack.cause());
+    warning.iter().for_each(|cause| say(&format!("warning: {cause}")));
+    let ((members, ensemble), found) = (membership(folders), clients_znodes(&recovered.tree));
     let (zxid, time_ms) = (recovered.tree.last_zxid(), newest_time_ms(&recovered, txn.as_deref()));
     let epoch = highest_epoch(folders).max(recovered.epochs.accepted).max(zxid.epoch());
     let new_epoch = options.epoch.unwrap_or(epoch + EPOCH_LEAP);
@@ -84,9 +99,14 @@ pub fn run(
     };
     let aside = aside.map(|path| path.display().to_string());
     if options.json {
-        let aside = aside.as_deref().map_or("null".into(), quoted);
+        let [members, ensemble, warning, aside] = [members, ensemble, warning, aside]
+            .map(|text| text.as_deref().map_or("null".into(), quoted));
         let [time_ms, epoch, new_epoch] = [time_ms, epoch, new_epoch].map(|n| n.to_string());
         return Ok(json([
+            members,
+            ensemble,
+            found.to_string(),
+            warning,
             quoted(&zxid.to_string()),
             time_ms,
             znodes.to_string(),
@@ -104,7 +124,7 @@ pub fn run(
     ))
 }
 
-fn json(values: [String; 6]) -> String {
+fn json(values: [String; FIELDS.len()]) -> String {
     let mut json = Json::object();
     for (key, value) in FIELDS.into_iter().zip(values) {
         json.raw(key, value);
@@ -112,12 +132,15 @@ fn json(values: [String; 6]) -> String {
     json.end_object() + "\n"
 }
 
-fn load(
-    own: &Folders,
-    config: &Config,
-    options: &Options,
-    say: &mut dyn FnMut(&str),
-) -> Result<Stored> {
+/// The list in force and the ensemble's id, if this server has stored them and they can be read.
+fn membership(folders: &Folders) -> (Option<String>, Option<String>) {
+    let list = provenance::load(&folders.data).ok().and_then(|stored| stored.list);
+    let identity = Identity::load(&folders.data.join("identity")).ok().flatten();
+    let agreed = identity.and_then(|it| it.ensemble).filter(|(_, agreed)| *agreed);
+    (list.map(|list| list.committed.text), agreed.map(|(id, _)| format!("{id:032x}")))
+}
+
+fn load(own: &Folders, config: &Config, options: &Options) -> Result<Stored> {
     let nothing = |dir: &Path| DiskError::History {
         detail: format!("{} holds no data", dir.display()),
         remedy: "name a backup with --from, or start empty after `zk-agent set-aside`".into(),
@@ -140,11 +163,7 @@ fn load(
     if !has_data(&source)? {
         return Err(nothing(&from));
     }
-    let stored = stored::of_folders(&source, None, config)?;
-    if let Some(lack) = &stored.lack {
-        say(&format!("warning: {}", lack.cause()));
-    }
-    Ok(stored)
+    stored::of_folders(&source, None, config)
 }
 
 /// Whether a txn or a snapshot was ever stored there.

@@ -9,10 +9,10 @@ use zk_wire::ensemble::{Ensemble, hosts_checksum};
 use super::args::Init;
 use super::change::{Change, Data, RECONFIG, tell};
 use super::local::{Local, Stored};
-use super::others::{self, EPOCH_LEAP, Other};
+use super::others::{self, EPOCH_LEAP, Other, is_just_recovered};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
-use crate::survey::{Facts, in_parallel};
+use crate::survey::Facts;
 use crate::{safe, zoo_cfg};
 
 /// How long the last host waits for the first election, to report its result.
@@ -24,16 +24,16 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     let (list, id) = args.ports.list(&args.hosts, args.id, local.is_plain())?;
     // The others come first: data that this server fetches meanwhile must not look old.
     let others = others::running(ctx, &local, &list, Some(id))?;
-    compare_lists(ctx, &local, &list, &others)?;
+    compare_lists(ctx, &list, &others)?;
     let stored = local.own_data(args.set_aside)?;
     let data = match &local.list {
-        Some(old) => of_member(args, &local, (old, &list, id), stored, &others)?,
+        Some(old) => of_member(args, &local, (old, &list, id), &stored, &others)?,
         None => Data::Keep,
     };
     // Data of epoch 0 has never been in an ensemble, whatever the settings are.
     let is_own = local.list.is_none() || (stored.zxid >> 32 == 0 && !local.serves_as_member());
     let data = match data {
-        Data::Keep if is_own => of_standalone(args, id, stored, &others)?,
+        Data::Keep if is_own => of_standalone(args, id, &stored, &others)?,
         data => data,
     };
     let is_listed = local.list.as_ref().is_some_and(|old| old.same_members(&list));
@@ -75,27 +75,27 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
 }
 
 /// Warns of hosts that run with another list. Fails if one of them was just recovered: it would take this
-/// host for the member that has the same id there.
-fn compare_lists(
-    ctx: &Context<'_>,
-    local: &Local<'_>,
-    list: &Ensemble,
-    others: &[Other],
-) -> Result<()> {
+/// host for the member that has the same id there. Fails too if one serves recovered data alone: the
+/// others would be a quorum without it.
+fn compare_lists(ctx: &Context<'_>, list: &Ensemble, others: &[Other]) -> Result<()> {
+    let refuse = |what: String| Err(Failure::new(exit::NO, what));
+    if let Some(Other { host, .. }) = others.iter().find(|other| other.serves_alone()) {
+        return refuse(format!(
+            "{host} serves alone, with data from a recovery or an ensemble; run this command there \
+             first, or give up that data with zkctl cluster reset"
+        ));
+    }
     let own = hosts_checksum(list.servers.iter().map(|(id, it)| (*id, &*it.addresses[0].host)));
-    let survey = local.survey(ctx, list)?;
-    let found = in_parallel(others, |other| survey.facts_at(&list.servers[&other.id]));
-    let newest = found.iter().flatten().map(|facts| facts.last_txn).max();
-    for (Other { host, serves, .. }, facts) in others.iter().zip(found) {
-        let differs = |facts: &Facts| facts.hosts.is_some_and(|hosts| hosts != i64::from(own));
-        let Some(Facts { last_txn, .. }) = facts.filter(differs) else { continue };
-        let is_recovered = last_txn >> 32 >= EPOCH_LEAP && last_txn as u32 == 0;
-        if is_recovered && !serves && Some(last_txn) == newest {
-            let what = format!(
+    let differs =
+        |it: &&Facts| !it.is_standalone && it.hosts.is_some_and(|sum| sum != i64::from(own));
+    let newest = others.iter().filter_map(Other::found).map(|facts| facts.last_txn).max();
+    for other @ Other { host, serves, .. } in others {
+        let Some(&Facts { last_txn, .. }) = other.found().filter(differs) else { continue };
+        if is_just_recovered(last_txn) && !serves && Some(last_txn) == newest {
+            return refuse(format!(
                 "{host} was recovered with other hosts; name the same ones here, or repeat zkctl \
                  cluster recover there with these"
-            );
-            return Err(Failure::new(exit::NO, what));
+            ));
         }
         tell(ctx, &format!("{host} runs with another list; give all the same hosts, in one order"));
     }
@@ -115,7 +115,7 @@ fn check_restart(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> Resul
 }
 
 /// What happens to data that this host has from its time as a standalone server.
-fn of_standalone(args: &Init, id: i64, stored: Stored, others: &[Other]) -> Result<Data> {
+fn of_standalone(args: &Init, id: i64, stored: &Stored, others: &[Other]) -> Result<Data> {
     if args.set_aside {
         return Ok(Data::SetAside);
     }
@@ -141,7 +141,7 @@ fn of_member(
     args: &Init,
     local: &Local<'_>,
     (old, new, id): (&Ensemble, &Ensemble, i64),
-    stored: Stored,
+    stored: &Stored,
     others: &[Other],
 ) -> Result<Data> {
     let facts = others.iter().filter_map(|other| other.facts.as_ref());
@@ -156,9 +156,21 @@ fn of_member(
     let is_copy = zoo_cfg::my_id(&local.data).is_none() && stored.zxid >> 32 == 0 && !serves;
     let has_own_znodes = stored.zxid >> 32 == 0 && stored.znodes > 0;
     let is_refused = || local.running().is_some_and(|it| it.trouble.is_some());
+    let successor = successor(stored, serves, others).filter(|_| !is_recovered);
+    if let Some(Other { host, .. }) = successor.filter(|_| !args.set_aside) {
+        let what = format!(
+            "{host} has the data of another ensemble, and this host's may be newer; to give that up, \
+             add --set-aside and restart the clients. After a recovery there you can instead repeat \
+             it with --epoch {}",
+            stored.epoch + EPOCH_LEAP
+        );
+        return Err(Failure::new(exit::EXISTS, what));
+    }
     let why = match args.set_aside {
         _ if is_copy || (fits && has_own_znodes) => return Ok(Data::Keep),
-        true if is_recovered || !serves && (!fits || is_refused()) => return Ok(Data::SetAside),
+        true if is_recovered || successor.is_some() || !serves && (!fits || is_refused()) => {
+            return Ok(Data::SetAside);
+        }
         false
             if is_recovered
                 && !serves
@@ -183,4 +195,16 @@ fn of_member(
         }
     };
     Err(Failure::new(exit::EXISTS, format!("{} {why}", local.args.conf.display())))
+}
+
+/// The host whose ensemble this host's data does not belong to, if that ensemble was just recovered, or
+/// serves while this host does not. Its epoch may be lower: a recovery cannot ask stopped members for theirs.
+fn successor<'a>(stored: &Stored, serves: bool, others: &'a [Other]) -> Option<&'a Other> {
+    let own = stored.ensemble.as_ref().filter(|_| serves || !is_just_recovered(stored.zxid))?;
+    others.iter().find(|other| {
+        other.facts.as_ref().is_some_and(|facts| {
+            let is_foreign = facts.ensemble.as_ref().is_some_and(|id| id != own);
+            is_foreign && (is_just_recovered(facts.last_txn) || (other.serves && !serves))
+        })
+    })
 }

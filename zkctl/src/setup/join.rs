@@ -175,7 +175,7 @@ fn place(
         server.client =
             server.client.map(|own| known.client.filter(|_| listed.is_some()).unwrap_or(own));
     }
-    server.observer = args.observer || replaces_observer(list, &serving, id, dead)?;
+    server.observer = replaces_observer(list, &serving, id, dead)? || args.observer;
     let dead = dead.filter(|dead| *dead != id && list.servers.contains_key(dead));
     let place = Place { id, server, dead };
     place.within(list).complete(&zoo_cfg::RULES).map_err(|why| {
@@ -200,7 +200,7 @@ fn replaces_observer(
         Some((dead, Some(_))) if dead != id && list.voters().any(|voter| voter == id) => {
             let what = format!(
                 "this host is server {id} already; run this on the new host, or go on with one \
-                     member less: zkctl cluster remove {dead}"
+                 member less: zkctl cluster remove {dead}"
             );
             return Err(Failure::new(exit::EXISTS, what));
         }

@@ -44,15 +44,40 @@ pub struct Running {
 }
 
 /// What a data directory or a backup holds.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Stored {
     pub zxid: i64,
     /// The time of the newest txn.
     pub time_ms: i64,
-    /// Without the server's own.
+    /// Those of clients, counted as the server does to decide whether it joins as an empty one.
     pub znodes: i64,
+    /// Those that a recovery keeps: no ephemerals.
+    pub kept_znodes: i64,
+    /// Which files of a folder that was named as the backup are missing.
+    pub warning: Option<String>,
     /// The highest that this host knows, also from data that was set aside.
     pub epoch: i64,
+    /// The list that was last in force on this host.
+    pub members: Option<Ensemble>,
+    /// The id of this host's ensemble, once all voters have it.
+    pub ensemble: Option<String>,
+}
+
+impl Stored {
+    /// From the JSON of `zk-agent recover`.
+    fn of(said: &Value) -> Option<Stored> {
+        let members = said["members"].as_str().map(zoo_cfg::parse_members);
+        Some(Stored {
+            zxid: hex(said["zxid"].as_str()?)?,
+            time_ms: said["time_ms"].as_i64()?,
+            znodes: said["found_znodes"].as_i64()?,
+            kept_znodes: said["znodes"].as_i64()?,
+            warning: said["warning"].as_str().map(str::to_owned),
+            epoch: said["epoch"].as_i64()?,
+            members: members.transpose().ok()?.flatten(),
+            ensemble: said["ensemble"].as_str().map(str::to_owned),
+        })
+    }
 }
 
 /// How long a job waits for a server.
@@ -60,7 +85,7 @@ pub fn patience(ctx: &Context<'_>) -> Duration {
     ctx.limit.unwrap_or(Duration::from_secs(60))
 }
 
-/// Whether a host in a line stands for all addresses.
+/// Whether the host of a server line is `0.0.0.0` or `::`.
 pub fn is_wildcard(host: &str) -> bool {
     host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
@@ -215,14 +240,9 @@ impl<'a> Local<'a> {
     pub fn stored(&self, options: &[OsString]) -> Result<Stored> {
         let out =
             self.tool("recover", &[options, &["--dry-run".into(), "--json".into()]].concat())?;
-        let said: Value = serde_json::from_str(&out).unwrap_or_default();
-        let [time_ms, znodes, epoch] =
-            ["time_ms", "znodes", "epoch"].map(|name| said[name].as_i64());
-        let zxid = said["zxid"].as_str().and_then(hex);
-        let stored =
-            || Some(Stored { zxid: zxid?, time_ms: time_ms?, znodes: znodes?, epoch: epoch? });
+        let said = serde_json::from_str(&out).unwrap_or_default();
         let what = "zk-agent recover has an unknown output; install the version of this zkctl";
-        stored().ok_or_else(|| Failure::new(exit::FAILED, what))
+        Stored::of(&said).ok_or_else(|| Failure::new(exit::FAILED, what))
     }
 
     /// The server's own data. With `is_given_up`, data that cannot be read counts as none.

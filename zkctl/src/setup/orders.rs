@@ -82,7 +82,10 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
         (report.list.as_ref() == Some(&list)).then_some((client, report))
     });
     let seen = states(&Survey::new(ctx)?, &list, own.as_ref().map(|(_, report)| report));
-    let gone = list.servers.remove(&id).ok_or_else(|| no_such_member(&list, id))?;
+    let gone = list.servers.remove(&id).ok_or_else(|| {
+        let (failure, next) = (no_such_member(&list, id), "zkctl cluster save-list on each member");
+        Failure { what: format!("{failure}. If it was removed just now, run {next}"), ..failure }
+    })?;
     list.groups.remove(&id);
     list.weights.remove(&id);
     let mut serving = serving(&seen);

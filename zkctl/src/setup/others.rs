@@ -12,14 +12,31 @@ use crate::survey::{Facts, in_parallel};
 /// How far `cluster recover` raises the epoch.
 pub const EPOCH_LEAP: i64 = 1000;
 
-/// A server that runs as a member of some ensemble.
+/// A server that runs as a member of some ensemble, or alone on the data of one.
 pub struct Other {
-    /// In the list that was asked.
-    pub id: i64,
     pub host: String,
     pub serves: bool,
     /// `None` for Apache's server, an older zk-agent, or a client port that is closed to this host.
     pub facts: Option<Facts>,
+    /// What the server at its address reports, if that one is standalone or has another id.
+    pub stranger: Option<Facts>,
+}
+
+impl Other {
+    /// What the server at its address reports, whatever its id is.
+    pub fn found(&self) -> Option<&Facts> {
+        self.facts.as_ref().or(self.stranger.as_ref())
+    }
+
+    /// Whether it serves the data of an ensemble or of a recovery as a standalone server.
+    pub fn serves_alone(&self) -> bool {
+        self.found().is_some_and(|facts| facts.is_standalone && facts.zxid >> 32 > 0)
+    }
+}
+
+/// Whether a history that ends with this txn was recovered, and not written to since.
+pub fn is_just_recovered(last_txn: i64) -> bool {
+    last_txn >> 32 >= EPOCH_LEAP && last_txn as u32 == 0
 }
 
 /// Those of a list that run, without the server `me`.
@@ -32,13 +49,21 @@ pub fn running(
     let survey = local.survey(ctx, list)?;
     let mut seen = survey.members(list);
     seen.retain(|seen| Some(seen.id) != me);
+    let own = me.and_then(|id| list.servers.get(&id)).map(|server| survey.address_of(server));
     let found = in_parallel(&seen, |seen| {
-        let address = &list.servers[&seen.id].addresses[0];
-        let (serves, facts) = (seen.status.mode().is_some(), seen.facts.clone());
+        let server = &list.servers[&seen.id];
+        let (address, client) = (&server.addresses[0], survey.address_of(server));
+        let is_stranger = seen.address.is_none() && own.as_ref() != Some(&client);
+        let other = Other {
+            host: address.host.clone(),
+            serves: seen.status.mode().is_some(),
+            facts: seen.facts.clone(),
+            stranger: is_stranger.then(|| survey.ask(&client).facts).flatten(),
+        };
         // Every member listens for votes.
         let election = joined(&address.host, &address.election_port.to_string());
-        let runs = serves || facts.is_some() || connect(&election, survey.limit()).is_ok();
-        runs.then(|| Other { id: seen.id, host: address.host.clone(), serves, facts })
+        let answers = other.serves || other.facts.is_some() || other.serves_alone();
+        (answers || connect(&election, survey.limit()).is_ok()).then_some(other)
     });
     Ok(found.into_iter().flatten().collect())
 }

@@ -15,7 +15,7 @@ use super::others::{self, EPOCH_LEAP, Other};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::host::of_file;
-use crate::output::{date, remark};
+use crate::output::{date, printable, remark};
 
 /// cluster recover
 pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
@@ -30,7 +30,7 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     let with_epoch =
         |epoch: i64| [&options[..], &["--epoch".into(), epoch.to_string().into()]].concat();
     let stored = local.stored(&args.epoch.map_or(options.clone(), with_epoch))?;
-    let known = check(ctx, args, &local, new.as_ref(), stored)?;
+    let known = check(ctx, args, &local, new.as_ref(), &stored)?;
     let epoch = args.epoch.unwrap_or(known.max(stored.epoch) + EPOCH_LEAP);
     if epoch <= known {
         return Err(Failure::usage(format!(
@@ -46,7 +46,8 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
         change.settings.set("standaloneEnabled", "false");
     }
     change.check(&local)?;
-    let Stored { zxid, znodes, time_ms, .. } = stored;
+    stored.warning.iter().for_each(|cause| remark(&format!("warning: {}", printable(cause))));
+    let Stored { zxid, kept_znodes: znodes, time_ms, .. } = stored;
     remark(&format!(
         "going on with {znodes} znodes as of zxid {zxid:#x}, {}: later writes are lost, and so are \
          all sessions",
@@ -61,12 +62,13 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     if !args.yes && !args.local.dry_run {
         confirm(false)?;
         // The question may have been open for long.
-        check(ctx, args, &local, new.as_ref(), stored)?;
+        check(ctx, args, &local, new.as_ref(), &stored)?;
     }
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
     if args.hosts.len() < 2 {
         local.must_serve(ctx)?;
-        tell(ctx, &format!("the server serves alone, in epoch {epoch} or later"));
+        let next = "for an ensemble, run zkctl cluster init here first, and then on the others";
+        tell(ctx, &format!("the server serves alone, in epoch {epoch} or later; {next}"));
         return Ok(());
     }
     let mut words = [args.hosts.clone(), args.ports.words()].concat();
@@ -90,7 +92,7 @@ fn check(
     args: &Recover,
     local: &Local<'_>,
     new: Option<&(Ensemble, i64)>,
-    stored: Stored,
+    stored: &Stored,
 ) -> Result<i64> {
     let refuse = |what: String| Err(Failure::new(exit::NO, what));
     let is_backup = args.from.is_some();
@@ -101,14 +103,24 @@ fn check(
                 .into(),
         );
     }
-    let own = [local.in_force(), local.list.clone()].into_iter().flatten().map(|it| (it, local.id));
+    // The file may lack members that have joined since it was written.
+    let last_in_force = local.id.and(stored.members.clone());
+    let own = [last_in_force, local.in_force(), local.list.clone()];
+    let own = own.into_iter().flatten().map(|it| (it, local.id));
     let (mut asked, mut epoch) = (Vec::new(), 0);
     for (mut list, me) in own.chain(new.map(|(list, id)| (list.clone(), Some(*id)))) {
         list.servers.retain(|_, server| !asked.contains(&server.addresses));
         asked.extend(list.servers.values().map(|server| server.addresses.clone()));
-        for Other { host, serves, facts, .. } in others::running(ctx, local, &list, me)? {
+        for other in others::running(ctx, local, &list, me)? {
             let stop = "run systemctl stop zk-agent on all other members first";
+            let (is_alone, Other { host, serves, facts, .. }) = (other.serves_alone(), other);
             match facts {
+                _ if is_alone => {
+                    return refuse(format!(
+                        "{host} serves alone, and only one host can be recovered; to go on from its \
+                         data, run zkctl cluster init there and then here. Otherwise {stop}"
+                    ));
+                }
                 _ if serves => {
                     return refuse(format!(
                         "{host} serves, so there is a quorum; to give up its data, {stop}"

@@ -32,7 +32,8 @@ const POLL_EVERY: Duration = Duration::from_millis(20);
 /// How long a snapshot may wait for the one that runs, and for the disk.
 const PATIENCE: Duration = Duration::from_secs(600);
 const OF_A_MEMBER: &str = "this server is a member of an ensemble, and would differ from the others after a \
-    restore; run `zkctl cluster recover --from BACKUP` on its host";
+    restore; stop the others, and run `zkctl cluster recover HOST.. --from BACKUP` on its host, with the \
+    names of all members";
 
 /// The status and the reason of a failure.
 pub type Failure = (u16, String);

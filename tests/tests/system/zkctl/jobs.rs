@@ -68,7 +68,9 @@ fn members_join_lead_and_leave() {
     hosts.until(1, "zkctl cluster status", 0);
 
     let replace = "replace 3 --servers @1:$PORT --host @5";
-    has(hosts.job(5, replace, 10), "server 3 serves");
+    for role in ["", "--observer"] {
+        has(hosts.job(5, &format!("{replace} {role}"), 10), "server 3 serves");
+    }
     hosts.stop(3);
     hosts.until(1, "zkctl sync /", 0);
     has(hosts.job(2, "replace 3 --servers @1:$PORT --host @2", 4), "server 2 already");
@@ -169,6 +171,76 @@ fn a_backup_is_restored_into_a_server_and_into_an_ensemble() {
 }
 
 #[test]
+fn a_host_that_was_recovered_alone_gets_no_rival() {
+    let hosts = Hosts::installed(3);
+    hosts.init();
+    hosts.ends(1, "zkctl create /saved && zkctl backup ../backup && zkctl create /later", 0);
+    (2..=3).for_each(|n| hosts.stop(n));
+    let recover = "recover --from ../backup --yes";
+    hosts.job(1, recover, 0);
+    has(hosts.job(2, recover, 10), "127.0.0.1 serves alone");
+    has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "run this command there first");
+    hosts.init();
+    (1..=3).for_each(|n| assert_eq!(hosts.znodes(n), "saved"));
+}
+
+#[test]
+fn a_recovery_below_the_epoch_of_stopped_members_is_not_passed_over() {
+    let hosts = Hosts::installed(3);
+    hosts.ends(1, "zkctl create /saved && zkctl backup ../backup", 0);
+    hosts.job(1, "recover --from ../backup --yes --epoch 5000", 0);
+    hosts.init();
+    hosts.ends(1, "zkctl create /later", 0);
+    for n in 1..=3 {
+        hosts.until(n, "grep agreed data/zk-agent/identity", 0);
+    }
+    (1..=3).for_each(|n| hosts.stop(n));
+    hosts.ends(1, "rm -r data/zk-agent", 0);
+    hosts.job(1, "recover @1 @2 @3 --id 1 --from ../backup --yes", 0);
+    has(hosts.job(2, "init @1 @2 @3 --id 2", 4), "--epoch 600");
+    for n in 2..=3 {
+        has(hosts.job(n, &format!("init @1 @2 @3 --id {n} --set-aside"), 0), "is set aside in");
+    }
+    (1..=3).for_each(|n| assert_eq!(hosts.znodes(n), "saved"));
+}
+
+#[test]
+fn a_recovery_asks_the_members_that_the_file_lacks() {
+    let hosts = Hosts::installed(5);
+    hosts.init();
+    for (old, new) in [(2, 4), (3, 5)] {
+        hosts.stop(old);
+        hosts.until(1, "zkctl sync /", 0);
+        hosts.job(new, &format!("replace {old} --servers @1:$PORT --host @{new}"), 0);
+    }
+    hosts.has_voters(1, &[1, 4, 5]);
+    hosts.stop(1);
+    hosts.until(4, "zkctl sync /", 0);
+    has(hosts.job(1, "recover --yes", 10), "127.0.0.4 serves, so there is a quorum");
+}
+
+#[test]
+fn what_the_server_takes_for_data_makes_a_host_the_one_with_data() {
+    let hosts = Hosts::installed(3);
+    hosts.ends(1, "zkctl create /precious", 0);
+    hosts.ends(2, "zkctl set / x && zkctl ls / && zkctl ls /", 0);
+    hosts.job(1, "init @1 @2 @3 --id 1", 0);
+    has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "only one host can bring data");
+}
+
+#[test]
+fn a_folder_without_its_log_is_restored_with_a_warning() {
+    let hosts = Hosts::new(1);
+    hosts.install("clientPort=PORT\nclientPortAddress=HOST\ndataLogDir=log-dir");
+    hosts.ends(1, "zkctl create /saved && zkctl backup ../backup", 0);
+    hosts.job(1, "recover --from ../backup --yes", 0);
+    hosts.ends(1, "zkctl create /later", 0);
+    hosts.stop(1);
+    hosts.ends(1, "cp -r data ../copy", 0);
+    has(hosts.job(1, "recover --from ../copy", 9), "warning: ");
+}
+
+#[test]
 fn root_needs_no_certificate_and_no_login() {
     let hosts = Hosts::new(4);
     let secrets = "umask 077; echo alice:secret > ../users; echo secret > ../password";
@@ -206,6 +278,16 @@ fn root_needs_no_certificate_and_no_login() {
     has(hosts.job(2, "recover --yes", 10), "serves, so there is a quorum");
     hosts.job(2, "replace", 0);
     hosts.ends(2, &format!("zkctl {alice} stat /kept && zkctl cluster remove 4"), 0);
+
+    hosts.stop(4);
+    hosts.until(1, "zkctl cluster status && zkctl cluster move-leader 3", 0);
+    (2..=3).for_each(|n| hosts.stop(n));
+    hosts.until(1, "zkctl health --admin ./admin.sock | grep quorum.sick", 0);
+    hosts.job(1, "recover @1 @2 @3 --id 1 --yes", 0);
+    (2..=3).for_each(|n| drop(hosts.job(n, &format!("init @1 @2 @3 --id {n}"), 0)));
+    hosts.ends(3, &format!("zkctl --timeout 60 wait --synced && zkctl {alice} stat /kept"), 0);
+    hosts.job(3, "reset --yes", 0);
+    hosts.ends(3, &format!("zkctl {alice} stat /kept"), 3);
 }
 
 #[test]
