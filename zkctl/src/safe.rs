@@ -11,12 +11,14 @@ use serde_json::{Map, Value, json};
 use zk_wire::ensemble::Ensemble;
 
 use crate::admin::{Report, local_report};
+use crate::client_addresses::joined;
 use crate::cluster::{CONFIG, parse_config};
 use crate::conn::{Conn, Target, addresses};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
+use crate::fourletter::connect;
 use crate::quorum::is_quorum;
-use crate::survey::{Seen, Status, Survey};
+use crate::survey::{Seen, Status, Survey, in_parallel};
 
 /// The state of a member that the leader does not report as up to date.
 pub const NOT_SYNCED: &str = "is not in sync with the leader";
@@ -26,6 +28,9 @@ const STANDALONE: &str =
 
 /// Time for serving members to reach the newest zxid that was seen at the start.
 const CATCH_UP: Duration = Duration::from_secs(2);
+
+/// Time limit for a connection that only shows whether a name leads to a server.
+const CONNECT: Duration = Duration::from_secs(1);
 
 /// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -163,13 +168,32 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
     Ok(of_member(&ensemble, id, mode, || staying(&survey, &ensemble)))
 }
 
-fn judge(ctx: &mut Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<Verdict> {
-    match local_report(ctx)? {
-        Some((_, report)) => {
-            Ok(by_report(&Survey::new(ctx)?, &report, args.id.unwrap_or(report.id)))
-        }
-        None => by_client_ports(ctx, args.id, servers),
-    }
+/// The verdict, and whether it is safe and no reason is left to wait.
+fn judge(ctx: &mut Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<(Verdict, bool)> {
+    let Some((_, report)) = local_report(ctx)? else {
+        let verdict = by_client_ports(ctx, args.id, servers)?;
+        let is_safe = verdict.safe;
+        return Ok((verdict, is_safe));
+    };
+    let survey = Survey::new(ctx)?;
+    let verdict = by_report(&survey, &report, args.id.unwrap_or(report.id));
+    let are_reached = |list: &Ensemble| names_lead_to(&survey, list, &verdict.staying);
+    let is_ready = verdict.safe && (args.wait == 0.0 || report.list.iter().all(are_reached));
+    Ok((verdict, is_ready))
+}
+
+/// Whether these members can be reached by their names. One that has a new address follows at once, but
+/// nobody could follow it as the next leader while DNS has the old one.
+fn names_lead_to(survey: &Survey, list: &Ensemble, ids: &[i64]) -> bool {
+    let reached = in_parallel(ids, |id| {
+        let server = &list.servers[id];
+        let election =
+            server.addresses.iter().map(|it| joined(&it.host, &it.election_port.to_string()));
+        // The client port comes first, because a member may log a connection to the other.
+        let mut addresses = [survey.address_of(server)].into_iter().chain(election);
+        addresses.any(|address| connect(&address, CONNECT).is_ok())
+    });
+    !reached.contains(&false)
 }
 
 /// Decides from the members that are up to date, which `ask` returns as [`staying`] does.
@@ -236,14 +260,13 @@ pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
     let found = loop {
         let found = judge(ctx, args, &servers);
         let usage = matches!(&found, Err(failure) if failure.exit == exit::USAGE);
-        let safe = matches!(&found, Ok(verdict) if verdict.safe);
-        if safe || usage || Instant::now() >= until {
+        if matches!(found, Ok((_, true))) || usage || Instant::now() >= until {
             break found;
         }
         ctx.go_on()?;
         std::thread::sleep(PAUSE);
     };
-    let verdict = found?;
+    let (verdict, _) = found?;
     ctx.printer.record(verdict.fields(&servers[0]))?;
     match verdict.safe {
         true => Ok(()),

@@ -13,6 +13,7 @@
 #   DRILL_KEEP   1 leaves the namespaces for a look
 #   DRILL_JOBS   situations that run at once (3)
 #   DRILL_CPU    the processor time of the server in slow_start (30m)
+#   DRILL_HAND_OVER  the seconds that a stopping pod may wait in stale_name (30); 0 shows why it must
 #   RELEASED     a checkout of the last release, with its image as zk-agent:released (target/released)
 # shellcheck source-path=SCRIPTDIR disable=SC2034
 set -uo pipefail
@@ -36,12 +37,17 @@ note() { echo "$*" >> "$work/notes"; }
 fault() { echo "$*" >> "$work/faults"; }
 broken() { echo "$*" >> "$work/broken"; exit; }
 
+# A file for each pod, also for those that a later one of the same name replaces.
+save_logs() {
+    cp -ru /var/log/pods/"$space"_* "$work" 2> /dev/null
+}
+
 clean_up() {
-    local pod
     stop_client
+    kill "$logger"
     [ -z "$watcher" ] || kill "$watcher"
     k get events --sort-by .lastTimestamp > "$work/events"
-    for pod in $(k get pods -o name); do k logs --timestamps "$pod" > "$work/${pod#pod/}.log"; done
+    save_logs
     [ "$name" != eviction ] || kubectl uncordon node
     [ -z "${DRILL_KEEP-}" ] || return
     k delete sts zk --cascade=orphan
@@ -53,6 +59,8 @@ clean_up() {
 try() {
     name=$1 made=${1//_/-}-$RANDOM client='' watcher='' login=()
     space=$made
+    while sleep 1; do save_logs; done &
+    logger=$!
     trap clean_up EXIT
     kubectl create namespace "$space"
     kubectl label namespace "$space" pod-security.kubernetes.io/{enforce,warn}=restricted || broken "no namespace"

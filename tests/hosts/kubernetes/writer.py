@@ -39,7 +39,7 @@ zk.create("/alive", ephemeral=True)
 for number in itertools.count():
     try:
         zk.create(f"/drill/{number}")
-        print(f"{time.monotonic():.3f} {number} {zk._session_id:x}", flush=True)
+        print(f"{time.time():.3f} {number} {zk._session_id:x}", flush=True)
     except KazooException as error:
         print(time.strftime("%T"), number, repr(error), file=sys.stderr)
     time.sleep(0.05)

@@ -14,6 +14,22 @@ leader_() {
     judge
 }
 
+# The leader stops while DNS has the old address of the server that will be elected next.
+stale_name_() {
+    local name=zk-2.zk-headless.$space.svc.cluster.local
+    install --set handOver="${DRILL_HAND_OVER:-30}" && write
+    # Earlier answers leave the cache, so that the next one stays for its whole time.
+    sleep 30
+    getent hosts "$name" || broken "zk-2 has no address"
+    k delete pod zk-2
+    has_followed() { [ "$(mode 2)" = follower ]; }
+    within 60 has_followed || broken "zk-2 does not follow"
+    [[ $(getent hosts "$name") != "$(address 2) "* ]] || note "DNS had the new address already"
+    k delete pod "zk-$(leader)"
+    settles "the leader back after"
+    judge
+}
+
 all_pods_() {
     install && write
     k delete pods --all
