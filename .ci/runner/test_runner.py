@@ -37,9 +37,10 @@ class RealTable(unittest.TestCase):
         for pattern in {pattern for stage in TABLE.stages.values() for pattern in TABLE.patterns(stage)}:
             self.assertTrue(any(fnmatch(file, pattern) for file in files), pattern)
 
-    def test_the_nightly_workflow_runs_every_part(self):
+    def test_the_nightly_workflow_runs_every_part_that_its_runners_can(self):
         workflow = (TOP / ".github/workflows/ci.yml").read_text()
-        for call in [f"full {part}" for part in TABLE.parts] + TABLE.affected(["nightly"], None):
+        parts = set(TABLE.parts) - {"kubernetes", "kubernetes-jobs"}
+        for call in [f"full {part}" for part in parts] + TABLE.affected(["nightly"], None):
             self.assertIn(json.dumps(call), workflow)
 
     def test_a_change_chooses_its_stages(self):

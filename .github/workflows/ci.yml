@@ -1,4 +1,5 @@
-# Only calls .ci/run: the gate for each change, and everything else each night.
+# Only calls .ci/run: the gate for each change, and the rest each night. The parts kubernetes and kubernetes-jobs are
+# left out: they need version 1 of control groups, which these runners lack.
 name: ci
 
 on:
@@ -21,7 +22,7 @@ jobs:
         stages: >-
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[""]' ||
           '["full rust", "full faults", "full clients", "full packages", "full deploy",
-          "full kubernetes", "full kubernetes-jobs", "oldest-rust", "advisories", "reproduce"]') }}
+          "oldest-rust", "advisories", "reproduce"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
