@@ -5,6 +5,7 @@ pub mod certificate;
 pub mod shared;
 mod client;
 pub mod compare;
+mod falsify;
 pub mod load;
 mod member;
 

@@ -1,7 +1,8 @@
 //! zk-test failover [ROUNDS [ZNODES]]: three servers on loopback, whose leader is killed, stopped by SIGSTOP,
 //! and asked to end; how long until the first write through another server is acknowledged, in ms. Then
-//! how long a server that was killed takes to serve again, and one that has lost its disk, and what
-//! single writes at the leader take meanwhile. The tree has ZNODES znodes of 100 bytes.
+//! how long a server that was killed takes to serve again, one that has lost its disk, one with a damaged
+//! log and one with a wrong tree, and what single writes at the leader take meanwhile. The tree has ZNODES
+//! znodes of 100 bytes.
 //!
 //! A measurement to look at, not a test: it holds for the machine and the build it ran on.
 
@@ -20,6 +21,15 @@ enum End {
     Kill,
     Stop,
     Terminate,
+}
+
+/// What a follower has when it comes back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Disk {
+    Intact,
+    Wiped,
+    Damaged,
+    WrongTree,
 }
 
 /// One round; ms from the signal to the first acknowledged write.
@@ -67,15 +77,24 @@ fn load(ensemble: &mut Ensemble, znodes: usize) {
     }
 }
 
-/// A follower goes and comes back, with its disk or without. Prints how long it takes to serve, and
-/// what writes at the leader take meanwhile.
-fn back(ensemble: &mut Ensemble, wiped: bool, number: usize) {
+/// A follower goes and comes back. Prints how long it takes to serve with the right tree, and what
+/// writes at the leader take meanwhile.
+fn back(ensemble: &mut Ensemble, disk: Disk, number: usize) {
     let leader = ensemble.wait_serving(3);
-    let at = (leader + 1) % 3;
-    ensemble.servers[at].kill();
-    if wiped {
-        ensemble.wipe(at);
+    let (at, path) = ((leader + 1) % 3, format!("/{disk:?}-{number}"));
+    ensemble.first_write(&[at], &path);
+    match disk {
+        Disk::Intact | Disk::Wiped => ensemble.servers[at].kill(),
+        // Without a clean stop the last txn could pass for a torn write.
+        Disk::Damaged | Disk::WrongTree => drop(ensemble.servers[at].terminate()),
     }
+    match disk {
+        Disk::Intact => {}
+        Disk::Wiped => ensemble.wipe(at),
+        Disk::Damaged | Disk::WrongTree => drop(ensemble.falsify(at, &path, disk != Disk::Damaged)),
+    }
+    let repairs = |all: &Ensemble| all.servers[at].output().matches("repair: done").count();
+    let wanted = repairs(ensemble) + usize::from(matches!(disk, Disk::Damaged | Disk::WrongTree));
     let mut conn = Conn::open(ensemble.address(leader));
     conn.call(Op::CREATE, &record::create("/back", b"", 0));
     let (mut took, begun) = (Vec::new(), Instant::now());
@@ -85,16 +104,14 @@ fn back(ensemble: &mut Ensemble, wiped: bool, number: usize) {
         let asked = Instant::now();
         assert_eq!(conn.code(Op::SET_DATA, &set), Code::OK);
         took.push(asked.elapsed().as_secs_f64() * 1000.0);
-        if took.len() % 16 == 0 && ensemble.mode(at).is_some() {
+        if took.len() % 16 == 0 && repairs(ensemble) == wanted && ensemble.mode(at).is_some() {
             break;
         }
     }
     let whole = begun.elapsed().as_millis();
     took.sort_by(f64::total_cmp);
     let (middle, worst) = (took[took.len() / 2], took[took.len() - 1]);
-    println!(
-        "back {number}, wiped={wiped}: {whole} ms; writes p50 {middle:.2} worst {worst:.1} ms"
-    );
+    println!("back {number}, {disk:?}: {whole} ms; writes p50 {middle:.2} worst {worst:.1} ms");
 }
 
 pub fn main() -> ExitCode {
@@ -113,8 +130,10 @@ pub fn main() -> ExitCode {
         println!("{end:?}: min {:.0} p50 {:.0} max {:.0} ms", took[0], took[last / 2], took[last]);
     }
     for number in 0..rounds.min(3) {
-        back(&mut ensemble, false, number);
-        back(&mut ensemble, true, number);
+        // A server repairs itself once a day, which a wiped one has forgotten.
+        for disk in [Disk::Intact, Disk::Wiped, Disk::Damaged, Disk::Wiped, Disk::WrongTree] {
+            back(&mut ensemble, disk, number);
+        }
     }
     ExitCode::SUCCESS
 }

@@ -1,17 +1,13 @@
 //! Edited lists, restored disks, standalone pasts and repairs, on real servers.
 
 use std::fs;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use zk_agent::disk::record;
-use zk_agent::disk::segment::RECORDS_START;
 use zk_tests::ensemble::{Ensemble, Member, compare};
 use zk_tests::fixture::Conn;
 use zk_tests::server::Kind;
 use zk_tests::words;
-use zk_wire::Zxid;
 
 use crate::admin::http::{self, Admin};
 
@@ -48,27 +44,6 @@ fn entry(dir: &Path, prefix: &str) -> PathBuf {
         .filter(|path| path.file_name().unwrap().to_string_lossy().starts_with(prefix))
         .min()
         .unwrap()
-}
-
-/// Changes the first letter of a path in a stopped server's log, perhaps with a new checksum. Returns the
-/// segment's bytes.
-fn falsify(ensemble: &Ensemble, at: usize, path: &str, is_sealed: bool) -> Vec<u8> {
-    let segment = entry(&ensemble.data_dir(at).join("zk-agent"), "log-");
-    let mut bytes = fs::read(&segment).unwrap();
-    let find =
-        |bytes: &[u8], text: &str| bytes.windows(text.len()).position(|it| it == text.as_bytes());
-    let (place, mut record) = (find(&bytes, path).unwrap(), 0..RECORDS_START as usize);
-    while record.end < place {
-        record = record.end..record.end + find(&bytes[record.end..], "zkag.end").unwrap() + 8;
-    }
-    bytes[place + 1] ^= 1;
-    if is_sealed {
-        let [salt, watermark] = [24, record.start + 24]
-            .map(|at| u64::from_le_bytes(*bytes[at..].first_chunk().unwrap()));
-        record::seal(&mut bytes[record.clone()], salt, record.start as u64, Zxid(watermark as i64));
-    }
-    fs::File::options().write(true).open(segment).unwrap().write_all_at(&bytes, 0).unwrap();
-    bytes
 }
 
 /// Goal: two empty members and one with an edited file do not split off; the list changes with the last
@@ -206,7 +181,7 @@ fn a_member_repairs_itself() {
         let at = (leader + 1) % 3;
         write(&ensemble, &[0, 1, 2], "/precious");
         ensemble.servers[at].terminate();
-        let damaged = falsify(&ensemble, at, "/precious", is_sealed);
+        let damaged = ensemble.falsify(at, "/precious", is_sealed);
         ensemble.servers[at].respawn();
         ensemble.wait_until("the repair", |all| {
             all.first_write(&[leader], "/later");
@@ -223,7 +198,7 @@ fn a_member_repairs_itself() {
         assert_eq!(Admin::of(&ensemble.servers[at]).metric("zk_agent_repairs_total"), Some(1.0));
         write(&ensemble, &[0, 1, 2], "/second");
         ensemble.servers[at].terminate();
-        falsify(&ensemble, at, "/second", is_sealed);
+        ensemble.falsify(at, "/second", is_sealed);
         ensemble.servers[at].respawn();
         ensemble.wait_until("no second repair", |all| {
             all.first_write(&[leader], "/later");
