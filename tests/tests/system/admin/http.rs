@@ -125,7 +125,10 @@ pub fn request(line: &str, headers: &[&str], body: &[u8]) -> Vec<u8> {
 /// Calls a unix socket of the admin port, which accepts any host name.
 pub fn call_socket(path: &Path, line: &str, body: &[u8]) -> Answer {
     let mut link = BufReader::new(UnixStream::connect(path).unwrap());
-    link.get_mut().write_all(&request(line, &["Host: any", "X-Requested-With: a"], body)).unwrap();
+    // Only a change needs the second header.
+    let headers =
+        &["Host: any", "X-Requested-With: a"][..if line.starts_with("GET") { 1 } else { 2 }];
+    link.get_mut().write_all(&request(line, headers, body)).unwrap();
     Answer::read(&mut link, true)
 }
 
