@@ -52,7 +52,7 @@ fn a_vote_for_a_joiner_blocks_no_election() {
 /// does not join.
 #[test]
 fn an_old_member_stays_out_of_a_recovery() {
-    for seed in [100_019, 102_253, 102_996, 213_481, 217_956, 1_138_702] {
+    for seed in [100_019, 102_253, 102_996, 213_481, 217_956, 1_138_702, 2_098_132] {
         assert_eq!(trial::run(seed, false).result.err().map(|failure| failure.text), None);
     }
 }

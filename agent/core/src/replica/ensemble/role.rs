@@ -208,6 +208,7 @@ impl Role {
     }
 
     fn on_notification(&mut self, host: &mut Host, from: Sid, payload: &[u8]) -> RoleResult {
+        let is_empty = candidate(host).disk != EmptyDisk::Votes;
         let (now, cx, peers) = (host.cx.now, &mut host.cx, &mut *host.peers);
         if peers.voting.ignores(now, from) {
             return Ok(());
@@ -244,8 +245,7 @@ impl Role {
         match self {
             Role::Flushing => return Ok(()),
             Role::Looking => {
-                let waits = voting.election.abstains() && heard.state == State::Looking;
-                if waits && members.would_skip_voter(payload) {
+                if is_empty && heard.state == State::Looking && members.would_skip_voter(payload) {
                     return Ok(());
                 }
                 if members.adopt(cx, voting, host.pipeline, payload) {
