@@ -57,6 +57,12 @@ fn an_old_member_stays_out_of_a_recovery() {
     }
 }
 
+/// Goal: the simulated operator gives no order to a replaced leader that has just woken up.
+#[test]
+fn an_order_waits_for_a_single_leader() {
+    assert_eq!(trial::run(2_094_040, false).result.err().map(|failure| failure.text), None);
+}
+
 #[test]
 fn a_list_from_before_a_restore_keeps_no_member_out() {
     assert_eq!(trial::run(302_364, false).result.err().map(|failure| failure.text), None);

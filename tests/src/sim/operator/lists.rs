@@ -100,10 +100,12 @@ impl World {
 
     /// 35: a healthy ensemble takes any list, by edited files or by an order.
     pub(in crate::sim) fn i35_a_list_comes_into_force(&mut self) {
-        // A paused leader still looks healthy after the others have replaced it.
+        // A leader that the others have replaced looks healthy during its pause, and briefly after it.
         let runs = |world: &World, it: usize| world.servers[it].paused_until_ms <= world.now_ms;
         let is_whole = |world: &World| {
-            (0..world.servers.len()).all(|it| world.is_healthy(it) && runs(world, it))
+            let leaders = world.servers.iter().filter_map(|it| it.replica.as_ref()?.leads());
+            leaders.count() == 1
+                && (0..world.servers.len()).all(|it| world.is_healthy(it) && runs(world, it))
         };
         // Earlier edits take effect first.
         self.pass(1_000);
