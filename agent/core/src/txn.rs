@@ -53,6 +53,7 @@ impl TxnHeader {
     }
 
     /// Reads the 32 bytes.
+    #[inline(always)]
     pub fn decode(reader: &mut Reader<'_>) -> Result<TxnHeader> {
         Ok(TxnHeader {
             session: reader.long("TxnHeader.clientId")?,

@@ -324,6 +324,7 @@ impl Clients {
     }
 
     /// Whether a connection's requests must not be read, because of its own queue or the server's.
+    #[inline(always)]
     fn is_overloaded(&self, cx: &Cx, pipeline: &Pipeline, id: ConnId) -> bool {
         let crowded = pipeline.pending().len().max(self.throttled.len())
             > cx.config.outstanding_max
