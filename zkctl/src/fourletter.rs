@@ -57,6 +57,8 @@ pub fn connect(server: &str, limit: Duration) -> std::io::Result<TcpStream> {
                 last = std::io::ErrorKind::ConnectionRefused.into();
             }
             Ok(stream) => return Ok(stream),
+            // A refusal says more than the error of a further address, such as IPv6 where it is off.
+            Err(_) if last.kind() == std::io::ErrorKind::ConnectionRefused => {}
             Err(error) => last = error,
         }
     }

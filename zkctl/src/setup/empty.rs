@@ -64,7 +64,7 @@ pub fn reset(ctx: &mut Context<'_>, args: &Reset) -> Result<()> {
     // Clients of the ensemble must not find an empty server at a member's address.
     let change = Change::standalone(&local, Some(LOOPBACK), Data::SetAside);
     change.check(&local)?;
-    remark(&format!("the server starts empty; its data is set aside in {}", local.data.display()));
+    remark(&format!("the server starts empty; its data in {} is set aside", local.data.display()));
     if let (Some(list), Some(id)) = (local.in_force(), local.id)
         && list.servers.contains_key(&id)
     {

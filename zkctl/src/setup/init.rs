@@ -12,6 +12,7 @@ use super::local::{Local, Stored};
 use super::others::{self, EPOCH_LEAP, Other, is_just_recovered};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
+use crate::output::date;
 use crate::survey::Facts;
 use crate::{safe, zoo_cfg};
 
@@ -97,7 +98,11 @@ fn compare_lists(ctx: &Context<'_>, list: &Ensemble, others: &[Other]) -> Result
                  cluster recover there with these"
             ));
         }
-        tell(ctx, &format!("{host} runs with another list; give all the same hosts, in one order"));
+        let remedy = match serves {
+            true => "to add this host to its ensemble, use zkctl cluster join",
+            false => "give all the same hosts, in one order",
+        };
+        tell(ctx, &format!("{host} runs with another list; {remedy}"));
     }
     Ok(())
 }
@@ -126,12 +131,16 @@ fn of_standalone(args: &Init, id: i64, stored: &Stored, others: &[Other]) -> Res
         None if id != 1 => Some("runs and does not report whether it has some".to_owned()),
         _ => None,
     };
-    let found = others.iter().find_map(|other| Some((&other.host, rival(other)?)));
-    let Some((host, why)) = found.filter(|_| stored.znodes > 0) else { return Ok(Data::Keep) };
+    let found = others.iter().find_map(|other| Some((other, rival(other)?)));
+    let Some((other, why)) = found.filter(|_| stored.znodes > 0) else { return Ok(Data::Keep) };
+    // Nobody is advised to empty a member of an ensemble, or a recovered server.
+    let is_new = !other.serves && other.facts.as_ref().is_some_and(|facts| facts.zxid >> 32 == 0);
     let what = format!(
-        "this host has {} znodes, and {host} {why}; only one host can bring data. Save these with \
-         zkctl export and add --set-aside, or run zkctl cluster reset there",
-        stored.znodes
+        "this host has {} znodes, and {} {why}; only one host can bring data. Save these with \
+         zkctl export and add --set-aside{}",
+        stored.znodes,
+        other.host,
+        if is_new { ", or run zkctl cluster reset there" } else { "" }
     );
     Err(Failure::new(exit::NO, what))
 }
@@ -156,12 +165,14 @@ fn of_member(
     let is_copy = zoo_cfg::my_id(&local.data).is_none() && stored.zxid >> 32 == 0 && !serves;
     let has_own_znodes = stored.zxid >> 32 == 0 && stored.znodes > 0;
     let is_refused = || local.running().is_some_and(|it| it.trouble.is_some());
+    let state = if serves { "it serves in a quorum; " } else { "" };
+    let newest = format!("{state}newest write: {}", date(stored.time_ms));
     let successor = successor(stored, serves, others).filter(|_| !is_recovered);
     if let Some(Other { host, .. }) = successor.filter(|_| !args.set_aside) {
         let what = format!(
-            "{host} has the data of another ensemble, and this host's may be newer; to give that up, \
-             add --set-aside and restart the clients. After a recovery there you can instead repeat \
-             it with --epoch {}",
+            "{host} has the data of another ensemble, and this host's may be newer ({newest}); to give \
+             that up, add --set-aside and restart the clients. After a recovery there you can instead \
+             repeat it with --epoch {}",
             stored.epoch + EPOCH_LEAP
         );
         return Err(Failure::new(exit::EXISTS, what));
@@ -179,10 +190,10 @@ fn of_member(
         {
             return Ok(Data::SetAside);
         }
-        false if is_recovered => {
+        false if is_recovered => &format!(
             "has the members of an ensemble other than the recovered one, and its data may be \
-             newer; to give that up, add --set-aside"
-        }
+                 newer ({newest}); to give that up, add --set-aside"
+        ),
         _ if fits => return Ok(Data::Keep),
         // The server still waits for its first election, so a mistyped list can be corrected.
         _ if stored.epoch == 0 && local.running().is_some_and(|it| it.is_member && !it.serves) => {

@@ -34,7 +34,7 @@ fn own_member(ctx: &mut Context<'_>) -> Result<(Client, Report, Ensemble)> {
 /// The failure for an id that is not in the list.
 pub fn no_such_member(list: &Ensemble, id: i64) -> Failure {
     let ids: Vec<String> = list.servers.keys().map(ToString::to_string).collect();
-    Failure::usage(format!("{id}: no such member; there are {}", ids.join(", ")))
+    Failure::usage(format!("{id}: no such member; the ids are: {}", ids.join(", ")))
 }
 
 /// The id for a new member: the `given` one, or one that no member's file has for another host.
@@ -88,6 +88,10 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
     })?;
     list.groups.remove(&id);
     list.weights.remove(&id);
+    if list.voters().next().is_none() {
+        let what = format!("server {id} is the only voter; to start over, run zkctl cluster reset");
+        return Err(Failure::new(exit::NO, what));
+    }
     let mut serving = serving(&seen);
     serving.remove(&id);
     if !args.force && !is_quorum(&list, &serving) {

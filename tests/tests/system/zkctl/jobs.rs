@@ -85,7 +85,7 @@ fn members_join_lead_and_leave() {
     hosts.ends(1, r#"zkctl cluster save-list --conf zoo.cfg --reload "$START""#, 0);
     assert_eq!(hosts.read(1, "zoo.cfg").matches("server.").count(), 1);
     assert_eq!(hosts.znodes(1), "kept");
-    hosts.ends(1, "zkctl cluster remove 1", 10);
+    has(hosts.ends(1, "zkctl cluster remove 1", 10), "is the only voter");
     hosts.ends(1, "zkctl cluster admit @5 --id 5 $PORTS", 0);
     has(hosts.job(5, "join --servers @1:$PORT --host @5", 0), "one of 2 voters");
 }
@@ -165,7 +165,7 @@ fn a_backup_is_restored_into_a_server_and_into_an_ensemble() {
     // The old members return too early, and are a quorum of their own.
     (2..=3).for_each(|n| hosts.start(n));
     assert_eq!(hosts.znodes(2), "later saved");
-    has(hosts.job(2, "init @1 @2 @3 --id 2", 4), "its data may be newer");
+    has(hosts.job(2, "init @1 @2 @3 --id 2", 4), "its data may be newer (it serves in a quorum");
     (1..=3).for_each(|n| drop(hosts.job(n, &format!("init @1 @2 @3 --id {n} --set-aside"), 0)));
     (1..=3).for_each(|n| assert_eq!(hosts.znodes(n), "saved"));
 }

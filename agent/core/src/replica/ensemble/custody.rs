@@ -93,11 +93,19 @@ impl Custody {
     /// A leader lacks txns that this server must not discard.
     pub fn on_diverged(&mut self, cx: &mut Cx, leader: i64, last: Zxid) {
         let (floor, last) = (self.floor(), last.max(self.floor()));
+        let remedy = match self.lineage().recovery() {
+            recovery if recovery != Zxid::ZERO && recovery >= self.lineage().txn_through(last) => {
+                "it was just restored or recovered: to go on from that, run `zkctl cluster init HOST... \
+                 --set-aside` on the others; to give it up, run `zkctl cluster replace` here"
+            }
+            _ => {
+                "run `zkctl cluster replace` here to set them aside, or stop the others and run `zkctl \
+                 cluster recover` here to go on from them"
+            }
+        };
         let why = format!(
             "this server has txns through {last} (committed: {floor} at least) that are not all in the \
-             history of the leader, server {leader}, so it keeps its files and does not join; run `zkctl \
-             cluster replace` here to set them aside, or stop the others and run `zkctl cluster recover` \
-             here to go on from them"
+             history of the leader, server {leader}, so it keeps its files and does not join; {remedy}"
         );
         self.set_diverged(cx, why);
     }

@@ -232,8 +232,9 @@ impl Peers {
 
     fn describe_clash(&self, sid: Sid, theirs: Cluster) -> String {
         format!(
-            "server {sid} has data of ensemble {:032x}, this server of {:032x}; give the one that is \
-             wrong its own dataDir, or an empty one",
+            "server {sid} has data of ensemble {:032x}, this server of {:032x}; after a restore \
+             or a recovery run `zkctl cluster init HOST... --set-aside` on the old members, and \
+             otherwise correct the dataDir or the list of the one that is wrong",
             theirs.id, self.id.id
         )
     }

@@ -108,6 +108,10 @@ impl Membership {
                  good, run `zkctl cluster recover`"
             }
             None if self.is_dynamic || self.file.same_quorums(committed) => return None,
+            None if !committed.servers.contains_key(&self.me) => {
+                "this server is no member: if it was removed or replaced, stop and disable it; to add \
+                 it, run `zkctl cluster join` here"
+            }
             None => {
                 "write the list in force into the file, or use `zkctl cluster join` and `remove`"
             }
