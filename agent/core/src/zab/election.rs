@@ -253,7 +253,7 @@ impl Election {
     }
 
     /// Whether this server abstains, because its disk is empty.
-    pub fn abstains(&self) -> bool {
+    fn abstains(&self) -> bool {
         self.own.zxid == Zxid::NONE
     }
 

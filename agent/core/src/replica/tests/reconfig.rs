@@ -246,6 +246,22 @@ fn roles_change_without_a_restart() {
     assert_eq!(bed.answer(leader, xid), Some(Code::OK));
 }
 
+/// Server 2 has not yet heard that it is an observer. Then it acknowledges nothing more, and a change that
+/// needed it would hold up every later write.
+#[test]
+fn a_follower_that_was_just_made_an_observer_is_not_counted_on() {
+    let mut bed = three_and_two();
+    bed.held.insert(2);
+    let xid = bed.reconfigure(3, &[line(2, "observer")], "");
+    assert_eq!(bed.answer(3, xid), Some(Code::OK));
+    let xid = bed.reconfigure(3, &[participant(2)], "1");
+    assert_eq!(bed.answer(3, xid), Some(Code::NEW_CONFIG_NO_QUORUM));
+    bed.release(2);
+    bed.pass(500);
+    let xid = bed.create(2, "/a");
+    assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.story());
+}
+
 #[test]
 fn a_leader_that_moves_does_not_lead_on() {
     let mut bed = Testbed::of(&[1, 2, 3]);

@@ -42,6 +42,8 @@ pub struct Follower {
     pub sid: Sid,
     pub stage: Stage,
     pub observer: bool,
+    /// A reconfig has made it an observer. It closes this connection when it hears of that.
+    pub is_demoted: bool,
     /// The bits of `zab::extension` that it supports; 0 for Apache's server.
     pub extensions: u32,
     /// The id of its ensemble; `None` if its version has no such ids.
@@ -91,6 +93,7 @@ impl Follower {
             sid: -1,
             stage: Stage::Connected,
             observer: false,
+            is_demoted: false,
             extensions: 0,
             id: None,
             id_sent: None,
@@ -127,9 +130,17 @@ impl Follower {
         self.serves() && self.supports(extension::PROVENANCE)
     }
 
-    /// Whether it serves, and does not repair itself.
+    /// Whether it serves, does not repair itself, and keeps its role.
     pub fn is_settled(&self) -> bool {
-        self.serves() && (self.file.is_some() || !self.takes_messages())
+        self.serves() && !self.is_demoted && (self.file.is_some() || !self.takes_messages())
+    }
+
+    /// A list with other roles has come into force. `file_counts`: a server outside of the list has the
+    /// role that its own file gives it.
+    pub fn on_roles_changed(&mut self, next: &Members, file_counts: bool) {
+        let in_file = self.file.as_ref().filter(|_| file_counts);
+        let line = next.servers.get(&self.sid).or_else(|| in_file?.servers.get(&self.sid));
+        self.is_demoted |= !self.observer && line.is_some_and(|line| line.observer);
     }
 
     /// Whether it gets proposals and acknowledges them.

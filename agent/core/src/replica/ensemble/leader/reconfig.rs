@@ -54,8 +54,14 @@ impl Leader {
         let leader = successor.flatten().unwrap_or(self.me);
         self.send_commits(host, sent, Zxid(next.version), leader);
         self.apply(host);
+        let roles_change = !next.same_roles(&host.peers.known().committed);
+        for follower in self.learners.values_mut() {
+            follower.has_edit = false;
+            if roles_change {
+                follower.on_roles_changed(&next, !host.cx.config.reconfig_enabled);
+            }
+        }
         host.activate(next, Some(leader));
-        self.learners.values_mut().for_each(|follower| follower.has_edit = false);
         if leader == self.me {
             return Ok(());
         }
