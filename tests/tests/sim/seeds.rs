@@ -64,6 +64,17 @@ fn an_order_waits_for_a_single_leader() {
 }
 
 #[test]
+fn an_order_does_not_count_on_a_follower_that_becomes_an_observer() {
+    assert_eq!(trial::run(3_034_528, false).result.err().map(|failure| failure.text), None);
+}
+
+/// Goal: a server may start from a database that was complete just before its process ended.
+#[test]
+fn a_second_database_may_have_a_lower_zxid() {
+    assert_eq!(trial::run(3_063_106, false).result.err().map(|failure| failure.text), None);
+}
+
+#[test]
 fn a_list_from_before_a_restore_keeps_no_member_out() {
     assert_eq!(trial::run(302_364, false).result.err().map(|failure| failure.text), None);
 }

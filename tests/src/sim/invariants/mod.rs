@@ -164,6 +164,10 @@ impl Monitor {
         }
         let known = &mut self.servers[server];
         (known.served, known.leader, known.refused) = (None, None, None);
+        // A later database may be complete and not reported yet. Its zxid can be a lower one.
+        if known.rewrites != disk.rewrites() {
+            known.received = known.received.min(disk.snapshot().unwrap_or(Zxid::ZERO));
+        }
         // The power may fail between the cut and its report.
         self.servers[server].look_at(disk);
         self.i01_epochs_never_decrease(server, disk)
