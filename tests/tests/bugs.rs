@@ -3,6 +3,7 @@
 //! Runs with `--features bugs` only. `zk-test sim --bugs 1 10000` shows what finds each first.
 
 use zk_core::bugs::{ALL, named};
+use zk_tests::sim::plan::{Fault, Plan};
 use zk_tests::sim::trial;
 
 /// Each bug with the invariant that must catch it; `core` is an assertion of the replica itself.
@@ -61,8 +62,26 @@ const FOUND: &[(&str, &str)] = &[
     ("leader-always-right", "i34_repairs_need_a_quorum"),
 ];
 
-/// Seeds that are tried first, for the bugs that few seeds find.
-const RARE: [(&str, u64); 2] = [("ephemerals-of-others", 4545), ("empty-disk-votes", 4961)];
+/// The plan of a seed. Bugs that take thousands of ordinary seeds get more of what they need: a fixed seed
+/// would be another run after each change of the core.
+fn plan_for(bug: &str, seed: u64) -> Plan {
+    let faulty = |faults: &[Fault]| Plan {
+        faults: faults.to_vec(),
+        faults_ms: 20_000,
+        fault_every_ms: 300,
+        ..Plan::quiet(3, 0)
+    };
+    match bug {
+        "ephemerals-of-others" => {
+            Plan { clients: 5, pipeline: 8, think_ms: 5, ..faulty(&[Fault::SlowDisk]) }
+        }
+        "empty-disk-votes" => {
+            let faults = [Fault::Wipe, Fault::Wipe, Fault::Cut, Fault::Mend, Fault::CrashLeader];
+            Plan { wipes: true, ..faulty(&faults) }
+        }
+        _ => Plan::of(seed),
+    }
+}
 
 /// Seeds within which each must be found.
 const SEEDS_MAX: u64 = 10_000;
@@ -75,12 +94,13 @@ fn each_known_bug_is_found() {
     let mut missing = Vec::new();
     for (name, invariant) in FOUND {
         let bug = named(name).expect("the table names known bugs");
-        let first = RARE.iter().filter(|(rare, _)| rare == name).map(|(_, seed)| *seed);
-        let mut failures = first
-            .chain(1..=SEEDS_MAX)
-            .filter_map(|seed| trial::run_with(bug, seed, false).result.err());
-        if !failures.any(|failure| failure.invariant == *invariant) {
-            missing.push((name, invariant));
+        let finds = |seed: &u64| {
+            let outcome = trial::run_with(bug, plan_for(name, *seed), *seed, false);
+            outcome.result.is_err_and(|failure| failure.invariant == *invariant)
+        };
+        match (1..=SEEDS_MAX).find(finds) {
+            Some(seed) => println!("{name}: seed {seed}"),
+            None => missing.push((name, invariant)),
         }
     }
     drop(std::panic::take_hook());

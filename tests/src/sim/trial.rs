@@ -36,11 +36,11 @@ pub fn run(seed: u64, verbose: bool) -> Outcome {
     run_plan(Plan::of(seed), seed, verbose)
 }
 
-/// Runs a seed with a known bug switched on.
+/// Runs a plan with a known bug switched on.
 #[cfg(feature = "bugs")]
-pub fn run_with(bug: zk_core::bugs::Bug, seed: u64, verbose: bool) -> Outcome {
+pub fn run_with(bug: zk_core::bugs::Bug, plan: Plan, seed: u64, verbose: bool) -> Outcome {
     zk_core::bugs::switch(Some(bug));
-    let outcome = run(seed, verbose);
+    let outcome = run_plan(plan, seed, verbose);
     zk_core::bugs::switch(None);
     outcome
 }

@@ -127,8 +127,8 @@ fn run(options: &Options) -> bool {
         .map(|fault| fault.name())
         .filter(|name| !report.tally.0.contains_key(name))
         .collect();
-    // A kind of fault that never came was not tried.
-    if options.count >= 1_000 && !missing.is_empty() {
+    // A kind of fault that never came was not tried. One in a hundred runs of 1,000 seeds lacks the rarest.
+    if options.count >= 3_000 && !missing.is_empty() {
         println!("these faults never came: {missing:?}");
         return false;
     }
@@ -146,7 +146,8 @@ fn hunt(options: &Options) -> Result<bool, String> {
     for (bug, name, text) in ALL.iter().filter(|(bug, ..)| wanted.contains(bug)) {
         let seeds = options.first..options.first + options.count;
         let found = seeds.clone().find_map(|seed| {
-            let failure = trial::run_with(*bug, seed, options.verbose).result.err()?;
+            let plan = zk_tests::sim::plan::Plan::of(seed);
+            let failure = trial::run_with(*bug, plan, seed, options.verbose).result.err()?;
             Some((seed, failure))
         });
         all &= found.is_some();
