@@ -2,7 +2,7 @@
 
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
-use zk_tests::tools::{self, Release};
+use zk_tests::tools::Release;
 use zk_wire::Code;
 use zkclient::{Client, Error, Sasl, Settings, State};
 

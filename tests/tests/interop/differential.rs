@@ -6,7 +6,7 @@
 use zk_tests::diff::known;
 use zk_tests::diff::run::{Outcome, Setup, run};
 use zk_tests::server::Kind;
-use zk_tests::tools::{self, Release};
+use zk_tests::tools::Release;
 
 const APACHE: Kind = Kind::Apache(Release::Apache39);
 

@@ -7,8 +7,6 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::Mutex;
-use std::time::{Duration, Instant};
 
 use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::fixture::{self, Conn};

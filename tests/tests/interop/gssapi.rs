@@ -7,7 +7,7 @@
 
 use zk_secure::sasl::gssapi::{Acceptor, Initiator, Library};
 use zk_secure::sasl::{ClientStep, Step};
-use zk_tests::realm::{self, FOLDER, Realm};
+use zk_tests::realm::{FOLDER, Realm};
 
 #[test]
 fn kerberos_works_on_both_sides() {

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use zk_tests::fixture::server_with;
-use zk_tests::realm::{self, Realm};
+use zk_tests::realm::Realm;
 use zk_tests::server::{Options, Server};
 use zk_tests::tools::{self, Release};
 

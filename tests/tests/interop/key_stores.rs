@@ -1,6 +1,5 @@
 //! Stores that openssl and keytool write here and now, in every encryption that they offer.
 
-use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use zk_secure::certificate::subject;

@@ -15,7 +15,7 @@ use zk_tests::history::Promises;
 use zk_tests::rng::Rng;
 use zk_tests::rolling::LINES;
 use zk_tests::server::Kind;
-use zk_tests::tools::{self, Release};
+use zk_tests::tools::Release;
 
 const OURS: Kind = Kind::Ours;
 const A38: Kind = Kind::Apache(Release::Debian38);

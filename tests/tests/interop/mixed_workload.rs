@@ -21,7 +21,7 @@ use zk_tests::raw::{self, Raw, new_session};
 use zk_tests::record;
 use zk_tests::rng::Rng;
 use zk_tests::server::Kind;
-use zk_tests::tools::{self, Release};
+use zk_tests::tools::Release;
 use zk_tests::wait::DEADLINE;
 use zk_wire::{Acl, Code, Op, Writer};
 

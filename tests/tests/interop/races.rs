@@ -7,14 +7,12 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Mutex;
 
 use zk_tests::fixture;
 use zk_tests::program::{profile_dir, root, run};
 use zk_tests::rng::Rng;
 use zk_tests::scratch::Scratch;
 use zk_tests::stranger::hostile;
-use zk_tests::tools::tool;
 
 /// What the sanitizer cannot see of the standard library, which is not compiled with it: the last
 /// owner of an `Arc` frees after a fence, and a thread's own record goes the same way.

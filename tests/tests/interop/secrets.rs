@@ -7,7 +7,6 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 use zk_agent::settings::Word;
 use zk_tests::ensemble::Ensemble;
