@@ -679,6 +679,9 @@ _zkctl() {
             zkctl__subcmd__help__subcmd__tls,enable)
                 cmd="zkctl__subcmd__help__subcmd__tls__subcmd__enable"
                 ;;
+            zkctl__subcmd__help__subcmd__tls,host)
+                cmd="zkctl__subcmd__help__subcmd__tls__subcmd__host"
+                ;;
             zkctl__subcmd__help__subcmd__tls,init)
                 cmd="zkctl__subcmd__help__subcmd__tls__subcmd__init"
                 ;;
@@ -745,6 +748,9 @@ _zkctl() {
             zkctl__subcmd__tls,help)
                 cmd="zkctl__subcmd__tls__subcmd__help"
                 ;;
+            zkctl__subcmd__tls,host)
+                cmd="zkctl__subcmd__tls__subcmd__host"
+                ;;
             zkctl__subcmd__tls,init)
                 cmd="zkctl__subcmd__tls__subcmd__init"
                 ;;
@@ -762,6 +768,9 @@ _zkctl() {
                 ;;
             zkctl__subcmd__tls__subcmd__help,help)
                 cmd="zkctl__subcmd__tls__subcmd__help__subcmd__help"
+                ;;
+            zkctl__subcmd__tls__subcmd__help,host)
+                cmd="zkctl__subcmd__tls__subcmd__help__subcmd__host"
                 ;;
             zkctl__subcmd__tls__subcmd__help,init)
                 cmd="zkctl__subcmd__tls__subcmd__help__subcmd__init"
@@ -4458,7 +4467,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__help__subcmd__tls)
-            opts="init enable client renew check"
+            opts="init enable host client renew check"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4500,6 +4509,20 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__help__subcmd__tls__subcmd__enable)
+            opts=""
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        zkctl__subcmd__help__subcmd__tls__subcmd__host)
             opts=""
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
@@ -6070,7 +6093,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__tls)
-            opts="-o -h --output --timeout --admin --help init enable client renew check help"
+            opts="-o -h --output --timeout --admin --help init enable host client renew check help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6234,7 +6257,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__tls__subcmd__help)
-            opts="init enable client renew check help"
+            opts="init enable host client renew check help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6303,6 +6326,20 @@ _zkctl() {
             COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
             return 0
             ;;
+        zkctl__subcmd__tls__subcmd__help__subcmd__host)
+            opts=""
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
         zkctl__subcmd__tls__subcmd__help__subcmd__init)
             opts=""
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
@@ -6324,6 +6361,48 @@ _zkctl() {
                 return 0
             fi
             case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        zkctl__subcmd__tls__subcmd__host)
+            opts="-o -h --also --dir --days --output --timeout --admin --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --also)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --days)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --output)
+                    COMPREPLY=($(compgen -W "table json plain" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table json plain" -- "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --admin)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 *)
                     COMPREPLY=()
                     ;;

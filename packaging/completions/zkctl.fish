@@ -662,18 +662,19 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from help" -f -a "back-to-zookeeper" -d 'Export the current data for Apache\'s server, and start that again'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from help" -f -a "in-place" -d 'Switch one ensemble member to the other program; it keeps its zoo.cfg and data directory'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -s h -l help -d 'Print help'
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "init" -d 'Create a CA, a certificate for each host and one for clients'
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "enable" -d 'Switch on TLS in a running ensemble, for clients and between servers'
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "client" -d 'Issue a certificate for another client'
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "renew" -d 'Reissue the certificates of a folder, with the same names'
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "check" -d 'Check the certificates of a file, a zoo.cfg, or a server (host:port)'
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable client renew check help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -s h -l help -d 'Print help'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -f -a "init" -d 'Create a CA, a certificate for each host and one for clients'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -f -a "enable" -d 'Switch on TLS in a running ensemble, for clients and between servers'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -f -a "host" -d 'Issue certificates for more hosts, with the CA of tls init'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -f -a "client" -d 'Issue a certificate for another client'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -f -a "renew" -d 'Reissue the certificates of a folder, with the same names'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -f -a "check" -d 'Check the certificates of a file, a zoo.cfg, or a server (host:port)'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -f -a "help" -d 'Print this message or the help of the given subcommand(s)'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l also -d 'Another name in each host\'s certificate, such as that of a Service; may be repeated' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l dir -d 'The directory for the new files' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l days -d 'Validity of the certificates in days; the CA is valid for ten years' -r
@@ -698,6 +699,15 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -s n -l dry-run -d 'Only print the steps'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -s y -l yes -d 'Restart a standalone server without asking; its clients wait meanwhile'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -s h -l help -d 'Print help'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -l also -d 'Another name in each host\'s certificate, such as that of a Service; may be repeated' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -l dir -d 'The directory for the new files' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -l days -d 'Validity of the certificates in days; the CA is valid for ten years' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
+json\t'JSON; for watch and export one object per line'
+plain\t'Tab-separated fields, one record per line, for scripts'"
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -l dir -d 'The folder of the CA' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -l days -d 'Days for which the certificate is valid' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
@@ -725,6 +735,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "init" -d 'Create a CA, a certificate for each host and one for clients'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "enable" -d 'Switch on TLS in a running ensemble, for clients and between servers'
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "host" -d 'Issue certificates for more hosts, with the CA of tls init'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "client" -d 'Issue a certificate for another client'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "renew" -d 'Reissue the certificates of a folder, with the same names'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "check" -d 'Check the certificates of a file, a zoo.cfg, or a server (host:port)'
@@ -1153,6 +1164,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcom
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from migrate" -f -a "in-place" -d 'Switch one ensemble member to the other program; it keeps its zoo.cfg and data directory'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from tls" -f -a "init" -d 'Create a CA, a certificate for each host and one for clients'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from tls" -f -a "enable" -d 'Switch on TLS in a running ensemble, for clients and between servers'
+complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from tls" -f -a "host" -d 'Issue certificates for more hosts, with the CA of tls init'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from tls" -f -a "client" -d 'Issue a certificate for another client'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from tls" -f -a "renew" -d 'Reissue the certificates of a folder, with the same names'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and __fish_seen_subcommand_from tls" -f -a "check" -d 'Check the certificates of a file, a zoo.cfg, or a server (host:port)'

@@ -7,9 +7,10 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::properties::Document;
 
-use crate::admin::{Report, local_report};
-use crate::client_addresses::{ClientAddresses, plain};
+use crate::admin::{Client, Report, local_report};
+use crate::client_addresses::{ClientAddresses, joined, plain};
 use crate::cluster::{configuration, limit};
 use crate::conn::addresses;
 use crate::context::Context;
@@ -20,7 +21,7 @@ use crate::output::{Output, hex, remark};
 use crate::quorum::is_quorum;
 use crate::safe::NOT_SYNCED;
 use crate::survey::{Seen, Status, Survey, UNHEALTHY, in_parallel, serving};
-use crate::{host, zoo_cfg};
+use crate::{host, tls, zoo_cfg};
 
 /// The failure of a command for ensembles on a standalone server.
 pub fn standalone(ctx: &Context<'_>) -> Failure {
@@ -52,6 +53,22 @@ pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<
     members
 }
 
+/// The way to the members. If this host's server has no plain port and the command has no certificate, they
+/// are asked with the server's own, provided that it can be read without a password of the settings.
+fn survey(ctx: &Context<'_>, own: Option<&(Client, Report)>) -> Result<Survey> {
+    let as_member = || {
+        let (client, report) = own.filter(|_| ctx.target.tls.is_none())?;
+        let settings = Document::parse(client.settings().ok()?.as_bytes()).ok()?;
+        let port = settings
+            .value("secureClientPort")
+            .filter(|_| settings.value("clientPort").is_none())?;
+        let host = &report.list.as_ref()?.servers.values().next()?.addresses[0].host;
+        let survey = Survey::new(ctx).ok()?.with_tls(tls::as_client(&settings).ok()??).ok()?;
+        Some(survey.near(&[joined(host, port)]))
+    };
+    as_member().map_or_else(|| Survey::new(ctx), Ok)
+}
+
 fn role(server: &Server) -> Value {
     json!(if server.observer { "observer" } else { "participant" })
 }
@@ -78,8 +95,9 @@ fn of_file(conf: &Path, named: &[String]) -> Result<Option<Ensemble>> {
 
 /// cluster status
 pub fn status(ctx: &mut Context<'_>) -> Result<()> {
-    let (named, survey) = (addresses(&ctx.target.servers)?, Survey::new(ctx)?);
-    let mut report = local_report(ctx)?.map(|(_, report)| report);
+    let (named, own) = (addresses(&ctx.target.servers)?, local_report(ctx)?);
+    let survey = survey(ctx, own.as_ref())?;
+    let mut report = own.map(|(_, report)| report);
     // An election is waited for.
     let lost = match &mut report {
         Some(report) if report.serves || report.trouble.is_some() => !report.serves,
@@ -116,7 +134,7 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
     match serving == all.len() {
         true => Ok(()),
         false if lost && (report.is_none() || serving == 0) => {
-            if report.is_some() && ctx.target.tls.is_none() {
+            if report.is_some() && !survey.has_tls() {
                 remark("members that accept only TLS are reached only with -s and --ca");
             }
             Err(Failure::new(exit::NO_QUORUM, format!("cluster: there is no quorum: {count}")))
@@ -144,7 +162,9 @@ fn row(member: &Seen, all: &[Seen], list: Option<&Ensemble>) -> Vec<Value> {
 
 /// members
 pub fn members(ctx: &mut Context<'_>) -> Result<()> {
-    let report = local_report(ctx)?.map(|(_, report)| report);
+    let own = local_report(ctx)?;
+    let survey = survey(ctx, own.as_ref())?;
+    let report = own.map(|(_, report)| report);
     let list = match &report {
         Some(report) => report.list.clone(),
         None => configuration(ctx)?,
@@ -155,7 +175,7 @@ pub fn members(ctx: &mut Context<'_>) -> Result<()> {
         }
         return ctx.printer.rows(&["id"], Vec::new());
     };
-    let rows = states(&Survey::new(ctx)?, &list, report.as_ref()).into_iter().map(|seen| {
+    let rows = states(&survey, &list, report.as_ref()).into_iter().map(|seen| {
         let mode = match &seen.status {
             Status::Serves { mode, .. } => mode,
             Status::Not(why) => why.trim_start_matches("is "),

@@ -87,6 +87,10 @@ pub struct Facts {
     pub hosts: Option<i64>,
     /// The id of its ensemble, once all voters have it.
     pub ensemble: Option<String>,
+    /// Whether it connects to the other members by TLS.
+    pub quorum_tls: bool,
+    /// Whether the other members must log in.
+    pub quorum_sasl: bool,
 }
 
 impl Facts {
@@ -104,6 +108,8 @@ impl Facts {
             id_max: number("Highest id")?,
             hosts: number("Hosts"),
             ensemble: said.get("Ensemble").cloned(),
+            quorum_tls: said.get("Quorum TLS").is_some_and(|it| it == "true"),
+            quorum_sasl: said.get("Quorum SASL").is_some_and(|it| it == "true"),
         })
     }
 }
@@ -172,6 +178,10 @@ impl Survey {
         Ok(self)
     }
 
+    pub fn has_tls(&self) -> bool {
+        self.security.has_tls()
+    }
+
     /// Time limit for one answer.
     pub fn limit(&self) -> Duration {
         Duration::from_millis(self.target.call_timeout_ms)
@@ -204,7 +214,7 @@ impl Survey {
     }
 
     fn places(&self) -> ClientAddresses {
-        ClientAddresses::new(&self.named).with_tls(self.security.has_tls())
+        ClientAddresses::new(&self.named).with_tls(self.has_tls())
     }
 
     /// Asks all members at once; returns them by id.

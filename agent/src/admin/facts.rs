@@ -35,6 +35,10 @@ pub struct Facts {
     pub secured: Secured,
     /// Whether Apache's provider for Prometheus is configured.
     pub has_metrics_port: bool,
+    /// `sslQuorum`.
+    pub quorum_tls: bool,
+    /// `quorum.auth.serverRequireSasl`.
+    pub quorum_sasl: bool,
 }
 
 impl Facts {
@@ -47,6 +51,7 @@ impl Facts {
             let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
             dir.join("version-2").display().to_string()
         };
+        let peers = settings.peers.as_ref();
         Facts {
             address,
             secure_address: None,
@@ -59,14 +64,11 @@ impl Facts {
             backlog: settings.backlog.unwrap_or(-1),
             started_ms: now.mono_ms,
             trace_mask: Facts::TRACE_MASK,
-            ensemble: EnsembleFacts::new(
-                &settings.core,
-                settings.peers.as_ref(),
-                epoch,
-                now.mono_ms,
-            ),
+            ensemble: EnsembleFacts::new(&settings.core, peers, epoch, now.mono_ms),
             secured: Secured::new(settings),
             has_metrics_port: settings.admin.metrics_port.is_some(),
+            quorum_tls: peers.and_then(|it| it.tls.as_ref()).is_some_and(|tls| tls.dials),
+            quorum_sasl: peers.and_then(|it| it.sasl.as_ref()).is_some_and(|sasl| sasl.insists),
         }
     }
 

@@ -109,7 +109,7 @@ pub fn answer(
         Word::Wchs => watch_counts(core),
         Word::Wchc => watches_by_session(core),
         Word::Wchp => watches_by_path(core),
-        Word::Itself => itself(core),
+        Word::Itself => itself(core, facts),
         Word::Telnet => String::new(),
     }
 }
@@ -120,8 +120,9 @@ fn watch_counts(core: &Replica) -> String {
     format!("{sessions} connections watching {paths} paths\nTotal watches:{watches}\n")
 }
 
-/// What `zkctl` needs to tell members apart, and to compare the data of those without a quorum.
-fn itself(core: &Replica) -> String {
+/// What `zkctl` needs to tell members apart, to compare the data of those without a quorum, and to check
+/// the settings of a new one.
+fn itself(core: &Replica, Facts { quorum_tls, quorum_sasl, .. }: &Facts) -> String {
     let (overview, zxid) = (core.overview(), core.status().logged);
     let (id, epoch) = overview.as_ref().map_or((0, zxid.epoch()), |it| (it.me, it.accepted_epoch));
     let last_txn = overview.as_ref().map_or(zxid, |it| it.last_txn);
@@ -136,7 +137,8 @@ fn itself(core: &Replica) -> String {
     let ensemble = agreed.map_or(String::new(), |it| format!("Ensemble: {:032x}\n", it.id));
     format!(
         "Id: {id}\nMode: {mode}\nZxid: {zxid}\nEpoch: {epoch}\nZnodes: {znodes}\n\
-         Highest id: {id_max}\nLast txn: {last_txn}\nHosts: {hosts}\n{ensemble}"
+         Highest id: {id_max}\nLast txn: {last_txn}\nHosts: {hosts}\n\
+         Quorum TLS: {quorum_tls}\nQuorum SASL: {quorum_sasl}\n{ensemble}"
     )
 }
 

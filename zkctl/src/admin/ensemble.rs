@@ -18,13 +18,16 @@ use crate::conn::{SERVERS, addresses};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{fields, hex};
-use crate::output::printable;
+use crate::output::{printable, remark};
 use crate::{host, zoo_cfg};
 
 const PATH: &str = "/api/ensemble";
 
 /// Pause before an order is repeated.
 const PAUSE: Duration = Duration::from_millis(200);
+
+/// An order that takes longer than an election says why.
+const QUIET: Duration = Duration::from_secs(3);
 
 /// A server's view of its ensemble.
 #[derive(Clone, Debug)]
@@ -93,9 +96,13 @@ impl Client {
         }
         let named = addresses(&ctx.target.servers)?;
         let ([server], Some(client)) = (&named[..], Client::of_host(ctx)) else { return Ok(None) };
-        let Ok(answer) = client.json("GET", "/api/settings") else { return Ok(None) };
-        let settings = answer["settings"].as_str().unwrap_or_default();
-        Ok((server == SERVERS || listens_at(settings, server)).then_some(client))
+        let Ok(settings) = client.settings() else { return Ok(None) };
+        Ok((server == SERVERS || listens_at(&settings, server)).then_some(client))
+    }
+
+    /// The server's effective settings, without passwords.
+    pub fn settings(&self) -> Result<String> {
+        Ok(self.json("GET", "/api/settings")?["settings"].as_str().unwrap_or_default().to_owned())
     }
 
     /// The socket of `--admin`, of the context, of `ZKCTL_ADMIN` or of the service, whatever `-s` is.
@@ -127,8 +134,7 @@ impl Client {
 
     /// The highest id in the server's file and in its report.
     pub fn id_max(&self, report: &Report) -> Result<i64> {
-        let answer = self.json("GET", "/api/settings")?;
-        let keys = fields(answer["settings"].as_str().unwrap_or_default()).into_keys();
+        let keys = fields(&self.settings()?).into_keys();
         let of_file = keys.filter_map(|key| key.strip_prefix("server.")?.parse().ok());
         let listed = report.list.iter().flat_map(|list| list.servers.keys());
         Ok(listed.chain(report.synced.iter().flatten()).copied().chain(of_file).max().unwrap_or(0))
@@ -148,13 +154,19 @@ impl Client {
 
     /// Repeats an order while its outcome is unknown, as during an election.
     fn order(&self, path: &str, body: &str, limit: Duration) -> Result<Report> {
-        let (until, client) = (Instant::now() + limit, self.clone().with_limit(limit));
+        let (began, client) = (Instant::now(), self.clone().with_limit(limit));
+        let mut is_told = false;
         loop {
             let response = client.post(path, body.as_bytes(), body.len() as u64)?;
             let failure = self.refused(path, &response);
             match response.status {
                 200 => return Report::parse(&response.body).ok_or_else(|| self.unexpected(path)),
-                503 if Instant::now() < until => std::thread::sleep(PAUSE),
+                503 if began.elapsed() < limit => {
+                    if began.elapsed() > QUIET && !std::mem::replace(&mut is_told, true) {
+                        remark(&format!("trying for {} s: {failure}", limit.as_secs()));
+                    }
+                    std::thread::sleep(PAUSE);
+                }
                 503 => return Err(Failure { exit: exit::TIMEOUT, ..failure }),
                 409 => return Err(Failure { exit: exit::NO, ..failure }),
                 _ => return Err(failure),

@@ -12,7 +12,7 @@ use zk_wire::ensemble::{Ensemble, HostPort, Server};
 use zk_wire::properties::Document;
 
 use super::args::{START, STOP};
-use super::local::{Local, is_wildcard};
+use super::local::{Local, is_loopback, is_wildcard};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::host::{self, of_file};
@@ -131,9 +131,9 @@ impl Change {
         if !has_port && local.is_plain() {
             let usual = HostPort { host: LOOPBACK.to_owned(), port: 2181 };
             let place = local.plain_port().unwrap_or(usual);
-            let is_loopback = place.host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback());
+            let host = host.filter(|_| !is_loopback(&place.host));
             settings.set("clientPort", &place.port.to_string());
-            settings.set("clientPortAddress", host.filter(|_| !is_loopback).unwrap_or(&place.host));
+            settings.set("clientPortAddress", host.unwrap_or(&place.host));
         }
         let is_open = local.secure_port().is_some() && settings.value(SECURE_ADDRESS).is_none();
         if let Some(host) = host.filter(|_| local.list.is_some() && is_open) {
@@ -218,6 +218,9 @@ impl Change {
             && local.plain_port().as_ref() != Some(&place)
         {
             warn_of_port(ctx, &place);
+        }
+        if let (Some(HostPort { port, .. }), None) = (local.plain_port(), next.plain_port()) {
+            tell(ctx, &format!("port {port} is closed, because the members list no plain port"));
         }
         Ok(Some(next))
     }

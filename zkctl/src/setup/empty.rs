@@ -34,6 +34,13 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
                     to restore a backup see zkctl cluster recover";
         return Err(Failure::new(exit::NO, what));
     };
+    if !list.servers.contains_key(&id) && local.checks_names() {
+        let what = format!(
+            "server {id} was removed, and the members accept only hosts of their list; to return, \
+             run zkctl -s MEMBER cluster join --set-aside"
+        );
+        return Err(Failure::new(exit::NO, what));
+    }
     let mut seen = states(&local.survey(ctx, &list)?, &list, local.report().as_ref());
     let own_mode = seen.iter().find(|seen| seen.id == id).and_then(|seen| seen.status.mode());
     let may_vote = own_mode.is_some() || local.running().is_some_and(|it| it.serves);

@@ -12,7 +12,7 @@ use zk_wire::ensemble::{Ensemble, Server};
 
 use super::args::Join;
 use super::change::{Change, Data, RECONFIG, tell};
-use super::local::{Local, is_wildcard, patience};
+use super::local::{Local, is_loopback, is_wildcard, patience};
 use super::orders::{free_id, no_such_member, reconfig};
 use super::others::{id_in, overlap};
 use crate::cluster::{CONFIG, configuration};
@@ -21,7 +21,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::quorum::is_quorum;
 use crate::status::standalone;
-use crate::survey::{Seen, Survey, serving};
+use crate::survey::{Facts, Seen, Survey, serving};
 use crate::tls::{Remote, quoted};
 use crate::{fourletter, host, zoo_cfg};
 
@@ -55,10 +55,11 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
     let local = Local::read(ctx, &args.local)?;
     let list = members(ctx)?;
     let seen = Survey::new(ctx)?.members(&list);
-    let place = place(args, &local, &list, &seen, dead)?;
+    let place = place(args, &local, &list, &seen, dead, gets_plain_port(ctx, &local, &list))?;
     let (id, wanted) = (place.id, place.within(&list));
     check_address(&local, &place.server.addresses[0].host)?;
     check_protection(ctx, &local, &list)?;
+    check_quorum_settings(&local, &seen)?;
     let refusal = may_reconfigure(ctx, id).err();
     let code = refusal.as_ref().and_then(|failure| failure.code);
     let is_permitted = refusal.is_none();
@@ -74,7 +75,7 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
     if !is_permitted
         && !args.local.dry_run
         && !list.servers.contains_key(&id)
-        && checks_names(&local)
+        && local.checks_names()
     {
         be_admitted(args, &list, &seen, &place)?;
     }
@@ -128,15 +129,28 @@ fn members(ctx: &mut Context<'_>) -> Result<Ensemble> {
     Ok(list)
 }
 
+/// Whether the members seem to accept only clients with TLS.
+fn are_tls_only(ctx: &Context<'_>, list: &Ensemble) -> bool {
+    ctx.target.tls.is_some() && list.servers.values().all(|it| it.client.is_none())
+}
+
+/// Where the members have no plain port, the package's port on loopback is closed instead of opened to all.
+fn gets_plain_port(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> bool {
+    match are_tls_only(ctx, list) && local.secure_port().is_some() {
+        true => local.plain_port().is_some_and(|place| !is_loopback(&place.host)),
+        false => local.is_plain(),
+    }
+}
+
 fn place(
     args: &Join,
     local: &Local<'_>,
     list: &Ensemble,
     seen: &[Seen],
     dead: Option<i64>,
+    is_plain: bool,
 ) -> Result<Place> {
-    let mut server =
-        args.ports.server(&args.host.clone().unwrap_or_else(host::name), local.is_plain())?;
+    let mut server = args.ports.server(&args.host.clone().unwrap_or_else(host::name), is_plain)?;
     // A list may have this host by its address or by a longer name.
     let line_in = |list: &Ensemble| {
         let is_here = |known: &Server| {
@@ -236,10 +250,7 @@ fn check_protection(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> Re
     let has_tls = local.secure_port().is_some() || local.settings.is_on("client.portUnification");
     let lacked = if !keys.iter().any(|key| local.settings.is_on(key)) && members_require_login() {
         "a login"
-    } else if target.tls.is_some()
-        && !has_tls
-        && list.servers.values().all(|it| it.client.is_none())
-    {
+    } else if !has_tls && are_tls_only(ctx, list) {
         "TLS"
     } else {
         return Ok(());
@@ -247,6 +258,25 @@ fn check_protection(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> Re
     let conf = local.args.conf.display();
     let what =
         format!("the members require {lacked}, and {conf} does not; copy their settings first");
+    Err(Failure::new(exit::NO, what))
+}
+
+/// Refuses a host that no member would talk to. They may differ while TLS or SASL is being switched on.
+fn check_quorum_settings(local: &Local<'_>, seen: &[Seen]) -> Result<()> {
+    let all = |has: fn(&Facts) -> bool| {
+        let mut serving = seen.iter().filter(|it| it.status.mode().is_some()).peekable();
+        serving.peek().is_some() && serving.all(|it| it.facts.as_ref().is_some_and(has))
+    };
+    let (tls, sasl) = ("sslQuorum", "quorum.auth.learnerRequireSasl");
+    let takes_both = local.settings.is_on("portUnification");
+    let (key, theirs) = match (local.settings.is_on(tls), local.settings.is_on(sasl)) {
+        (false, _) if !takes_both && all(|it| it.quorum_tls) => (tls, true),
+        (true, _) if !takes_both && all(|it| !it.quorum_tls) => (tls, false),
+        (_, false) if all(|it| it.quorum_sasl) => (sasl, true),
+        _ => return Ok(()),
+    };
+    let conf = local.args.conf.display();
+    let what = format!("the members need {key}={theirs} in {conf}; copy their settings first");
     Err(Failure::new(exit::NO, what))
 }
 
@@ -300,15 +330,6 @@ fn settings(local: &Local<'_>, wanted: &Ensemble, place: &Place, data: Data) -> 
         change.settings.set("standaloneEnabled", "false");
     }
     change
-}
-
-/// Whether members with the settings of this host accept only the hosts of their list.
-fn checks_names(Local { settings, .. }: &Local<'_>) -> bool {
-    let switch =
-        settings.value("ssl.quorum.members").or(settings.value("ssl.quorum.hostnameVerification"));
-    let principal = settings.value("quorum.auth.kerberos.servicePrincipal").unwrap_or_default();
-    (settings.is_on("sslQuorum") && switch.is_none_or(|it| it.eq_ignore_ascii_case("true")))
-        || (settings.is_on("quorum.auth.enableSasl") && principal.contains("_HOST"))
 }
 
 /// Runs `cluster admit` on a member.

@@ -90,6 +90,10 @@ pub fn is_wildcard(host: &str) -> bool {
     host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
+pub fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
+}
+
 impl<'a> Local<'a> {
     /// Reads the settings and `myid`; neither has to exist.
     pub fn read(ctx: &Context<'_>, args: &'a LocalServer) -> Result<Local<'a>> {
@@ -140,6 +144,17 @@ impl<'a> Local<'a> {
     /// False if clients must use TLS. No job opens a plain port then.
     pub fn is_plain(&self) -> bool {
         self.secure_port().is_none() || self.plain_port().is_some()
+    }
+
+    /// Whether members with these settings accept only the hosts of their list.
+    pub fn checks_names(&self) -> bool {
+        let settings = &self.settings;
+        let switch = settings
+            .value("ssl.quorum.members")
+            .or(settings.value("ssl.quorum.hostnameVerification"));
+        let principal = settings.value("quorum.auth.kerberos.servicePrincipal").unwrap_or_default();
+        (settings.is_on("sslQuorum") && switch.is_none_or(|it| it.eq_ignore_ascii_case("true")))
+            || (settings.is_on("quorum.auth.enableSasl") && principal.contains("_HOST"))
     }
 
     /// The way to the other members of a list, which have the ports and the CA of this server.

@@ -1,8 +1,8 @@
-//! The arguments of `tls init`, `client`, `renew` and `enable`.
+//! The arguments of `tls init`, `host`, `client`, `renew` and `enable`.
 
 use std::path::PathBuf;
 
-/// A new CA.
+/// Certificates for hosts.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Init {
     /// The servers' hosts, by the names that clients and servers connect to

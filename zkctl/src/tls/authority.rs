@@ -47,7 +47,7 @@ impl Authority {
             return Err(Failure::new(
                 exit::EXISTS,
                 format!(
-                    "{} has a CA already; use zkctl tls renew, or another --dir",
+                    "{} has a CA already; use zkctl tls host for more hosts, tls renew, or another --dir",
                     dir.display()
                 ),
             ));

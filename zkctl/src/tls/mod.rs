@@ -36,6 +36,8 @@ pub enum TlsCommand {
     Init(Init),
     /// Switch on TLS in a running ensemble, for clients and between servers
     Enable(Enable),
+    /// Issue certificates for more hosts, with the CA of tls init
+    Host(Init),
     /// Issue a certificate for another client
     Client(Client),
     /// Reissue the certificates of a folder, with the same names
@@ -49,28 +51,34 @@ pub fn run(ctx: &mut Context<'_>, command: &TlsCommand) -> Result<()> {
     match command {
         TlsCommand::Init(args) => init(ctx, args),
         TlsCommand::Enable(args) => enable::run(ctx, args),
+        TlsCommand::Host(args) => host(ctx, args),
         TlsCommand::Client(args) => client(ctx, args),
         TlsCommand::Renew(args) => renew(ctx, args),
         TlsCommand::Check(args) => check::run(ctx, args),
     }
 }
 
-fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
+fn servers(args: &Init) -> Result<Vec<Subject>> {
     let mut subjects: Vec<Subject> = Vec::new();
     let also = args.also.iter().map(|name| plain_name(name)).collect::<Result<Vec<_>>>()?;
     for host in &args.hosts {
         let hosts = [hosts_of(host), also.clone()].concat();
         let subject = Subject { name: plain_name(host)?, hosts, server: true };
         if subjects.iter().any(|other| other.name == subject.name) {
-            return Err(Failure::usage(format!("tls init: {host} is given twice")));
+            return Err(Failure::usage(format!("tls: {host} is given twice")));
         }
         subjects.push(subject);
     }
     if subjects.iter().any(|subject| subject.name == "client") {
         return Err(Failure::usage(
-            "tls init: the name client is reserved for the client's certificate",
+            "tls: the name client is reserved for the client's certificate",
         ));
     }
+    Ok(subjects)
+}
+
+fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
+    let mut subjects = servers(args)?;
     subjects.push(Subject { name: "client".to_owned(), hosts: Vec::new(), server: false });
     let named = addresses(&ctx.target.servers)?;
     let port = named[0].rsplit(':').next().expect("an address has a port");
@@ -95,6 +103,12 @@ fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
          Clients need ca.pem and client.pem:\n\n\
          zkctl -s {first}:2281 --ca {dir}/ca.pem --cert {dir}/client.pem ls /\n"
     ))
+}
+
+fn host(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
+    let (subjects, authority) = (servers(args)?, Authority::open(&args.dir)?);
+    let files = subjects.iter().map(|it| Ok(json!(authority.issue(it, args.days, false)?)));
+    ctx.printer.list(files.collect::<Result<_>>()?)
 }
 
 fn client(ctx: &mut Context<'_>, args: &Client) -> Result<()> {

@@ -244,7 +244,9 @@ fn a_folder_without_its_log_is_restored_with_a_warning() {
 fn root_needs_no_certificate_and_no_login() {
     let hosts = Hosts::new(4);
     let secrets = "umask 077; echo alice:secret > ../users; echo secret > ../password";
-    hosts.ends(1, &format!("{secrets}; zkctl tls init @1 @2 @3 @4 --dir ../tls"), 0);
+    hosts.ends(1, &format!("{secrets}; zkctl tls init @1 @2 @3 --dir ../tls"), 0);
+    has(hosts.ends(1, "zkctl tls init @4 --dir ../tls", 4), "zkctl tls host");
+    hosts.ends(1, "umask 077; zkctl tls host @4 --dir ../tls", 0);
     let stores = ["ssl", "ssl.quorum"].map(|family| {
         format!("{family}.keyStore.location=../tls/HOST.pem\n{family}.trustStore.location=../tls/ca.pem\n")
     });
@@ -267,17 +269,28 @@ fn root_needs_no_certificate_and_no_login() {
     let join = format!("join --servers @1:$PORT {alice} --host @4 --ssh");
     hosts.ends(4, "sed -i s/^sessionR/#sessionR/ zoo.cfg", 0);
     has(hosts.job(4, &format!("{join} false"), 10), "the members require a login");
-    hosts.ends(4, "sed -i s/^#// zoo.cfg", 0);
+    hosts.ends(4, "sed -i 's/^#//; s/^sslQuorum/#&/' zoo.cfg", 0);
+    has(hosts.job(4, &format!("{join} false"), 10), "the members need sslQuorum=true");
+    // The package's plain port is still in the file.
+    hosts.ends(
+        4,
+        "sed -i s/^#// zoo.cfg; printf 'clientPort=1\\nclientPortAddress=@4' >> zoo.cfg",
+        0,
+    );
     has(hosts.job(4, &format!("{join} false"), 6), "zkctl cluster admit 127.0.0.4");
     hosts.job(4, &format!("{join} 'cd ../1; shift; ZKCTL_SERVERS=@1:$PORT sh -c'"), 0);
+    assert!(!hosts.read(4, "zoo.cfg").contains("clientPort="), "a plain port was opened");
     hosts.has_voters(1, &[1, 2, 3, 4]);
-    hosts.until(1, "zkctl cluster status", 0);
+    hosts.until(1, "zkctl cluster status | grep \"@4:$PORT.*0x\"", 0);
     hosts.stop(2);
     hosts.until(1, "zkctl safe-to-stop | grep '2 is not in sync'", 0);
     hosts.ends(1, "zkctl safe-to-stop", 10);
     has(hosts.job(2, "recover --yes", 10), "serves, so there is a quorum");
     hosts.job(2, "replace", 0);
     hosts.ends(2, &format!("zkctl {alice} stat /kept && zkctl cluster remove 4"), 0);
+    hosts.has_voters(4, &[1, 2, 3]);
+    hosts.until(4, "zkctl cluster status", 0);
+    has(hosts.job(4, "replace", 10), "server 4 was removed");
 
     hosts.stop(4);
     hosts.until(1, "zkctl cluster status && zkctl cluster move-leader 3", 0);
