@@ -2,18 +2,20 @@
 //!
 //! Goal: a start has exactly the acknowledged txns, or is refused and changes nothing; and what is
 //! allowed keeps working.
-//! Method: each seed writes, takes snapshots, changes history, moves and copies its directories. After each
-//! round, wrong combinations of present, old and empty directories are started on copies.
+//! Method: each seed writes, takes snapshots, changes history, moves and copies its directories; every second
+//! begins with the files of Apache's server. After each round, wrong combinations of present, old, empty and
+//! damaged directories are started on copies.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use zk_wire::Zxid;
+use zk_wire::{Writer, Zxid};
 
+use super::apache::log::{put_header, put_record};
 use super::extent::{EXTENT, GENERATION};
 use super::files::names;
 use super::folders::Folders;
-use super::layout::{list_segments, snapshot_path};
+use super::layout::{list_segments, list_snapshots, snapshot_path};
 use super::moving::move_data;
 use super::rewrite::{Rewrite, received_path, replace_history};
 use super::snapshot::SnapshotFile;
@@ -36,8 +38,26 @@ fn start(folders: &Folders) -> Result<(DataDir, Recovery, Vec<u8>), DiskError> {
     let mut dir = DataDir::open(&folders.data_dir, Some(&folders.log_dir), 0, 0)?;
     let mut state = Collect::default();
     let recovery = recover(&mut dir, &mut state)?;
-    let txns = state.txns.into_iter().map(|(_, txn)| txn);
-    Ok((dir, recovery, state.pieces.into_iter().chain(txns).flatten().collect()))
+    let txns = state.txns.into_iter().map(|(_, txn)| txn[txn.len() - 1]);
+    Ok((dir, recovery, state.pieces.into_iter().flatten().chain(txns).collect()))
+}
+
+/// Writes a log of Apache's server. Each txn creates a session, and ends with one of these bytes.
+fn write_apache_log(folders: &Folders, txns: &[u8]) {
+    let mut log = Vec::new();
+    put_header(&mut log);
+    for (zxid, last) in (1..).zip(txns) {
+        let mut txn = Vec::new();
+        txn.put_long(zxid);
+        txn.put_int(0);
+        txn.put_long(zxid);
+        txn.put_long(0);
+        txn.put_int(-10);
+        txn.put_int((*last).into());
+        put_record(&mut log, &txn);
+    }
+    fs::create_dir_all(&folders.apache_logs).unwrap();
+    fs::write(folders.apache_logs.join("log.1"), log).unwrap();
 }
 
 fn remove_all(dir: &Path, prefix: &str) {
@@ -63,7 +83,9 @@ impl World {
 
     fn copy(&self, from: &Folders) -> Folders {
         let to = Folders::new(&self.empty(), from.is_split().then(|| self.empty()).as_deref());
-        for (from, to) in [(&from.data, &to.data), (&from.logs, &to.logs)] {
+        let ours = [(&from.data, &to.data), (&from.logs, &to.logs)];
+        let apache = [(&from.apache_data, &to.apache_data), (&from.apache_logs, &to.apache_logs)];
+        for (from, to) in ours.into_iter().chain(apache.into_iter().filter(|it| it.0.exists())) {
             if fs::create_dir(to).is_ok() {
                 for name in names(from).unwrap().iter().filter(|name| !name.starts_with("spare-")) {
                     fs::copy(from.join(name), to.join(name)).unwrap();
@@ -86,6 +108,9 @@ impl World {
     fn serve(&mut self) {
         let (mut dir, recovery, found) = start(&self.folders).unwrap();
         assert_eq!(found, self.acknowledged);
+        if recovery.wants_snapshot {
+            self.snapshot(&dir, snapshot_path(dir.data(), self.last()));
+        }
         let mut position = recovery.log;
         let before = Zxid(self.last().0 - 1);
         match self.draw(6) {
@@ -162,6 +187,19 @@ impl World {
         self.judge(&wrong, what);
     }
 
+    /// The server may go back to an older snapshot, or to Apache's files, only if the log leads on from there.
+    fn damage_snapshot(&self) {
+        let wrong = self.copy(&self.folders);
+        let Some((_, newest)) = list_snapshots(&wrong.data).unwrap().into_iter().max() else {
+            return;
+        };
+        fs::write(newest, "damaged").unwrap();
+        match start(&wrong) {
+            Ok((.., found)) => assert_eq!(found, self.acknowledged, "a damaged snapshot"),
+            Err(error) => assert_eq!(error.exit_code(), super::EXIT_REFUSED, "{error}"),
+        }
+    }
+
     fn judge(&self, folders: &Folders, what: &str) {
         let before = listing(folders);
         match start(folders) {
@@ -184,8 +222,13 @@ fn a_start_has_all_acknowledged_txns_or_is_refused() {
         let folders = Folders::new(&top.path().join("data"), None);
         let mut world =
             World { top, random: seed, folders, acknowledged: Vec::new(), copies: Vec::new() };
+        if seed % 2 == 1 {
+            world.acknowledged = (0..=world.draw(4)).map(|_| world.draw(256) as u8).collect();
+            write_apache_log(&world.folders, &world.acknowledged);
+        }
         for _ in 0..6 {
             world.serve();
+            world.damage_snapshot();
             world.copies.push(world.copy(&world.folders));
             (0..8).for_each(|_| world.blunder());
             world.relocate();
