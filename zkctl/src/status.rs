@@ -134,8 +134,12 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
     match serving == all.len() {
         true => Ok(()),
         false if lost && (report.is_none() || serving == 0) => {
-            if report.is_some() && !survey.has_tls() {
-                remark("members that accept only TLS are reached only with -s and --ca");
+            let is_silent = |seen: &Seen| matches!(seen.status, Status::Silent(_));
+            if report.is_some() && all.iter().any(is_silent) {
+                remark(
+                    "members that are not reached from here may still serve: ask on one of them, or \
+                     with -s and --ca if they accept only TLS",
+                );
             }
             Err(Failure::new(exit::NO_QUORUM, format!("cluster: there is no quorum: {count}")))
         }

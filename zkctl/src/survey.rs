@@ -178,10 +178,6 @@ impl Survey {
         Ok(self)
     }
 
-    pub fn has_tls(&self) -> bool {
-        self.security.has_tls()
-    }
-
     /// Time limit for one answer.
     pub fn limit(&self) -> Duration {
         Duration::from_millis(self.target.call_timeout_ms)
@@ -214,7 +210,7 @@ impl Survey {
     }
 
     fn places(&self) -> ClientAddresses {
-        ClientAddresses::new(&self.named).with_tls(self.has_tls())
+        ClientAddresses::new(&self.named).with_tls(self.security.has_tls())
     }
 
     /// Asks all members at once; returns them by id.

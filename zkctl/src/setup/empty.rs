@@ -52,7 +52,7 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
             seen.iter().filter_map(|it| Some(format!("; {} {}", it.id, it.status.fault()?)));
         let what = format!(
             "the others are no quorum that serves, so this host's data may be needed{}. Start \
-             them, name one with -s, or see zkctl cluster recover",
+             them, check the network, or name one with -s. If they are lost, see zkctl cluster recover",
             faults.collect::<String>()
         );
         return Err(Failure::new(exit::NO, what));

@@ -113,7 +113,8 @@ impl Membership {
                  it, run `zkctl cluster join` here"
             }
             None => {
-                "write the list in force into the file, or use `zkctl cluster join` and `remove`"
+                "run `zkctl cluster save-list` to write the list in force into the file; \
+                 `zkctl cluster join` and `remove` change the members"
             }
         };
         Some(format!(
