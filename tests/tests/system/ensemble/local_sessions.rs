@@ -205,7 +205,11 @@ fn upgrade(ensemble: &Ensemble, at: usize, elsewhere: usize) {
     let replies = pipelined(&mut other, &requests);
     let codes: Vec<Code> = replies.iter().map(|reply| reply.header.code).collect();
     assert_eq!(codes, [Code::OK, Code::OK]);
-    assert_eq!(multi_results(&replies[0].record), [(Op::CREATE.0, 0), (Op::CREATE2.0, 0)]);
+    // Our leader proposes it as a create, and Apache's member replies with what the txn has.
+    let is_ours = |at: usize| ensemble.servers[at].kind() == Kind::Ours;
+    let has_stat = is_ours(at) || !is_ours(ensemble.leader().expect("one leads"));
+    let second = if has_stat { Op::CREATE2 } else { Op::CREATE };
+    assert_eq!(multi_results(&replies[0].record), [(Op::CREATE.0, 0), (second.0, 0)]);
     other.raw.assert_closed();
     let mut last = open(ensemble, elsewhere);
     last.ok(Op::SYNC, &record::path("/"));
