@@ -30,8 +30,9 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
         own => own,
     };
     let (Some(list), Some(id)) = (list, local.id) else {
-        let what = "this host is no member; to take a dead member's place give its id and -s, and \
-                    to restore a backup see zkctl cluster recover";
+        let what = "by its settings this host is no member; to add it run zkctl -s MEMBER cluster join, \
+                    to take a dead member's place give its id and -s, and to restore a backup see \
+                    zkctl cluster recover";
         return Err(Failure::new(exit::NO, what));
     };
     if !list.servers.contains_key(&id) && local.checks_names() {
@@ -76,8 +77,8 @@ pub fn reset(ctx: &mut Context<'_>, args: &Reset) -> Result<()> {
         && list.servers.contains_key(&id)
     {
         remark(&format!(
-            "it is server {id} of an ensemble, which may lose its quorum; if that is to go on, \
-             first run zkctl cluster remove {id}"
+            "it is server {id} of an ensemble, which may lose its quorum; if that is to go on \
+             and still lists it, first run zkctl cluster remove {id}"
         ));
     }
     confirm(args.yes || args.local.dry_run)?;

@@ -307,6 +307,11 @@ fn data(args: &Join, local: &Local<'_>, list: &Ensemble, id: i64) -> Result<Data
         }
         true => return Ok(Data::SetAside),
         false if is_same && was_member && !is_standalone => return Ok(Data::Keep),
+        false if stored.znodes > 0 && was_member && !is_standalone => format!(
+            "this host has {} znodes from an ensemble; if that is this one, add --set-aside to get \
+             its data again. Otherwise save them first, with zk-agent backup",
+            stored.znodes
+        ),
         false if stored.znodes > 0 => format!(
             "this host has {} znodes of its own; save them with zkctl export, and add --set-aside",
             stored.znodes

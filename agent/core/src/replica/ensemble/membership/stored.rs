@@ -109,8 +109,8 @@ impl Membership {
             }
             None if self.is_dynamic || self.file.same_quorums(committed) => return None,
             None if !committed.servers.contains_key(&self.me) => {
-                "this server is no member: if it was removed or replaced, stop and disable it; to add \
-                 it, run `zkctl cluster join` here"
+                "this server is no member: if it was removed or replaced, stop and disable it; if it \
+                 is new, it waits for the members' edited files, or for `zkctl cluster join` here"
             }
             None => {
                 "run `zkctl cluster save-list` to write the list in force into the file; \
