@@ -9,9 +9,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use zk_wire::{Writer, Zxid};
+use zk_wire::Zxid;
 
-use super::apache::log::{put_header, put_record};
+use super::apache::import_tests::{log_of, typed};
 use super::extent::{EXTENT, GENERATION};
 use super::files::names;
 use super::folders::Folders;
@@ -32,6 +32,8 @@ struct World {
     /// One byte for each txn, so its length is the last zxid.
     acknowledged: Vec<u8>,
     copies: Vec<Folders>,
+    /// A planted bug: a replaced history still continues Apache's files.
+    keeps_import: bool,
 }
 
 fn start(folders: &Folders) -> Result<(DataDir, Recovery, Vec<u8>), DiskError> {
@@ -44,18 +46,8 @@ fn start(folders: &Folders) -> Result<(DataDir, Recovery, Vec<u8>), DiskError> {
 
 /// Writes a log of Apache's server. Each txn creates a session, and ends with one of these bytes.
 fn write_apache_log(folders: &Folders, txns: &[u8]) {
-    let mut log = Vec::new();
-    put_header(&mut log);
-    for (zxid, last) in (1..).zip(txns) {
-        let mut txn = Vec::new();
-        txn.put_long(zxid);
-        txn.put_int(0);
-        txn.put_long(zxid);
-        txn.put_long(0);
-        txn.put_int(-10);
-        txn.put_int((*last).into());
-        put_record(&mut log, &txn);
-    }
+    let txns = (1..).zip(txns).map(|(zxid, last)| typed(zxid, -10, (*last).into()));
+    let log = log_of(&txns.collect::<Vec<_>>());
     fs::create_dir_all(&folders.apache_logs).unwrap();
     fs::write(folders.apache_logs.join("log.1"), log).unwrap();
 }
@@ -115,9 +107,15 @@ impl World {
         let before = Zxid(self.last().0 - 1);
         match self.draw(6) {
             0 => {
-                self.acknowledged = (0..=self.draw(6)).map(|_| self.draw(256) as u8).collect();
+                // Another history that ends at the zxid of Apache's files is the hardest to tell from them.
+                let imported = dir.identity().imported_zxid;
+                let last = imported.map_or(1 + self.draw(6), |zxid| zxid.0 as usize + self.draw(2));
+                self.acknowledged = (0..last).map(|_| self.draw(256) as u8).collect();
                 self.snapshot(&dir, received_path(dir.data()));
                 position = replace_history(&mut dir, self.last()).unwrap();
+                if let Some(zxid) = imported.filter(|_| self.keeps_import) {
+                    dir.save_imported(zxid).unwrap();
+                }
             }
             1 if before.0 > 0 && Rewrite::can_cut(&dir, before).unwrap() => {
                 self.acknowledged.pop();
@@ -214,26 +212,35 @@ impl World {
     }
 }
 
+fn search(seed: u64, keeps_import: bool) {
+    println!("seed {seed}");
+    let top = tempfile::tempdir().unwrap();
+    let folders = Folders::new(&top.path().join("data"), None);
+    let (acknowledged, copies) = (Vec::new(), Vec::new());
+    let mut world = World { top, random: seed, folders, acknowledged, copies, keeps_import };
+    if seed % 2 == 1 {
+        world.acknowledged = (0..=world.draw(4)).map(|_| world.draw(256) as u8).collect();
+        write_apache_log(&world.folders, &world.acknowledged);
+    }
+    for _ in 0..6 {
+        world.serve();
+        world.damage_snapshot();
+        world.copies.push(world.copy(&world.folders));
+        (0..8).for_each(|_| world.blunder());
+        world.relocate();
+    }
+}
+
 #[test]
 fn a_start_has_all_acknowledged_txns_or_is_refused() {
-    for seed in 0..std::env::var("ZK_DISK_SEEDS").map_or(SEEDS, |count| count.parse().unwrap()) {
-        println!("seed {seed}");
-        let top = tempfile::tempdir().unwrap();
-        let folders = Folders::new(&top.path().join("data"), None);
-        let mut world =
-            World { top, random: seed, folders, acknowledged: Vec::new(), copies: Vec::new() };
-        if seed % 2 == 1 {
-            world.acknowledged = (0..=world.draw(4)).map(|_| world.draw(256) as u8).collect();
-            write_apache_log(&world.folders, &world.acknowledged);
-        }
-        for _ in 0..6 {
-            world.serve();
-            world.damage_snapshot();
-            world.copies.push(world.copy(&world.folders));
-            (0..8).for_each(|_| world.blunder());
-            world.relocate();
-        }
-    }
+    let count = std::env::var("ZK_DISK_SEEDS").map_or(SEEDS, |count| count.parse().unwrap());
+    (0..count).for_each(|seed| search(seed, false));
+}
+
+#[test]
+#[should_panic(expected = "left == right` failed: a damaged snapshot")]
+fn the_search_finds_a_restore_that_is_undone() {
+    (1..200).step_by(2).for_each(|seed| search(seed, true));
 }
 
 /// Goal: after a crash, a flipped bit in the last batch is not taken for a torn write.

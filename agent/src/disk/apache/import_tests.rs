@@ -36,12 +36,8 @@ impl Version2 {
     }
 
     fn log(&self, name: i64, txns: &[Vec<u8>]) -> PathBuf {
-        let mut bytes = Vec::new();
-        put_header(&mut bytes);
-        txns.iter().for_each(|txn| put_record(&mut bytes, txn));
-        bytes.resize(8192, 0);
         let path = self.dir.join(format!("log.{name:x}"));
-        fs::write(&path, bytes).unwrap();
+        fs::write(&path, log_of(txns)).unwrap();
         path
     }
 
@@ -52,12 +48,21 @@ impl Version2 {
     }
 }
 
+/// The bytes of a log file.
+pub fn log_of(txns: &[Vec<u8>]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    put_header(&mut bytes);
+    txns.iter().for_each(|txn| put_record(&mut bytes, txn));
+    bytes.resize(8192, 0);
+    bytes
+}
+
 /// A createSession txn.
 fn txn(zxid: i64) -> Vec<u8> {
     typed(zxid, -10, 30_000)
 }
 
-fn typed(zxid: i64, kind: i32, body: i32) -> Vec<u8> {
+pub fn typed(zxid: i64, kind: i32, body: i32) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_long(7);
     out.put_int(0);
@@ -242,18 +247,20 @@ fn files_that_need_their_other_folder_are_refused() {
     assert!(without_snapshot.import().unwrap_err().cause().contains("holds no snapshot"));
 }
 
+/// Both histories end at one zxid, so the new log would fit onto either.
 #[test]
 fn a_replaced_history_never_falls_back_on_the_import() {
     use crate::disk::rewrite::{received_path, replace_history};
     let made = Version2::with_snapshot();
     let (mut dir, ..) = recover_all(made.test.path()).unwrap();
     let (received, cluster) = (received_path(dir.data()), dir.identity().cluster);
-    crate::disk::snapshot::SnapshotFile::create_as(received, Zxid(5), cluster)
+    crate::disk::snapshot::SnapshotFile::create_as(received, Zxid(START), cluster)
         .unwrap()
         .finish()
         .unwrap();
-    replace_history(&mut dir, Zxid(5)).unwrap();
-    fs::write(crate::disk::layout::snapshot_path(dir.data(), Zxid(5)), "damaged").unwrap();
+    Log::start_at(replace_history(&mut dir, Zxid(START)).unwrap())
+        .write(START + 1..=START + 1, 100);
+    fs::write(crate::disk::layout::snapshot_path(dir.data(), Zxid(START)), "damaged").unwrap();
     drop(dir);
     assert!(recover_all(made.test.path()).unwrap_err().is_damage());
 }

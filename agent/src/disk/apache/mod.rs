@@ -11,4 +11,4 @@ pub mod import;
 pub mod export;
 
 #[cfg(test)]
-mod import_tests;
+pub(super) mod import_tests;
