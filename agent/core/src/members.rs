@@ -126,6 +126,11 @@ impl Members {
         self.servers.get(&sid).is_some_and(|member| !member.observer)
     }
 
+    /// Whether a server observes. One that is not in this list has the role that `file` gives it.
+    pub fn makes_observer(&self, sid: Sid, file: Option<&Members>) -> bool {
+        self.servers.get(&sid).or_else(|| file?.servers.get(&sid)).is_some_and(|it| it.observer)
+    }
+
     /// The voters.
     pub fn voters(&self) -> impl Iterator<Item = Sid> + '_ {
         self.servers.iter().filter(|(_, member)| !member.observer).map(|(sid, _)| *sid)

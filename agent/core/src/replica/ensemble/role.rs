@@ -208,7 +208,7 @@ impl Role {
     }
 
     fn on_notification(&mut self, host: &mut Host, from: Sid, payload: &[u8]) -> RoleResult {
-        let is_empty = candidate(host).disk != EmptyDisk::Votes;
+        let is_empty = matches!(self, Role::Looking) && candidate(host).disk != EmptyDisk::Votes;
         let (now, cx, peers) = (host.cx.now, &mut host.cx, &mut *host.peers);
         if peers.voting.ignores(now, from) {
             return Ok(());

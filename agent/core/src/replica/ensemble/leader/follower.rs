@@ -139,8 +139,7 @@ impl Follower {
     /// role that its own file gives it.
     pub fn on_roles_changed(&mut self, next: &Members, file_counts: bool) {
         let in_file = self.file.as_ref().filter(|_| file_counts);
-        let line = next.servers.get(&self.sid).or_else(|| in_file?.servers.get(&self.sid));
-        self.is_demoted |= !self.observer && line.is_some_and(|line| line.observer);
+        self.is_demoted |= !self.observer && next.makes_observer(self.sid, in_file);
     }
 
     /// Whether it gets proposals and acknowledges them.

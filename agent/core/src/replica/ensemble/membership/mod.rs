@@ -64,8 +64,7 @@ impl Membership {
         if self.known.edited.as_ref().is_some_and(|edited| edited.is_voter(self.me)) {
             return false;
         }
-        let in_file = self.file.servers.get(&self.me).filter(|_| !self.is_dynamic);
-        self.known.committed.servers.get(&self.me).or(in_file).is_some_and(|member| member.observer)
+        self.known.committed.makes_observer(self.me, (!self.is_dynamic).then_some(&self.file))
     }
 
     /// Whether this leader can go on under `next`: it has a vote there, and the same address.
