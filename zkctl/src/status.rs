@@ -58,11 +58,12 @@ pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<
 fn survey(ctx: &Context<'_>, own: Option<&(Client, Report)>) -> Result<Survey> {
     let as_member = || {
         let (client, report) = own.filter(|_| ctx.target.tls.is_none())?;
+        let (_, first) = report.list.as_ref()?.servers.iter().next()?;
+        let host = first.client.is_none().then_some(&first.addresses[0].host)?;
         let settings = Document::parse(client.settings().ok()?.as_bytes()).ok()?;
         let port = settings
             .value("secureClientPort")
             .filter(|_| settings.value("clientPort").is_none())?;
-        let host = &report.list.as_ref()?.servers.values().next()?.addresses[0].host;
         let survey = Survey::new(ctx).ok()?.with_tls(tls::as_client(&settings).ok()??).ok()?;
         Some(survey.near(&[joined(host, port)]))
     };
