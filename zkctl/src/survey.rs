@@ -91,13 +91,17 @@ pub struct Facts {
     pub quorum_tls: bool,
     /// Whether the other members must log in.
     pub quorum_sasl: bool,
+    /// Whether it listens for clients without TLS beyond loopback.
+    pub has_plain_port: bool,
 }
 
 impl Facts {
-    fn of(answer: Answer) -> Option<Facts> {
+    /// Reads an answer to `self`.
+    pub fn of(answer: Answer) -> Option<Facts> {
         let Answer::Text(text) = answer else { return None };
         let said = fields(&text);
         let number = |label: &str| said.get(label)?.parse().ok();
+        let is_on = |label: &str| said.get(label).is_some_and(|it| it == "true");
         Some(Facts {
             id: number("Id")?,
             is_standalone: said.get("Mode")? == "standalone",
@@ -108,8 +112,9 @@ impl Facts {
             id_max: number("Highest id")?,
             hosts: number("Hosts"),
             ensemble: said.get("Ensemble").cloned(),
-            quorum_tls: said.get("Quorum TLS").is_some_and(|it| it == "true"),
-            quorum_sasl: said.get("Quorum SASL").is_some_and(|it| it == "true"),
+            quorum_tls: is_on("Quorum TLS"),
+            quorum_sasl: is_on("Quorum SASL"),
+            has_plain_port: is_on("Plain port"),
         })
     }
 }

@@ -122,7 +122,9 @@ fn watch_counts(core: &Replica) -> String {
 
 /// What `zkctl` needs to tell members apart, to compare the data of those without a quorum, and to check
 /// the settings of a new one.
-fn itself(core: &Replica, Facts { quorum_tls, quorum_sasl, .. }: &Facts) -> String {
+fn itself(core: &Replica, facts: &Facts) -> String {
+    let Facts { quorum_tls, quorum_sasl, address, .. } = facts;
+    let is_plain = facts.plain_port() >= 0 && !address.ip().is_loopback();
     let (overview, zxid) = (core.overview(), core.status().logged);
     let (id, epoch) = overview.as_ref().map_or((0, zxid.epoch()), |it| (it.me, it.accepted_epoch));
     let last_txn = overview.as_ref().map_or(zxid, |it| it.last_txn);
@@ -138,7 +140,7 @@ fn itself(core: &Replica, Facts { quorum_tls, quorum_sasl, .. }: &Facts) -> Stri
     format!(
         "Id: {id}\nMode: {mode}\nZxid: {zxid}\nEpoch: {epoch}\nZnodes: {znodes}\n\
          Highest id: {id_max}\nLast txn: {last_txn}\nHosts: {hosts}\n\
-         Quorum TLS: {quorum_tls}\nQuorum SASL: {quorum_sasl}\n{ensemble}"
+         Quorum TLS: {quorum_tls}\nQuorum SASL: {quorum_sasl}\nPlain port: {is_plain}\n{ensemble}"
     )
 }
 

@@ -55,10 +55,11 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
     let local = Local::read(ctx, &args.local)?;
     let list = members(ctx)?;
     let seen = Survey::new(ctx)?.members(&list);
-    let place = place(args, &local, &list, &seen, dead, gets_plain_port(ctx, &local, &list))?;
+    let is_tls_only = ctx.target.tls.is_some() && !has_plain_port(&list, &seen);
+    let place = place(args, &local, &list, &seen, dead, gets_plain_port(&local, is_tls_only))?;
     let (id, wanted) = (place.id, place.within(&list));
     check_address(&local, &place.server.addresses[0].host)?;
-    check_protection(ctx, &local, &list)?;
+    check_protection(ctx, &local, is_tls_only)?;
     check_quorum_settings(&local, &seen)?;
     let refusal = may_reconfigure(ctx, id).err();
     let code = refusal.as_ref().and_then(|failure| failure.code);
@@ -129,14 +130,15 @@ fn members(ctx: &mut Context<'_>) -> Result<Ensemble> {
     Ok(list)
 }
 
-/// Whether the members seem to accept only clients with TLS.
-fn are_tls_only(ctx: &Context<'_>, list: &Ensemble) -> bool {
-    ctx.target.tls.is_some() && list.servers.values().all(|it| it.client.is_none())
+/// Whether a member accepts clients without TLS. Of Apache's servers only the list tells.
+fn has_plain_port(list: &Ensemble, seen: &[Seen]) -> bool {
+    list.servers.values().any(|it| it.client.is_some())
+        || seen.iter().flat_map(|it| &it.facts).any(|facts| facts.has_plain_port)
 }
 
 /// Where the members have no plain port, the package's port on loopback is closed instead of opened to all.
-fn gets_plain_port(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> bool {
-    match are_tls_only(ctx, list) && local.secure_port().is_some() {
+fn gets_plain_port(local: &Local<'_>, is_tls_only: bool) -> bool {
+    match is_tls_only && local.secure_port().is_some() {
         true => local.plain_port().is_some_and(|place| !is_loopback(&place.host)),
         false => local.is_plain(),
     }
@@ -239,7 +241,7 @@ fn check_address(local: &Local<'_>, host: &str) -> Result<()> {
 }
 
 /// Refuses a host that would serve the data to clients which the members turn away.
-fn check_protection(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> Result<()> {
+fn check_protection(ctx: &Context<'_>, local: &Local<'_>, is_tls_only: bool) -> Result<()> {
     let target = &ctx.target;
     let members_require_login = || {
         let conn = Conn::open(&Target { auth: Vec::new(), sasl: None, ..target.clone() });
@@ -250,7 +252,7 @@ fn check_protection(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> Re
     let has_tls = local.secure_port().is_some() || local.settings.is_on("client.portUnification");
     let lacked = if !keys.iter().any(|key| local.settings.is_on(key)) && members_require_login() {
         "a login"
-    } else if !has_tls && are_tls_only(ctx, list) {
+    } else if !has_tls && is_tls_only {
         "TLS"
     } else {
         return Ok(());
@@ -387,4 +389,23 @@ fn enter_by_socket(ctx: &mut Context<'_>, local: &Local<'_>, place: &Place) -> R
         }
     }
     socket.set_members(&wanted, patience(ctx)).map(|_| ())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fourletter::Answer;
+    use crate::survey::Status;
+
+    #[test]
+    fn a_plain_port_outside_of_the_list_counts() {
+        let list = zoo_cfg::parse_members("server.1=h:1:2\n").unwrap().unwrap();
+        for is_plain in [false, true] {
+            let said = "Id: 1\nMode: leader\nZxid: 0x1\nEpoch: 1\nZnodes: 0\nHighest id: 1\n";
+            let answer = Answer::Text(format!("{said}Plain port: {is_plain}\n"));
+            let status = Status::of(&answer);
+            let seen = [Seen { id: 1, address: None, status, facts: Facts::of(answer) }];
+            assert_eq!(has_plain_port(&list, &seen), is_plain);
+        }
+    }
 }

@@ -241,6 +241,28 @@ fn a_folder_without_its_log_is_restored_with_a_warning() {
 }
 
 #[test]
+fn a_host_joins_only_with_the_login_that_members_need_of_each_other() {
+    let hosts = Hosts::new(4);
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
+    let jaas = format!(
+        "QuorumServer {{ {module} user_zk=\"secret\"; }};\n\
+         QuorumLearner {{ {module} username=\"zk\" password=\"secret\"; }};\n"
+    );
+    std::fs::write(hosts.folder(1).join("../jaas.conf"), jaas).unwrap();
+    hosts.install(
+        "clientPort=PORT\nclientPortAddress=HOST\njava.security.auth.login.config=../jaas.conf\n\
+         quorum.auth.enableSasl=true\nquorum.auth.learnerRequireSasl=true\n\
+         quorum.auth.serverRequireSasl=true",
+    );
+    hosts.init();
+    let join = "join --servers @1:$PORT --host @4";
+    hosts.ends(4, "sed -i 's/^quorum.auth/#&/' zoo.cfg", 0);
+    has(hosts.job(4, join, 10), "the members need quorum.auth.learnerRequireSasl=true");
+    hosts.ends(4, "sed -i s/^#// zoo.cfg", 0);
+    has(hosts.job(4, join, 0), "one of 4 voters");
+}
+
+#[test]
 fn root_needs_no_certificate_and_no_login() {
     let hosts = Hosts::new(4);
     let secrets = "umask 077; echo alice:secret > ../users; echo secret > ../password";
