@@ -10,18 +10,19 @@ use std::net::UdpSocket;
 use zk_wire::Code;
 use zk_wire::ensemble::{Ensemble, Server};
 
+use super::alike::{check_protection, check_quorum_settings};
 use super::args::Join;
 use super::change::{Change, Data, RECONFIG, tell};
 use super::local::{Local, is_loopback, is_wildcard, patience};
 use super::orders::{free_id, no_such_member, reconfig};
 use super::others::{id_in, overlap};
 use crate::cluster::{CONFIG, configuration};
-use crate::conn::{Conn, Target, addresses};
+use crate::conn::addresses;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::quorum::is_quorum;
 use crate::status::standalone;
-use crate::survey::{Facts, Seen, Survey, serving};
+use crate::survey::{Seen, Survey, serving};
 use crate::tls::{Remote, quoted};
 use crate::{fourletter, host, zoo_cfg};
 
@@ -240,48 +241,6 @@ fn check_address(local: &Local<'_>, host: &str) -> Result<()> {
     }
 }
 
-/// Refuses a host that would serve the data to clients which the members turn away.
-fn check_protection(ctx: &Context<'_>, local: &Local<'_>, is_tls_only: bool) -> Result<()> {
-    let target = &ctx.target;
-    let members_require_login = || {
-        let conn = Conn::open(&Target { auth: Vec::new(), sasl: None, ..target.clone() });
-        let code = conn.and_then(|conn| conn.stat("/").and_then(|_| conn.close())).err();
-        code.is_some_and(|failure| failure.code == Some(Code::SESSION_CLOSED_REQUIRE_SASL_AUTH))
-    };
-    let keys = ["sessionRequireClientSASLAuth", "enforce.auth.enabled"];
-    let has_tls = local.secure_port().is_some() || local.settings.is_on("client.portUnification");
-    let lacked = if !keys.iter().any(|key| local.settings.is_on(key)) && members_require_login() {
-        "a login"
-    } else if !has_tls && is_tls_only {
-        "TLS"
-    } else {
-        return Ok(());
-    };
-    let conf = local.args.conf.display();
-    let what =
-        format!("the members require {lacked}, and {conf} does not; copy their settings first");
-    Err(Failure::new(exit::NO, what))
-}
-
-/// Refuses a host that no member would talk to. They may differ while TLS or SASL is being switched on.
-fn check_quorum_settings(local: &Local<'_>, seen: &[Seen]) -> Result<()> {
-    let all = |has: fn(&Facts) -> bool| {
-        let mut serving = seen.iter().filter(|it| it.status.mode().is_some()).peekable();
-        serving.peek().is_some() && serving.all(|it| it.facts.as_ref().is_some_and(has))
-    };
-    let (tls, sasl) = ("sslQuorum", "quorum.auth.learnerRequireSasl");
-    let takes_both = local.settings.is_on("portUnification");
-    let (key, theirs) = match (local.settings.is_on(tls), local.settings.is_on(sasl)) {
-        (false, _) if !takes_both && all(|it| it.quorum_tls) => (tls, true),
-        (true, _) if !takes_both && all(|it| !it.quorum_tls) => (tls, false),
-        (_, false) if all(|it| it.quorum_sasl) => (sasl, true),
-        _ => return Ok(()),
-    };
-    let conf = local.args.conf.display();
-    let what = format!("the members need {key}={theirs} in {conf}; copy their settings first");
-    Err(Failure::new(exit::NO, what))
-}
-
 /// Fails with the `refusal` of a reconfig, unless the socket can do without one.
 fn check_socket(local: &Local<'_>, seen: &[Seen], refusal: Failure) -> Result<()> {
     let older = seen.iter().find(|seen| seen.status.mode().is_some() && seen.facts.is_none());
@@ -395,7 +354,7 @@ fn enter_by_socket(ctx: &mut Context<'_>, local: &Local<'_>, place: &Place) -> R
 mod tests {
     use super::*;
     use crate::fourletter::Answer;
-    use crate::survey::Status;
+    use crate::survey::{Facts, Status};
 
     #[test]
     fn a_plain_port_outside_of_the_list_counts() {

@@ -6,6 +6,7 @@
 mod args;
 mod local;
 mod others;
+mod alike;
 mod change;
 mod init;
 mod save;
