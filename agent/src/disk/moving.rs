@@ -4,9 +4,11 @@
 //! folder is written first and removed last. An old folder keeps its `identity`, so that a server with
 //! the old settings is refused instead of starting empty.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::aside;
@@ -17,6 +19,7 @@ use super::folders::{Folders, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same, lock};
 use super::identity::{Identity, replace};
 use super::layout::{list_segments, list_snapshots};
 use super::whole::{MOVING, check_folders};
+use crate::sys::file::space;
 
 /// Brings the files to `new`. Returns where they were, or `None` if they are there already.
 ///
@@ -32,7 +35,7 @@ pub fn move_data(
 ) -> Result<Option<Folders>> {
     let begun = interrupted(new)?;
     let old = match begun.clone() {
-        Some(old) => old,
+        Some((old, _)) => old,
         None => match source(new, data_dir.unwrap_or(&new.data_dir), log_dir)? {
             Some(old) => old,
             None => return Ok(None),
@@ -61,11 +64,17 @@ pub fn move_data(
     let intent = encode(&old, new)?;
     if begun.is_none() {
         check_target(&old, new)?;
+        check_space(&old, new)?;
         Extent::load(&old.data)?
             .unwrap_or(Extent { has_log: true, ..Extent::default() })
             .save_in(&old)?;
     }
-    all.iter().try_for_each(|dir| replace(&dir.join(MOVING), &intent))?;
+    if begun.is_some_and(|(_, is_back)| is_back) {
+        // The disk may be full, and the first intent describes the way back too.
+        remove_unfinished(&old)?;
+    } else {
+        all.iter().try_for_each(|dir| replace(&dir.join(MOVING), &intent))?;
+    }
     move_files(&old, new)?;
     all.iter().rev().try_for_each(|dir| remove(&dir.join(MOVING)))?;
     Ok(Some(old))
@@ -84,8 +93,8 @@ fn encode(old: &Folders, new: &Folders) -> Result<Vec<u8>> {
     Ok(paths.join(&0))
 }
 
-/// The source of a move that was begun.
-fn interrupted(new: &Folders) -> Result<Option<Folders>> {
+/// The source of a move that was begun, and whether that move is taken back.
+fn interrupted(new: &Folders) -> Result<Option<(Folders, bool)>> {
     let path = new.data.join(MOVING);
     if !exists(&path)? {
         return Ok(None);
@@ -96,16 +105,19 @@ fn interrupted(new: &Folders) -> Result<Option<Folders>> {
     let [old_data, old_logs, data, logs] = &dirs[..] else {
         return refuse(format!("{} is damaged", path.display()), "copy it from the old folder");
     };
-    let old = Folders::new(old_data, Some(old_logs));
-    let is_mounted = [&old.data, &old.logs, &new.logs].iter().all(|dir| dir.join(LOCK).exists());
-    if is_mounted && is_same(data, &new.data_dir) && is_same(logs, &new.log_dir) {
-        return Ok(Some(old));
+    let (from, to) = (Folders::new(old_data, Some(old_logs)), Folders::new(data, Some(logs)));
+    let is_mounted =
+        [&from.data, &from.logs, &to.data, &to.logs].iter().all(|dir| dir.join(LOCK).exists());
+    for (source, target, is_back) in [(&from, &to, false), (&to, &from, true)] {
+        if is_mounted && is_same(&target.data, &new.data) && is_same(&target.logs, &new.logs) {
+            return Ok(Some((source.clone(), is_back)));
+        }
     }
     refuse(
         format!(
             "a move from {old_data:?} and {old_logs:?} to dataDir {data:?} and dataLogDir {logs:?} was interrupted"
         ),
-        "finish it first, with these settings and all four mounted",
+        "mount all four, and finish it with the new settings or take it back with the old ones",
     )
 }
 
@@ -173,6 +185,39 @@ fn check_target(old: &Folders, new: &Folders) -> Result<()> {
     Ok(())
 }
 
+/// Refuses a move to a filesystem that lacks the room.
+fn check_space(old: &Folders, new: &Folders) -> Result<()> {
+    let device = |dir: &Path| dir.metadata().map(|found| found.dev()).context("find", dir);
+    let mut needed = BTreeMap::new();
+    for (from, to, is_log) in [(&old.logs, &new.logs, true), (&old.data, &new.data, false)] {
+        if device(from)? == device(to)? {
+            continue;
+        }
+        let files = names(from)?.into_iter().filter(|name| is_of_log(name) == is_log);
+        let bytes: &mut u64 = needed.entry(device(to)?).or_default();
+        *bytes +=
+            files.filter_map(|name| Some(from.join(name).metadata().ok()?.len())).sum::<u64>();
+        let (free, _) = space(to).context("find the free space of", to)?;
+        if *bytes > free {
+            let detail = format!("{} has {free} bytes free, and needs {bytes}", to.display());
+            return refuse(
+                detail,
+                "nothing was moved; make room, or set the directories as they were",
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Removes what a failed copy has left.
+fn remove_unfinished(folders: &Folders) -> Result<()> {
+    for dir in [&folders.data, &folders.logs] {
+        let unfinished = names(dir)?.into_iter().filter(|name| name.starts_with(TEMPORARY_PREFIX));
+        unfinished.map(|name| dir.join(name)).try_for_each(|path| remove(&path))?;
+    }
+    Ok(())
+}
+
 fn needs_apaches(old: &Folders) -> Result<bool> {
     Ok(list_snapshots(&old.data)?.is_empty()
         && (Identity::load(&old.data.join("identity"))?
@@ -184,15 +229,16 @@ fn begins(name: &str, prefixes: &[&str]) -> bool {
     prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
+fn is_of_log(name: &str) -> bool {
+    begins(name, &[LOG_PREFIX, "spare-", "cut-log-", "tail-", GENERATION, WAS_CUT])
+}
+
 fn move_files(old: &Folders, new: &Folders) -> Result<()> {
-    let of_log = |name: &str| {
-        begins(name, &[LOG_PREFIX, "spare-", "cut-log-", "tail-", GENERATION, WAS_CUT])
-    };
     if !is_same(&old.logs, &new.logs) {
         if !exists(&new.logs.join("identity"))? {
             copy(&old.data.join("identity"), &new.logs.join("identity"))?;
         }
-        move_all(&old.logs, &new.logs, of_log)?;
+        move_all(&old.logs, &new.logs, is_of_log)?;
     }
     if !is_same(&old.data, &new.data) {
         copy(&old.data.join("identity"), &new.data.join("identity"))?;
@@ -202,7 +248,7 @@ fn move_files(old: &Folders, new: &Folders) -> Result<()> {
             own_like(&new_myid, &myid)?;
         }
         let stays = |name: &str| begins(name, &[LOCK, MOVING, "identity", TEMPORARY_PREFIX]);
-        move_all(&old.data, &new.data, |name| !of_log(name) && !stays(name))?;
+        move_all(&old.data, &new.data, |name| !is_of_log(name) && !stays(name))?;
     }
     Extent::load(&new.data)?.map_or(Ok(()), |mut extent| extent.save_in(new))
 }

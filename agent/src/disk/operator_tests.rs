@@ -146,9 +146,35 @@ impl World {
             return;
         }
         self.folders = Folders::new(&places[self.draw(4)], Some(&places[self.draw(4)]));
+        if self.draw(3) == 0 && self.fail_to_move(&old) {
+            move_data(&old, None, None).unwrap();
+            self.judge(&self.copy(&self.folders), "the settings of a move that was taken back");
+            self.folders = old;
+            return;
+        }
         move_data(&self.folders, Some(&old.data_dir), None).unwrap();
         assert!(move_data(&self.folders, Some(&old.data_dir), None).unwrap().is_none());
         self.judge(&self.copy(&old), "the settings from before a move");
+    }
+
+    /// Has a move stop at one of the files, by a folder of its name. Returns whether it has failed.
+    fn fail_to_move(&mut self, old: &Folders) -> bool {
+        let new = self.folders.clone();
+        let (from, to, prefix) = match self.draw(2) {
+            0 => (&old.logs, &new.logs, "log-"),
+            _ => (&old.data, &new.data, "snapshot-"),
+        };
+        let files =
+            Vec::from_iter(names(from).unwrap().into_iter().filter(|it| it.starts_with(prefix)));
+        if from == to || files.is_empty() {
+            return false;
+        }
+        let obstacle = to.join(&files[self.draw(files.len())]);
+        fs::create_dir_all(&obstacle).unwrap();
+        move_data(&new, Some(&old.data_dir), None).unwrap_err();
+        fs::remove_dir(obstacle).unwrap();
+        assert!(start(old).is_err() && start(&new).is_err(), "a start amid a move");
+        true
     }
 
     fn blunder(&mut self) {
@@ -241,6 +267,20 @@ fn a_start_has_all_acknowledged_txns_or_is_refused() {
 #[should_panic(expected = "left == right` failed: a damaged snapshot")]
 fn the_search_finds_a_restore_that_is_undone() {
     (1..200).step_by(2).for_each(|seed| search(seed, true));
+}
+
+#[test]
+fn a_move_to_a_disk_without_room_moves_nothing() {
+    let (top, small) = (tempfile::tempdir().unwrap(), tempfile::tempdir_in("/dev/shm").unwrap());
+    let old = Folders::new(top.path(), None);
+    let (dir, recovery, _) = start(&old).unwrap();
+    Log::start(recovery).write(1..=1, 100);
+    drop(dir);
+    let sparse = old.logs.join("tail-0000000000000009");
+    fs::File::create(&sparse).unwrap().set_len(1 << 42).unwrap();
+    let error = move_data(&Folders::new(top.path(), Some(small.path())), None, None).unwrap_err();
+    assert!(error.cause().contains("bytes free"), "{error}");
+    assert_eq!(start(&old).unwrap().1.last, Zxid(1));
 }
 
 /// Goal: after a crash, a flipped bit in the last batch is not taken for a torn write.

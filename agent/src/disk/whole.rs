@@ -32,7 +32,10 @@ pub(crate) fn check_no_move(folders: &Folders) -> Result<()> {
         return Ok(());
     }
     let detail = format!("a move of the files of {} was interrupted", folders.data_dir.display());
-    refuse(detail, format!("repeat {MOVE}` with the new settings"))
+    refuse(
+        detail,
+        format!("repeat {MOVE}` with the new settings, or with the old ones to take it back"),
+    )
 }
 
 /// Checks that no folder is missing, empty or another one.
