@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use zk_core::measures::Sizes;
-use zk_core::replica::ServerRole;
+use zk_core::replica::{Replica, ServerRole};
 use zk_core::{Config, Members};
 
 use crate::net::Peers;
@@ -94,15 +94,17 @@ impl EnsembleFacts {
     }
 
     /// Which other voters cannot be reached, and why.
-    pub fn unreachable(&self, peers: &Peers) -> String {
+    pub fn unreachable(&self, core: &Replica, peers: &Peers) -> String {
+        // A server that has connected by itself is not dialed again, so its last failure stays.
+        let linked = core.overview().map(|it| it.linked).unwrap_or_default();
         let mut away = Vec::new();
-        for (id, places) in &self.other_voters {
+        for (id, places) in self.other_voters.iter().filter(|(id, _)| !linked.contains(id)) {
             if let Some(why) = places.iter().find_map(|place| peers.why_unreachable(place)) {
                 away.push(format!("server {id} ({why})"));
             }
         }
         match away.is_empty() {
-            true => "the others can be reached".to_owned(),
+            true => "the others accept connections, so see the log".to_owned(),
             false => away.join(", "),
         }
     }

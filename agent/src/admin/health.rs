@@ -37,7 +37,7 @@ pub fn of_view(view: &View<'_>) -> Vec<Check> {
             let notes = view.core.warnings(view.now).into_iter().map(|note| format!("; {note}"));
             format!(
                 "no quorum for {apart_s} s: {}{}",
-                facts.unreachable(peers),
+                facts.unreachable(view.core, peers),
                 String::from_iter(notes)
             )
         });

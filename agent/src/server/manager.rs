@@ -101,7 +101,8 @@ impl Server {
         let zxid = status.zxid;
         let line = if apart {
             let both = facts.ensemble.as_ref().zip(peers.as_deref());
-            let away = both.map(|(facts, peers)| facts.unreachable(peers)).unwrap_or_default();
+            let away =
+                both.map(|(facts, peers)| facts.unreachable(core, peers)).unwrap_or_default();
             format!("{role}: {away}; zxid {zxid}")
         } else {
             let (sessions, znodes, count) = (status.sessions, status.znodes, clients.count());
