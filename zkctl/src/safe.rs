@@ -170,12 +170,12 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
 
 /// The verdict, and whether it is safe and no reason is left to wait.
 fn judge(ctx: &mut Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<(Verdict, bool)> {
-    let Some((_, report)) = local_report(ctx)? else {
+    let Some(own) = local_report(ctx)? else {
         let verdict = by_client_ports(ctx, args.id, servers)?;
         let is_safe = verdict.safe;
         return Ok((verdict, is_safe));
     };
-    let survey = Survey::new(ctx)?;
+    let (survey, (_, report)) = (crate::status::survey(ctx, Some(&own))?, own);
     let verdict = by_report(&survey, &report, args.id.unwrap_or(report.id));
     let are_reached = |list: &Ensemble| names_lead_to(&survey, list, &verdict.staying);
     let is_ready = verdict.safe && (args.wait == 0.0 || report.list.iter().all(are_reached));

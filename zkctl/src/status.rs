@@ -12,7 +12,7 @@ use zk_wire::properties::Document;
 use crate::admin::{Client, Report, local_report};
 use crate::client_addresses::{ClientAddresses, joined, plain};
 use crate::cluster::{configuration, limit};
-use crate::conn::addresses;
+use crate::conn::{SERVERS, addresses};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::health::certificate_remark;
@@ -23,9 +23,14 @@ use crate::safe::NOT_SYNCED;
 use crate::survey::{Seen, Status, Survey, UNHEALTHY, in_parallel, serving};
 use crate::{host, tls, zoo_cfg};
 
+/// The servers of `-s`. Without that option the socket may have answered, whatever the client port is.
+fn named<'a>(ctx: &'a Context<'_>) -> &'a str {
+    if ctx.target.servers == SERVERS { "this host's server" } else { &ctx.target.servers }
+}
+
 /// The failure of a command for ensembles on a standalone server.
 pub fn standalone(ctx: &Context<'_>) -> Failure {
-    let servers = &ctx.target.servers;
+    let servers = named(ctx);
     let remedy = "set up an ensemble with cluster init, or name a member with -s";
     Failure::new(exit::NO, format!("{servers} is standalone; {remedy}"))
 }
@@ -55,15 +60,15 @@ pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<
 
 /// The way to the members. If this host's server has no plain port and the command has no certificate, they
 /// are asked with the server's own, provided that it can be read without a password of the settings.
-fn survey(ctx: &Context<'_>, own: Option<&(Client, Report)>) -> Result<Survey> {
+pub fn survey(ctx: &Context<'_>, own: Option<&(Client, Report)>) -> Result<Survey> {
     let as_member = || {
         let (client, report) = own.filter(|_| ctx.target.tls.is_none())?;
-        let (_, first) = report.list.as_ref()?.servers.iter().next()?;
-        let host = first.client.is_none().then_some(&first.addresses[0].host)?;
+        // The list may name a plain port that the server has closed.
         let settings = Document::parse(client.settings().ok()?.as_bytes()).ok()?;
         let port = settings
             .value("secureClientPort")
             .filter(|_| settings.value("clientPort").is_none())?;
+        let host = &report.list.as_ref()?.servers.values().next()?.addresses[0].host;
         let survey = Survey::new(ctx).ok()?.with_tls(tls::as_client(&settings).ok()??).ok()?;
         Some(survey.near(&[joined(host, port)]))
     };
@@ -176,7 +181,7 @@ pub fn members(ctx: &mut Context<'_>) -> Result<()> {
     };
     let Some(list) = list else {
         if !ctx.printer.json() {
-            eprintln!("zkctl: {} is standalone and has no member list", ctx.target.servers);
+            eprintln!("zkctl: {} is standalone and has no member list", named(ctx));
         }
         return ctx.printer.rows(&["id"], Vec::new());
     };

@@ -17,8 +17,8 @@ use crate::cluster::configuration;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::quorum::is_quorum;
-use crate::status::{standalone, states};
-use crate::survey::{Seen, Survey, serving};
+use crate::status::{standalone, states, survey};
+use crate::survey::{Seen, serving};
 use crate::zoo_cfg;
 
 const AS_ROOT: &str = "run this as root on a member's host, without -s";
@@ -81,7 +81,7 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
         let report = client.report().ok()??;
         (report.list.as_ref() == Some(&list)).then_some((client, report))
     });
-    let seen = states(&Survey::new(ctx)?, &list, own.as_ref().map(|(_, report)| report));
+    let seen = states(&survey(ctx, own.as_ref())?, &list, own.as_ref().map(|(_, report)| report));
     let gone = list.servers.remove(&id).ok_or_else(|| {
         let (failure, next) = (no_such_member(&list, id), "zkctl cluster save-list on each member");
         Failure { what: format!("{failure}. If it was removed just now, run {next}"), ..failure }
