@@ -200,7 +200,11 @@ impl Conn {
         if connected.as_ref().is_err_and(is_late) && !is_hopeless {
             // The library retries until the time limit; report unreachable servers at once.
             if let Some(why) = nobody(&hosts, limit) {
-                let what = format!("no server reached: {why}; {}", reasons::other_servers(option));
+                let is_usual = hosts.iter().all(|host| host.ends_with(":2181"));
+                let port =
+                    (target.tls.is_some() && is_usual).then_some("; TLS is usually on port 2281");
+                let (remedy, port) = (reasons::other_servers(option), port.unwrap_or_default());
+                let what = format!("no server reached: {why}; {remedy}{port}");
                 return Err(Failure::new(exit::NOT_REACHED, what));
             }
             connected = client.wait_connected(target.call_timeout_ms);

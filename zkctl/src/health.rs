@@ -1,6 +1,6 @@
 //! health and `wait --quorum`: whether servers serve, have a quorum, and have caught up.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use crate::cluster::{limit, located};
 use crate::conn::{Conn, Target};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
-use crate::fourletter::{Answer, DISK_IS_FULL, ask, disk_is_full, fields, remedy};
+use crate::fourletter::{Answer, DISK_IS_FULL, ask, disk_is_full, fields, remedy, zxid};
 use crate::output::Output;
 
 /// Pause between two polls.
@@ -199,6 +199,17 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     if args.all && leaders == 0 && followers > 0 {
         let well = findings.iter_mut().filter(|finding| finding.state == State::Well);
         well.for_each(|finding| finding.state = State::Sick);
+    }
+    let is_leader = |finding: &&mut Finding| finding.mode.as_deref() == Some("leader");
+    let epochs = findings.iter_mut().filter(is_leader).filter_map(|it| zxid(&it.said));
+    // One leader may have been named twice.
+    if BTreeSet::from_iter(epochs.map(|zxid| zxid >> 32)).len() > 1 {
+        for finding in findings.iter_mut().filter(is_leader) {
+            finding.state = if args.all { State::Sick } else { finding.state };
+            finding.remark = "another one leads too, in another epoch; if these servers are one \
+                              ensemble, stop the old members"
+                .to_owned();
+        }
     }
     let well = |state: State| state == State::Well || args.alive && state != State::Away;
     let sick: Vec<&Finding> = findings.iter().filter(|f| !well(f.state)).collect();
