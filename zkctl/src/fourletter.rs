@@ -42,12 +42,15 @@ pub fn remedy(word: &str) -> String {
     format!("{word} is forbidden there; add it to 4lw.commands.whitelist of the server")
 }
 
+/// The words before a name that has no address.
+pub const UNKNOWN_HOST: &str = "unknown host ";
+
 /// Connects to a server, by the first of its addresses that answers.
 pub fn connect(server: &str, limit: Duration) -> std::io::Result<TcpStream> {
     let mut last = std::io::Error::other("the name has no address");
     let unknown = |error: std::io::Error| match error.kind() {
         std::io::ErrorKind::InvalidInput => error,
-        _ => std::io::Error::other(format!("unknown host {}", host(server))),
+        _ => std::io::Error::other(format!("{UNKNOWN_HOST}{}", host(server))),
     };
     for address in server.to_socket_addrs().map_err(unknown)? {
         match TcpStream::connect_timeout(&address, limit) {

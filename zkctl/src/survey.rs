@@ -91,8 +91,12 @@ pub struct Facts {
     pub quorum_tls: bool,
     /// Whether the other members must log in.
     pub quorum_sasl: bool,
-    /// Whether it listens for clients without TLS beyond loopback.
+    /// Whether it listens for clients without TLS.
     pub has_plain_port: bool,
+    /// Whether that port is only on loopback.
+    pub is_plain_local: bool,
+    /// Whether clients must log in.
+    pub requires_login: bool,
 }
 
 impl Facts {
@@ -102,6 +106,7 @@ impl Facts {
         let said = fields(&text);
         let number = |label: &str| said.get(label)?.parse().ok();
         let is_on = |label: &str| said.get(label).is_some_and(|it| it == "true");
+        let plain = said.get("Plain port").map(String::as_str);
         Some(Facts {
             id: number("Id")?,
             is_standalone: said.get("Mode")? == "standalone",
@@ -114,7 +119,9 @@ impl Facts {
             ensemble: said.get("Ensemble").cloned(),
             quorum_tls: is_on("Quorum TLS"),
             quorum_sasl: is_on("Quorum SASL"),
-            has_plain_port: is_on("Plain port"),
+            has_plain_port: plain != Some("none"),
+            is_plain_local: plain == Some("loopback"),
+            requires_login: is_on("Login"),
         })
     }
 }

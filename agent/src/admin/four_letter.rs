@@ -124,7 +124,12 @@ fn watch_counts(core: &Replica) -> String {
 /// the settings of a new one.
 fn itself(core: &Replica, facts: &Facts) -> String {
     let Facts { quorum_tls, quorum_sasl, address, .. } = facts;
-    let is_plain = facts.plain_port() >= 0 && !address.ip().is_loopback();
+    let plain = match facts.plain_port() {
+        -1 => "none",
+        _ if address.ip().is_loopback() => "loopback",
+        _ => "open",
+    };
+    let login = !core.config().enforced_schemes.is_empty();
     let (overview, zxid) = (core.overview(), core.status().logged);
     let (id, epoch) = overview.as_ref().map_or((0, zxid.epoch()), |it| (it.me, it.accepted_epoch));
     let last_txn = overview.as_ref().map_or(zxid, |it| it.last_txn);
@@ -140,7 +145,8 @@ fn itself(core: &Replica, facts: &Facts) -> String {
     format!(
         "Id: {id}\nMode: {mode}\nZxid: {zxid}\nEpoch: {epoch}\nZnodes: {znodes}\n\
          Highest id: {id_max}\nLast txn: {last_txn}\nHosts: {hosts}\n\
-         Quorum TLS: {quorum_tls}\nQuorum SASL: {quorum_sasl}\nPlain port: {is_plain}\n{ensemble}"
+         Quorum TLS: {quorum_tls}\nQuorum SASL: {quorum_sasl}\nPlain port: {plain}\n\
+         Login: {login}\n{ensemble}"
     )
 }
 

@@ -176,9 +176,16 @@ impl Change {
         let judged = host::run(Command::new(host::agent()?).arg("check-config").arg(trial.path()))?;
         let why = judged.error.replace(&*trial.path().to_string_lossy(), "the new zoo.cfg");
         match judged.code {
-            0 => Ok(()),
+            0 => self.check_certificates(),
             _ => Err(Failure::new(exit::FAILED, format!("the server refuses the settings: {why}"))),
         }
+    }
+
+    fn check_certificates(&self) -> Result<()> {
+        let servers = zoo_cfg::listed(&self.settings).ok().flatten().unwrap_or_default().servers;
+        let own = self.id.and_then(|id| servers.get(&id)).into_iter().flat_map(|it| &it.addresses);
+        let hosts = own.map(|address| &*address.host).filter(|host| !is_wildcard(host));
+        crate::tls::check_own(&self.settings, &Vec::from_iter(hosts))
     }
 
     /// Carries out a change that has passed [`Self::check`], and returns the server as it is then.
@@ -212,7 +219,7 @@ impl Change {
         if is_packaged && self.settings.is_on(RECONFIG) {
             host::give_to(USER, &[host::parent(conf), conf])?;
         }
-        shell(&local.args.start)?;
+        start(ctx, &local.args.start)?;
         let next = Local::read(ctx, local.args)?;
         if let Some(place) = next.plain_port().filter(|_| next.list.is_some())
             && local.plain_port().as_ref() != Some(&place)
@@ -220,7 +227,7 @@ impl Change {
             warn_of_port(ctx, &place);
         }
         if let (Some(HostPort { port, .. }), None) = (local.plain_port(), next.plain_port()) {
-            tell(ctx, &format!("port {port} is closed, because the members list no plain port"));
+            tell(ctx, &format!("port {port} is closed, because the members have no plain port"));
         }
         Ok(Some(next))
     }
@@ -251,6 +258,31 @@ impl Change {
         }
         Ok(())
     }
+}
+
+/// Starts the server. Of the package's service it also reports why it fails, and if a boot would not start it.
+fn start(ctx: &Context<'_>, command: &str) -> Result<()> {
+    if command != START {
+        return shell(command);
+    }
+    let out =
+        |program, words: &[&str]| host::run(Command::new(program).args(words)).map(|it| it.out);
+    let since =
+        format!("--since=@{}", std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
+    shell(command).map_err(|failure| {
+        let words = ["_SYSTEMD_UNIT=zk-agent.service", &since, "-q", "-p3", "-n1", "-ocat"];
+        match out("journalctl", &words).unwrap_or_default().trim() {
+            "" => failure,
+            why => {
+                let what = format!("the server does not start: {why}. The same command continues");
+                Failure::new(exit::FAILED, what)
+            }
+        }
+    })?;
+    if out("systemctl", &["is-enabled", "zk-agent"]).is_ok_and(|it| it.trim() == "disabled") {
+        tell(ctx, "the service would not start at boot; run: systemctl enable zk-agent");
+    }
+    Ok(())
 }
 
 /// With another `--start`, the service may be another server, which must not be stopped.

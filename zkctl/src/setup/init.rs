@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use zk_wire::ensemble::{Ensemble, hosts_checksum};
 
+use super::alike::check_against;
 use super::args::Init;
 use super::change::{Change, Data, RECONFIG, tell};
 use super::local::{Local, Stored};
@@ -26,6 +27,9 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     // The others come first: data that this server fetches meanwhile must not look old.
     let others = others::running(ctx, &local, &list, Some(id))?;
     compare_lists(ctx, &list, &others)?;
+    if !local.serves_as_member() {
+        check_against(&local, &others)?.iter().for_each(|warning| tell(ctx, warning));
+    }
     let stored = local.own_data(args.set_aside)?;
     let data = match &local.list {
         Some(old) => of_member(args, &local, (old, &list, id), &stored, &others)?,
@@ -53,10 +57,11 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
         // A restart could cost the quorum.
         if change.settings == local.settings {
             local.wait(Duration::ZERO)?;
-            tell(
-                ctx,
-                &format!("server {id} runs with these settings already; nothing was changed"),
+            let text = format!(
+                "server {id} runs and has this list already; nothing was changed. Other edits of \
+                 its settings need a reload or a restart"
             );
+            tell(ctx, &text);
             return Ok(());
         }
         check_restart(ctx, &local, &list)?;
@@ -199,6 +204,10 @@ fn of_member(
         _ if stored.epoch == 0 && local.running().is_some_and(|it| it.is_member && !it.serves) => {
             let keeps = has_own_znodes || local.id == Some(id);
             return Ok(if keeps { Data::Keep } else { Data::SetAside });
+        }
+        _ if !serves => {
+            "has members already; if they will never have a quorum, zkctl cluster recover with these \
+             hosts keeps this one's data, and cluster reset gives it up"
         }
         _ => {
             "has members already; change them with cluster join and remove, or start over with \

@@ -131,10 +131,15 @@ fn members(ctx: &mut Context<'_>) -> Result<Ensemble> {
     Ok(list)
 }
 
-/// Whether a member accepts clients without TLS. Of Apache's servers only the list tells.
+/// Whether a serving member accepts clients without TLS. The list may lack a port that a member has, or
+/// keep one that was closed; it decides only for Apache's servers and for a port on loopback.
 fn has_plain_port(list: &Ensemble, seen: &[Seen]) -> bool {
-    list.servers.values().any(|it| it.client.is_some())
-        || seen.iter().flat_map(|it| &it.facts).any(|facts| facts.has_plain_port)
+    let serving = Vec::from_iter(seen.iter().filter(|it| it.status.mode().is_some()));
+    let asked = if serving.is_empty() { seen.iter().collect() } else { serving };
+    asked.iter().any(|it| match &it.facts {
+        Some(facts) if !facts.is_plain_local => facts.has_plain_port,
+        _ => list.servers[&it.id].client.is_some(),
+    })
 }
 
 /// Where the members have no plain port, the package's port on loopback is closed instead of opened to all.
@@ -357,14 +362,20 @@ mod tests {
     use crate::survey::{Facts, Status};
 
     #[test]
-    fn a_plain_port_outside_of_the_list_counts() {
-        let list = zoo_cfg::parse_members("server.1=h:1:2\n").unwrap().unwrap();
-        for is_plain in [false, true] {
+    fn a_member_knows_better_than_the_list_whether_it_has_a_plain_port() {
+        for (listed, port, is_plain) in [
+            ("", "open", true),
+            (";3", "none", false),
+            ("", "loopback", false),
+            (";3", "loopback", true),
+        ] {
+            let list =
+                zoo_cfg::parse_members(&format!("server.1=h:1:2{listed}\n")).unwrap().unwrap();
             let said = "Id: 1\nMode: leader\nZxid: 0x1\nEpoch: 1\nZnodes: 0\nHighest id: 1\n";
-            let answer = Answer::Text(format!("{said}Plain port: {is_plain}\n"));
+            let answer = Answer::Text(format!("{said}Plain port: {port}\n"));
             let status = Status::of(&answer);
             let seen = [Seen { id: 1, address: None, status, facts: Facts::of(answer) }];
-            assert_eq!(has_plain_port(&list, &seen), is_plain);
+            assert_eq!(has_plain_port(&list, &seen), is_plain, "{listed} {port}");
         }
     }
 }

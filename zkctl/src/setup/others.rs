@@ -2,12 +2,13 @@
 
 use zk_wire::ensemble::{Ensemble, Server};
 
+use super::change::tell;
 use super::local::Local;
 use crate::client_addresses::joined;
 use crate::context::Context;
 use crate::failure::Result;
-use crate::fourletter::connect;
-use crate::survey::{Facts, in_parallel};
+use crate::fourletter::{UNKNOWN_HOST, connect};
+use crate::survey::{Facts, Status, in_parallel};
 
 /// How far `cluster recover` raises the epoch.
 pub const EPOCH_LEAP: i64 = 1000;
@@ -15,7 +16,11 @@ pub const EPOCH_LEAP: i64 = 1000;
 /// A server that runs as a member of some ensemble, or alone on the data of one.
 pub struct Other {
     pub host: String,
+    /// The address of its election port.
+    pub election: String,
     pub serves: bool,
+    /// Whether nothing answers at the client port that it is expected to have.
+    pub is_silent: bool,
     /// `None` for Apache's server, an older zk-agent, or a client port that is closed to this host.
     pub facts: Option<Facts>,
     /// What the server at its address reports, if that one is standalone or has another id.
@@ -49,6 +54,13 @@ pub fn running(
     let survey = local.survey(ctx, list)?;
     let mut seen = survey.members(list);
     seen.retain(|seen| Some(seen.id) != me);
+    let faults = seen.iter().filter_map(|seen| seen.status.fault()?.split_once(UNKNOWN_HOST));
+    for (_, host) in faults {
+        tell(
+            ctx,
+            &format!("{host} has no address here; if that is a typing error, repeat the command"),
+        );
+    }
     let own = me.and_then(|id| list.servers.get(&id)).map(|server| survey.address_of(server));
     let found = in_parallel(&seen, |seen| {
         let server = &list.servers[&seen.id];
@@ -56,14 +68,15 @@ pub fn running(
         let is_stranger = seen.address.is_none() && own.as_ref() != Some(&client);
         let other = Other {
             host: address.host.clone(),
+            election: joined(&address.host, &address.election_port.to_string()),
             serves: seen.status.mode().is_some(),
+            is_silent: seen.address.is_some() && matches!(seen.status, Status::Silent(_)),
             facts: seen.facts.clone(),
             stranger: is_stranger.then(|| survey.ask(&client).facts).flatten(),
         };
         // Every member listens for votes.
-        let election = joined(&address.host, &address.election_port.to_string());
         let answers = other.serves || other.facts.is_some() || other.serves_alone();
-        (answers || connect(&election, survey.limit()).is_ok()).then_some(other)
+        (answers || connect(&other.election, survey.limit()).is_ok()).then_some(other)
     });
     Ok(found.into_iter().flatten().collect())
 }

@@ -241,6 +241,23 @@ fn a_folder_without_its_log_is_restored_with_a_warning() {
 }
 
 #[test]
+fn health_points_out_old_members_that_serve_beside_a_recovered_ensemble() {
+    let hosts = Hosts::installed(5);
+    hosts.init();
+    hosts.ends(1, "zkctl create /kept", 0);
+    (2..=3).for_each(|n| hosts.stop(n));
+    hosts.until(1, "zkctl health", 12);
+    hosts.job(1, "recover @1 @4 @5 --id 1 --yes", 0);
+    hosts.stop(1);
+    (2..=3).for_each(|n| hosts.start(n));
+    hosts.until(2, "zkctl health", 0);
+    hosts.start(1);
+    (4..=5).for_each(|n| drop(hosts.job(n, &format!("init @1 @4 @5 --id {}", n - 2), 0)));
+    let all = "@1:$PORT,@2:$PORT,@3:$PORT,@4:$PORT,@5:$PORT";
+    hosts.until(1, &format!("zkctl -s {all} health | grep -c 'leads too' | grep -x 2"), 0);
+}
+
+#[test]
 fn a_host_joins_only_with_the_login_that_members_need_of_each_other() {
     let hosts = Hosts::new(4);
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
@@ -299,6 +316,11 @@ fn root_needs_no_certificate_and_no_login() {
         "sed -i s/^#// zoo.cfg; printf 'clientPort=1\\nclientPortAddress=@4' >> zoo.cfg",
         0,
     );
+    hosts.ends(4, "sed -i s/@4.pem/@1.pem/ zoo.cfg", 0);
+    has(hosts.job(4, &format!("{join} false"), 10), "and the server list has 127.0.0.4");
+    hosts.ends(4, "sed -i s/@1.pem/@9.pem/ zoo.cfg", 0);
+    has(hosts.job(4, &format!("{join} false"), 1), "127.0.0.9.pem");
+    hosts.ends(4, "sed -i s/@9.pem/@4.pem/ zoo.cfg", 0);
     has(hosts.job(4, &format!("{join} false"), 6), "zkctl cluster admit 127.0.0.4");
     hosts.job(4, &format!("{join} 'cd ../1; shift; ZKCTL_SERVERS=@1:$PORT sh -c'"), 0);
     assert!(!hosts.read(4, "zoo.cfg").contains("clientPort="), "a plain port was opened");
@@ -313,12 +335,19 @@ fn root_needs_no_certificate_and_no_login() {
     hosts.has_voters(4, &[1, 2, 3]);
     hosts.until(4, "zkctl cluster status", 0);
     has(hosts.job(4, "replace", 10), "server 4 was removed");
+    hosts.ends(4, "zkctl safe-to-stop --id 3 --wait 60", 0);
 
     hosts.stop(4);
     hosts.until(1, "zkctl cluster status && zkctl cluster move-leader 3", 0);
     (2..=3).for_each(|n| hosts.stop(n));
     hosts.until(1, "zkctl health --admin ./admin.sock | grep quorum.sick", 0);
     hosts.job(1, "recover @1 @2 @3 --id 1 --yes", 0);
+    // As a new host: first with the package's settings, then with TLS only.
+    hosts.ends(2, "cp zoo.cfg whole; sed -i '/^ssl/d; /^se[cs]/d; /^sasl/d' zoo.cfg", 0);
+    has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "the members need sslQuorum=true");
+    hosts.ends(2, "grep -v ^sessionR whole > zoo.cfg", 0);
+    has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "the members require a login");
+    hosts.ends(2, "cp whole zoo.cfg", 0);
     (2..=3).for_each(|n| drop(hosts.job(n, &format!("init @1 @2 @3 --id {n}"), 0)));
     hosts.ends(3, &format!("zkctl --timeout 60 wait --synced && zkctl {alice} stat /kept"), 0);
     hosts.job(3, "reset --yes", 0);
