@@ -52,24 +52,6 @@ pub fn as_client(settings: &Document) -> Result<Option<Tls>> {
     }))
 }
 
-/// Fails if a server with these settings could not open its key stores, or if the other members would
-/// refuse its certificate for these names of its host.
-pub fn check_own(settings: &Document, hosts: &[&str]) -> Result<()> {
-    let file = Configured(settings.clone());
-    let has_store = |family| file.value(family, "keyStore.location").is_some();
-    if settings.value("secureClientPort").is_some() && has_store(CLIENTS) {
-        file.open(CLIENTS)?;
-    }
-    if hosts.is_empty() || !settings.is_on("sslQuorum") || !has_store(SERVERS) {
-        return Ok(());
-    }
-    let is_checked =
-        file.value(SERVERS, "members").is_none_or(|it| it.eq_ignore_ascii_case("true"));
-    let facts = probe::leaf(&file.open(SERVERS)?.chain)?;
-    let fault = file.unnamed(&facts, hosts).filter(|_| is_checked);
-    fault.map_or(Ok(()), |it| Err(Failure::new(exit::NO, format!("{SERVERS}keyStore: {it}"))))
-}
-
 impl Configured {
     fn value(&self, family: &str, key: &str) -> Option<&str> {
         self.0.value(&format!("{family}{key}"))

@@ -26,7 +26,7 @@ use crate::failure::{Failure, Result};
 use args::{Client, Enable, Init, Renew};
 use authority::{Authority, Subject};
 
-pub use configured::{as_client, check_own};
+pub use configured::as_client;
 pub use remote::{Remote, quoted};
 
 /// Certificates for TLS.

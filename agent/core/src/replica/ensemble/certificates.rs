@@ -82,8 +82,8 @@ impl Certificates {
                 false => ("peer_not_named", "ssl.quorum.members=true would refuse it"),
             };
             let line = format!(
-                "ensemble: {event} peer={peer} reason=\"{fault}; issue a certificate with the host \
-                 of the list, {remedy}\""
+                "ensemble: {event} peer={peer} reason=\"{fault}; stop it if it is no longer a member. \
+                 Otherwise issue a certificate with the host of the list, {remedy}\""
             );
             cx.log(Level::Warn, line);
             self.logged.insert(fault, now_ms + LINE_PAUSE_MS);
