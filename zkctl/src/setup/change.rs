@@ -176,16 +176,21 @@ impl Change {
         let judged = host::run(Command::new(host::agent()?).arg("check-config").arg(trial.path()))?;
         let why = judged.error.replace(&*trial.path().to_string_lossy(), "the new zoo.cfg");
         match judged.code {
-            0 => self.check_certificates(),
+            0 => self.check_certificate(&judged.out),
             _ => Err(Failure::new(exit::FAILED, format!("the server refuses the settings: {why}"))),
         }
     }
 
-    fn check_certificates(&self) -> Result<()> {
-        let servers = zoo_cfg::listed(&self.settings).ok().flatten().unwrap_or_default().servers;
-        let own = self.id.and_then(|id| servers.get(&id)).into_iter().flat_map(|it| &it.addresses);
-        let hosts = own.map(|address| &*address.host).filter(|host| !is_wildcard(host));
-        crate::tls::check_own(&self.settings, &Vec::from_iter(hosts))
+    /// Fails if `check-config` warns that the members would refuse this server's certificate.
+    fn check_certificate(&self, report: &str) -> Result<()> {
+        let is_warned = |it: &str| it.eq_ignore_ascii_case("warn");
+        let is_checked = self.settings.is_on("sslQuorum")
+            && !self.settings.value("ssl.quorum.members").is_some_and(is_warned);
+        let refused = |line: &str| Some(line[line.find("other servers refuse this")?..].to_owned());
+        match report.lines().find_map(refused).filter(|_| is_checked) {
+            Some(what) => Err(Failure::new(exit::NO, what)),
+            None => Ok(()),
+        }
     }
 
     /// Carries out a change that has passed [`Self::check`], and returns the server as it is then.

@@ -3,6 +3,8 @@
 //! Root on a member's host gives the order through the local socket. A client may remove a member
 //! by a reconfig, where the servers permit it.
 
+use std::net::ToSocketAddrs;
+
 use zk_wire::Code;
 use zk_wire::ensemble::{Ensemble, Server};
 use zk_wire::request::ReconfigRequest;
@@ -63,6 +65,12 @@ pub fn admit(ctx: &mut Context<'_>, args: &Admit) -> Result<()> {
         }
     };
     let host = &args.host;
+    if (host.as_str(), 0).to_socket_addrs().is_err() {
+        tell(
+            ctx,
+            &format!("{host} has no address here; to take it out: zkctl cluster remove {id}"),
+        );
+    }
     tell(ctx, &format!("{host} is listed as server {id}; run zkctl cluster join or replace there"));
     Ok(())
 }

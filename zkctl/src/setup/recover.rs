@@ -49,7 +49,7 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     stored.warning.iter().for_each(|cause| remark(&format!("warning: {}", printable(cause))));
     let Stored { zxid, kept_znodes: znodes, time_ms, .. } = stored;
     remark(&format!(
-        "going on with {znodes} znodes as of zxid {zxid:#x}, {}: later writes are lost, and so are \
+        "going on with {znodes} znodes of clients as of zxid {zxid:#x}, {}: later writes are lost, and so are \
          all sessions",
         date(time_ms)
     ));

@@ -318,9 +318,7 @@ fn root_needs_no_certificate_and_no_login() {
     );
     hosts.ends(4, "sed -i s/@4.pem/@1.pem/ zoo.cfg", 0);
     has(hosts.job(4, &format!("{join} false"), 10), "and the server list has 127.0.0.4");
-    hosts.ends(4, "sed -i s/@1.pem/@9.pem/ zoo.cfg", 0);
-    has(hosts.job(4, &format!("{join} false"), 1), "127.0.0.9.pem");
-    hosts.ends(4, "sed -i s/@9.pem/@4.pem/ zoo.cfg", 0);
+    hosts.ends(4, "sed -i s/@1.pem/@4.pem/ zoo.cfg", 0);
     has(hosts.job(4, &format!("{join} false"), 6), "zkctl cluster admit 127.0.0.4");
     hosts.job(4, &format!("{join} 'cd ../1; shift; ZKCTL_SERVERS=@1:$PORT sh -c'"), 0);
     assert!(!hosts.read(4, "zoo.cfg").contains("clientPort="), "a plain port was opened");
