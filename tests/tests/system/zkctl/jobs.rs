@@ -334,8 +334,12 @@ fn root_needs_no_certificate_and_no_login() {
     hosts.until(4, "zkctl cluster status", 0);
     has(hosts.job(4, "replace", 10), "server 4 was removed");
     hosts.ends(4, "zkctl safe-to-stop --id 3 --wait 60", 0);
-
     hosts.stop(4);
+    recover_with_tls_and_logins(&hosts, &alice);
+}
+
+/// `alice` has the options of a client that is let in.
+fn recover_with_tls_and_logins(hosts: &Hosts, alice: &str) {
     hosts.until(1, "zkctl cluster status && zkctl cluster move-leader 3", 0);
     (2..=3).for_each(|n| hosts.stop(n));
     hosts.until(1, "zkctl health --admin ./admin.sock | grep quorum.sick", 0);
