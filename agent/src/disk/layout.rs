@@ -255,7 +255,8 @@ fn list(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>> {
     Ok(found)
 }
 
-fn remove_temporaries(dir: &Path) -> Result<()> {
+/// Removes the files that were not written to their end.
+pub(super) fn remove_temporaries(dir: &Path) -> Result<()> {
     for entry in fs::read_dir(dir).context("list", dir)? {
         let entry = entry.context("list", dir)?;
         if entry.file_name().to_string_lossy().starts_with(TEMPORARY_PREFIX) {

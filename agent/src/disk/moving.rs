@@ -17,7 +17,7 @@ use super::extent::{EXTENT, Extent, GENERATION, WAS_CUT};
 use super::files::{TEMPORARY_PREFIX, copy, exists, make_dir, move_all, names, own_like, remove};
 use super::folders::{Folders, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same, lock};
 use super::identity::{Identity, replace};
-use super::layout::{list_segments, list_snapshots};
+use super::layout::{list_segments, list_snapshots, remove_temporaries};
 use super::whole::{MOVING, check_folders};
 use crate::sys::file::space;
 
@@ -71,7 +71,8 @@ pub fn move_data(
     }
     if begun.is_some_and(|(_, is_back)| is_back) {
         // The disk may be full, and the first intent describes the way back too.
-        remove_unfinished(&old)?;
+        remove_temporaries(&old.data)?;
+        remove_temporaries(&old.logs)?;
     } else {
         all.iter().try_for_each(|dir| replace(&dir.join(MOVING), &intent))?;
     }
@@ -205,15 +206,6 @@ fn check_space(old: &Folders, new: &Folders) -> Result<()> {
                 "nothing was moved; make room, or set the directories as they were",
             );
         }
-    }
-    Ok(())
-}
-
-/// Removes what a failed copy has left.
-fn remove_unfinished(folders: &Folders) -> Result<()> {
-    for dir in [&folders.data, &folders.logs] {
-        let unfinished = names(dir)?.into_iter().filter(|name| name.starts_with(TEMPORARY_PREFIX));
-        unfinished.map(|name| dir.join(name)).try_for_each(|path| remove(&path))?;
     }
     Ok(())
 }
