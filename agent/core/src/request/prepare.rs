@@ -29,6 +29,11 @@ use crate::txn;
 pub const CONFIG_PATH: &str = "/zookeeper/config";
 /// Paths that cannot be deleted.
 const RESERVED: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", CONFIG_PATH];
+/// One part in this many of the tree's limit is kept for small writes, so that locks and registrations go
+/// on after a client has filled the tree with large values.
+const KEPT_FOR_SMALL_WRITES: u64 = 20;
+/// The most weight that a small write adds.
+const SMALL_WRITE_BYTES_MAX: u64 = 1024;
 
 /// Everything that a write is checked against, and the resulting digest.
 #[derive(Debug)]
@@ -59,8 +64,10 @@ pub struct Preparer<'a> {
     pub apache: bool,
     /// A create2 in a multi is logged as a create; see [`txn::WAS_CREATE2`].
     pub hides_create2: bool,
-    /// The weight that this write may still add to the tree.
+    /// The weight that is left below the tree's limit.
     pub room_bytes: u64,
+    /// The weight that this write has added so far.
+    pub added_bytes: u64,
 }
 
 type Prepared = Result<(), Code>;
@@ -233,8 +240,13 @@ impl Preparer<'_> {
 
     /// Refuses growth beyond the memory limit, with the error of a full disk.
     fn take_room(&mut self, bytes: u64) -> Prepared {
-        self.room_bytes = self.room_bytes.checked_sub(bytes).ok_or(Code::SYSTEM_ERROR)?;
-        Ok(())
+        self.added_bytes += bytes;
+        let kept_bytes = match self.added_bytes {
+            0..=SMALL_WRITE_BYTES_MAX => 0,
+            _ => self.config.tree_bytes_max / KEPT_FOR_SMALL_WRITES,
+        };
+        let fits = self.added_bytes + kept_bytes <= self.room_bytes;
+        if fits { Ok(()) } else { Err(Code::SYSTEM_ERROR) }
     }
 
     /// Refuses a quota that would make an Apache member exit, while there may be such a member.

@@ -256,6 +256,7 @@ impl Pipeline {
         let pending = weight::of(self.outstanding.len() as u64 / 2, self.pending.bytes() as u64);
         let mut preparer = Preparer {
             room_bytes: cx.config.tree_bytes_max.saturating_sub(self.tree.weight() + pending),
+            added_bytes: 0,
             digest: self.outstanding.digest(&self.tree),
             config: cx.config,
             tree: &mut self.tree,

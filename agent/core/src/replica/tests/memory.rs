@@ -7,10 +7,16 @@ use super::testbed::Testbed;
 use crate::event::Event;
 
 const BYTES_MAX: u64 = 20_000;
+/// Where large writes end.
+const LARGE_BYTES_MAX: u64 = 19_000;
 
 fn create(bed: &mut Testbed, number: usize) -> Option<Code> {
+    create_with(bed, number, &[0; 1000])
+}
+
+fn create_with(bed: &mut Testbed, number: usize, data: &[u8]) -> Option<Code> {
     let xid = bed.ask(1, Op::CREATE, |out| {
-        encode_create(out, &format!("/{number}"), Some(&[0; 1000]), &Acl::open(), 0, None);
+        encode_create(out, &format!("/{number}"), Some(data), &Acl::open(), 0, None);
     });
     bed.answer(1, xid)
 }
@@ -36,7 +42,7 @@ fn only_growth_is_refused() {
     bed.hurry(3);
     let last = (30..40).map(|number| create(bed, number)).fold(None, |_, code| code);
     assert_eq!(last, Some(Code::SYSTEM_ERROR));
-    assert!((BYTES_MAX - 1300..=BYTES_MAX).contains(&bed.replica(1).tree().weight()));
+    assert!((LARGE_BYTES_MAX - 1300..=LARGE_BYTES_MAX).contains(&bed.replica(1).tree().weight()));
     for (bytes, code) in [(3000, Code::SYSTEM_ERROR), (1000, Code::OK)] {
         let data = vec![1; bytes];
         assert_eq!(change(bed, Op::SET_DATA, |out| out.put_buffer(Some(&data))), Some(code));
@@ -48,4 +54,22 @@ fn only_growth_is_refused() {
     assert_eq!([create(bed, 0), create(bed, 50)], [Some(Code::OK), Some(Code::SYSTEM_ERROR)]);
     bed.step(3, Event::TreeLimit { bytes_max: 2 * BYTES_MAX });
     assert_eq!(create(bed, 50), Some(Code::OK));
+}
+
+/// Goal: after large values have filled the tree, small znodes are still made, up to the limit.
+/// Method: values of falling size take all the room that a large write can get.
+#[test]
+fn small_writes_go_on_after_large_ones() {
+    let bed = &mut Testbed::with(&[1, 2, 3], |config| config.tree_bytes_max = BYTES_MAX);
+    let mut numbers = 0..;
+    let mut fill = |bed: &mut Testbed, bytes: usize| {
+        let codes = numbers.by_ref().take(100).map(|it| create_with(bed, it, &vec![0; bytes]));
+        codes.take_while(|code| *code == Some(Code::OK)).count()
+    };
+    for bytes in (800..=5000).rev().step_by(100) {
+        fill(bed, bytes);
+    }
+    assert!(bed.replica(1).tree().weight() <= LARGE_BYTES_MAX);
+    assert!(fill(bed, 0) >= 7);
+    assert!((BYTES_MAX - 150..=BYTES_MAX).contains(&bed.replica(1).tree().weight()));
 }
