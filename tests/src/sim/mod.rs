@@ -172,7 +172,8 @@ fn list_of_joiner(members: &Members, server: usize) -> Members {
     let text = members.with_version(0).text;
     let lines = text.lines().filter(|line| !line.starts_with("version="));
     let mut lines: Vec<String> = lines.map(str::to_owned).collect();
-    lines.push(line(server, server.is_multiple_of(2)));
+    let has_other_voter = members.voters().any(|sid| sid != server as i64 + 1);
+    lines.push(line(server, has_other_voter && server.is_multiple_of(2)));
     Members::parse(&lines.join("\n")).expect("the lines are right")
 }
 
