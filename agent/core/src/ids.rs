@@ -66,6 +66,12 @@ impl Cluster {
     pub fn clashes(self, other: Cluster) -> bool {
         self.agreed && other.agreed && self.id != other.id
     }
+
+    /// Whether a learner that serves takes its leader's id instead of this one. Another agreed id gives way
+    /// too: the learner was admitted before the leader had one, and now has the leader's data.
+    pub(crate) fn yields_to(self, leaders: Cluster) -> bool {
+        leaders.id != 0 && self != leaders && (leaders.agreed || !self.agreed)
+    }
 }
 
 #[cfg(test)]

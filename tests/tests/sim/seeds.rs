@@ -88,6 +88,17 @@ fn a_learner_gets_the_txns_of_a_standalone_period() {
     }
 }
 
+/// Goal: a member that joins a restored leader just before that makes an id is not refused later.
+#[test]
+fn a_member_that_was_admitted_gets_the_new_id() {
+    assert_eq!(trial::run(4_147_676, false).result.err().map(|failure| failure.text), None);
+}
+
+#[test]
+fn the_operator_does_not_list_the_only_voter_as_an_observer() {
+    assert_eq!(trial::run(4_167_642, false).result.err().map(|failure| failure.text), None);
+}
+
 /// Goal: the same seed gives the same run, to the byte.
 #[test]
 fn a_seed_is_a_run() {

@@ -63,6 +63,24 @@ fn an_id_that_is_there_is_taken() {
     assert_eq!([1, 2, 3].map(|sid| id(&bed, sid)), [7; 3]);
 }
 
+/// Goal: a server that a leader without an id has admitted is not refused at its next start.
+/// Method: the leader takes the id of one follower, and the other has the same history under another id.
+#[test]
+fn a_server_that_follows_takes_the_id_of_its_leader() {
+    let mut bed = Testbed::of(&[1, 2, 3]);
+    bed.pass(1_000);
+    for (sid, id) in [(1, 7), (2, 9), (3, 0)] {
+        set_id(&mut bed, sid, id);
+    }
+    restart(&mut bed, &[1, 2, 3]);
+    bed.pass(2_000);
+    assert!((1..=3).all(|sid| bed.nodes[&sid].serves), "{}", bed.story());
+    assert_eq!([1, 2].map(|sid| id(&bed, sid)), [id(&bed, 3); 2]);
+    restart(&mut bed, &[1, 2, 3]);
+    bed.pass(2_000);
+    assert!((1..=3).all(|sid| bed.nodes[&sid].serves), "{}", bed.story());
+}
+
 /// Goal: a server with another ensemble's data follows no leader and wins no election, and both
 /// sides log why. With an empty directory it is accepted.
 #[test]

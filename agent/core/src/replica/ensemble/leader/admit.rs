@@ -81,8 +81,8 @@ impl Leader {
             host.peers.save_id(&mut host.cx, next);
         }
         let (ours, round) = (host.peers.id, self.round);
-        for (peer, follower) in self.learners.iter_mut().filter(|_| ours.id != 0) {
-            let lacks = follower.id.is_some_and(|theirs| theirs != ours && !theirs.agreed);
+        for (peer, follower) in &mut self.learners {
+            let lacks = follower.id.is_some_and(|theirs| theirs.yields_to(ours));
             if lacks && follower.serves() && follower.id_sent.is_none() {
                 let mut data = Vec::new();
                 extension::put_cluster(ours, &mut data);

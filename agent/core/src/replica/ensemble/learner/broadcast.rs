@@ -91,11 +91,10 @@ impl Learner {
 
     /// Replies with the sessions that were active. A leader of ours may send the ensemble's id.
     fn on_ping(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
-        if let Some(id) = packet.data.and_then(extension::read_cluster).filter(|it| it.id != 0) {
-            host.peers.check_id(host.cx.now, self.leader, id)?;
-            if id != host.peers.id && !host.peers.id.agreed {
-                host.peers.save_id(&mut host.cx, id);
-            }
+        if let Some(id) = packet.data.and_then(extension::read_cluster)
+            && host.peers.id.yields_to(id)
+        {
+            host.peers.save_id(&mut host.cx, id);
         }
         let mut active = Vec::new();
         for (session, timeout_ms) in host.pipeline.sessions_mut().take_touches() {
