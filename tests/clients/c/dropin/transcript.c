@@ -4,15 +4,25 @@
 #include "common.h"
 
 static zhandle_t *zh;
+/* The first event may come before zookeeper_init has returned the handle. */
+static pthread_mutex_t opening = PTHREAD_MUTEX_INITIALIZER;
 
 static const char *client_path(const char *path) {
     return path ? path : "(null)";
 }
 
 static void watcher(zhandle_t *handle, int type, int state, const char *path, void *context) {
+    pthread_mutex_lock(&opening);
     note("watcher %s: type %d state %d path \"%s\" own %d", (const char *)context, type, state,
         client_path(path), handle == zh);
+    pthread_mutex_unlock(&opening);
     step();
+}
+
+static void open_handle(const char *host, const char *context, int flags) {
+    pthread_mutex_lock(&opening);
+    zh = zookeeper_init(host, watcher, 10000, NULL, (void *)context, flags);
+    pthread_mutex_unlock(&opening);
 }
 
 static void first(zhandle_t *handle, int type, int state, const char *path, void *context) {
@@ -342,7 +352,7 @@ static void chrooted(const char *server) {
     say("# chroot");
     say("root: %d", zoo_create(zh, "/c", "", 0, &ZOO_OPEN_ACL_UNSAFE, 0, NULL, 0));
     snprintf(host, sizeof host, "%s/c", server);
-    zh = zookeeper_init(host, watcher, 10000, NULL, (void *)"chroot", ZOO_NO_LOG_CLIENTENV);
+    open_handle(host, "chroot", ZOO_NO_LOG_CLIENTENV);
     await(1);
     say("create: %d %s", zoo_create(zh, "/x", "", 0, &ZOO_OPEN_ACL_UNSAFE, 0, path, 64), path);
     say("exists: %d %d", zoo_exists(zh, "/x", 1, &stat), zoo_exists(zh, "/", 0, &stat));
@@ -397,7 +407,7 @@ int main(int argc, char **argv) {
     refused("bad port", "127.0.0.1:x");
     refused("bad chroot", "127.0.0.1:1/x/");
     refused("unknown", "no-such-name.invalid:1");
-    zh = zookeeper_init(argv[1], watcher, 10000, NULL, (void *)"default", 0);
+    open_handle(argv[1], "default", 0);
     say("handle: %d", zh != NULL);
     await(1);
     say("state %d timeout %d context %s id %d unrecoverable %d", zoo_state(zh), zoo_recv_timeout(zh),
