@@ -94,6 +94,12 @@ fn a_member_that_was_admitted_gets_the_new_id() {
     assert_eq!(trial::run(4_147_676, false).result.err().map(|failure| failure.text), None);
 }
 
+/// Goal: a member from a backup, with txns of an epoch that is led a second time, is not sent TRUNC.
+#[test]
+fn a_tail_from_a_backup_is_not_truncated() {
+    assert_eq!(trial::run(5_067_289, false).result.err().map(|failure| failure.text), None);
+}
+
 #[test]
 fn the_operator_does_not_list_the_only_voter_as_an_observer() {
     assert_eq!(trial::run(4_167_642, false).result.err().map(|failure| failure.text), None);

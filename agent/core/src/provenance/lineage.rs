@@ -44,6 +44,8 @@ pub enum Found {
     Tail,
     /// The same, and a standalone server has since written txns with this zxid or lower ones.
     Reused,
+    /// Its writer is unknown, and the history has left out this txn. Those before it may differ too.
+    UnknownTail,
     /// Its writer does not belong to the history.
     Apart,
 }
@@ -155,7 +157,7 @@ impl Lineage {
         match () {
             () if had_no_quorum || (branch != 0 && own != 0) => Found::Apart,
             () if self.0.iter().any(is_overwritten) => Found::Reused,
-            () if is_left_out => Found::Tail,
+            () if is_left_out => Found::UnknownTail,
             () => Found::Unknown,
         }
     }
@@ -178,7 +180,7 @@ impl Lineage {
             _ if matches!(self.find(claim.end, end), Found::Apart | Found::Reused) => {
                 Verdict::Database
             }
-            Found::Unknown => by_digest(),
+            Found::Unknown | Found::UnknownTail => by_digest(),
             Found::Within | Found::Tail => Verdict::Continues,
         }
     }
@@ -206,7 +208,7 @@ mod tests {
             (0, 0, 0, Found::Within),
             (1, 9, 0, Found::Unknown),
             (1, 9, 10, Found::Unknown),
-            (1, 10, 0, Found::Tail),
+            (1, 10, 0, Found::UnknownTail),
             (2, 5, 20, Found::Within),
             (2, 5, 0, Found::Unknown),
             (2, 5, 99, Found::Apart),
@@ -214,6 +216,7 @@ mod tests {
             (3, 1, 0, Found::Apart),
             (4, 0, 40, Found::Within),
             (4, 8, 40, Found::Tail),
+            (4, 8, 0, Found::UnknownTail),
             (5, 1, 50, Found::Apart),
         ] {
             let position = Position { zxid: Zxid::new(epoch, counter), branch };
@@ -228,6 +231,14 @@ mod tests {
             let claim = Claim { floor: at(floor), last: at(9), end: at(9), ..Claim::default() };
             assert_eq!(lineage().judge(&claim, (4, at(7).zxid), || unreachable!()), verdict);
         }
+    }
+
+    /// A restored quorum may lead an epoch again, and a backup does not say who wrote its txns.
+    #[test]
+    fn a_tail_of_an_unknown_writer_is_judged_by_the_digest() {
+        let last = Position { zxid: Zxid::new(4, 9), branch: 0 };
+        let (claim, end) = (Claim { last, end: last, ..Claim::default() }, (4, Zxid::new(4, 7)));
+        assert_eq!(lineage().judge(&claim, end, || Verdict::Database), Verdict::Database);
     }
 
     #[test]
