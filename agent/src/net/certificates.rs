@@ -10,6 +10,7 @@ use std::sync::Arc;
 use zk_secure::certificate::{self, Facts, printable};
 use zk_secure::tls::{Client, Server, Tally};
 
+use crate::settings::admin::HttpPort;
 use crate::settings::stores::{Stamp, Stores};
 use crate::settings::{QuorumTls, SecureSettings, quorum, secure};
 use crate::sys::clock;
@@ -104,6 +105,12 @@ impl InUse {
     pub fn for_clients(secure: &SecureSettings) -> Option<InUse> {
         let (server, expires_s) = secure.opened.clone()?;
         Some(InUse { stores: secure.stores.clone(), server, client: None, expires_s })
+    }
+
+    /// The same for a port with HTTPS.
+    pub fn for_http(port: &HttpPort) -> Option<InUse> {
+        let (stores, (server, expires_s)) = port.stores.clone().zip(port.opened.clone())?;
+        Some(InUse { stores, server, client: None, expires_s })
     }
 
     /// The certificates between servers that the settings have opened, if they have.

@@ -68,6 +68,7 @@ impl Server {
             self.step(zk_core::Event::FileRead { members: &ensemble.members });
             self.on_list_read();
         }
+        changes.extend(self.parts.admin.iter().flat_map(|admin| admin.reload(&new)));
         self.parts.memory.tree_percent = new.tree_memory_percent;
         let Parts { reloader, sasl, whitelist, clients, peers, certificates, .. } = &mut self.parts;
         reloader.current = new.to_string();
@@ -105,8 +106,9 @@ impl Server {
 }
 
 /// The settings that a reload applies, by the beginnings of their lines.
-const TAKES_EFFECT: [&str; 6] = [
+const TAKES_EFFECT: [&str; 7] = [
     "4lw.commands.whitelist=",
+    "admin.needClientAuth=",
     "maxClientCnxns=",
     "maxCnxns=",
     "agent.logLevel=",

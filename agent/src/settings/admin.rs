@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
+use nix::unistd::User;
 use zk_core::session::ip;
 use zk_secure::tls::{ClientCertificates, Server};
 
@@ -74,6 +75,8 @@ pub struct AdminSettings {
     pub rate_interval: u64,
     /// Whether an open ACL on `/` makes every caller an administrator.
     pub trusts_open_root: bool,
+    /// Users of this host whose connections count like root's, as they were given and with their ids.
+    pub trusted_users: Vec<(String, u32)>,
     /// Whether each request needs READ on `/`.
     pub needs_read: bool,
     /// Addresses and networks whose X-Forwarded-For is believed.
@@ -129,6 +132,7 @@ pub fn read(values: &Values, source: &Source) -> Result<AdminSettings, Refusal> 
             .int("admin.rateLimiterIntervalInMS", 300_000, i64::MIN..=i64::MAX)?
             .max(0) as u64,
         trusts_open_root,
+        trusted_users: trusted_users(values),
         needs_read: values.flag("admin.authRequired", false),
         proxies: proxies(values)?,
         console,
@@ -151,6 +155,23 @@ fn command_path(values: &Values) -> Result<String, Refusal> {
         return Err(unknown(values, KEY, "a path of letters, digits and /-_.~, such as /commands"));
     }
     Ok(path.trim_end_matches('/').to_owned())
+}
+
+fn trusted_users(values: &Values) -> Vec<(String, u32)> {
+    const KEY: &str = "admin.trustedUsers";
+    let names = values.text(KEY).unwrap_or("").split(',').map(str::trim);
+    let with_id = |name: &str| {
+        let by_name = |_| User::from_name(name).map(|user| user.map(|it| it.uid.as_raw()));
+        let found = name.parse().map(Some).or_else(by_name);
+        let id = found.ok().flatten();
+        if id.is_none() {
+            let remedy = "give names or numbers of this host's users, with commas between";
+            let refusal = values.refuse(KEY, &format!("there is no user {name:?}"), remedy.into());
+            values.defer(Refusal { may_pass: found.is_err(), ..refusal });
+        }
+        Some((name.to_owned(), id?))
+    };
+    names.filter(|name| !name.is_empty()).filter_map(with_id).collect()
 }
 
 fn proxies(values: &Values) -> Result<Vec<String>, Refusal> {
@@ -297,6 +318,8 @@ impl fmt::Display for AdminSettings {
                 if self.trusts_open_root { "allow" } else { "local" }
             )?;
             writeln!(f, "admin.trustedProxies={}", self.proxies.join(","))?;
+            let users: Vec<&str> = self.trusted_users.iter().map(|(name, _)| &**name).collect();
+            writeln!(f, "admin.trustedUsers={}", users.join(","))?;
             writeln!(f, "admin.snapshot.enabled={}", self.snapshot)?;
             writeln!(f, "admin.restore.enabled={}", self.restore)?;
             let console = ["false", "local", "true"][self.console as usize];

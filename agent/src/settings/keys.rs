@@ -296,6 +296,7 @@ pub const KEYS: &[Key] = &[
     key("admin.openRootAcl", Text, Honoured),
     key("admin.authRequired", Flag, Honoured),
     key("admin.trustedProxies", Text, Honoured),
+    key("admin.trustedUsers", Text, Honoured),
     key("admin.console.enabled", Text, Honoured),
     key("admin.console.writes", Flag, Honoured),
     key("metricsProvider.className", Text, Honoured),

@@ -12,3 +12,4 @@ pub mod limits;
 pub mod process;
 pub mod signal;
 pub mod listen_fds;
+pub mod socket_owner;

@@ -297,6 +297,43 @@ leader_of_three() {
     done
 }
 
+# On a host of its own, which has Debian's nginx.
+only_administrators_get_the_data() {
+    hosts_add bookworm nginx-light curl
+    host_start web
+    install_on web
+    printf '%s\n' dataDir=/var/lib/zk-agent clientPort=2181 admin.serverPort=8080 \
+        admin.rateLimiterIntervalInMS=0 | settings web
+    on web sh -c 'cat > /etc/nginx/sites-enabled/default' \
+        <<< 'server { listen 127.0.0.1:80; location / { proxy_pass http://127.0.0.1:8080; } }'
+    on web systemctl restart nginx zk-agent
+    status_for() { # status_for USER URL
+        on web setpriv --reuid "$1" curl -s -o /dev/null -w '%{http_code}' -H 'Authorization: ip' "$2"
+    }
+    local page acl
+    check "nginx passes requests on" is 200 status_for root localhost/commands/ruok
+    for acl in world:anyone:cdrwa ip:127.0.0.1:cdrwa; do
+        on web zkctl -s 127.0.0.1 acl set / "$acl"
+        for page in commands/snapshot api/log 'api/znode?path=/'; do
+            check "with $acl, root gets $page" is 200 status_for root "127.0.0.1:8080/$page"
+            check "... the server's user too" is 200 status_for zk-agent "127.0.0.1:8080/$page"
+            check "... another user does not" is 403 status_for nobody "127.0.0.1:8080/$page"
+            check "... nor a caller of nginx" is 403 status_for root "localhost/$page"
+        done
+    done
+    check "root makes a backup through the port" on web zkctl backup --admin 127.0.0.1:8080 /tmp/backup
+    check "a refusal names the setting" says admin.trustedUsers \
+        sh_on web '! HOME=/ setpriv --reuid nobody zkctl backup --admin 127.0.0.1:8080 /tmp/refused'
+    sh_on web 'echo admin.trustedUsers=backup,nobody >> /etc/zk-agent/zoo.cfg; systemctl restart zk-agent'
+    check "a user whom the sandbox hides is logged" says 'user_not_trusted.*PrivateUsers=no' journal web
+    check "... and trusting nobody trusts no other" is 403 status_for root localhost/commands/snapshot
+    sh_on web 'cd /etc/systemd/system && mkdir zk-agent.service.d &&
+        printf "[Service]\nPrivateUsers=no\n" > zk-agent.service.d/users.conf &&
+        systemctl daemon-reload && systemctl restart zk-agent'
+    check "as the log advises, that user gets in" is 200 status_for backup 127.0.0.1:8080/commands/snapshot
+    check "... and nginx does not" is 403 status_for root localhost/commands/snapshot
+}
+
 hosts_up
 net=$(host_network zk)
 host_start h1 zk "$net.11"
@@ -313,5 +350,6 @@ backs_up
 instances
 ensemble "$net"
 disks_hang
+only_administrators_get_the_data
 echo "boot: $((SECONDS - began)) s, $failures failures"
 [ "$failures" = 0 ]

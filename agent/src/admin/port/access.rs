@@ -3,64 +3,41 @@
 //! Apache's commands that need authorization count only the identity that the header names, as there. All
 //! other checks count the caller's address, its certificate and its login together, as the client port does.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use zk_core::Config;
-use zk_core::session::auth::{Verdict, authenticate, of_certificate, permitted};
+use zk_core::session::auth::{Verdict, authenticate, of_certificate};
 use zk_core::session::ip;
 use zk_core::tree::DataTree;
 use zk_core::tree::znode::ROOT;
-use zk_wire::{Id, path, perms};
+use zk_wire::{Id, perms};
 
+use super::origin::Origin;
+use super::rights::Rights;
 use super::shared::{Outcome, Shared};
-use crate::admin::desk::Unanswered;
+use crate::admin::desk::{Unanswered, lock};
 use crate::admin::http::{Request, Response};
 use crate::settings::admin::Console;
 
 const PERMISSIONS: [i32; 5] =
     [perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN];
 /// Headers by which a proxy shows that the caller is somewhere else.
-const FORWARDING: [&str; 3] = ["x-forwarded-for", "forwarded", "x-real-ip"];
-const OPEN_ROOT: &str = "Not authorized: the ACL of / lets everybody in, so only the super user and \
-    callers on this host may do this; set an ACL on /, or DigestAuthenticationProvider.superDigest";
+const FORWARDING: [&str; 7] = [
+    "via",
+    "forwarded",
+    "x-forwarded-for",
+    "x-forwarded-host",
+    "x-forwarded-proto",
+    "x-forwarded-server",
+    "x-real-ip",
+];
+const OPEN_ROOT: &str = "the ACL of / lets everybody in, so of logins only the super user's counts";
+const REMEDY: &str = "run the command as root on the server's host, or log in as the super user \
+    (DigestAuthenticationProvider.superDigest) or as a user that the ACL of / names";
 
-/// The other side of a connection.
-#[derive(Clone, Debug)]
-pub struct Origin {
-    /// On the unix socket it is 127.0.0.1.
-    pub address: SocketAddr,
-    /// It is on the unix socket, and so the server's own user or root.
-    pub is_socket: bool,
-    pub has_tls: bool,
-    /// The x509 id of its certificate.
-    pub certificate: Option<String>,
-}
-
-/// Identities with the settings to judge them by, for questions to the loop.
-#[derive(Clone)]
-pub struct Rights {
-    shared: Arc<Shared>,
-    pub ids: Arc<[Id]>,
-}
-
-impl Rights {
-    pub fn permit(&self, tree: &DataTree, number: u32, wanted: i32) -> bool {
-        permitted(&self.shared.config, &tree.acls, tree.node(number).acl, wanted, &self.ids)
-    }
-
-    /// Whether the caller may learn of a path: it may list the nearest ancestor that exists.
-    pub fn see(&self, tree: &DataTree, path: &str) -> bool {
-        let ancestors =
-            std::iter::successors(Some(path), |at| path::parent(at).filter(|it| it.len() > 1));
-        let nearest = ancestors.skip(1).find_map(|ancestor| tree.find(ancestor));
-        self.permit(tree, nearest.unwrap_or(ROOT), perms::READ)
-    }
-
-    pub fn is_super(&self) -> bool {
-        self.ids.iter().any(|id| id.scheme() == "super")
-    }
-}
+/// A status and its reason.
+pub type Refusal = (u16, String);
 
 /// The caller of one request.
 pub struct Caller {
@@ -71,17 +48,24 @@ pub struct Caller {
     stated: Option<Vec<Id>>,
     /// `user:password` of a digest login.
     pub login: Option<String>,
-    /// It is on this host, and neither a proxy nor a page of another site speaks for it.
-    is_local: bool,
+    /// It is on this host, as far as its address and headers show. That alone gives no access to data.
+    is_near: bool,
+    /// Why its address may be a proxy's.
+    doubt: Option<String>,
 }
 
 impl Caller {
     pub fn of(shared: &Arc<Shared>, request: &Request, origin: &Origin) -> Caller {
-        let is_direct = FORWARDING.iter().all(|name| request.header(name).is_none());
-        let is_near =
-            origin.address.ip().is_loopback() && is_direct && names_this_host(shared, request);
-        let mut origin = origin.clone();
-        origin.address.set_ip(forwarded(shared, request, &origin).unwrap_or(origin.address.ip()));
+        let header = FORWARDING.iter().find(|name| request.header(name).is_some());
+        let is_loopback = origin.address.ip().is_loopback();
+        let is_near = is_loopback && header.is_none() && names_this_host(shared, request);
+        let (mut origin, forwarded) = (origin.clone(), forwarded(shared, request, origin));
+        origin.address.set_ip(forwarded.unwrap_or(origin.address.ip()));
+        let doubt = match header {
+            _ if forwarded.is_some() || origin.is_socket => None,
+            Some(name) => Some(format!("the header {name} shows a proxy")),
+            None => origin.doubt.clone(),
+        };
         let address = Id::new("ip", &origin.address.ip().to_string());
         let subject = origin.certificate.as_deref().unwrap_or("");
         let certified = of_certificate(&shared.config, subject);
@@ -99,65 +83,70 @@ impl Caller {
         ids.extend(certified);
         ids.extend(stated.iter().flatten().filter(|_| login.is_some()).cloned());
         ids.extend(origin.is_socket.then(|| Id::new("super", "")));
-        let rights = Rights { shared: Arc::clone(shared), ids: ids.into() };
-        let is_local = origin.is_socket || is_near;
-        Caller { origin, rights, stated, login: login.map(str::to_owned), is_local }
+        let (rights, is_near) = (Rights::new(shared, ids), origin.is_socket || is_near);
+        Caller { origin, rights, stated, login: login.map(str::to_owned), is_near, doubt }
     }
 
-    /// The status and the reason, unless the identity that the header names has all five permissions on `/`.
-    pub fn refusal_as_administrator(&self) -> Result<Option<(u16, &'static str)>, Unanswered> {
+    /// It is on this host, and is known to be root, the server's user or one that the settings name.
+    fn is_trusted(&self) -> bool {
+        self.is_near && self.doubt.is_none()
+    }
+
+    /// Refuses unless the identity that the header names has all five permissions on `/`.
+    pub fn refusal_as_administrator(&self) -> Result<Option<Refusal>, Unanswered> {
         self.refusal_without_all(self.stated.as_deref())
     }
 
     /// The same for the log. A browser cannot name its certificate in the header, so a caller with a
     /// certificate needs none, and all its identities count.
-    pub fn refusal_for_the_log(&self) -> Result<Option<(u16, &'static str)>, Unanswered> {
+    pub fn refusal_for_the_log(&self) -> Result<Option<Refusal>, Unanswered> {
         match self.origin.certificate {
-            Some(_) => self.refusal_without_all(Some(&self.rights.ids)),
+            Some(_) => self.refusal_without_all(Some(self.rights.ids())),
             None => self.refusal_as_administrator(),
         }
     }
 
-    fn refusal_without_all(
-        &self,
-        ids: Option<&[Id]>,
-    ) -> Result<Option<(u16, &'static str)>, Unanswered> {
-        let shared = &self.rights.shared;
-        let stated = match ids {
+    fn refusal_without_all(&self, ids: Option<&[Id]>) -> Result<Option<Refusal>, Unanswered> {
+        let shared = self.rights.shared();
+        let ids = match ids {
             _ if self.origin.is_socket => return Ok(None),
-            None => return Ok(Some((401, "Auth info is missing for the command"))),
-            Some([]) => return Ok(Some((401, "Not authenticated"))),
-            Some(ids) => Rights { shared: Arc::clone(shared), ids: ids.into() },
+            None => return Ok(Some((401, "Auth info is missing for the command".into()))),
+            Some([]) => return Ok(Some((401, "Not authenticated".into()))),
+            Some(ids) => ids,
         };
-        let is_trusted = stated.is_super() || self.is_local || shared.settings.trusts_open_root;
-        let both = [Rights { shared: Arc::clone(shared), ids: Arc::new([]) }, stated];
+        let proven = ids.iter().filter(|id| id.scheme() != "ip" || self.doubt.is_none());
+        let all = [Vec::new(), ids.to_vec(), proven.cloned().collect()];
+        let all = all.map(|ids| Rights::new(shared, ids));
+        let is_trusted = all[1].is_super() || self.is_trusted() || shared.settings.trusts_open_root;
         let has_all = |tree: &DataTree, rights: Rights| {
             PERMISSIONS.iter().all(|wanted| rights.permit(tree, ROOT, *wanted))
         };
-        Ok(
-            match shared
-                .asker
-                .ask(move |view| both.map(|rights| has_all(view.core.tree(), rights)))?
-            {
-                [_, false] => Some((403, "Not authorized")),
-                [true, true] if !is_trusted => Some((403, OPEN_ROOT)),
-                _ => None,
-            },
-        )
+        let [anybody, stated, proven] =
+            shared.asker.ask(move |view| all.map(|rights| has_all(view.core.tree(), rights)))?;
+        let doubt = self.doubt.as_deref().unwrap_or("the caller is not on the server's host");
+        let reason = match () {
+            () if !stated => "Not authorized".to_owned(),
+            () if anybody && !is_trusted => {
+                format!("Not authorized: {OPEN_ROOT}, and {doubt}; {REMEDY}")
+            }
+            () if !proven => format!("Not authorized by its address: {doubt}; {REMEDY}"),
+            () => return Ok(None),
+        };
+        Ok(Some((403, reason)))
     }
 
     /// The same for `admin.authRequired`: the caller needs READ on `/`.
-    pub fn refusal_as_reader(&self) -> Result<Option<(u16, &'static str)>, Unanswered> {
-        let (rights, shared) = (self.rights.clone(), &self.rights.shared);
+    pub fn refusal_as_reader(&self) -> Result<Option<Refusal>, Unanswered> {
+        let (rights, shared) = (self.rights.clone(), self.rights.shared());
         let may_read = !shared.settings.needs_read
             || shared.asker.ask(move |view| rights.permit(view.core.tree(), ROOT, perms::READ))?;
         Ok(match &self.stated {
             _ if may_read => None,
             None if self.origin.certificate.is_none() => {
-                Some((401, "Auth info is missing for the command"))
+                Some((401, "Auth info is missing for the command".into()))
             }
-            Some(ids) if ids.is_empty() => Some((401, "Not authenticated")),
-            _ => Some((403, "Not authorized")),
+            Some(ids) if ids.is_empty() => Some((401, "Not authenticated".into())),
+            _ => Some((403, "Not authorized".into())),
         })
     }
 
@@ -169,7 +158,7 @@ impl Caller {
                 "Not authenticated: send `digest user:password`, `ip` or `x509`",
             ));
         }
-        let is_private = self.origin.has_tls || self.is_local;
+        let is_private = self.origin.has_tls || self.is_near;
         if self.login.is_some() && !is_private {
             let reason =
                 "a password is accepted only over TLS or from this host; set admin.forceHttps=true";
@@ -180,11 +169,11 @@ impl Caller {
 
     /// Refuses a caller for whom the console is off.
     pub fn check_console(&self) -> Outcome<()> {
-        match self.rights.shared.settings.console {
+        match self.rights.shared().settings.console {
             Console::Off if !self.origin.is_socket => {
                 Err(Response::error(403, "the console is off: admin.console.enabled=false"))
             }
-            Console::Local if !self.is_local => Err(Response::error(
+            Console::Local if !self.is_near => Err(Response::error(
                 403,
                 "the console is only for callers on the server's host; use an ssh tunnel, or set \
                  admin.console.enabled=true",
@@ -193,15 +182,26 @@ impl Caller {
         }
     }
 
+    /// Refuses a caller who may be a stranger behind a proxy, unless the console is for all.
+    fn check_user(&self) -> Outcome<()> {
+        let is_for_all = self.rights.shared().settings.console == Console::On;
+        let is_known = is_for_all || self.origin.certificate.is_some();
+        let Some(doubt) = self.doubt.as_ref().filter(|_| !is_known) else { return Ok(()) };
+        if self.login.is_some() && self.refusal_as_administrator()?.is_none() {
+            return Ok(());
+        }
+        Err(Response::error(403, format!("{doubt}; {REMEDY}, or set admin.console.enabled=true")))
+    }
+
     /// Refuses a caller whom the client port would not let at the tree.
     pub fn check_tree(&self) -> Outcome<()> {
         self.check_console()?;
-        let Rights { shared, ids } = &self.rights;
-        let holds = |scheme: &str| ids.iter().any(|id| id.scheme() == scheme);
+        self.check_user()?;
+        let (shared, holds) = (self.rights.shared(), |scheme: &str| self.rights.holds(scheme));
         let enforced = &shared.config.enforced_schemes;
         let reason = if !enforced.is_empty() && !enforced.iter().any(|scheme| holds(scheme)) {
             format!("clients must authenticate by {}", enforced.join(" or "))
-        } else if shared.clients_need_certificates && !holds("x509") {
+        } else if lock(&shared.clients).need_certificates && !holds("x509") {
             "clients must show a certificate".to_owned()
         } else {
             return Ok(());
@@ -237,4 +237,20 @@ pub fn names_this_host(shared: &Shared, request: &Request) -> bool {
     name.eq_ignore_ascii_case("localhost")
         || name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
         || own.is_some_and(|port| port.host.eq_ignore_ascii_case(name))
+}
+
+/// Whether a browser sends the request for a page of another site. Over plain HTTP to another host it
+/// leaves out Sec-Fetch-Site, and the page can hide where it is from.
+pub fn is_from_another_site(request: &Request) -> bool {
+    if let Some(site) = request.header("sec-fetch-site") {
+        return site.ends_with("-site");
+    }
+    let is_own = |url: &str| {
+        let site = url.split('/').nth(2).unwrap_or("");
+        let mut names = request.headers("host").chain(request.headers("x-forwarded-host"));
+        names.any(|name| name.eq_ignore_ascii_case(site))
+    };
+    // Only this port's own pages can set that header, whatever a proxy makes of Host.
+    request.header("x-requested-with").is_none()
+        && !request.headers("origin").chain(request.headers("referer")).all(is_own)
 }

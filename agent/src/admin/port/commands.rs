@@ -5,8 +5,9 @@ use std::fmt::Write;
 use zk_core::measures::Sizes;
 use zk_core::replica::ServerRole;
 
-use super::access::Caller;
+use super::access::{Caller, Refusal};
 use super::backup::{self, Failure, unanswered};
+use super::rights::Rights;
 use super::shared::Shared;
 use super::{ensemble, lists};
 use crate::admin::desk::{Unanswered, lock};
@@ -109,7 +110,7 @@ pub fn run(
     };
     match refusal(shared, caller, name) {
         Ok(None) => {}
-        Ok(Some((status, reason))) => return failure(asked, (status, reason.to_owned())),
+        Ok(Some(refusal)) => return failure(asked, refusal),
         Err(why) => return failure(asked, unanswered(why)),
     }
     if BY_POST.contains(&name) != (request.method == "POST") {
@@ -127,20 +128,16 @@ pub fn run(
             backup::restore(shared, caller, body).map(|zxid| object! { "last_zxid": zxid.0 })
         }
         "shed_connections" => shed(shared, body),
-        _ => fields(shared, name, request).map_err(unanswered),
+        _ => fields(&caller.rights, name, request).map_err(unanswered),
     };
     fields.map_or_else(|why| failure(name, why), |fields| success(name, fields))
 }
 
-fn refusal(
-    shared: &Shared,
-    caller: &Caller,
-    name: &str,
-) -> Result<Option<(u16, &'static str)>, Unanswered> {
+fn refusal(shared: &Shared, caller: &Caller, name: &str) -> Result<Option<Refusal>, Unanswered> {
     if !ALWAYS.contains(&name) {
         match shared.asker.ask(|view| view.serves()) {
             Ok(false) | Err(Unanswered::Starting) => {
-                return Ok(Some((200, NOT_SERVING.trim_end())));
+                return Ok(Some((200, NOT_SERVING.trim_end().to_owned())));
             }
             other => other?,
         };
@@ -151,14 +148,14 @@ fn refusal(
     }
 }
 
-fn fields(shared: &Shared, name: &str, request: &Request) -> Result<Json, Unanswered> {
-    let asker = &shared.asker;
+fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unanswered> {
+    let (shared, asker) = (rights.shared(), &rights.shared().asker);
     match name {
         "configuration" => asker.ask(configuration),
         "connection_stat_reset" | "observer_connection_stat_reset" | "stat_reset" => reset(shared, name),
-        "connections" => lists::connections(shared, true),
+        "connections" => lists::connections(rights, true),
         "dirs" => sizes(shared).map(|(data, log)| object! { "datadir_size": data, "logdir_size": log }),
-        "dump" => lists::dump(shared),
+        "dump" => lists::dump(rights),
         "environment" => Ok(Json::map(environment::pairs(&version()))),
         "get_trace_mask" => asker.ask(|view| object! { "tracemask": view.facts.trace_mask }),
         "hash" => asker.ask(|view| view.core.digests().collect::<Vec<_>>()).map(|all| {
@@ -181,15 +178,15 @@ fn fields(shared: &Shared, name: &str, request: &Request) -> Result<Json, Unansw
         "observers" => asker.ask(ensemble::observers),
         "server_stats" => server_stats(shared),
         "set_trace_mask" => set_trace_mask(shared, request.argument("traceMask")),
-        "stats" => Ok(server_stats(shared)?.and(lists::connections(shared, false)?)),
+        "stats" => Ok(server_stats(shared)?.and(lists::connections(rights, false)?)),
         "system_properties" => {
             let given = shared.settings.given.iter().map(|(key, value)| (format!("zookeeper.{key}"), value.as_str()));
             Ok(Json::map(environment::pairs(&version())).and(Json::map(given)))
         }
         "voting_view" => asker.ask(ensemble::voting_view),
         "watch_summary" => lists::watch_summary(shared),
-        "watches" => lists::watches(shared),
-        "watches_by_path" => lists::watches_by_path(shared),
+        "watches" => lists::watches(rights),
+        "watches_by_path" => lists::watches_by_path(rights),
         "zabstate" => asker.ask(ensemble::zabstate),
         _ => Ok(object! {}),
     }

@@ -15,9 +15,9 @@ use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::socket::{getsockopt, sockopt};
 use zk_secure::tls::Server;
 
-use super::access::Origin;
+use super::origin::Origin;
 use super::route::{self, COST, Offer};
-use super::shared::{CONNECTIONS_MAX, Shared, Taken};
+use super::shared::{CONNECTIONS_MAX, ClientRules, Shared, Taken};
 use crate::admin::desk::{self, Desk, lock};
 use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Response};
@@ -51,6 +51,10 @@ pub type NotBound = (&'static str, SocketAddr, io::Error);
 pub struct Listening {
     /// Where the questions arrive.
     pub desk: Desk,
+    shared: Arc<Shared>,
+    client_kind: PortKind,
+    /// Those of the admin port and of the port for Prometheus.
+    certificates: [Option<Arc<Mutex<Certificates>>>; 2],
     stop: Option<(UnixStream, JoinHandle<()>)>,
 }
 
@@ -64,7 +68,7 @@ enum Socket {
 struct Door {
     socket: Socket,
     offer: Offer,
-    certificates: Option<Certificates>,
+    certificates: Option<Arc<Mutex<Certificates>>>,
     /// Each connection holds a clone, so the count of clones is that of the connections.
     refusals: Arc<Mutex<LogLimit>>,
     connections_max: usize,
@@ -77,6 +81,7 @@ struct Door {
 /// server logs the error and keeps trying.
 pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotBound> {
     let (admin, mut secured, mut doors) = (&settings.admin, Secured::new(settings), Vec::new());
+    let mut certificates = [None, None];
     let ports =
         [("admin.serverPort", &admin.port), ("metricsProvider.httpPort", &admin.metrics_port)];
     for (at, (key, port)) in ports.into_iter().enumerate() {
@@ -97,13 +102,12 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
             offer,
             CONNECTIONS_MAX[at],
         );
-        if let (Some(stores), Some((server, expires_s))) =
-            (port.stores.clone(), port.opened.clone())
-        {
-            secured =
-                if at == 0 { secured.with_admin(Arc::clone(server.tally())) } else { secured };
-            let in_use = InUse { stores, server, client: None, expires_s };
-            door.certificates = Some(Certificates::new(in_use, &(Arc::new(|| ()) as Wake)));
+        if let Some(in_use) = InUse::for_http(port) {
+            let tally = Arc::clone(in_use.server.tally());
+            secured = if at == 0 { secured.with_admin(tally) } else { secured };
+            let watched = Certificates::new(in_use, &(Arc::new(|| ()) as Wake));
+            certificates[at] = Some(Arc::new(Mutex::new(watched)));
+            door.certificates = certificates[at].clone();
         }
         doors.push(door);
     }
@@ -114,11 +118,12 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
     let (desk, asker) = desk::open(wake);
     let shared = Arc::new(Shared::new(settings, secured, asker));
     let started = UnixStream::pair().and_then(|(stop, stopped)| {
+        let shared = Arc::clone(&shared);
         Ok((stop, spawn("zk-admin", move || accept_all(&shared, doors, &stopped))?))
     });
     let stop =
         started.inspect_err(|error| log::error!("admin: not_started error=\"{error}\"")).ok();
-    Ok(Some(Listening { desk, stop }))
+    Ok(Some(Listening { desk, shared, client_kind: settings.client_kind, certificates, stop }))
 }
 
 /// The private socket, and the one for probes, which units without any rights may ask.
@@ -136,6 +141,20 @@ fn unix_doors(private: Option<PathBuf>) -> impl Iterator<Item = Door> {
         });
         Some(Door::new(Socket::Unix(socket.ok()?, path), offer, CONNECTIONS_MAX[2]))
     })
+}
+
+impl Listening {
+    /// Gives new connections the certificates of reloaded settings. Returns a line for each refusal.
+    pub fn reload(&self, new: &Settings) -> Vec<String> {
+        if new.secure.is_some() {
+            *lock(&self.shared.clients) = ClientRules::of(new.secure.as_ref(), self.client_kind);
+        }
+        let ports = self.certificates.iter().zip([&new.admin.port, &new.admin.metrics_port]);
+        let replace = |(old, port): (&Option<Arc<Mutex<Certificates>>>, &Option<HttpPort>)| {
+            lock(old.as_ref()?).replace(InUse::for_http(port.as_ref()?)?).err()
+        };
+        ports.filter_map(replace).collect()
+    }
 }
 
 impl Drop for Listening {
@@ -235,7 +254,7 @@ impl Door {
 
     fn accept(&mut self, shared: &Arc<Shared>) {
         let now_ms = clock::now().mono_ms;
-        self.certificates.iter_mut().for_each(|certificates| _ = certificates.look(now_ms));
+        self.certificates.iter().for_each(|certificates| _ = lock(certificates).look(now_ms));
         let next = self
             .next(now_ms)
             .inspect_err(|error| log::warn!("admin: accept_failed error=\"{error}\""));
@@ -248,8 +267,16 @@ impl Door {
             *lock(&shared.counts).requests.entry(("other", 503)).or_default() += 1;
             return;
         }
+        let doubt = match (&self.socket, self.offer) {
+            (Socket::Tcp(..), Offer::All { .. }) => match socket.local_addr() {
+                Ok(ours) => shared.trusted_users.doubt(ours, address),
+                Err(_) => return,
+            },
+            _ => None,
+        };
         let origin = Origin {
             address,
+            doubt,
             is_socket: matches!(self.socket, Socket::Unix(..)) && self.offer != Offer::Probes,
             has_tls: false,
             certificate: None,
@@ -263,8 +290,10 @@ impl Door {
             offer: self.offer,
             origin,
         };
-        let tls =
-            self.certificates.as_ref().map(|certificates| certificates.in_use().server.clone());
+        let tls = self
+            .certificates
+            .as_ref()
+            .map(|certificates| lock(certificates).in_use().server.clone());
         let refusals = Arc::clone(&self.refusals);
         if let Err(error) = spawn("zk-admin-conn", move || connection.run(kind, tls, &refusals)) {
             lock(&self.refusals).warn(
@@ -326,7 +355,7 @@ impl Connection {
             .link
             .stream
             .certificate()
-            .and_then(|leaf| self.shared.certificate_ids.of(leaf).ok());
+            .and_then(|leaf| lock(&self.shared.clients).ids.of(leaf).ok());
         Ok(())
     }
 

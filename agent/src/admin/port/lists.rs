@@ -8,9 +8,10 @@ use std::net::SocketAddr;
 use zk_core::ConnId;
 use zk_core::conn::ConnStats;
 use zk_core::replica::{ServerRole, SessionStatus};
-use zk_core::tree::Kind;
 use zk_core::tree::watch_table::mark;
+use zk_core::tree::{DataTree, Kind};
 
+use super::rights::Rights;
 use super::shared::Shared;
 use crate::admin::desk::Unanswered;
 use crate::admin::format::{interest, minimum};
@@ -21,6 +22,10 @@ use crate::admin::view::View;
 pub const ITEMS_PER_PIECE: usize = 256;
 /// Slots of the tree that one piece looks at.
 pub const SLOTS_PER_PIECE: u32 = 2048;
+/// The fields of a connection, and about the bytes of their text.
+const CONNECTION_SIZE: (usize, usize) = (16, 512);
+/// About the text of a session's id in a list.
+const ID_BYTES: usize = 21;
 
 struct Connection {
     peer: SocketAddr,
@@ -86,14 +91,14 @@ fn slots(first: u32, view: &View<'_>) -> (std::ops::Range<u32>, Option<u32>) {
 }
 
 /// The fields `connections` and `secure_connections`.
-pub fn connections(shared: &Shared, is_full: bool) -> Result<Json, Unanswered> {
+pub fn connections(rights: &Rights, is_full: bool) -> Result<Json, Unanswered> {
     let (mut plain, mut secure) = (Vec::new(), Vec::new());
     let piece = |first, view: &mut View<'_>| {
         let (slots, next) = slots(first, view);
         (slots.filter_map(|slot| Connection::of(slot, view)).collect::<Vec<_>>(), next)
     };
-    shared.asker.in_pieces(0, piece, |found| {
-        for conn in found {
+    rights.shared().asker.in_pieces(0, piece, |found| {
+        for conn in found.iter().filter(|_| rights.book(CONNECTION_SIZE.0, CONNECTION_SIZE.1)) {
             (if conn.is_secure { &mut secure } else { &mut plain }).push(conn.json(is_full));
         }
     })?;
@@ -133,7 +138,8 @@ pub fn sessions<T: Send + 'static>(
 }
 
 /// The fields of the command `dump`.
-pub fn dump(shared: &Shared) -> Result<Json, Unanswered> {
+pub fn dump(rights: &Rights) -> Result<Json, Unanswered> {
+    let shared = rights.shared();
     let (mut by_expiry, mut by_owner) = (BTreeMap::<i64, Vec<i64>>::new(), BTreeMap::new());
     if shared
         .asker
@@ -142,19 +148,24 @@ pub fn dump(shared: &Shared) -> Result<Json, Unanswered> {
         let row = |session: SessionStatus, view: &View<'_>| {
             (view.stepped_ms + session.expires_in_ms, session.id)
         };
-        sessions(shared, row, |(at_ms, id)| by_expiry.entry(at_ms).or_default().push(id))?;
+        sessions(shared, row, |(at_ms, id)| {
+            by_expiry.entry(at_ms).or_default().extend(rights.book(1, ID_BYTES).then_some(id))
+        })?;
     }
-    let piece = |first, view: &mut View<'_>| {
+    let rights = rights.clone();
+    let piece = move |first, view: &mut View<'_>| {
         let (tree, mut found) = (view.core.tree(), Vec::new());
         let (numbers, next) = tree.in_slots(first, SLOTS_PER_PIECE);
         for number in numbers {
             match tree.kind(number) {
                 _ if found.len() == ITEMS_PER_PIECE => return (found, Some(number)),
-                Kind::Ephemeral(owner) => found.push((owner, tree.path(number))),
+                Kind::Ephemeral(owner) => {
+                    found.extend(rights.show_znode(tree, number).map(|it| (owner, it)))
+                }
                 _ => {}
             }
         }
-        (found, next.filter(|_| tree.ephemeral_count() > 0))
+        (found, next.filter(|_| tree.ephemeral_count() > 0 && !rights.is_too_large()))
     };
     shared.asker.in_pieces(0, piece, |found| {
         for (owner, path) in found {
@@ -171,9 +182,13 @@ fn map_of_lists<K: ToString, T: Into<Json>>(map: BTreeMap<K, Vec<T>>) -> Json {
     Json::map(map.into_iter().map(|(key, list)| (key, Json::list(list))))
 }
 
-/// Gives each path with watches on its data to `take`, with the sessions that watch it.
-fn watched(shared: &Shared, mut take: impl FnMut(String, Vec<i64>)) -> Result<(), Unanswered> {
-    let piece = |mut entry: usize, view: &mut View<'_>| {
+/// Gives each path with watches on its data to `take`, as `copy` has it, with the sessions that watch it.
+fn watched<T: Send + 'static>(
+    shared: &Shared,
+    copy: impl Fn(&DataTree, &str) -> Option<T> + Clone + Send + 'static,
+    mut take: impl FnMut(T, Vec<i64>),
+) -> Result<(), Unanswered> {
+    let piece = move |mut entry: usize, view: &mut View<'_>| {
         let (table, mut found, mut work) = (view.core.watches(), Vec::new(), 0);
         while entry < table.entries() && work < 4 * ITEMS_PER_PIECE {
             let (path, watchers) = table.entry(entry);
@@ -183,7 +198,7 @@ fn watched(shared: &Shared, mut take: impl FnMut(String, Vec<i64>)) -> Result<()
                 .collect();
             (entry, work) = (entry + 1, work + 2 + sessions.len());
             if !sessions.is_empty() {
-                found.push((path.to_owned(), sessions));
+                found.extend(copy(view.core.tree(), path).map(|path| (path, sessions)));
             }
         }
         (found, Some(entry).filter(|next| *next < table.entries()))
@@ -193,29 +208,42 @@ fn watched(shared: &Shared, mut take: impl FnMut(String, Vec<i64>)) -> Result<()
         .in_pieces(0, piece, |found| found.into_iter().for_each(|(path, ids)| take(path, ids)))
 }
 
+/// The same for the paths that the caller may see.
+fn shown(rights: &Rights, take: impl FnMut(String, Vec<i64>)) -> Result<(), Unanswered> {
+    let own = rights.clone();
+    watched(rights.shared(), move |tree, path| own.show(tree, path), take)
+}
+
 /// The fields of the command `watches`.
-pub fn watches(shared: &Shared) -> Result<Json, Unanswered> {
+pub fn watches(rights: &Rights) -> Result<Json, Unanswered> {
     let mut paths = BTreeMap::<i64, Vec<String>>::new();
-    watched(shared, |path, ids| {
-        ids.iter().for_each(|id| paths.entry(*id).or_default().push(path.clone()))
+    shown(rights, |path, ids| {
+        if rights.book(ids.len(), ids.len() * path.len()) {
+            ids.iter().for_each(|id| paths.entry(*id).or_default().push(path.clone()));
+        }
     })?;
     Ok(object! { "session_id_to_watched_paths": map_of_lists(paths) })
 }
 
 /// The fields of the command `watches_by_path`.
-pub fn watches_by_path(shared: &Shared) -> Result<Json, Unanswered> {
+pub fn watches_by_path(rights: &Rights) -> Result<Json, Unanswered> {
     let mut sessions = BTreeMap::new();
-    watched(shared, |path, ids| _ = sessions.insert(path, ids))?;
+    shown(rights, |path, ids| {
+        if rights.book(ids.len(), ids.len() * ID_BYTES) {
+            sessions.insert(path, ids);
+        }
+    })?;
     Ok(object! { "path_to_session_ids": map_of_lists(sessions) })
 }
 
 /// The fields of the command `watch_summary`.
 pub fn watch_summary(shared: &Shared) -> Result<Json, Unanswered> {
     let (mut sessions, mut paths) = (BTreeSet::new(), 0usize);
-    watched(shared, |_, ids| {
+    let count = |(), ids| {
         sessions.extend(ids);
         paths += 1;
-    })?;
+    };
+    watched(shared, |_, _| Some(()), count)?;
     let watches = shared.asker.ask(|view| view.core.watches().counts().data)?;
     Ok(
         object! { "num_connections": sessions.len(), "num_paths": paths, "num_total_watches": watches },

@@ -4,7 +4,9 @@
 //! [`Asker`](crate::admin::desk::Asker), so slow callers, TLS and formatting never delay the loop.
 //! `docs/ADMIN.md` is the reference.
 
+mod origin;
 mod shared;
+mod rights;
 mod access;
 mod lists;
 mod backup;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::access::{Caller, Origin, names_this_host};
+use super::access::{Caller, Refusal, is_from_another_site, names_this_host};
+use super::origin::Origin;
 use super::shared::{Outcome, Shared};
 use super::{commands, members, orders, sessions, status, tree, writes};
 use crate::admin::desk::lock;
@@ -86,6 +87,8 @@ pub fn answer(
     let path = request.path.as_str();
     let caller = Caller::of(shared, request, origin);
     let command = path.strip_prefix(&shared.settings.command_path);
+    let asked = command.and_then(|rest| rest.strip_prefix('/'));
+    let api_name = API.into_iter().find(|name| *name == path);
     let (name, outcome) = match (path, offer) {
         ("/metrics", Offer::Metrics) => ("/metrics", metrics(shared, request)),
         (_, Offer::Metrics) => {
@@ -98,30 +101,26 @@ pub fn answer(
             Err(Response::error(404, "this socket serves only /health/live and /health/ready")),
         ),
         ("/metrics", _) => ("/metrics", as_reader(&caller).and_then(|()| metrics(shared, request))),
-        _ if path.starts_with("/console") => ("/console", console(&caller, path)),
-        _ if path.starts_with("/api/") => match API.iter().find(|name| **name == path) {
-            Some(name) => {
-                (*name, api(shared, &caller, request, body).map(|it| Response::json(200, &it)))
-            }
-            None => ("other", Err(not_found())),
-        },
+        _ if api_name.is_some() => (
+            api_name.unwrap_or("other"),
+            api(shared, &caller, request, body).map(|it| Response::json(200, &it)),
+        ),
+        _ if path.starts_with("/console") && asked.and_then(commands::find).is_none() => {
+            ("/console", console(&caller, path))
+        }
         _ if matches!(command, Some("" | "/")) => {
             ("list", as_reader(&caller).map(|()| commands::list(shared)))
         }
-        _ => match command.and_then(|rest| rest.strip_prefix('/')) {
+        _ => match asked {
             Some(asked) => (
                 commands::find(asked).unwrap_or("other"),
                 Ok(commands::run(shared, &caller, asked, request, body)),
             ),
-            None if path == "/"
-                && request.header("accept").is_some_and(|it| it.contains("text/html")) =>
-            {
-                ("/console", Ok(to_console()))
-            }
+            None if path == "/" => ("/console", Ok(to_console())),
             None => ("other", Err(not_found())),
         },
     };
-    (name, outcome.unwrap_or_else(|refusal| refusal))
+    (name, caller.rights.check_size().and(outcome).unwrap_or_else(|refusal| refusal))
 }
 
 /// Waits for the pace, and answers the requests that no handler gets.
@@ -137,9 +136,8 @@ fn screen(shared: &Shared, offer: Offer, request: &Request) -> Option<Response> 
             "the header Host names another host; call this port as localhost or by its address";
         return Some(Response::error(403, reason));
     }
-    // Some of Apache's commands change something by GET. Browsers name the origin of each request.
-    let is_foreign = request.header("sec-fetch-site").is_some_and(|site| site.ends_with("-site"));
-    if is_foreign && !matches!(path, "/" | "/console" | "/console/") {
+    // Some of Apache's commands change something by GET.
+    if is_from_another_site(request) && !matches!(path, "/" | "/console" | "/console/") {
         return Some(Response::error(
             403,
             "a page of another site may not call this port; type the address",
@@ -161,12 +159,9 @@ fn to_console() -> Response {
     Response::text(302, "text/plain", "").with("Location", "console/")
 }
 
-fn refuse((status, reason): (u16, &str)) -> Outcome<()> {
+fn refuse((status, reason): Refusal) -> Outcome<()> {
     let remedy = "; log in as a user who has the permissions on /, or use the unix socket";
-    Err(Response::error(
-        status,
-        if reason.contains(';') { reason.to_owned() } else { reason.to_owned() + remedy },
-    ))
+    Err(Response::error(status, if reason.contains(';') { reason } else { reason + remedy }))
 }
 
 fn as_reader(caller: &Caller) -> Outcome<()> {

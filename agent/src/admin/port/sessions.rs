@@ -9,7 +9,6 @@ use zk_core::tree::watch_table::mark;
 use super::access::Caller;
 use super::lists::{self, ITEMS_PER_PIECE};
 use super::shared::{Outcome, Shared};
-use super::status::visible;
 use super::tree::limit;
 use crate::admin::http::{Request, Response};
 use crate::admin::json::{Json, object};
@@ -85,27 +84,23 @@ pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
     let id = id.ok_or_else(|| {
         Response::error(400, format!("id={given}: give 0x and hexadecimal digits"))
     })? as i64;
+    let rights = caller.rights.clone();
     let found = shared.asker.ask(move |view| {
         let find = |is_local| view.core.sessions_from(is_local, id).next().filter(|it| it.id == id);
         let (session, tree) = (find(false).or_else(|| find(true))?, view.core.tree());
         let (owned, numbers) = tree.owned_by(id);
         let ephemerals: Vec<String> =
-            numbers.take(DETAILS_MAX).map(|number| tree.path(number)).collect();
-        let (mut watched, mut watches) = (0, (Vec::new(), Vec::new()));
+            numbers.take(DETAILS_MAX).filter_map(|it| rights.show_znode(tree, it)).collect();
+        let (mut watched, mut watches) = (0, Vec::new());
         if let Some((count, all)) = session.conn.map(|conn| view.core.watches().of_conn(conn)) {
-            watched = count;
-            watches = all.take(DETAILS_MAX).map(|(path, marks)| (path.to_owned(), marks)).unzip();
+            let show = |(path, marks)| Some((rights.show(tree, path)?, marks));
+            (watched, watches) = (count, all.take(DETAILS_MAX).filter_map(show).collect());
         }
         Some((owned, ephemerals, watched, watches))
     })?;
-    let (owned, ephemerals, watched, (paths, marks)) = found.ok_or_else(|| {
+    let (owned, mut ephemerals, watched, mut watches) = found.ok_or_else(|| {
         Response::error(404, format!("there is no session {given}; it may have ended"))
     })?;
-    let mut ephemerals: Vec<String> =
-        visible(shared, &caller.rights, ephemerals)?.into_iter().flatten().collect();
-    let watches = visible(shared, &caller.rights, paths)?.into_iter().zip(marks);
-    let mut watches: Vec<(String, u32)> =
-        watches.filter_map(|(path, marks)| Some((path?, marks))).collect();
     ephemerals.sort();
     watches.sort();
     let watches = watches.into_iter().map(|(path, marks)| {
@@ -123,7 +118,7 @@ pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
 
 /// Any password gives an identity, so a wrong one shows only in that no ACL names the identity.
 pub fn whoami(shared: &Shared, caller: &Caller) -> Outcome<Json> {
-    let ids = &caller.rights.ids;
+    let ids = caller.rights.ids();
     let login = ids.iter().find(|id| id.scheme() == "digest").cloned();
     let mut is_known = login.as_ref().map(|_| caller.rights.is_super());
     if let (Some(login), Some(is_known @ false)) = (login, &mut is_known) {

@@ -12,6 +12,7 @@ use zk_secure::identity::ClientId;
 use zk_secure::tls::ClientCertificates;
 use zk_wire::Zxid;
 
+use super::origin::TrustedUsers;
 use crate::admin::desk::{Asker, Pace, Unanswered, lock};
 use crate::admin::figures::{Figures, Value};
 use crate::admin::http::Response;
@@ -19,13 +20,17 @@ use crate::admin::json::Json;
 use crate::admin::secured::Secured;
 use crate::admin::window::Window;
 use crate::disk::layout::list_snapshots;
+use crate::memory;
 use crate::settings::admin::AdminSettings;
-use crate::settings::{PortKind, Settings};
+use crate::settings::{PortKind, SecureSettings, Settings};
 
 /// Connections of the admin port, of the port for Prometheus, and of each unix socket.
 pub const CONNECTIONS_MAX: [usize; 3] = [64, 16, 8];
 /// Descriptors that those connections and their work need.
 pub const DESCRIPTORS_MAX: u64 = 128;
+/// Memory for all answers that are being built: at most these bytes, and this part of a memory limit.
+const BUILDING_BYTES_MAX: u64 = 512 << 20;
+const BUILDING_PART: u64 = 8;
 
 /// A response, or one that ends the request early.
 pub type Outcome<T = Response> = Result<T, Response>;
@@ -78,15 +83,32 @@ impl Drop for Taken<'_> {
     }
 }
 
+/// What the client port asks of certificates. A reload changes it.
+pub struct ClientRules {
+    /// Which part of a certificate is a caller's id.
+    pub ids: ClientId,
+    /// Whether every client must show one.
+    pub need_certificates: bool,
+}
+
+impl ClientRules {
+    /// `kind`: that of the client port, which only a restart changes.
+    pub fn of(secure: Option<&SecureSettings>, kind: PortKind) -> ClientRules {
+        let needs = secure.is_some_and(|secure| secure.stores.clients == ClientCertificates::Need);
+        ClientRules {
+            ids: secure.map_or(ClientId::Subject, |secure| secure.ids.clone()),
+            need_certificates: needs && kind == PortKind::Secure,
+        }
+    }
+}
+
 pub struct Shared {
     pub asker: Asker,
     pub settings: AdminSettings,
     /// The core's settings. The scheme x509 exists here also if no client port has TLS.
     pub config: Config,
-    /// Which part of a certificate is a caller's id.
-    pub certificate_ids: ClientId,
-    /// Whether every client must show a certificate.
-    pub clients_need_certificates: bool,
+    pub clients: Mutex<ClientRules>,
+    pub trusted_users: TrustedUsers,
     pub secured: Secured,
     pub data_dir: PathBuf,
     pub log_dir: PathBuf,
@@ -94,6 +116,9 @@ pub struct Shared {
     pub pace: Pace,
     pub probe_pace: Pace,
     pub counts: Mutex<Counts>,
+    /// Bytes that the answers under construction have booked, and their limit.
+    pub building_bytes: AtomicUsize,
+    pub building_bytes_max: usize,
     /// Bytes of large responses that are being sent.
     pub sending_bytes: AtomicUsize,
     /// Held while a list of unbounded length is built.
@@ -109,20 +134,21 @@ pub struct Shared {
 
 impl Shared {
     pub fn new(settings: &Settings, secured: Secured, asker: Asker) -> Shared {
-        let secure = settings.secure.as_ref();
-        let needs = secure.is_some_and(|secure| secure.stores.clients == ClientCertificates::Need);
+        let share = memory::limit().map_or(u64::MAX, |limit| limit.bytes / BUILDING_PART);
         Shared {
             asker,
             settings: settings.admin.clone(),
             config: Config { x509: true, ..settings.core.clone() },
-            certificate_ids: secure.map_or(ClientId::Subject, |secure| secure.ids.clone()),
-            clients_need_certificates: needs && settings.client_kind == PortKind::Secure,
+            clients: Mutex::new(ClientRules::of(settings.secure.as_ref(), settings.client_kind)),
+            trusted_users: TrustedUsers::new(&settings.admin),
             secured,
             data_dir: settings.data_dir.clone(),
             log_dir: settings.log_dir.clone(),
             pace: Pace::default(),
             probe_pace: Pace::default(),
             counts: Mutex::default(),
+            building_bytes: AtomicUsize::new(0),
+            building_bytes_max: share.min(BUILDING_BYTES_MAX) as usize,
             sending_bytes: AtomicUsize::new(0),
             long_list: Mutex::default(),
             backup: Mutex::default(),

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use zk_core::histogram::Histogram;
 
-use super::access::{Caller, Rights};
+use super::access::Caller;
+use super::rights::Rights;
 use super::shared::{Outcome, Shared};
 use crate::admin::desk::lock;
 use crate::admin::ensemble::mode;
@@ -98,9 +99,7 @@ pub fn visible(
     let mut shown = Vec::new();
     let rights = rights.clone();
     let piece = move |mut rest: std::vec::IntoIter<String>, view: &mut View<'_>| {
-        let show = |path: String| {
-            (!path.is_empty() && rights.see(view.core.tree(), &path)).then_some(path)
-        };
+        let show = |path: String| rights.show(view.core.tree(), &path).filter(|it| !it.is_empty());
         let found: Vec<_> = rest.by_ref().take(64).map(show).collect();
         (found, Some(rest).filter(|rest| rest.len() > 0))
     };

@@ -10,8 +10,9 @@ use zk_core::tree::znode::ROOT;
 use zk_core::tree::{DataTree, Kind};
 use zk_wire::{Acl, path, perms};
 
-use super::access::{Caller, Rights};
+use super::access::Caller;
 use super::lists::{ITEMS_PER_PIECE, SLOTS_PER_PIECE};
+use super::rights::Rights;
 use super::shared::{Outcome, Shared};
 use super::status::visible;
 use crate::admin::figures;
@@ -40,9 +41,12 @@ pub fn path_of(request: &Request) -> Outcome<String> {
     Ok(given.to_owned())
 }
 
-/// The znode at a path, if the caller may read it.
+/// The znode at a path, if the caller may see and read it.
 fn readable(tree: &DataTree, rights: &Rights, path: &str) -> Outcome<u32> {
     match tree.find(path) {
+        _ if !rights.see(tree, path) => {
+            Err(Response::error(403, format!("you may not list a znode above {path}; log in")))
+        }
         None => Err(Response::error(404, format!("there is no znode {path}"))),
         Some(number) if rights.permit(tree, number, perms::READ) => Ok(number),
         Some(_) => {
@@ -175,11 +179,9 @@ pub fn search(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Js
     let piece = move |(first, wanted): (u32, usize), view: &mut View<'_>| {
         let tree = view.core.tree();
         let (numbers, next) = tree.in_slots(first, SLOTS_PER_PIECE);
-        let is_listed = |number: u32| rights.permit(tree, tree.node(number).parent, perms::READ);
-        let mut numbers =
-            numbers.filter(|it| *it != ROOT && holds(tree.name(*it), &text) && is_listed(*it));
-        let found: Vec<String> =
-            numbers.by_ref().take(wanted.min(ITEMS_PER_PIECE)).map(|it| tree.path(it)).collect();
+        let mut numbers = numbers.filter(|it| *it != ROOT && holds(tree.name(*it), &text));
+        let shown = numbers.by_ref().filter_map(|it| rights.show_znode(tree, it));
+        let found: Vec<String> = shown.take(wanted.min(ITEMS_PER_PIECE)).collect();
         let left = wanted - found.len();
         (found, numbers.next().or(next).filter(|_| left > 0).map(|next| (next, left)))
     };

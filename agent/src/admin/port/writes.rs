@@ -13,7 +13,8 @@ use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::request::{encode_auth, encode_create, encode_path_int, encode_set_data};
 use zk_wire::{Acl, Code, Op, Reader, frame, path};
 
-use super::access::{Caller, Origin};
+use super::access::Caller;
+use super::origin::Origin;
 use super::shared::{Outcome, Shared};
 use super::tree::path_of;
 use crate::admin::http::body::Body;

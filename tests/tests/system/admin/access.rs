@@ -8,6 +8,7 @@ use zk_tests::scratch::Scratch;
 use zk_tests::secured::Files;
 use zk_tests::server::Server;
 use zk_tests::tunnel::{self, Tunnel};
+use zk_tests::wait;
 use zk_wire::{Acl, Op, perms};
 
 use super::http::{
@@ -72,6 +73,126 @@ fn an_open_root_makes_only_local_callers_and_the_super_user_administrators() {
     assert_eq!(headers.map(|headers| snapshot(admin, headers)), [200, 403, 200]);
     let (_server, admin, _) = standalone(&["admin.openRootAcl=allow"]);
     assert_eq!(snapshot(admin, &[anybody, FROM_AFAR]), 200);
+}
+
+#[test]
+fn each_header_of_a_proxy_takes_the_rights_of_this_host() {
+    let (_server, admin, mut conn) = standalone(&[NO_LIMIT]);
+    let headers = "Via Forwarded X-Forwarded-For X-Forwarded-Host X-Forwarded-Proto X-Real-IP";
+    for acl in [Acl::open(), vec![Acl::new(perms::ALL, "ip", "127.0.0.1")]] {
+        conn.ok(Op::SET_ACL, &record::set_acl("/", &acl, -1));
+        for page in ["/commands/snapshot", "/api/log", "/api/znode?path=/"] {
+            let call = |more: &str| admin.call(&format!("GET {page}"), &[BY_ADDRESS, more], b"");
+            assert_eq!(call("Accept: */*").status, 200, "{page}");
+            for name in headers.split(' ') {
+                assert_eq!(call(&format!("{name}: a")).status, 403, "{page} with {name}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_page_of_another_site_is_known_also_without_fetch_metadata() {
+    let (_server, admin, _) = standalone(&[]);
+    for (headers, status) in [
+        (&["Origin: http://other.test"][..], 403),
+        (&["Origin: null"], 403),
+        (&["Origin: http://localhost:1"], 403),
+        (&["Referer: http://other.test/localhost"], 403),
+        (&["Origin: http://localhost", "Referer: http://localhost/commands"], 200),
+        (&["Origin: http://proxy.test", "X-Forwarded-Host: proxy.test"], 200),
+        (&["Origin: http://proxy.test", "X-Requested-With: console"], 200),
+        (&["Origin: https://proxy.test", "Sec-Fetch-Site: same-origin"], 200),
+    ] {
+        assert_eq!(admin.call("GET /commands/ruok", headers, b"").status, status, "{headers:?}");
+    }
+}
+
+/// Goal: a name appears on some page exactly if the caller may list every znode above it.
+/// Method: a chain of znodes ends in a watched ephemeral. Each subset of the chain is closed in turn.
+#[test]
+fn no_page_shows_what_lies_below_a_znode_that_the_caller_may_not_list() {
+    let (_server, admin, mut conn) = standalone(&[]);
+    conn.ok(Op::AUTH, &record::auth("digest", b"alice:secret"));
+    let chain = ["/a", "/a/hidden-a1", "/a/hidden-a1/hidden-a2"];
+    let leaf = "/a/hidden-a1/hidden-a2/hidden-a3";
+    chain.iter().for_each(|path| _ = conn.create(path, 0));
+    conn.create(leaf, 1);
+    let watch = record::path_watch(leaf, true);
+    let mut pages = pages(admin, conn.session.session_id);
+    pages.retain(|page| !page.ends_with("/snapshot") && !page.ends_with("_reset"));
+    for closed in 0..1u32 << chain.len() {
+        for (at, path) in chain.iter().enumerate() {
+            match closed >> at & 1 {
+                0 => _ = conn.ok(Op::SET_ACL, &record::set_acl(path, &Acl::open(), -1)),
+                _ => give_to_alice(&mut conn, path, perms::ALL),
+            }
+        }
+        conn.ok(Op::EXISTS, &watch);
+        let all: String = pages.iter().map(|page| admin.get(page).text()).collect();
+        for depth in 1..=3 {
+            let is_shown = all.contains(&format!("hidden-a{depth}"));
+            assert_eq!(is_shown, depth <= closed.trailing_zeros(), "{closed:03b}, depth {depth}");
+        }
+        let status = admin.get(&format!("/api/znode?path={leaf}")).status;
+        assert_eq!(status, if closed == 0 { 200 } else { 403 }, "{closed:03b}");
+        for page in ["commands/dump", "commands/wchc", "commands/wchp", "api/search?text=3"] {
+            assert!(admin.call(&format!("GET /{page}"), &[AS_ALICE], b"").text().contains(leaf));
+        }
+    }
+}
+
+#[test]
+fn an_answer_that_would_not_fit_is_refused_and_leaves_room_for_the_next() {
+    let (server, admin, _) = standalone(&["maxClientCnxns=0"]);
+    let watch = record::path_int(&format!("/{}", "a".repeat(1_000_000)), 0);
+    let _watchers = [(); 200].map(|()| {
+        let mut conn = Conn::open(server.address());
+        conn.ok(Op::ADD_WATCH, &watch);
+        conn
+    });
+    let refused = admin.get("/commands/watches");
+    assert_eq!(refused.status, 503);
+    assert!(refused.text().contains("needs more memory"), "{}", refused.text());
+    assert_eq!(admin.get("/commands/watches_by_path").status, 200);
+}
+
+#[test]
+fn a_reload_gives_the_admin_port_the_new_stores() {
+    let (files, others) = (Files::new(), Files::new());
+    let lines = ["admin.forceHttps=true", "admin.needClientAuth=true"];
+    let server = Server::start(files.secure(options(&lines)).0);
+    let port = Admin::of(&server).0;
+    let [old, new] = [&files, &others]
+        .map(|of| Tunnel::new(port, &tunnel::settings(&files.ca, Some(&of.client))));
+    assert_eq!(Admin(old.address()).get("/api/whoami").status, 200);
+    let path = server.home().join("zoo.cfg");
+    let [before, after] = [&files, &others].map(|of| of.ca.display().to_string());
+    std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace(&before, &after))
+        .unwrap();
+    server.signal("HUP");
+    wait::until("both ports to renew", || {
+        server.output().matches("certificates: renewed").count() > 1
+    });
+    assert_eq!(Admin(new.address()).get("/api/whoami").status, 200);
+    let _link = Admin(old.address()).connect();
+    server.wait_line("admin: refused");
+}
+
+#[test]
+fn a_trusted_user_must_exist() {
+    let refusal = Server::refusal(options(&["admin.trustedUsers=0, no-such-user"]));
+    assert!(refusal.contains("there is no user \"no-such-user\""), "{refusal}");
+}
+
+#[test]
+fn the_root_leads_to_the_console_and_commands_may_lie_below_other_pages() {
+    for path in ["/api/commands", "/console/commands"] {
+        let (_server, admin, _) = standalone(&[&format!("admin.commandURL={path}")]);
+        assert_eq!(admin.json(&format!("{path}/ruok"))["command"], "ruok");
+        assert_eq!(admin.get("/").header("location"), Some("console/"));
+        assert_eq!(["/api/status", "/console/"].map(|page| admin.get(page).status), [200; 2]);
+    }
 }
 
 #[test]

@@ -82,7 +82,7 @@ fn failures_have_apaches_codes_and_texts() {
             "{line}, {header}"
         );
     }
-    assert_eq!((admin.get("/").status, admin.get("/console/../x").status), (404, 404));
+    assert_eq!((admin.get("/x").status, admin.get("/console/../x").status), (404, 404));
     assert_eq!(
         admin.call("GET /", &["Accept: text/html"], b"").header("location"),
         Some("console/")

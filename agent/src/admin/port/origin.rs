@@ -1,0 +1,62 @@
+//! The other side of a connection, and whether its address says who it is.
+//!
+//! A proxy on this host gives every stranger this host's address, and need not add a header. So that
+//! address counts only for connections of users who may read the server's files anyway, or whom the
+//! settings name.
+
+use std::net::SocketAddr;
+
+use crate::settings::admin::AdminSettings;
+use crate::sys::socket_owner::{is_distinct, owner};
+
+/// The other side of a connection.
+#[derive(Clone, Debug)]
+pub struct Origin {
+    /// On the unix socket it is 127.0.0.1.
+    pub address: SocketAddr,
+    /// It is on the unix socket, and so the server's own user or root.
+    pub is_socket: bool,
+    /// Why a connection from this host is not known to be a trusted user's.
+    pub doubt: Option<String>,
+    pub has_tls: bool,
+    /// The x509 id of its certificate.
+    pub certificate: Option<String>,
+}
+
+/// The ids of root, the server's user and `admin.trustedUsers`.
+#[derive(Debug)]
+pub struct TrustedUsers(Vec<u32>);
+
+impl TrustedUsers {
+    /// Logs each named user that a sandbox hides.
+    pub fn new(settings: &AdminSettings) -> TrustedUsers {
+        let named = &settings.trusted_users;
+        for (name, _) in named.iter().filter(|(_, id)| !is_distinct(*id)) {
+            log::warn!(
+                "admin: user_not_trusted user={name:?} (admin.trustedUsers names it, and the server's \
+                 user namespace hides it; set PrivateUsers=no with `systemctl edit zk-agent`)"
+            );
+        }
+        let all = [0, nix::unistd::geteuid().as_raw()].into_iter();
+        TrustedUsers(all.chain(named.iter().map(|it| it.1)).filter(|id| is_distinct(*id)).collect())
+    }
+
+    /// [`Origin::doubt`] of the TCP connection from `theirs` to `ours`.
+    pub fn doubt(&self, ours: SocketAddr, theirs: SocketAddr) -> Option<String> {
+        let ours = SocketAddr::new(ours.ip().to_canonical(), ours.port());
+        if !theirs.ip().is_loopback() && theirs.ip() != ours.ip() {
+            return None;
+        }
+        Some(match owner(ours, theirs) {
+            Ok(Some(user)) if self.0.contains(&user) => return None,
+            Ok(Some(user)) if is_distinct(user) => {
+                format!("the connection belongs to user {user}, who is not in admin.trustedUsers")
+            }
+            Ok(Some(_)) => "the connection belongs neither to root nor to the server's user \
+                (admin.trustedUsers names more, and needs PrivateUsers=no in the unit)"
+                .to_owned(),
+            Ok(None) => "the kernel knows no user of the connection".to_owned(),
+            Err(error) => format!("the kernel does not name the user of the connection ({error})"),
+        })
+    }
+}
