@@ -20,6 +20,8 @@ use std::time::Duration;
 
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
+use zk_core::refusal::Cause;
+use zk_core::replica::ConnStatus;
 use zk_core::{ConnId, Effect, Effects, Event, Now, Replica};
 
 use crate::admin::Facts;
@@ -411,7 +413,7 @@ impl Server {
             let event = match batch.next(length_max) {
                 Item::Frame(frame) => {
                     let refused = if first {
-                        !self.admits_handshake(frame)
+                        !self.admits_handshake(slot, frame)
                     } else {
                         !self.parts.clients.admits_large(slot, frame.len())
                     };
@@ -422,17 +424,17 @@ impl Server {
                     request = (!first).then_some(frame);
                     Event::ClientRequest { conn, frame }
                 }
-                Item::Oversized(head) => Event::ClientOversized { conn, head },
+                Item::Oversized(head, length) => {
+                    self.note_oversized(slot, length);
+                    Event::ClientOversized { conn, head }
+                }
                 Item::Wait(_) => break,
                 Item::Word(word, mask) => {
                     self.answer_word(slot, word, mask);
                     break;
                 }
                 Item::Refused(why) => {
-                    log::debug!("net: refused conn={slot} reason=\"{why}\"");
-                    if first && why.is_tls() {
-                        self.parts.clients.refuse_tls(slot, why, self.now.mono_ms);
-                    }
+                    self.parts.clients.refuse_stream(slot, why, first);
                     batch.ended = true;
                     break;
                 }
@@ -458,7 +460,16 @@ impl Server {
         self.parts.clients.finish(slot, batch);
     }
 
-    fn admits_handshake(&mut self, frame: &[u8]) -> bool {
+    fn note_oversized(&mut self, slot: u32, length: i32) {
+        let limit = self.parts.core.config().request_bytes_max;
+        let reason = format_args!(
+            "its request has {length} bytes, and jute.maxbuffer is {limit}; send less, or raise that \
+             on all servers and clients"
+        );
+        self.parts.clients.note_refusal(slot, Cause::TooLarge, reason);
+    }
+
+    fn admits_handshake(&mut self, slot: u32, frame: &[u8]) -> bool {
         // xorshift is enough: predicting which handshakes are dropped gains nothing.
         self.chance ^= self.chance << 13;
         self.chance ^= self.chance >> 7;
@@ -466,7 +477,11 @@ impl Server {
         let chance = (self.chance >> 11) as f64 / (1u64 << 53) as f64;
         let renewal = client_port::renews(frame);
         let admitted = self.parts.throttle.admits(renewal, self.now.mono_ms, chance);
-        self.parts.clients.counters.rejected += u64::from(!admitted);
+        if !admitted {
+            self.parts.clients.counters.rejected += 1;
+            let reason = "too many clients ask for sessions; see connection_throttle_tokens";
+            self.parts.clients.note_refusal(slot, Cause::Connections, reason);
+        }
         self.parts.clients.drop_probability = self.parts.throttle.drop_probability();
         admitted
     }
@@ -483,7 +498,14 @@ impl Server {
 
     /// Reports closed connections to the core; only then are their slots free.
     fn release_closed_clients(&mut self) {
-        while let Some(slot) = self.parts.clients.pop_gone() {
+        while let Some((slot, lost)) = self.parts.clients.pop_gone() {
+            // If the session expires, only this line says whose it was.
+            let status = self.parts.core.conn_status(ConnId(slot)).filter(|it| it.session != 0);
+            if let Some((peer, ConnStatus { session, timeout_ms, .. })) = lost.zip(status) {
+                log::info!(
+                    "net: client_lost peer={peer} session={session:#x} timeout_ms={timeout_ms}"
+                );
+            }
             self.step(Event::ClientClosed { conn: ConnId(slot) });
             self.parts.sasl.forget(slot);
             self.parts.clients.release(slot);

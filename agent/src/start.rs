@@ -237,12 +237,14 @@ pub fn assemble(
         meters: Meters::new(loaded),
         admin,
     };
+    let id = parts.facts.ensemble.as_ref().map_or(0, |it| it.me);
     let mut server = Server::new(parts).map_err(system("register with the poll"))?;
     log::info!(
-        "start: serving address={address} data={} log={} took_ms={}",
+        "start: serving address={address} data={} log={} took_ms={} version={} id={id}",
         settings.data_dir.display(),
         settings.log_dir.display(),
-        now.mono_ms - started.mono_ms
+        now.mono_ms - started.mono_ms,
+        env!("CARGO_PKG_VERSION")
     );
     server.on_list_read();
     server.announce();

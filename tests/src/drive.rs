@@ -174,7 +174,7 @@ impl Driver {
                     snapshot.pieces.push(bytes[piece.clone()].to_vec());
                     snapshot.complete = *last;
                 }
-                Effect::Log { .. } | Effect::Audit(_) => {}
+                Effect::Log { .. } | Effect::Refused { .. } | Effect::Audit(_) => {}
                 other => panic!("a server that is alone wants {other:?}"),
             }
         }

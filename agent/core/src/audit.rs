@@ -217,7 +217,7 @@ fn kind(of: i32) -> Option<&'static str> {
 /// The names that Apache's providers give identities; `super` and `world` have none.
 fn users(ids: &[Id]) -> String {
     let names = ids.iter().filter_map(|id| match id.scheme() {
-        "ip" => Some(id.id()),
+        "ip" | "x509" | "sasl" => Some(id.id()),
         "digest" => id.id().split(':').next(),
         _ => None,
     });
@@ -274,7 +274,9 @@ mod tests {
             Id::new("super", ""),
             Id::new("digest", "ann:hash"),
             Id::new("digest", ":hash"),
+            Id::new("x509", "CN=bob"),
+            Id::new("sasl", "carol"),
         ];
-        assert_eq!(users(&ids), "10.0.0.1,ann");
+        assert_eq!(users(&ids), "10.0.0.1,ann,CN=bob,carol");
     }
 }

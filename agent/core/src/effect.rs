@@ -1,5 +1,6 @@
 //! The results of an event. The shell carries them out in list order.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use zk_wire::Zxid;
@@ -8,6 +9,7 @@ use crate::audit::Audit;
 use crate::ids::{Cluster, ConnId, Epochs, PeerId, Port};
 use crate::members::Members;
 use crate::provenance::{Provenance, StoredList};
+use crate::refusal::Cause;
 
 /// One thing to do. Byte ranges point into [`Effects::bytes`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,6 +159,15 @@ pub enum Effect {
         level: Level,
         /// One line, without client data.
         line: String,
+    },
+    /// A client is refused; its `Close` follows. The shell adds the address, and limits the lines.
+    Refused {
+        /// Its connection.
+        conn: ConnId,
+        /// The kind of refusal.
+        cause: Cause,
+        /// What is wrong, and the remedy.
+        reason: Cow<'static, str>,
     },
     /// A line of the audit log; only with `Config::audit`.
     Audit(Box<Audit>),

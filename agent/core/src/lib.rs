@@ -19,6 +19,7 @@ pub mod measures;
 pub mod config;
 pub mod txn;
 pub mod audit;
+pub mod refusal;
 pub mod effect;
 pub mod tree;
 pub mod session;

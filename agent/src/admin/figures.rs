@@ -276,6 +276,8 @@ fn own_numbers(view: &mut View<'_>) -> Values {
         ("repairs", view.facts.ensemble.as_ref().map_or(0, |facts| facts.repairs)),
         ("snapshot_failures", view.meters.snapshots.failures as i64),
     ]);
+    let refusals = view.clients.refusals.counts().map(|(cause, n)| (cause.to_owned(), n as i64));
+    all.push(("client_refusals", Value::Keyed(refusals.collect())));
     all.push(("memory_bytes", Value::Keyed(memory.collect())));
     all
 }

@@ -62,6 +62,8 @@ pub fn write(out: &mut Exposition, figures: &Figures) {
         figures,
         "requests",
     );
+    let help = "Connections and oversized requests that were refused.";
+    keyed(counter(out, "client_refusals", help), "cause", figures, "client_refusals");
     write_times(out, figures);
     if let (Some(overview), ServerRole::Leading(_)) = (&figures.overview, figures.role) {
         write_members(out, overview, figures);

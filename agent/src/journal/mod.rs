@@ -120,9 +120,10 @@ fn cut(text: &str, bytes_max: usize) -> &str {
     &text[..end]
 }
 
-/// The fields of a line `room: event key=value`, the first of each name.
+/// The fields of a line `room: event key=value`, the first of each name. They end at the first
+/// quote: a client's text stands in quotes, and may hold more of them.
 fn line_fields(line: &str, field: &mut dyn FnMut(&str, &str)) {
-    let mut seen = [false; 5];
+    let (line, mut seen) = (line.split('"').next().unwrap_or(line), [false; 5]);
     let pairs = line.split(' ').filter_map(|word| word.split_once('=')).take(PAIRS_MAX);
     for (key, value) in pairs {
         let value = value.trim_end_matches([':', ',']);
@@ -165,6 +166,14 @@ mod tests {
         builder.target(target).level(Level::Info).file(Some("agent/src/x.rs")).line(Some(7));
         let entry = entry(&builder.build(), text, 6);
         String::from_utf8(entry).unwrap().lines().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn nothing_in_or_after_quotes_becomes_a_field() {
+        let all = fields("a", r#"net: refused peer=b reason="user " session=0x1 zxid=0x2 "x""#);
+        let own: Vec<&String> = all.iter().filter(|it| it.starts_with("ZK_")).collect();
+        assert!(own.iter().any(|it| *it == "ZK_CLIENT=b"), "{own:?}");
+        assert!(!own.iter().any(|it| it.contains("=0x")), "{own:?}");
     }
 
     #[test]

@@ -39,8 +39,9 @@ impl Framing {
 pub enum Item<'a> {
     /// The body of a whole frame.
     Frame(&'a [u8]),
-    /// The first bytes of a frame that is too long; the rest is thrown away as it comes.
-    Oversized(&'a [u8]),
+    /// The first bytes of a frame that is too long; the rest is thrown away as it comes. Also its
+    /// length.
+    Oversized(&'a [u8], i32),
     /// A four-letter word, with the mask if it is `stmk` and the mask is there.
     Word(Word, Option<i64>),
     /// Incomplete: at least this many bytes are missing.
@@ -72,7 +73,11 @@ impl fmt::Display for BadLength {
         if self.is_tls() {
             return f.write_str("it speaks TLS to a port without it; use secureClientPort");
         }
-        write!(f, "frame length {} is out of range", self.length)
+        write!(
+            f,
+            "its frame has the length {}; it speaks another protocol, or is far above jute.maxbuffer",
+            self.length
+        )
     }
 }
 
@@ -127,7 +132,7 @@ impl Framing {
             return (Item::Wait(4 + OVERSIZED_HEAD_BYTES - end), 0);
         }
         self.skip = length as u32 - (end - 4) as u32;
-        (Item::Oversized(&bytes[4..end.min(4 + OVERSIZED_HEAD_BYTES_MAX)]), end)
+        (Item::Oversized(&bytes[4..end.min(4 + OVERSIZED_HEAD_BYTES_MAX)], length), end)
     }
 }
 
@@ -196,7 +201,7 @@ mod tests {
         let start = frame(200, b"1234567");
         assert_eq!(framing.next(&start, MAX), (Item::Wait(1), 0));
         let start = frame(200, b"123456789");
-        assert_eq!(framing.next(&start, MAX), (Item::Oversized(b"123456789"), 13));
+        assert_eq!(framing.next(&start, MAX), (Item::Oversized(b"123456789", 200), 13));
         assert_eq!(framing.next(&[7; 190], MAX), (Item::Wait(1), 190));
         let rest = [&[7][..], &frame(1, b"x")].concat();
         assert_eq!(framing.next(&rest, MAX), (Item::Frame(b"x"), 6));
@@ -206,7 +211,7 @@ mod tests {
     fn an_oversized_frame_may_come_whole() {
         let mut framing = greeted();
         let bytes = [frame(101, &[9; 101]), frame(1, b"x")].concat();
-        assert_eq!(framing.next(&bytes, MAX), (Item::Oversized(&[9; 101]), 105));
+        assert_eq!(framing.next(&bytes, MAX), (Item::Oversized(&[9; 101], 101), 105));
         assert_eq!(framing.next(&bytes[105..], MAX), (Item::Frame(b"x"), 5));
     }
 
@@ -242,7 +247,7 @@ mod tests {
                 start += used;
                 match item {
                     Item::Frame(body) => out.push(body.to_vec()),
-                    Item::Oversized(head) => out.push(head[..OVERSIZED_HEAD_BYTES].to_vec()),
+                    Item::Oversized(head, _) => out.push(head[..OVERSIZED_HEAD_BYTES].to_vec()),
                     Item::Wait(missing) => {
                         assert!(missing > 0);
                         break;

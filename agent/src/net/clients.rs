@@ -11,16 +11,17 @@ mod close;
 mod output;
 
 use std::collections::{HashMap, VecDeque};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+use zk_core::refusal::Cause;
 
 use mio::event::Event;
 use mio::{Interest, Registry, Token};
 
 use crate::net::batch::Batch;
 use crate::net::conn::{Conn, Entry, Place, READ_DIRECT_BYTES, reset_on_close};
-use crate::net::log_limit::LogLimit;
 use crate::net::ports::Arrival;
 use crate::net::queue::Spares;
+use crate::net::refusals::Refusals;
 use crate::settings::{ClientLimits, PortKind};
 
 pub use counters::Counters;
@@ -59,7 +60,8 @@ pub struct Clients {
     dirty: Vec<u32>,
     /// Other clients with queued output, and those that are to be closed.
     later: VecDeque<u32>,
-    gone: Vec<u32>,
+    /// With the address, if the connection has ended before the core closed it.
+    gone: Vec<(u32, Option<SocketAddr>)>,
     /// Deadlines for the handshake or the last flush: time, slot, generation. Sorted, because all
     /// timeouts are equal.
     deadlines: VecDeque<(i64, u32, u32)>,
@@ -73,7 +75,8 @@ pub struct Clients {
     /// TLS handshakes; `None` when no port accepts TLS.
     entrance: Option<Box<Entrance>>,
     /// For the lines about clients that are over a limit, or at the wrong port.
-    refusals: LogLimit,
+    /// Why clients were refused.
+    pub refusals: Refusals,
     /// The network threads; `None` when the loop drives all sockets.
     pub threads: Option<Box<Threads>>,
     /// Figures for operators.
@@ -109,7 +112,7 @@ impl Clients {
             large_bytes: 0,
             entrance: None,
             threads: None,
-            refusals: LogLimit::for_clients(),
+            refusals: Refusals::default(),
             counters: Counters::default(),
             drop_probability: 0.0,
         }
@@ -176,16 +179,18 @@ impl Clients {
             None
         };
         if let Some(why) = limit {
-            self.refusals.warn("net: client_refused", peer, why, now.mono_ms);
+            self.refusals.add(peer, Cause::Connections, why);
         }
-        if limit.is_some() || !self.admits_handshake(kind) {
+        if limit.is_some() || !self.admits_handshake(kind, peer) {
             self.counters.rejected += 1;
             reset_on_close(&socket);
             return None;
         }
         let slot = self.free.pop().unwrap_or(self.slots.len() as u32);
         let both = Interest::READABLE | Interest::WRITABLE;
-        if registry.register(&mut socket, Token(token_base + slot as usize), both).is_err() {
+        if let Err(error) = registry.register(&mut socket, Token(token_base + slot as usize), both)
+        {
+            self.refusals.add(peer, Cause::Connections, format_args!("cannot poll it: {error}"));
             self.counters.rejected += 1;
             if (slot as usize) < self.slots.len() {
                 self.free.push(slot);
@@ -341,7 +346,7 @@ impl Clients {
             self.counters.dropped += 1;
             self.drop_now(slot);
         } else if rest > 0 && missing > 0 && !self.input_is_affordable(slot) {
-            self.counters.large_rejected += 1;
+            self.refuse_large(slot);
             self.drop_now(slot);
         } else {
             if owes {
@@ -360,8 +365,24 @@ impl Clients {
         }
         let own = self.get_mut(slot).map_or(0, |conn| conn.large_bytes);
         let admitted = self.large_bytes - own + length <= self.limits.large_requests_bytes_max;
-        self.counters.large_rejected += u64::from(!admitted);
+        if !admitted {
+            self.refuse_large(slot);
+        }
         admitted
+    }
+
+    fn refuse_large(&mut self, slot: u32) {
+        self.counters.large_rejected += 1;
+        let reason = "the unfinished large requests of all clients take too much memory; see \
+            largeRequestMaxBytes and the memory limit";
+        self.note_refusal(slot, Cause::TooLarge, reason);
+    }
+
+    /// Counts and logs that a client is refused. It does not close the connection.
+    pub fn note_refusal(&mut self, slot: u32, cause: Cause, reason: impl std::fmt::Display) {
+        if let Some(peer) = self.get(slot).map(|conn| conn.peer) {
+            self.refusals.add(peer, cause, reason);
+        }
     }
 
     fn give_back(&mut self, batch: Batch) {

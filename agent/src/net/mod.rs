@@ -23,6 +23,7 @@ pub mod client_port;
 pub mod batch;
 pub mod throttle;
 pub mod log_limit;
+pub mod refusals;
 pub mod certificates;
 pub mod stream;
 pub mod queue;

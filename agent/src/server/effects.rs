@@ -19,15 +19,10 @@ impl Server {
         if self.has_failed() {
             self.effects.list.clear();
         }
+        self.send_lone_reply();
         let Parts { clients, disk, peers, members, facts, systemd, audit, sasl, meters, .. } =
             &mut self.parts;
         let Effects { list, bytes } = &mut self.effects;
-        // The common case of a batch of reads: one send, which needs no copy. When txns wait to be
-        // handed to the log writer, replies can wait too: the disk is slower.
-        if let ([Effect::Send { conn, frames }], false) = (&list[..], self.appended) {
-            clients.send_now(conn.0, &bytes[frames.clone()]);
-            list.clear();
-        }
         for effect in list.drain(..) {
             match effect {
                 Effect::Append { zxid, txn } => {
@@ -75,6 +70,9 @@ impl Server {
                     }
                 }
                 Effect::Log { level, line } => log_line(level, &line),
+                Effect::Refused { conn, cause, reason } => {
+                    clients.note_refusal(conn.0, cause, reason)
+                }
                 Effect::Audit(line) => audit.change(&line),
                 other => {
                     let (peers, facts) = (peers.as_deref_mut(), facts.ensemble.as_mut());
@@ -84,6 +82,17 @@ impl Server {
             }
         }
         self.forget_bytes();
+    }
+
+    /// The common case of a batch of reads: one send, which needs no copy. When txns wait to be
+    /// handed to the log writer, replies can wait too: the disk is slower.
+    #[inline]
+    fn send_lone_reply(&mut self) {
+        let Effects { list, bytes } = &mut self.effects;
+        if let ([Effect::Send { conn, frames }], false) = (&list[..], self.appended) {
+            self.parts.clients.send_now(conn.0, &bytes[frames.clone()]);
+            list.clear();
+        }
     }
 
     /// Empties the effects' buffer, and frees it after a huge reply.

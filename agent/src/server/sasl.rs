@@ -8,12 +8,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use zk_core::event::Proof;
+use zk_core::refusal::Cause;
 use zk_core::{ConnId, Event};
 use zk_secure::sasl::digest::{self, Users};
 use zk_secure::sasl::{Step, gssapi};
 
 use crate::admin::secured::count_sasl;
-use crate::net::log_limit::LogLimit;
 use crate::server::Server;
 use crate::settings::SaslSettings;
 use crate::settings::sasl::Judge;
@@ -39,7 +39,6 @@ pub struct Sasl {
     /// Bytes of the tokens that the helpers have.
     waiting_bytes: usize,
     judged: Vec<Judged>,
-    log_limit: LogLimit,
 }
 
 #[derive(Debug)]
@@ -85,7 +84,6 @@ impl Sasl {
             helpers: Pool::new("sasl", THREADS, wake),
             waiting_bytes: 0,
             judged: Vec::new(),
-            log_limit: LogLimit::for_clients(),
         }
     }
 
@@ -236,7 +234,7 @@ impl Server {
     }
 
     fn take_judged(&mut self, slot: u32, step: &Step) {
-        let (conn, peer) = (ConnId(slot), self.parts.clients.get(slot).map(|conn| conn.peer));
+        let conn = ConnId(slot);
         let id;
         let proof = match step {
             Step::Continue(token) => Proof::GoesOn(token),
@@ -246,14 +244,7 @@ impl Server {
                 Proof::Done(token.as_deref(), &id)
             }
             Step::Refused(reason) => {
-                if let Some(peer) = peer {
-                    self.parts.sasl.log_limit.warn(
-                        "sasl: client_refused",
-                        peer,
-                        reason,
-                        self.now.mono_ms,
-                    );
-                }
+                self.parts.clients.note_refusal(slot, Cause::Sasl, reason);
                 Proof::Refused
             }
         };

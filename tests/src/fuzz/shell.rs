@@ -43,7 +43,7 @@ fn items(bytes: &[u8], step: usize) -> Vec<Vec<u8>> {
         assert!(taken <= kept.len(), "more taken than there is");
         match item {
             Item::Frame(body) => out.push(body.to_vec()),
-            Item::Oversized(head) => out.push(head[..8].to_vec()),
+            Item::Oversized(head, _) => out.push(head[..8].to_vec()),
             // How much of the stream follows the word depends on the cut.
             Item::Word(word, _) => {
                 out.push(word.text().as_bytes().to_vec());

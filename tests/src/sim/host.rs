@@ -189,6 +189,7 @@ impl World {
                 Effect::Pause { .. }
                 | Effect::Resume { .. }
                 | Effect::Authenticate { .. }
+                | Effect::Refused { .. }
                 | Effect::Audit(_) => {}
             }
         }

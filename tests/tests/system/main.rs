@@ -8,6 +8,7 @@ mod ensemble;
 mod migrate_script;
 mod promises;
 mod protocol;
+mod refusals;
 mod released;
 mod security;
 mod size;

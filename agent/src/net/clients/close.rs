@@ -1,5 +1,9 @@
 //! How connections end, and when their slots are free again.
 
+use std::net::SocketAddr;
+
+use zk_core::refusal::Cause;
+
 use super::Clients;
 use crate::net::conn::Place;
 use crate::net::io_thread::Order;
@@ -58,11 +62,12 @@ impl Clients {
                 self.per_ip.remove(&ip);
             }
         }
-        self.gone.push(slot);
+        self.gone.push((slot, (!conn.closing).then_some(conn.peer)));
     }
 
-    /// Takes a closed connection that has not been reported to the core.
-    pub fn pop_gone(&mut self) -> Option<u32> {
+    /// Takes a closed connection that has not been reported to the core: its slot, and its address unless
+    /// it was closed in order.
+    pub fn pop_gone(&mut self) -> Option<(u32, Option<SocketAddr>)> {
         self.gone.pop()
     }
 
@@ -87,7 +92,11 @@ impl Clients {
             let Some(conn) = self.get(slot) else { continue };
             let late = conn.closing || !conn.framing.is_greeted();
             if conn.generation == generation && late {
-                self.counters.handshake_late += u64::from(!conn.closing);
+                if !conn.closing {
+                    self.counters.handshake_late += 1;
+                    let reason = "it has asked for no session within nio.sessionlessCnxnTimeout";
+                    self.note_refusal(slot, Cause::Late, reason);
+                }
                 self.drop_now(slot);
             }
         }

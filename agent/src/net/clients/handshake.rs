@@ -1,15 +1,16 @@
 //! TLS handshakes of clients. The core learns of a client when its handshake is complete.
 //!
 //! The loop reads and writes; helper threads do the cryptography. A refused client is logged with
-//! the reason, each address once a minute.
+//! the reason.
 //!
 //! When thousands connect at once, their first bytes stay in the kernel until a helper is free, and handshakes that
 //! have begun go first. So the loop does little for them in each turn.
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Write};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
+use zk_core::refusal::Cause;
 use zk_secure::identity::ClientId;
 use zk_secure::tls::{Outcome, Server};
 
@@ -125,24 +126,31 @@ impl Clients {
     }
 
     /// Whether a client of such a port may begin its handshake; it is counted then.
-    pub(super) fn admits_handshake(&mut self, kind: PortKind) -> bool {
+    pub(super) fn admits_handshake(&mut self, kind: PortKind, peer: SocketAddr) -> bool {
         let Some(entrance) = self.entrance.as_mut().filter(|_| kind != PortKind::Plain) else {
             return kind == PortKind::Plain;
         };
         if entrance.shut && kind == PortKind::Secure {
+            self.refusals.add(peer, Cause::Unavailable, "this server has no quorum");
             return false;
         }
         let admitted = entrance.shaking < entrance.handshakes_max;
         entrance.shaking += usize::from(admitted);
-        self.counters.handshakes_exceeded += u64::from(!admitted);
+        if !admitted {
+            self.counters.handshakes_exceeded += 1;
+            let reason = "netty.server.outstandingHandshake.limit handshakes are under way";
+            self.refusals.add(peer, Cause::Connections, reason);
+        }
         admitted
     }
 
-    /// Answers a client that speaks TLS to a port without it, and logs that.
-    pub fn refuse_tls(&mut self, slot: u32, why: BadLength, now_ms: i64) {
-        let Some(peer) = self.get(slot).map(|conn| conn.peer) else { return };
-        self.refusals.warn("net: client_refused", peer, why, now_ms);
-        self.send_now(slot, &NO_TLS);
+    /// Logs a client whose stream cannot be cut into frames, and answers one that speaks TLS.
+    pub fn refuse_stream(&mut self, slot: u32, why: BadLength, is_first: bool) {
+        let is_tls = is_first && why.is_tls();
+        self.note_refusal(slot, if is_tls { Cause::Tls } else { Cause::Malformed }, why);
+        if is_tls {
+            self.send_now(slot, &NO_TLS);
+        }
     }
 
     /// A connection is gone; it may have been at its handshake.
@@ -284,7 +292,7 @@ impl Clients {
         match result {
             Ok(id) => self.open(slot, id),
             Err(reason) => {
-                entrance.log_limit.warn("net: client_refused", conn.peer, reason, now_ms);
+                self.refusals.add(conn.peer, Cause::Tls, reason);
                 self.drop_now(slot);
             }
         }

@@ -1,5 +1,7 @@
 //! What is sent to clients: at once, or queued and flushed at the end of the turn.
 
+use zk_core::refusal::Cause;
+
 use super::{Clients, Threads};
 use crate::net::conn::{OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, Place};
 use crate::net::io_thread::Order;
@@ -55,7 +57,8 @@ impl Clients {
         let scarce = self.output_bytes + lent > self.output_total_max;
         if queued > if scarce { OUTPUT_SOFT_BYTES } else { OUTPUT_HARD_BYTES } {
             self.counters.output_overflows += 1;
-            log::warn!("net: overflow peer={} queued_bytes={queued}", conn.peer);
+            let reason = format_args!("it has not read {queued} bytes of replies");
+            self.refusals.add(conn.peer, Cause::Overflow, reason);
             return self.drop_now(slot);
         }
         conn.queue.borrow_buffer(&mut self.spares);

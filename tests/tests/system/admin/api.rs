@@ -168,7 +168,12 @@ fn the_log_level_changes_while_the_server_runs() {
     };
     assert_eq!((set("debug", "A: b").status, set("loud", BY_ADDRESS).status), (401, 400));
     assert_eq!(set("debug", BY_ADDRESS).json(), json!({"level": "debug", "before": "info"}));
-    zk_tests::raw::Raw::open(server.address()).send_frame(b"no connect request");
+    // The first refusal is a warning.
+    let _links = [(); 2].map(|()| {
+        let mut link = zk_tests::raw::Raw::open(server.address());
+        link.send_frame(b"no connect request");
+        link
+    });
     wait::value("a line of the level debug", || {
         admin.call("GET /api/log", &[BY_ADDRESS], b"").text().contains(" debug ").then_some(())
     });

@@ -13,6 +13,7 @@ use crate::conn::Phase;
 use crate::effect::Effect;
 use crate::event::Proof;
 use crate::ids::ConnId;
+use crate::refusal::Cause;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::session::auth::{Verdict, authenticate, of_user};
@@ -25,7 +26,9 @@ impl Clients {
         header: RequestHeader,
         mut body: Reader<'_>,
     ) {
-        let Ok(packet) = AuthPacket::decode(&mut body) else { return self.close(cx, id) };
+        let Ok(packet) = AuthPacket::decode(&mut body) else {
+            return self.reject(cx, id, Cause::Malformed, "its addauth is malformed");
+        };
         let conn = &mut self.conns[id];
         let scheme = packet.scheme.as_deref().unwrap_or("");
         match authenticate(cx.config, scheme, packet.auth, &conn.ids) {
@@ -37,23 +40,31 @@ impl Clients {
             Verdict::Failed => {
                 self.stats.auth_failed += 1;
                 self.answer(cx, id, header, Zxid::ZERO, Code::AUTH_FAILED, &[]);
-                self.close(cx, id);
+                let reason = "its addauth names an unknown scheme, or is not valid for the scheme";
+                self.reject(cx, id, Cause::Auth, reason);
             }
             Verdict::CloseNow => {
                 cx.measures.counts.ensemble_wrong += 1;
-                self.close(cx, id);
+                self.reject(
+                    cx,
+                    id,
+                    Cause::Auth,
+                    "it expects another ensemble; see ensembleAuthName",
+                );
             }
         }
     }
 
     /// Without SASL settings each token is answered by a null token, and the client gets no identity.
     pub(super) fn on_sasl(&mut self, cx: &mut Cx, id: ConnId, xid: i32, mut body: Reader<'_>) {
-        let Ok(token) = body.buffer("GetSASLRequest.token") else { return self.close(cx, id) };
+        let Ok(token) = body.buffer("GetSASLRequest.token") else {
+            return self.reject(cx, id, Cause::Malformed, "its SASL request is malformed");
+        };
         if cx.config.sasl.is_none() {
             // Apache's server closes the connection for a null token.
             return match token {
                 Some(_) => self.answer_token(cx, id, xid, Code::OK, None),
-                None => self.close(cx, id),
+                None => self.reject(cx, id, Cause::Malformed, "its SASL request has no token"),
             };
         }
         let token = cx.encode(|out| out.extend_from_slice(token.unwrap_or_default()));

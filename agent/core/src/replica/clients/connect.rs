@@ -1,5 +1,7 @@
 //! The handshake: a ConnectRequest creates a session, resumes one, or ends the connection.
 
+use std::borrow::Cow;
+
 use zk_wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_BYTES, session_password};
 use zk_wire::jute::Reader;
 use zk_wire::{Zxid, frame};
@@ -7,8 +9,9 @@ use zk_wire::{Zxid, frame};
 use super::Clients;
 use super::upstream::Upstream;
 use crate::conn::{Phase, Waiting};
-use crate::effect::Level;
+use crate::effect::Effect;
 use crate::ids::{Client, ConnId};
+use crate::refusal::Cause;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
 use crate::session::auth::same;
@@ -25,22 +28,35 @@ impl Clients {
         cx.measures.counts.connects += 1;
         if self.is_off() {
             cx.measures.counts.connects_unserved += 1;
-            return self.close(cx, id);
+            return self.reject(cx, id, Cause::Unavailable, "this server has no quorum");
         }
         if !cx.config.leader_serves && up.duty() == Duty::Leads {
-            return self.reject(cx, id, "leaderServes is off");
+            return self.reject(
+                cx,
+                id,
+                Cause::Unavailable,
+                "this server leads, and leaderServes is off",
+            );
         }
         let Ok(request) = ConnectRequest::decode(&mut Reader::new(bytes)) else {
-            return self.reject(cx, id, "its connect request is malformed");
+            return self.reject(cx, id, Cause::Malformed, "its connect request is malformed");
         };
         if self.are_read_only() && request.read_only != Some(true) {
-            return self.reject(cx, id, "it does not accept a read-only server");
+            return self.reject(
+                cx,
+                id,
+                Cause::Unavailable,
+                "it does not accept a read-only server",
+            );
         }
         let (seen, have) = (Zxid(request.last_zxid_seen), pipeline.applied());
         if seen > have {
             // The client must find a server that has everything it has seen.
-            cx.log(Level::Info, format!("client: refused, it has seen {seen}, we have {have}"));
-            return self.close(cx, id);
+            let reason = format!(
+                "it has seen zxid {seen}, and this server has {have}; if the data was restored or \
+                 replaced, restart the client"
+            );
+            return self.reject(cx, id, Cause::Ahead, reason);
         }
         let conn = &mut self.conns[id];
         conn.says_read_only = request.read_only.is_some();
@@ -59,13 +75,19 @@ impl Clients {
             conn.phase = Phase::Opening;
             self.create_session(cx, pipeline, up, id);
         } else {
-            self.close(cx, id);
+            self.reject(cx, id, Cause::Unavailable, "the disk has no room for a new session");
         }
     }
 
-    /// Closes a connection, with the reason in the debug log.
-    pub(super) fn reject(&mut self, cx: &mut Cx, id: ConnId, why: &str) {
-        cx.log(Level::Debug, format!("client: {id:?} closed, {why}"));
+    /// Closes a connection whose client is refused.
+    pub(super) fn reject(
+        &mut self,
+        cx: &mut Cx,
+        id: ConnId,
+        cause: Cause,
+        reason: impl Into<Cow<'static, str>>,
+    ) {
+        cx.push(Effect::Refused { conn: id, cause, reason: reason.into() });
         self.close(cx, id);
     }
 
@@ -83,7 +105,8 @@ impl Clients {
         if self.are_read_only() && !is_local {
             // Without a leader this server cannot know whether a global session is alive. A wrong
             // answer would make the client give the session up.
-            return self.close(cx, id);
+            let reason = "a read-only server cannot resume its session";
+            return self.reject(cx, id, Cause::Unavailable, reason);
         }
         let found = pipeline.sessions().find(session);
         let owner = found.and_then(|found| found.owner).or_else(|| self.locals.owner(session));
@@ -91,6 +114,8 @@ impl Clients {
             self.close(cx, owner);
         }
         if !same(request.password.unwrap_or(&[]), &session_password(session)) {
+            let reason = format!("it has the wrong password for session {session:#x}").into();
+            cx.push(Effect::Refused { conn: id, cause: Cause::Auth, reason });
             return self.answer_expired(cx, id);
         }
         if is_local {

@@ -89,8 +89,10 @@ impl Clients {
     pub(super) fn expire_locals(&mut self, cx: &mut Cx) {
         for session in self.locals.table.expired() {
             self.stats.sessions_expired += 1;
-            cx.log(Level::Info, format!("session: expired session={session:#x} local=true"));
-            if let Some(id) = self.locals.table.remove(session).and_then(|ended| ended.owner) {
+            let ended = self.locals.table.remove(session).expect("it has expired just now");
+            let line = format!("session={session:#x} timeout_ms={} local=true", ended.timeout_ms);
+            cx.log(Level::Info, format!("session: expired {line}"));
+            if let Some(id) = ended.owner {
                 self.close(cx, id);
             }
         }

@@ -65,8 +65,6 @@ pub struct Clients {
     /// Encoded lists of children; valid for the current tree only.
     cache: ChildrenCache,
     stats: ServerStats,
-    /// When the next client without a required login is logged, `Now::mono_ms`.
-    login_warning_due_ms: i64,
     /// The body of the reply to the write that is being applied.
     scratch: Vec<u8>,
 }
@@ -82,7 +80,6 @@ impl Clients {
             confirmed_syncs: VecDeque::new(),
             cache: ChildrenCache::default(),
             stats: ServerStats::new(now.mono_ms),
-            login_warning_due_ms: now.mono_ms,
             scratch: Vec::new(),
         }
     }

@@ -9,14 +9,12 @@ use super::Clients;
 use super::upstream::Upstream;
 use crate::bugs::{self, Bug};
 use crate::conn::{Conn, Phase, SessionScope, Waiting, letters};
-use crate::effect::{Effect, Level};
+use crate::effect::Effect;
 use crate::ids::ConnId;
+use crate::refusal::Cause;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
 use crate::request::read::{Read, Refused};
-
-/// The least time between two warnings about clients without a required login.
-const LOGIN_WARNING_MS: i64 = 10_000;
 
 fn is_read(op: Op) -> bool {
     matches!(
@@ -95,7 +93,7 @@ impl Clients {
             return;
         };
         if conn.proving.is_some() {
-            return self.reject(cx, id, "it does not wait for its SASL token");
+            return self.reject(cx, id, Cause::Malformed, "it does not wait for its SASL token");
         }
         conn.stats.received += 1;
         if conn.phase == Phase::Opening {
@@ -118,7 +116,7 @@ impl Clients {
         bytes: &[u8],
     ) {
         let Some(frame) = Frame::decode(bytes) else {
-            return self.reject(cx, id, "its frame has no header");
+            return self.reject(cx, id, Cause::Malformed, "its frame has no header");
         };
         match frame.header.op {
             Op::AUTH => return self.on_auth(cx, id, frame.header, frame.body),
@@ -128,18 +126,15 @@ impl Clients {
         let (conn, enforced) = (&self.conns[id], &cx.config.enforced_schemes);
         let holds = |scheme: &String| conn.ids.iter().any(|id| id.scheme() == scheme);
         if !enforced.is_empty() && !enforced.iter().any(holds) {
-            if cx.now.mono_ms >= self.login_warning_due_ms {
-                self.login_warning_due_ms = cx.now.mono_ms + LOGIN_WARNING_MS;
-                let peer = conn.ids.iter().find(|id| id.scheme() == "ip").map_or("", |id| id.id());
-                let schemes = enforced.join(",");
-                cx.log(
-                    Level::Warn,
-                    format!("client: login_required peer={peer} schemes={schemes}"),
-                );
-            }
             let code = Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
             self.answer(cx, id, frame.header, Zxid::ZERO, code, &[]);
-            return self.close(cx, id);
+            let schemes = cx.config.enforced_schemes.join(" or ");
+            return self.reject(
+                cx,
+                id,
+                Cause::LoginRequired,
+                format!("it must log in by {schemes}"),
+            );
         }
         if conn.phase != Phase::Open || !self.touch(pipeline, id) {
             return;
@@ -182,7 +177,8 @@ impl Clients {
             self.write(cx, pipeline, up, id, frame);
         } else {
             self.answer(cx, id, header, Zxid::NONE, Code::UNIMPLEMENTED, &[]);
-            return self.close(cx, id);
+            let reason = format!("its operation {} is unknown", header.op.0);
+            return self.reject(cx, id, Cause::Malformed, reason);
         }
         self.pause_if_needed(cx, pipeline, id);
     }

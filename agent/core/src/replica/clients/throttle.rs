@@ -12,6 +12,7 @@ use super::request::Frame;
 use super::upstream::Upstream;
 use crate::conn::SessionScope;
 use crate::ids::ConnId;
+use crate::refusal::Cause;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
 
@@ -115,7 +116,8 @@ impl Clients {
             let is_stale = waited_ms > i64::from(conn.timeout_ms) && next.op != Op::CLOSE_SESSION;
             if is_stale && cx.config.throttle_drops_late {
                 cx.measures.counts.throttled_dropped += 1;
-                self.close(cx, id);
+                let reason = "its request has waited in the throttle beyond its session's timeout";
+                self.reject(cx, id, Cause::Late, reason);
                 continue;
             }
             let wait_max_ms = cx.config.throttled_op_wait_ms;

@@ -151,7 +151,8 @@ impl Role {
     /// Leaves the role if `result` asks for it, and looks for a leader as soon as all is on disk.
     pub fn leave_if_asked(&mut self, host: &mut Host, mut result: RoleResult) {
         while let Err(Leave(why)) = result {
-            host.cx.log(Level::Warn, format!("ensemble: looking for a leader reason={why:?}"));
+            let level = if host.peers.stopping { Level::Info } else { Level::Warn };
+            host.cx.log(level, format!("ensemble: looking for a leader reason={why:?}"));
             if let Role::Leading(leader) = std::mem::replace(self, Role::Flushing) {
                 leader.abandon_rollover(host.pipeline);
             }

@@ -194,7 +194,11 @@ impl Pipeline {
     pub fn expire_sessions(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) -> usize {
         let expired = self.sessions.expired();
         for session in &expired {
-            cx.log(Level::Info, format!("session: expired session={session:#x}"));
+            let timeout_ms = self.sessions.find(*session).map_or(0, |it| it.timeout_ms);
+            cx.log(
+                Level::Info,
+                format!("session: expired session={session:#x} timeout_ms={timeout_ms}"),
+            );
             self.close_session(cx, sequencer, *session);
         }
         expired.len()

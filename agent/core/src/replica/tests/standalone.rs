@@ -76,6 +76,7 @@ impl Driver {
                 Effect::Pause { .. }
                 | Effect::Resume { .. }
                 | Effect::Log { .. }
+                | Effect::Refused { .. }
                 | Effect::Audit(_) => {}
                 other => panic!("a server that is alone wants {other:?}"),
             }

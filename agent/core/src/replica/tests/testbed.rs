@@ -16,9 +16,8 @@ use crate::history::LogPiece;
 use crate::ids::{ConnId, Epochs, PeerId, Port};
 use crate::load::{Loader, Recovered};
 use crate::members::{Members, Sid};
-use crate::replica::Replica;
 use crate::replica::ensemble::peers::Peers;
-use crate::time::Now;
+use crate::{Now, Replica};
 
 const CONN: ConnId = ConnId(0);
 
@@ -398,6 +397,7 @@ impl Testbed {
             }
             Effect::ClosePeer { peer } => self.part((sid, peer)),
             Effect::Pause { .. } | Effect::Resume { .. } | Effect::MembersInForce { .. } => {}
+            Effect::Refused { .. } => {}
             other => panic!("server {sid} wants {other:?}"),
         }
     }

@@ -126,7 +126,11 @@ impl Leader {
         if self.clock.half_ticks % 2 == 0
             && !host.peers.electorate().is_quorum(&self.with_leader(is_heard))
         {
-            return leave("no quorum has answered within syncLimit");
+            let connected = self.with_leader(|f| f.stage > Stage::Connected);
+            return leave(match host.peers.electorate().is_quorum(&connected) {
+                true => "no quorum has answered within syncLimit".to_owned(),
+                false => format!("followers have left, and servers {connected:?} are no quorum"),
+            });
         }
         let lags = |f: &Follower| f.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
         for peer in self.peers_where(|f| f.tick_due < tick || lags(f)) {

@@ -75,8 +75,13 @@ impl Learner {
                 Phase::Truncating(zxid)
             }
         };
-        host.cx
-            .log(Level::Info, format!("ensemble: syncing kind={kind} zxid={zxid} from={logged}"));
+        let by = match kind {
+            kind::DIFF => "DIFF",
+            kind::TRUNC => "TRUNC",
+            _ => "SNAP",
+        };
+        let line = format!("ensemble: syncing kind={kind} by={by} zxid={zxid} from={logged}");
+        host.cx.log(Level::Info, line);
         Ok(())
     }
 
