@@ -156,6 +156,13 @@ impl Distribution {
         new.sum = new.sum.wrapping_sub(before.sum);
         new
     }
+
+    /// With the least and the largest value taken from the buckets, for a result of
+    /// [`Distribution::since`].
+    pub fn narrowed(self) -> Distribution {
+        let [min, max] = [0.0, 1.0].map(|share| self.quantile(share).unwrap_or(0.0) as u64);
+        Distribution { min, max, ..self }
+    }
 }
 
 #[cfg(test)]

@@ -1,9 +1,11 @@
 //! Facts for operators that the core does not know.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use zk_core::Now;
 
+use crate::admin::baseline::Baseline;
 use crate::admin::ensemble::EnsembleFacts;
 use crate::admin::secured::Secured;
 use crate::settings::Settings;
@@ -35,6 +37,8 @@ pub struct Facts {
     pub secured: Secured,
     /// Whether Apache's provider for Prometheus is configured.
     pub has_metrics_port: bool,
+    /// The metrics at the last reset.
+    pub baseline: Arc<Baseline>,
     /// `sslQuorum`.
     pub quorum_tls: bool,
     /// `quorum.auth.serverRequireSasl`.
@@ -67,6 +71,7 @@ impl Facts {
             ensemble: EnsembleFacts::new(&settings.core, peers, epoch, now.mono_ms),
             secured: Secured::new(settings),
             has_metrics_port: settings.admin.metrics_port.is_some(),
+            baseline: Arc::default(),
             quorum_tls: peers.and_then(|it| it.tls.as_ref()).is_some_and(|tls| tls.dials),
             quorum_sasl: peers.and_then(|it| it.sasl.as_ref()).is_some_and(|sasl| sasl.insists),
         }

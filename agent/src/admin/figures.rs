@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::Arc;
 
 use zk_core::Replica;
 use zk_core::histogram::{Distribution, Histogram};
-use zk_core::measures::{Queue, by_namespace};
+use zk_core::measures::{Queue, Sizes, by_namespace};
 use zk_core::replica::{LearnerStatus, Overview, ServerRole};
 use zk_core::tree::quota::Track;
 use zk_wire::{Op, Zxid};
 
+use crate::admin::baseline::Baseline;
 use crate::admin::desk::{Asker, Unanswered};
 use crate::admin::facts::Facts;
 use crate::admin::health::{self, Check};
@@ -96,6 +98,7 @@ pub struct Figures {
     pub logged: Zxid,
     /// The time, `Now::mono_ms`.
     pub now_ms: i64,
+    baseline: Arc<Baseline>,
 }
 
 impl Figures {
@@ -118,9 +121,7 @@ impl Figures {
     /// The same in one piece and without open files, for the word `mntr`, which the loop answers.
     pub fn of_view(view: &mut View<'_>) -> Figures {
         let mut figures = Figures::begin(view);
-        figures.values.extend(summaries(view).into_iter().chain(summaries_of_writes(view)));
-        let namespaces = [&view.meters.traffic.read_bytes, &view.meters.traffic.write_bytes];
-        figures.values.extend(PER_NAMESPACE.into_iter().zip(namespaces.map(Value::by_key)));
+        figures.values.extend(all_summaries(view));
         figures.values.extend(quota_gauges(&quotas_after(view, "", usize::MAX)));
         figures
     }
@@ -142,13 +143,66 @@ impl Figures {
             overview: core.overview(),
             logged: core.status().logged,
             now_ms,
+            baseline: Arc::clone(&facts.baseline),
         }
+    }
+
+    /// What was added since the last [`reset`]. Keys without anything new are left out.
+    pub fn since_reset(mut self) -> Figures {
+        let Baseline { counts, distributions } = &*self.baseline;
+        for (name, value) in &mut self.values {
+            let count = |key: &str| counts.get(&(*name, key.to_owned())).unwrap_or(&0);
+            match value {
+                Value::Int(number) => *number -= count(""),
+                Value::Keyed(all) => all.iter_mut().for_each(|(key, number)| *number -= count(key)),
+                Value::Summary(all, _) => all.retain_mut(|(key, now)| {
+                    let Some(before) = distributions.get(&(*name, key.clone())) else {
+                        return true;
+                    };
+                    *now = now.since(before).narrowed();
+                    key.is_empty() || now.count > 0
+                }),
+                Value::Decimal(_) => {}
+            }
+        }
+        self
     }
 
     /// A counter or a gauge; 0 if there is none.
     pub fn int(&self, name: &str) -> i64 {
         if let Some(Value::Int(number)) = self.values.get(name) { *number } else { 0 }
     }
+}
+
+/// `srst`: counters and summaries begin again for `mntr` and `monitor`, unless Apache's provider for
+/// Prometheus is configured, which resets nothing.
+pub fn reset(view: &mut View<'_>) {
+    view.core.measures().replies = Sizes::default();
+    if view.facts.has_metrics_port {
+        return;
+    }
+    let mut baseline = Baseline::default();
+    for (name, value) in counters(view).into_iter().chain(all_summaries(view)) {
+        match value {
+            Value::Int(number) => _ = baseline.counts.insert((name, String::new()), number),
+            Value::Keyed(all) => {
+                baseline.counts.extend(all.into_iter().map(|(key, n)| ((name, key), n)))
+            }
+            Value::Summary(all, _) => {
+                baseline.distributions.extend(all.into_iter().map(|(key, it)| ((name, key), it)))
+            }
+            Value::Decimal(_) => {}
+        }
+    }
+    view.facts.baseline = Arc::new(baseline);
+}
+
+fn all_summaries(view: &mut View<'_>) -> Values {
+    let mut all = summaries(view);
+    all.extend(summaries_of_writes(view));
+    let namespaces = [&view.meters.traffic.read_bytes, &view.meters.traffic.write_bytes];
+    all.extend(PER_NAMESPACE.into_iter().zip(namespaces.map(Value::by_key)));
+    all
 }
 
 /// How many txns a learner lacks, when `last` is the newest.

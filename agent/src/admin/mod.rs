@@ -9,6 +9,7 @@ pub mod format;
 pub mod ensemble;
 pub mod environment;
 pub mod secured;
+pub mod baseline;
 pub mod facts;
 pub mod metrics;
 pub mod four_letter;

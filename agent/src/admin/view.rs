@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 
 use mio::net::TcpStream;
-use zk_core::measures::Measures;
 use zk_core::replica::ServerRole;
 use zk_core::{Now, Recovered, Replica};
 
@@ -63,13 +62,5 @@ impl View<'_> {
     /// Whether clients are served, perhaps only readers.
     pub fn serves(&self) -> bool {
         self.core.role() != ServerRole::Looking
-    }
-
-    /// Resets the metrics that are no gauges. As in Apache's server, those for Prometheus stay.
-    pub fn reset_metrics(&mut self) {
-        if !self.facts.has_metrics_port {
-            self.meters.reset();
-            *self.core.measures() = Measures::default();
-        }
     }
 }

@@ -122,12 +122,6 @@ impl Commits {
         Some((mark.logged_us, mark.durable_us))
     }
 
-    /// Empties the histograms and counters.
-    pub fn reset(&mut self) {
-        let Commits { open, marks, durable, role, .. } = std::mem::take(self);
-        *self = Commits { open, marks, durable, role, ..Commits::default() };
-    }
-
     fn of_role(&mut self) -> Option<&mut Txns> {
         match self.role? {
             ServerRole::Leading(_) => Some(&mut self.led),

@@ -135,12 +135,4 @@ impl Meters {
         let request = SlowRequest::of(write.conn, write.op, core, clients, now);
         self.slow.add(request, &core.measures().slowest_path, &stages_us, now.mono_ms);
     }
-
-    /// Empties the histograms and counters that Apache's `srst` resets.
-    pub fn reset(&mut self) {
-        self.commits.reset();
-        self.phases.reset();
-        self.traffic.reset();
-        (self.read_us, self.sync_us, self.snapshots.took_ms) = Default::default();
-    }
 }

@@ -53,12 +53,6 @@ impl Phases {
             }
         }
     }
-
-    /// Empties the histograms and counters.
-    pub fn reset(&mut self) {
-        let Phases { current, lost_ms, elected_ms, .. } = *self;
-        *self = Phases { current, lost_ms, elected_ms, ..Phases::default() };
-    }
 }
 
 #[cfg(test)]

@@ -135,6 +135,7 @@ impl Traffic {
         let (mut requests, mut count) = (SubRequests::new(body), 0);
         for request in std::iter::from_fn(|| requests.read_next().ok()?).take(MULTI_PATHS_MAX) {
             let data = match &request {
+                SubRequest::Check(_) => continue,
                 SubRequest::Create(_, create) => create.data,
                 SubRequest::SetData(set) => set.data,
                 _ => None,
@@ -188,13 +189,6 @@ impl Traffic {
     /// A fixed distance could always meet the same request of a client's cycle.
     fn draw(&mut self) {
         self.countdown = 1 + self.rng.below(2 * self.distance - 1) as i64;
-    }
-
-    /// Empties the histograms and counters.
-    pub fn reset(&mut self) {
-        self.ops.fill(0);
-        self.read_bytes.clear();
-        self.write_bytes.clear();
     }
 }
 

@@ -430,9 +430,11 @@ impl Clients {
         self.slots.iter_mut().flatten().for_each(|conn| conn.received = 0);
     }
 
-    /// Resets the counters.
+    /// Resets the counters that Apache's server shows as gauges.
     pub fn reset_counters(&mut self) {
-        self.counters = Counters::default();
+        let Counters { packets_received, words_answered, plain_local, plain_remote, .. } =
+            &mut self.counters;
+        [*packets_received, *words_answered, *plain_local, *plain_remote] = [0; 4];
     }
 
     /// Stops or resumes reading a client's requests.

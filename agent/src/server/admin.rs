@@ -6,7 +6,7 @@ use zk_wire::Reader;
 use zk_wire::header::RequestHeader;
 
 use crate::admin::apache_metrics::complete_mntr;
-use crate::admin::figures::Figures;
+use crate::admin::figures::{self, Figures};
 use crate::admin::view::{Order, View};
 use crate::admin::{self, Asked};
 use crate::meters::slow::{SlowRequest, client_of};
@@ -25,8 +25,10 @@ impl Server {
         let trouble = core.trouble().filter(|_| whitelist.allows(word));
         if whitelist.allows(word) && self.view().serves() {
             match word {
-                Word::Srst => self.view().reset_metrics(),
-                Word::Mntr => complete_mntr(&mut text, &Figures::of_view(&mut self.view())),
+                Word::Srst => figures::reset(&mut self.view()),
+                Word::Mntr => {
+                    complete_mntr(&mut text, &Figures::of_view(&mut self.view()).since_reset())
+                }
                 _ => {}
             }
         }

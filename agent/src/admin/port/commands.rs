@@ -19,7 +19,7 @@ use crate::admin::http::response::Content;
 use crate::admin::http::{Link, Request, Response};
 use crate::admin::json::{Json, object};
 use crate::admin::view::View;
-use crate::admin::{apache_metrics, environment};
+use crate::admin::{apache_metrics, environment, figures};
 use crate::sys::file::dir_bytes;
 
 /// Every command, sorted: its name, then its aliases.
@@ -212,7 +212,7 @@ fn reset(shared: &Shared, name: &str) -> Result<Json, Unanswered> {
         "stat_reset" => shared.asker.ask(|view| {
             view.core.reset_stats();
             view.clients.reset_counters();
-            view.reset_metrics();
+            figures::reset(view);
         }),
         "connection_stat_reset" => shared.asker.ask(|view| {
             view.core.reset_conn_stats();
@@ -228,7 +228,7 @@ fn sizes(shared: &Shared) -> Result<(u64, u64), Unanswered> {
 }
 
 fn monitor(shared: &Shared) -> Result<Json, Unanswered> {
-    let figures = shared.figures()?;
+    let figures = shared.figures()?.since_reset();
     let head = object! { "version": version(), "server_state": mode(&figures.role) };
     let peer = Json::map(peer_state(&figures.role).map(|state| ("peer_state", state)));
     Ok(head.and(peer).and(apache_metrics::monitor(&figures)))

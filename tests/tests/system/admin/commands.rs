@@ -154,8 +154,22 @@ fn stat_reset_zeroes_the_counters_of_monitor() {
         .map(|key| all[key].as_i64())
     };
     assert_eq!(values(), [Some(2), Some(8), Some(76), Some(6)]);
+    let totals = || {
+        let names = ["updatelatency_count", "bytes_received_count", "connection_request_count"];
+        names.map(|name| admin.metric(name).unwrap())
+    };
+    let before = totals();
     admin.command("srst");
     assert_eq!(values(), [Some(0), None, None, Some(6)]);
+    assert_eq!(totals(), before, "what Prometheus reads only grows");
+    conn.ok(Op::SET_DATA, &record::set_data("/app", Some(b"1"), -1));
+    assert_eq!(values(), [Some(1), Some(5), None, Some(6)]);
+    assert_eq!(admin.command("mntr")["max_app_write_per_namespace"], 5);
+    let parts = [(Op::CHECK, "/zookeeper"), (Op::DELETE, "/app")];
+    conn.ok(Op::MULTI, &record::multi(&parts.map(|(op, path)| (op, record::path_int(path, -1)))));
+    let all = admin.command("mntr");
+    assert_eq!(all["cnt_app_write_per_namespace"], 2);
+    assert!(all["cnt_zookeeper_write_per_namespace"].is_null(), "a check is no write");
 }
 
 #[test]
