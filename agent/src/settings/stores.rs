@@ -249,10 +249,10 @@ impl Stores {
     }
 }
 
-/// The stamp of a file as it is now.
+/// The stamp of a file as it is now. A write changes its ctime, and so does `chmod` or `chown`.
 pub fn stamp(path: &Path) -> Stamp {
     let meta = std::fs::metadata(path).ok();
-    (path.to_owned(), meta.map(|it| (it.dev(), it.ino(), it.len(), it.mtime(), it.mtime_nsec())))
+    (path.to_owned(), meta.map(|it| (it.dev(), it.ino(), it.len(), it.ctime(), it.ctime_nsec())))
 }
 
 fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {

@@ -1,7 +1,7 @@
 //! The listeners of the admin port, the thread that accepts, and the thread of each connection.
 
 use std::io::{self, ErrorKind::ConnectionReset, ErrorKind::UnexpectedEof};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -172,7 +172,12 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHan
 }
 
 fn bind(port: &HttpPort, offer: Offer) -> io::Result<Listener> {
-    let listener = Listener::bind(port.address, None)?;
+    let mut address = port.address;
+    // As for a socket of Java, 0.0.0.0 means both families.
+    if address.ip().is_unspecified() {
+        address.set_ip(Ipv6Addr::UNSPECIFIED.into());
+    }
+    let listener = Listener::bind(address, None)?;
     let scheme = if port.kind == PortKind::Secure { "https" } else { "http" };
     let page = if offer == Offer::Metrics { "metrics" } else { "console/" };
     log::info!("admin: listening url={scheme}://{}/{page}", listener.address());
