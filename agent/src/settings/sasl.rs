@@ -9,6 +9,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use nix::unistd::{User, geteuid};
 use zk_core::{Config, SaslConfig};
 use zk_secure::sasl::digest::Users;
 use zk_secure::sasl::gssapi::{Acceptor, Library};
@@ -270,6 +271,7 @@ pub fn parse(source: &Source, path: &Path, text: &str) -> Result<jaas::File, Ref
         let given = source.overrides.iter().find(|(key, _)| key == name);
         match given {
             None if name == "user.home" => std::env::var("HOME").ok(),
+            None if name == "user.name" => Some(User::from_uid(geteuid()).ok()??.name),
             given => given.map(|(_, value)| value.clone()),
         }
     };

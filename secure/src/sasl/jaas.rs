@@ -49,9 +49,13 @@ pub enum Mechanism {
 }
 
 impl Section {
-    /// The mechanism of the first module that has one; `None` if none is known.
+    /// The mechanism of the first module that has one. Apache's server does not look at the class, so any
+    /// other module with passwords, such as Kafka's PlainLoginModule, means DIGEST-MD5.
     pub fn mechanism(&self) -> Option<Mechanism> {
-        self.modules.iter().find_map(Module::mechanism)
+        let mut keys = self.modules.iter().flat_map(|module| &module.options).map(|(key, _)| key);
+        let has_passwords = keys.any(|key| key.starts_with("user_") || key == "password");
+        let known = self.modules.iter().find_map(Module::mechanism);
+        known.or(has_passwords.then_some(Mechanism::DigestMd5))
     }
 
     /// The value of an option in the first module that has it.
@@ -252,7 +256,7 @@ impl Parser<'_> {
             };
             if end == "}}" {
                 expanded.extend(["${", name, end]);
-            } else if name == "/" {
+            } else if name == "/" || name == "file.separator" {
                 expanded.push('/');
             } else if let Some(value) = (self.property)(name) {
                 expanded.push_str(&value);
@@ -346,7 +350,7 @@ impl Parser<'_> {
         loop {
             let start = self.at;
             if self.rest.starts_with("/*") {
-                let end = self.rest.find("*/").filter(|end| *end > 1);
+                let end = self.rest[2..].find("*/").map(|end| end + 2);
                 let end = end.ok_or_else(|| start.fault("this comment has no end; add */"))?;
                 self.bump_to(end + 2);
             } else if self.rest.starts_with("//") {
@@ -383,7 +387,9 @@ impl Parser<'_> {
         }
         let is_java =
             |char: char| !char.is_ascii() || char.is_alphanumeric() || "._-$".contains(char);
-        if !word.chars().all(is_java) {
+        if word.contains(['“', '”', '„', '‘', '’', '«', '»']) {
+            self.warn(start, "typographic quotes are a part of the word, as in Java; type \"");
+        } else if !word.chars().all(is_java) {
             self.warn(start, "Java accepts this only in double quotes; add them");
         } else if word.starts_with(|char: char| char.is_ascii_digit() || "-.".contains(char)) {
             self.warn(start, "Java reads a leading digit, - or . as a number; quote it");

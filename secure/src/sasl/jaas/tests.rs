@@ -17,6 +17,26 @@ fn options(text: &str) -> Result<(String, Vec<String>), String> {
 }
 
 #[test]
+fn another_module_with_passwords_means_digest_md5() {
+    let mechanism =
+        |text: &str| parse(&format!("S {{ {text} }};"), &property).unwrap().sections[0].mechanism();
+    assert_eq!(mechanism("a.B required user_bob=x;"), Some(Mechanism::DigestMd5));
+    assert_eq!(mechanism("a.B required username=bob password=x;"), Some(Mechanism::DigestMd5));
+    assert_eq!(mechanism("a.B required debug=true;"), None);
+    let both = "a.B required user_bob=x; a.Krb5LoginModule required;";
+    assert_eq!(mechanism(both), Some(Mechanism::Gssapi));
+}
+
+#[test]
+fn slips_and_rare_forms_are_read_as_java_reads_them() {
+    let rare = options(r#"/*/ m=n */ k="a${file.separator}b";"#);
+    assert_eq!(rare, Ok(("k=a/b".to_owned(), Vec::new())));
+    let (read, warnings) = options("k=“hidden”;").unwrap();
+    assert_eq!(read, "k=“hidden”");
+    assert!(warnings[0].contains("typographic quotes") && !warnings[0].contains("hidden"));
+}
+
+#[test]
 fn a_file_has_sections_modules_and_options() {
     let text = r#"
         // Both kinds of comment.
