@@ -211,6 +211,7 @@ pub fn assemble(
     directories::warn_of_data_left_behind(&settings, source.state_dir.as_deref());
     let members = membership(&settings, wake)?;
     let (core, disk, loaded, epoch) = data::recover(&settings, wake)?;
+    warn_of_ttls(&core);
     let mut clients = Clients::new(settings.limits.clone(), descriptors as usize);
     clients.start_threads(poll.registry(), wake).map_err(system("start the network threads"))?;
     let certificates = open_entrance(&settings, &mut clients, wake);
@@ -249,6 +250,15 @@ pub fn assemble(
     server.on_list_read();
     server.announce();
     Ok(server)
+}
+
+fn warn_of_ttls(core: &zk_core::Replica) {
+    if core.config().ttl_if_present && core.tree().has_had_ttl() {
+        log::warn!(
+            "start: the data has znodes with a TTL, so clients may create more until a start finds \
+             none; set extendedTypesEnabled=true to keep that"
+        );
+    }
 }
 
 /// Raises the limit of open files, and returns how many of them clients may have.

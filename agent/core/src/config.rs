@@ -113,6 +113,8 @@ pub struct Config {
     /// theirs. The settings default to off, because Apache's servers without the switch delete such
     /// znodes.
     pub ttl_znodes: bool,
+    /// They also may if the tree has held such a znode: the key is not set, and an earlier release needed none.
+    pub ttl_if_present: bool,
     /// Emulate the TTL encoding of 3.5.3 (`emulate353TTLNodes`).
     pub emulate_353_ttl: bool,
 }
@@ -168,6 +170,7 @@ impl Default for Config {
             audit: false,
             slow_request_ms: Some(200),
             ttl_znodes: true,
+            ttl_if_present: false,
             emulate_353_ttl: false,
         }
     }

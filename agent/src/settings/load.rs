@@ -334,6 +334,7 @@ fn core(
         epoch_txns_max: values.int("agent.epochTxnsMax", EPOCH_TXNS_MAX, 1..=EPOCH_TXNS_MAX)?
             as u32,
         ttl_znodes,
+        ttl_if_present: !values.has("extendedTypesEnabled"),
         // Without extendedTypesEnabled Apache's server deletes such znodes at its start.
         emulate_353_ttl: values.flag("emulate353TTLNodes", false),
         session_tag: ensemble.map_or(1, |ensemble| ensemble.core.me as u8),

@@ -41,7 +41,7 @@ fn a_new_place_for_the_log_is_refused_until_the_command_has_moved_it() {
     for place in ["first", "second", "data"] {
         let line = format!("dataLogDir={}/{place}", server.home().display());
         server.configure(&line);
-        sh(&server, 1, &format!("echo '{line}' >> zoo.cfg; agent move-data"));
+        sh(&server, 78, &format!("echo '{line}' >> zoo.cfg; agent move-data"));
         server.kill();
         assert!(sh(&server, 78, "agent").contains("`zk-agent move-data --config FILE`"));
         sh(&server, 1, "agent verify");
@@ -98,8 +98,8 @@ fn a_recovery_ends_sessions_raises_the_epoch_and_keeps_the_old_files() {
         plan.ends_with("\"znodes\":1,\"epoch\":0,\"new_epoch\":1000,\"aside\":null}\n"),
         "{plan}"
     );
-    sh(&server, 1, "agent recover");
-    sh(&server, 1, "agent set-aside");
+    sh(&server, 78, "agent recover");
+    sh(&server, 78, "agent set-aside");
     server.kill();
     assert!(sh(&server, 0, "agent recover --if-empty --from none").contains("stays"));
     sh(&server, 0, "agent set-aside; agent verify data/zk-agent/aside-*");

@@ -134,7 +134,7 @@ impl Preparer<'_> {
 
     /// The create family. `op` decides what is stored, the flags decide about suffix and owner.
     pub fn create(&mut self, op: Op, request: &CreateRequest<'_>, out: &mut Vec<u8>) -> Prepared {
-        check_flags(self.config, op, request)?;
+        check_flags(self.allows_ttl(), op, request)?;
         let ephemeral = matches!(request.flags, flags::EPHEMERAL | flags::EPHEMERAL_SEQUENTIAL);
         if let Some(code) = self.no_ephemerals.filter(|_| ephemeral) {
             return Err(code);
@@ -216,9 +216,13 @@ impl Preparer<'_> {
         {
             Some(number) => self.tree.kind(number),
             // Its create is pending.
-            None if self.config.ttl_znodes && owner != self.session => kind,
+            None if self.allows_ttl() && owner != self.session => kind,
             None => Kind::Ephemeral(owner),
         }
+    }
+
+    fn allows_ttl(&self) -> bool {
+        self.config.ttl_znodes || (self.config.ttl_if_present && self.tree.has_had_ttl())
     }
 
     fn check_quota(&mut self, path: &str, count: i64, bytes: i64) -> Prepared {
@@ -499,13 +503,13 @@ fn encode_sub_error(code: Code, out: &mut Vec<u8>) {
 }
 
 /// Checks flags and TTL, which comes before all other checks.
-fn check_flags(config: &Config, op: Op, request: &CreateRequest<'_>) -> Prepared {
+fn check_flags(allows_ttl: bool, op: Op, request: &CreateRequest<'_>) -> Prepared {
     let ttl = match request.flags {
         flags::PERSISTENT..=flags::CONTAINER => false,
         flags::PERSISTENT_TTL | flags::PERSISTENT_SEQUENTIAL_TTL => true,
         _ => return Err(Code::BAD_ARGUMENTS),
     };
-    if ttl && !config.ttl_znodes {
+    if ttl && !allows_ttl {
         return Err(Code::UNIMPLEMENTED);
     }
     // A createTTL without a TTL flag breaks Apache's server when it is applied: refused here.

@@ -33,6 +33,8 @@ pub struct DataTree {
     pub(super) ephemeral_count: usize,
     /// Containers and TTL znodes.
     pub(super) reapable: BTreeSet<u32>,
+    /// TTL znodes that it has ever held.
+    pub(super) ttls_seen: u64,
     /// The quotas.
     pub quotas: Quotas,
     pub(super) digest: u64,
@@ -56,6 +58,7 @@ impl DataTree {
             ephemerals: BTreeMap::new(),
             ephemeral_count: 0,
             reapable: BTreeSet::new(),
+            ttls_seen: 0,
             quotas: Quotas::default(),
             digest: 0,
             content_bytes: 1,
@@ -300,7 +303,8 @@ impl DataTree {
                 self.ephemerals.entry(session).or_default().add(number, 1);
                 self.ephemeral_count += 1;
             }
-            Kind::Container | Kind::Ttl(_) => {
+            kind @ (Kind::Container | Kind::Ttl(_)) => {
+                self.ttls_seen += u64::from(matches!(kind, Kind::Ttl(_)));
                 self.reapable.insert(number);
             }
         }

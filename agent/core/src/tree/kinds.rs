@@ -11,6 +11,11 @@ impl DataTree {
         self.kind_by(number, self.nodes.get(number).stat.ephemeral_owner)
     }
 
+    /// Whether it has held a TTL znode since it was loaded.
+    pub fn has_had_ttl(&self) -> bool {
+        self.ttls_seen > 0
+    }
+
     #[inline]
     pub(super) fn kind_by(&self, number: u32, owner: i64) -> Kind {
         match Kind::of(owner, self.emulate_353) {
@@ -30,6 +35,7 @@ impl DataTree {
     pub(super) fn claim_one(&mut self, number: u32, session: i64) {
         if let Kind::Ttl(_) = self.kind_by(number, session) {
             self.reapable.remove(&number);
+            self.ttls_seen -= 1;
             self.ephemerals.entry(session).or_default().add(number, 1);
             self.ephemeral_count += 1;
         }

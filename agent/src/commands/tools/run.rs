@@ -49,7 +49,10 @@ impl Failure {
     /// The exit code of the process.
     pub fn exit_code(&self) -> i32 {
         match self {
-            Failure::Usage(_) => crate::disk::EXIT_REFUSED,
+            // The server ends with 1 there, so that systemd tries again.
+            Failure::Usage(_) | Failure::Disk(DiskError::Locked { .. }) => {
+                crate::disk::EXIT_REFUSED
+            }
             Failure::Disk(error) => error.exit_code(),
             Failure::Found => 1,
         }

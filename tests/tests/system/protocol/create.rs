@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use zk_tests::fixture::{Conn, created, multi_results};
+use zk_tests::server::{Kind, Options, Server};
 use zk_tests::wait;
 use zk_tests::{fixture, record};
 use zk_wire::acl::perms;
@@ -260,6 +261,32 @@ fn ttl_znodes_go_in_time() {
     assert!(took >= Duration::from_millis(3900), "gone after {took:?}");
     wait_gone(&mut conn, "/gone");
     conn.stat("/parent");
+}
+
+/// The first release needed no key, and its directories keep working with their files.
+#[test]
+fn data_with_a_ttl_needs_no_switch() {
+    let mut server = Server::start(Options::new(Kind::Ours));
+    let mut create = |settings: &str, path: &str| {
+        let file = server.home().join("zoo.cfg");
+        let text = std::fs::read_to_string(&file).unwrap();
+        let kept = text.lines().filter(|line| !line.starts_with("extendedTypesEnabled"));
+        std::fs::write(file, kept.chain([settings]).collect::<Vec<_>>().join("\n")).unwrap();
+        server.kill();
+        server.respawn_as_left();
+        let mut conn = wait::value("a session", || Conn::try_open(server.address()));
+        conn.code(Op::CREATE_TTL, &record::create_ttl(path, 5, 600_000))
+    };
+    assert_eq!(create("", "/a"), Code::UNIMPLEMENTED);
+    assert_eq!(create("extendedTypesEnabled=true", "/a"), Code::OK);
+    assert_eq!(create("", "/b"), Code::OK);
+    assert_eq!(create("extendedTypesEnabled=false", "/c"), Code::UNIMPLEMENTED);
+    let target = server.home().join("exported");
+    let mut export = std::process::Command::new(zk_tests::program::our_binary());
+    let export = export.args(["export", "--config"]).arg(server.home().join("zoo.cfg")).arg(target);
+    let ended = export.output().unwrap();
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("is locked"), "{ended:?}");
+    assert_eq!(ended.status.code(), Some(78), "as in that release, beside a running server");
 }
 
 /// D16: without its switch a TTL is refused, and the connection stays.
