@@ -225,8 +225,8 @@ fn data_passes_both_ways_over_any_line() {
     let ca = Issuing::new("Test CA");
     for protocol in ["TLSv1.3", "TLSv1.2"] {
         let mut settings = server_settings(&ca, ClientCertificates::Need, protocol);
-        // Messages of the handshake that are longer than a record.
-        settings.chain.extend(vec![ca.certificate.clone(); 50]);
+        let above_a_record = named("a", &["a.long.name.example"; 999]).self_signed(&key_pair());
+        settings.chain.push(above_a_record.unwrap().into());
         let (client, server) = (Client::new(&settings).unwrap(), Server::new(&settings).unwrap());
         for (cut, seeds, length) in
             [(Cut::Whole, 1, 1_000_000), (Cut::Single, 1, 40_000), (Cut::Random, 20, 200_000)]
@@ -407,7 +407,7 @@ fn a_certificate_that_is_its_own_ca_is_accepted_when_trusted() {
         for (year, is_trusted, fault) in [
             (2999, true, ""),
             (2001, true, "expired on 2001-01-01"),
-            (2999, false, "belongs to a CA"),
+            (2999, false, "not in the trust store"),
         ] {
             let own = own_ca(year);
             let trusted = if is_trusted { own.0.clone() } else { ca.certificate.clone() };

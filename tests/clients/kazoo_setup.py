@@ -1,11 +1,10 @@
-"""A plugin of pytest with what kazoo's tests need: certificates of version 3, a KDC, and an order for their races."""
+"""A plugin of pytest with what kazoo's tests need: a KDC, and an order for their races."""
 import os
 import subprocess
 
 import pytest
 from kazoo.client import KazooClient
 from kazoo.protocol.connection import ConnectionHandler
-from OpenSSL import crypto
 from zk import free_ports, wait
 
 REALM = """
@@ -27,19 +26,6 @@ REALM = """
 [logging]
  kdc = FILE:{folder}/kdc.log
 """
-
-
-def pytest_configure():
-    """The harness issues certificates of X.509 version 1, which our server refuses (docs/SECURITY.md)."""
-    sign = crypto.X509.sign
-
-    def sign_as_version_3(certificate, key, digest):
-        if certificate.get_version() == 0:
-            certificate.set_version(2)
-            certificate.add_extensions([crypto.X509Extension(b"basicConstraints", False, b"CA:FALSE")])
-        sign(certificate, key, digest)
-
-    crypto.X509.sign = sign_as_version_3
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -85,7 +85,7 @@ pub fn read(
 pub fn open(stores: &Stores) -> Result<(Server, Opened), Fault> {
     let opened = stores.open()?;
     let server = Server::new(&opened.tls).map_err(|refusal| Fault {
-        key: format!("{}keyStore.location", stores.family),
+        key: stores.key_of(&refusal),
         text: refusal.to_string(),
         may_pass: false,
     })?;

@@ -235,6 +235,17 @@ impl Stores {
         Fault { key: format!("{}{name}", self.family), text, may_pass: false }
     }
 
+    /// The key whose file a refusal is about.
+    pub fn key_of(&self, refusal: &zk_secure::tls::Refusal) -> String {
+        use zk_secure::tls::Refusal::{NothingTrusted, Revoked, Trusted};
+        let name = match refusal {
+            Revoked { .. } => "crlFile",
+            NothingTrusted | Trusted { .. } => "trustStore.location",
+            _ => "keyStore.location",
+        };
+        format!("{}{name}", self.family)
+    }
+
     /// Returns stamps that differ when a file has changed. Follows symbolic links, which Kubernetes
     /// replaces instead of the files.
     pub fn stamps(&self) -> Vec<Stamp> {

@@ -74,6 +74,11 @@ impl<'a> Reader<'a> {
         Ok(Element { tag: *tag, body, whole })
     }
 
+    /// All elements that are left.
+    pub fn all(mut self, field: &'static str) -> Result<Vec<Element<'a>>, Malformed> {
+        std::iter::from_fn(|| (!self.is_empty()).then(|| self.any(field))).collect()
+    }
+
     /// The next element, which must have this tag.
     pub fn element(&mut self, tag: u8, field: &'static str) -> Result<Element<'a>, Malformed> {
         if self.next_tag() != Some(tag) {

@@ -1,7 +1,7 @@
 //! The content of a certificate: its subject in the form of ZooKeeper's ids, its names, its dates
 //! and its key.
 //!
-//! Nothing here decides whether a certificate is trusted: rustls does. Certificates come from files
+//! Nothing here decides whether a certificate is trusted: `trust` does. Certificates come from files
 //! and from other machines, so each one is input, and a damaged one is an error that names the
 //! field.
 
@@ -14,6 +14,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use der::Reader;
+pub(crate) use name::has_keyword;
 pub use name::print as name;
 pub use problem::Problem;
 
@@ -65,7 +66,7 @@ pub struct Facts {
     pub subject_der: Vec<u8>,
     /// The issuer in DER.
     pub issuer_der: Vec<u8>,
-    /// Why rustls cannot use this certificate for a server or client; `None` if it can.
+    /// Why this certificate cannot be used for a server or client; `None` if it can.
     pub problem: Option<Problem>,
 }
 
@@ -93,7 +94,7 @@ pub fn read(der: &[u8]) -> Result<Facts, Malformed> {
         is_authority: false,
         subject_der: fields.subject.whole.to_vec(),
         issuer_der: fields.issuer.whole.to_vec(),
-        problem: problem::find(fields.version, fields.key.body, fields.signature)?,
+        problem: problem::find(fields.key.body, fields.algorithm)?,
     };
     if let Some(extensions) = fields.extensions {
         read_extensions(extensions, &mut facts)?;
@@ -114,19 +115,19 @@ pub fn next_update(list: &[u8]) -> Result<i64, Malformed> {
 }
 
 /// The parts of a certificate, in their order.
-struct Fields<'a> {
+pub(crate) struct Fields<'a> {
     version: u8,
-    serial: &'a [u8],
-    /// The object identifier of the signature's algorithm.
-    signature: &'a [u8],
+    pub serial: &'a [u8],
+    /// The body of the signature's AlgorithmIdentifier.
+    pub algorithm: &'a [u8],
     issuer: der::Element<'a>,
     validity: der::Element<'a>,
     subject: der::Element<'a>,
     key: der::Element<'a>,
-    extensions: Option<&'a [u8]>,
+    pub extensions: Option<&'a [u8]>,
 }
 
-fn fields(der: &[u8]) -> Result<Fields<'_>, Malformed> {
+pub(crate) fn fields(der: &[u8]) -> Result<Fields<'_>, Malformed> {
     let mut certificate = Reader::new(der).inside(der::SEQUENCE, "certificate")?;
     let mut reader = certificate.inside(der::SEQUENCE, "certificate's content")?;
     let version = match reader.optional(der::context(0), "version")? {
@@ -137,8 +138,7 @@ fn fields(der: &[u8]) -> Result<Fields<'_>, Malformed> {
         },
     };
     let serial = reader.body(der::INTEGER, "serial number")?;
-    let mut algorithm = reader.inside(der::SEQUENCE, "signature algorithm")?;
-    let signature = algorithm.body(der::OID, "signature algorithm")?;
+    let algorithm = reader.body(der::SEQUENCE, "signature algorithm")?;
     let issuer = reader.element(der::SEQUENCE, "issuer")?;
     let validity = reader.element(der::SEQUENCE, "validity")?;
     let subject = reader.element(der::SEQUENCE, "subject")?;
@@ -147,18 +147,37 @@ fn fields(der: &[u8]) -> Result<Fields<'_>, Malformed> {
     reader.optional(0x81, "issuer's unique identifier")?;
     reader.optional(0x82, "subject's unique identifier")?;
     let extensions = reader.optional(der::context(3), "extensions")?;
-    Ok(Fields { version, serial, signature, issuer, validity, subject, key, extensions })
+    if !reader.is_empty() {
+        return Err(Malformed { field: "certificate's content" });
+    }
+    Ok(Fields { version, serial, algorithm, issuer, validity, subject, key, extensions })
 }
 
-fn read_extensions(extensions: &[u8], facts: &mut Facts) -> Result<(), Malformed> {
+/// An extension of a certificate or of a list of revoked ones.
+pub(crate) struct Extension<'a> {
+    pub oid: &'a [u8],
+    pub is_critical: bool,
+    pub value: &'a [u8],
+}
+
+/// The extensions in a sequence.
+pub(crate) fn extensions(list: &[u8]) -> Result<Vec<Extension<'_>>, Malformed> {
+    const FIELD: &str = "extension";
+    let read = |body| {
+        let mut parts = Reader::new(body);
+        let oid = parts.body(der::OID, FIELD)?;
+        let is_critical = parts.optional(der::BOOLEAN, FIELD)?.is_some_and(|it| it != [0]);
+        Ok(Extension { oid, is_critical, value: parts.body(der::OCTETS, FIELD)? })
+    };
+    let all = Reader::new(list).inside(der::SEQUENCE, "extensions")?.all(FIELD)?;
+    all.iter().map(|it| read(it.body)).collect()
+}
+
+fn read_extensions(list: &[u8], facts: &mut Facts) -> Result<(), Malformed> {
     const SUBJECT_ALTERNATIVE_NAME: &[u8] = &[85, 29, 17];
     const BASIC_CONSTRAINTS: &[u8] = &[85, 29, 19];
-    let mut list = Reader::new(extensions).inside(der::SEQUENCE, "extensions")?;
-    while !list.is_empty() {
-        let mut extension = list.inside(der::SEQUENCE, "extension")?;
-        let oid = extension.body(der::OID, "extension")?;
-        extension.optional(der::BOOLEAN, "extension")?;
-        let mut value = Reader::new(extension.body(der::OCTETS, "extension")?);
+    for Extension { oid, value, .. } in extensions(list)? {
+        let mut value = Reader::new(value);
         match oid {
             SUBJECT_ALTERNATIVE_NAME => {
                 let mut names = value.inside(der::SEQUENCE, "alternative names")?;

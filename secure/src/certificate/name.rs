@@ -24,6 +24,11 @@ const KEYWORDS: &[(&[u8], &str)] = &[
 /// GeneralString and BMPString.
 const TEXT: &[u8] = &[0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
 
+/// Whether Java prints an attribute with a keyword.
+pub fn has_keyword(oid: &[u8]) -> bool {
+    KEYWORDS.iter().any(|(known, _)| *known == oid)
+}
+
 /// A name in DER as Java prints it. An empty name gives the empty text.
 pub fn print(name: &[u8]) -> Result<String, Malformed> {
     let mut parts = Vec::new();

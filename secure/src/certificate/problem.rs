@@ -1,4 +1,4 @@
-//! Certificates that Java accepts and rustls does not, each with its remedy.
+//! Certificates that Java accepts and that cannot be used here, each with its remedy.
 
 use std::fmt;
 
@@ -16,11 +16,9 @@ const WEAK_SIGNATURES: &[&[u8]] = &[
 
 const RSA_BITS_MIN: usize = 2048;
 
-/// Why rustls does not use a certificate. The text states the cause and the remedy.
+/// Why a certificate is not used. The text states the cause and the remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// X.509 version 1 or 2, as openssl makes it without a file of extensions.
-    Version(u8),
     /// The signature uses SHA-1 or MD5.
     WeakSignature,
     /// An RSA key with fewer than 2048 bits.
@@ -36,20 +34,13 @@ pub enum Problem {
 impl Problem {
     /// True when the cause is the key, so that certificates signed by it are unusable too.
     pub fn is_of_key(self) -> bool {
-        !matches!(self, Problem::Version(_) | Problem::WeakSignature)
+        self != Problem::WeakSignature
     }
 }
 
 impl fmt::Display for Problem {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let cause = match self {
-            Problem::Version(version) => {
-                return write!(
-                    out,
-                    "the certificate has X.509 version {version}, and TLS needs version 3; issue \
-                     it again with extensions (openssl x509 -req -extfile)"
-                );
-            }
             Problem::WeakSignature => {
                 return write!(
                     out,
@@ -70,16 +61,10 @@ impl fmt::Display for Problem {
     }
 }
 
-/// The first problem of a certificate, from its version, the body of its key and the object
-/// identifier of its signature.
-pub fn find(version: u8, key: &[u8], signature: &[u8]) -> Result<Option<Problem>, Malformed> {
-    if let Some(problem) = of_key(key)? {
-        return Ok(Some(problem));
-    }
-    if version < 3 {
-        return Ok(Some(Problem::Version(version)));
-    }
-    Ok(WEAK_SIGNATURES.contains(&signature).then_some(Problem::WeakSignature))
+/// The first problem of a certificate, from the bodies of its key and of its signature's algorithm.
+pub fn find(key: &[u8], algorithm: &[u8]) -> Result<Option<Problem>, Malformed> {
+    let signature = Reader::new(algorithm).body(der::OID, "signature algorithm")?;
+    Ok(of_key(key)?.or(WEAK_SIGNATURES.contains(&signature).then_some(Problem::WeakSignature)))
 }
 
 fn of_key(key: &[u8]) -> Result<Option<Problem>, Malformed> {

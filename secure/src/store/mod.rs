@@ -18,13 +18,13 @@ mod pkcs12;
 use std::collections::HashSet;
 use std::fmt;
 
-use rustls::RootCertStore;
 use rustls::pki_types::{
     CertificateDer, CertificateRevocationListDer, PrivateKeyDer, PrivatePkcs1KeyDer,
-    PrivatePkcs8KeyDer, PrivateSec1KeyDer,
+    PrivatePkcs8KeyDer, PrivateSec1KeyDer, UnixTime,
 };
 
 use crate::certificate::{self, Facts, Problem, der, printable};
+use crate::trust::Trust;
 use cipher::Budget;
 pub use error::{KeyError, StoreError};
 
@@ -38,6 +38,8 @@ const ROUNDS_MAX: u64 = 10_000_000;
 const CHAIN_MAX: usize = 10;
 /// The certificates that are tried for a key of a PKCS#12 store that does not name its own.
 const CANDIDATES_MAX: usize = 64;
+/// The keys of a store that are tried.
+const KEYS_MAX: usize = 16;
 
 /// The certificate and key of a server or client.
 pub struct Identity {
@@ -147,27 +149,28 @@ fn identity_within(
     match kind(bytes)? {
         Kind::Jks => {
             let store = jks::read(bytes, password)?;
-            let key = store.keys.first().ok_or(StoreError::NoKey)?;
-            let warnings = several(store.keys.len(), &key.alias);
-            let secret = PrivatePkcs8KeyDer::from(key.open(password)?).into();
-            assemble(&secret, &key.chain, warnings)
+            choose(&store.keys, |key| {
+                let secret = PrivatePkcs8KeyDer::from(key.open(password)?).into();
+                assemble(&secret, &key.chain, several(store.keys.len(), &key.alias))
+            })
         }
         Kind::Pkcs12 => {
             let store = pkcs12::read(bytes, password, &mut budget)?;
-            let key = store.keys.first().ok_or(StoreError::NoKey)?;
-            let warnings = several(store.keys.len(), &key.attributes.name);
-            let secret = PrivatePkcs8KeyDer::from(store.open(key, password, &mut budget)?).into();
-            let mut certificates: Vec<&[u8]> = Vec::new();
-            let id = key.attributes.key_id.as_ref();
-            let names_it =
-                |attributes: &pkcs12::Attributes| id.is_some() && attributes.key_id.as_ref() == id;
-            // The order of certificates means nothing here: Java may put an authority first.
-            for wanted in [true, false] {
-                let found = store.certificates.iter().filter(|(_, own)| names_it(own) == wanted);
-                certificates.extend(found.map(|(der, _)| der.as_slice()));
-            }
-            move_leaf_first(&secret, &mut certificates);
-            assemble(&secret, &certificates, warnings)
+            choose(&store.keys, |key| {
+                let secret = store.open(key, password, &mut budget)?;
+                let (secret, mut certificates) =
+                    (PrivatePkcs8KeyDer::from(secret).into(), Vec::new());
+                let id = key.attributes.key_id.as_ref();
+                let names_it = |own: &pkcs12::Attributes| id.is_some() && own.key_id.as_ref() == id;
+                // The order of certificates means nothing here: Java may put an authority first.
+                for wanted in [true, false] {
+                    let found =
+                        store.certificates.iter().filter(|(_, own)| names_it(own) == wanted);
+                    certificates.extend(found.map(|(der, _)| der.as_slice()));
+                }
+                move_leaf_first(&secret, &mut certificates);
+                assemble(&secret, &certificates, several(store.keys.len(), &key.attributes.name))
+            })
         }
         Kind::Pem => {
             let blocks = pem::blocks(bytes);
@@ -179,10 +182,28 @@ fn identity_within(
     }
 }
 
+/// The first key that can be used and whose certificate is valid now. Without one, the first that can be
+/// used, or the error of the very first.
+fn choose<Key>(
+    keys: &[Key],
+    open: impl FnMut(&Key) -> Result<Loaded<Identity>, StoreError>,
+) -> Result<Loaded<Identity>, StoreError> {
+    let now_s = UnixTime::now().as_secs() as i64;
+    let is_valid = |it: Facts| (it.not_before..=it.not_after).contains(&now_s);
+    let mut best = None;
+    for opened in keys.iter().take(KEYS_MAX).map(open) {
+        match opened {
+            Ok(it) if certificate::read(&it.value.chain[0]).is_ok_and(is_valid) => return Ok(it),
+            Ok(_) if matches!(best, Some(Err(_))) => best = Some(opened),
+            _ => _ = best.get_or_insert(opened),
+        }
+    }
+    best.unwrap_or(Err(StoreError::NoKey))
+}
+
 fn several(keys: usize, name: &str) -> Vec<String> {
-    let warning = || {
-        format!("the key store holds {keys} private keys; the first, {}, is used", printable(name))
-    };
+    let warning =
+        || format!("the key store holds {keys} private keys; {} is used", printable(name));
     (keys > 1).then(warning).into_iter().collect()
 }
 
@@ -266,7 +287,7 @@ fn assemble(
     Ok(Loaded { value: Identity { chain, key }, warnings })
 }
 
-/// Why no chain through this authority is accepted. The signature and version of a root do not
+/// Why no chain through this authority is accepted. The signature of a root does not
 /// matter: it is trusted for its key.
 fn authority_problem(authority: &Facts) -> Option<Problem> {
     let is_root = authority.issuer_der == authority.subject_der;
@@ -294,7 +315,7 @@ fn trusted_within(
         }
         let certificate = CertificateDer::from(der);
         let facts = certificate::read(&certificate);
-        let added = RootCertStore::empty().add(certificate.clone());
+        let added = Trust::default().add(&certificate);
         match (facts, added) {
             (Ok(facts), Ok(())) => {
                 if let Some(problem) = authority_problem(&facts) {

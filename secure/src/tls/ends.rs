@@ -3,25 +3,30 @@
 use std::fmt;
 use std::sync::Arc;
 
-use rustls::client::{Resumption, WebPkiServerVerifier};
+use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::{self, Ticketer, kx_group};
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::server::NoServerSessionStorage;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, Error as Cause, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use rustls::{ClientConfig, Error as Cause, ServerConfig, SupportedProtocolVersion};
 
 use crate::certificate;
+use crate::trust::{List, Trust};
 
 use super::engine::Engine;
 use super::error::quoted;
 use super::sealed::Sealed;
 use super::settings::{ClientCertificates, Names, Settings};
 use super::tally::{Handshake, Tally};
-use super::verify::{Clients, Servers};
+use super::verify::Verifier;
 
 /// Servers whose sessions a client remembers.
 const SESSIONS_MAX: usize = 64;
+/// Bytes of the trusted subjects that clients are told; more are left out altogether. Java refuses a message
+/// above 32 KiB.
+const HINT_BYTES_MAX: usize = 30_000;
 
 /// Why settings cannot be used, or a name cannot be dialled.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,24 +105,11 @@ impl Server {
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions(settings)?)
             .map_err(other)?;
-        let verifier = if settings.clients == ClientCertificates::None {
-            WebPkiClientVerifier::no_client_auth()
-        } else {
-            let rules = WebPkiClientVerifier::builder_with_provider(trusted(settings)?, provider)
-                .with_crls(settings.revoked.iter().cloned())
-                .only_check_end_entity_revocation()
-                .allow_unknown_revocation_status();
-            let rules = match settings.clients {
-                ClientCertificates::Want => rules.allow_unauthenticated(),
-                _ => rules,
-            };
-            let rules = rules.build().map_err(|e| Refusal::Revoked { cause: e.to_string() })?;
-            Arc::new(Clients { rules, trusted: settings.trusted.clone() })
+        let builder = match settings.clients {
+            ClientCertificates::None => builder.with_no_client_auth(),
+            _ => builder.with_client_cert_verifier(verifier(settings, &provider)?),
         };
-        let mut config = builder
-            .with_client_cert_verifier(verifier)
-            .with_single_cert(settings.chain.clone(), key.clone_key())
-            .map_err(|cause| certificate(&settings.chain, &cause))?;
+        let mut config = builder.with_cert_resolver(own(&settings.chain, key, &provider)?);
         config.ticketer = Ticketer::new().map_err(other)?;
         config.session_storage = Arc::new(NoServerSessionStorage {});
         // Each costs the server an encryption and 1 KB on the wire, and clients use one.
@@ -167,27 +159,15 @@ impl Client {
     /// Checks the settings and prepares connections.
     pub fn new(settings: &Settings) -> Result<Client, Refusal> {
         let provider = provider(settings, true);
-        let rules =
-            WebPkiServerVerifier::builder_with_provider(trusted(settings)?, provider.clone())
-                .with_crls(settings.revoked.iter().cloned())
-                .only_check_end_entity_revocation()
-                .allow_unknown_revocation_status()
-                .build()
-                .map_err(|e| Refusal::Revoked { cause: e.to_string() })?;
-        let trusted = settings.trusted.clone();
-        let builder = ClientConfig::builder_with_provider(provider)
+        let builder = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions(settings)?)
             .map_err(other)?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Servers {
-                rules,
-                trusted,
-                names: settings.names,
-            }));
+            .with_custom_certificate_verifier(verifier(settings, &provider)?);
         let mut config = match &settings.key {
-            Some(key) if !settings.chain.is_empty() => builder
-                .with_client_auth_cert(settings.chain.clone(), key.clone_key())
-                .map_err(|cause| certificate(&settings.chain, &cause))?,
+            Some(key) if !settings.chain.is_empty() => {
+                builder.with_client_cert_resolver(own(&settings.chain, key, &provider)?)
+            }
             _ => builder.with_no_client_auth(),
         };
         config.resumption = Resumption::in_memory_sessions(SESSIONS_MAX);
@@ -244,33 +224,51 @@ fn versions(settings: &Settings) -> Result<Vec<&'static SupportedProtocolVersion
     Ok(versions)
 }
 
-fn trusted(settings: &Settings) -> Result<Arc<RootCertStore>, Refusal> {
-    let mut roots = RootCertStore::empty();
-    for certificate in &settings.trusted {
-        roots.add(certificate.clone()).map_err(|cause| Refusal::Trusted {
-            subject: subject(certificate),
-            cause: cause.to_string(),
-        })?;
+fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifier>, Refusal> {
+    if settings.trusted.is_empty() {
+        return Err(Refusal::NothingTrusted);
     }
-    if roots.is_empty() { Err(Refusal::NothingTrusted) } else { Ok(Arc::new(roots)) }
+    let (mut trust, mut hints) = (Trust::default(), Vec::new());
+    for trusted in &settings.trusted {
+        let facts = trust.add(trusted).and_then(|()| certificate::read(trusted));
+        let cause = |it: certificate::Malformed| format!("the {} is damaged", it.field);
+        let facts =
+            facts.map_err(|it| Refusal::Trusted { subject: subject(trusted), cause: cause(it) })?;
+        hints.push(facts.subject_der);
+    }
+    for list in &settings.revoked {
+        trust.revoke(List::read(list).map_err(|cause| Refusal::Revoked { cause })?);
+    }
+    if hints.iter().map(|subject| subject.len() + 2).sum::<usize>() > HINT_BYTES_MAX {
+        hints.clear();
+    }
+    Ok(Arc::new(Verifier {
+        trust,
+        algorithms: provider.signature_verification_algorithms,
+        hints: hints.into_iter().map(Into::into).collect(),
+        clients: settings.clients,
+        names: settings.names,
+    }))
 }
 
-/// Why our own certificate and key are refused.
-fn certificate(chain: &[CertificateDer<'static>], cause: &Cause) -> Refusal {
-    let leaf = chain.first().and_then(|leaf| certificate::read(leaf).ok());
-    let cause = match (cause, leaf.and_then(|facts| facts.problem)) {
-        (_, Some(problem)) => problem.to_string(),
-        (Cause::InconsistentKeys(_), _) => {
-            "the private key belongs to another certificate; put the two that belong together into \
-             the key store"
-                .to_owned()
-        }
-        (Cause::InvalidCertificate(fault), _) => format!("{fault}; issue it again"),
-        (cause, _) => {
-            format!("the private key is not accepted ({cause}); create one on the curve P-256")
-        }
-    };
-    Refusal::Certificate { subject: chain.first().map(subject).unwrap_or_default(), cause }
+/// Our own certificate with its key. rustls's own check of the two takes only version 3.
+fn own(
+    chain: &[CertificateDer<'static>],
+    key: &PrivateKeyDer<'static>,
+    provider: &CryptoProvider,
+) -> Result<Arc<SingleCertAndKey>, Refusal> {
+    let refuse = |cause: String| Refusal::Certificate { subject: subject(&chain[0]), cause };
+    let facts = certificate::read(&chain[0]).map_err(|damage| refuse(damage.to_string()))?;
+    facts.problem.map_or(Ok(()), |problem| Err(refuse(problem.to_string())))?;
+    let key = provider.key_provider.load_private_key(key.clone_key()).map_err(|cause| {
+        refuse(format!("the private key is not accepted ({cause}); create one on the curve P-256"))
+    })?;
+    if key.public_key().is_some_and(|public| *public != *facts.key) {
+        let cause = "the private key belongs to another certificate; put the two that belong \
+            together into the key store";
+        return Err(refuse(cause.to_owned()));
+    }
+    Ok(Arc::new(CertifiedKey::new(chain.to_vec(), key).into()))
 }
 
 /// The subject for a message. A damaged certificate has none.
@@ -284,8 +282,7 @@ fn other(cause: Cause) -> Refusal {
 
 #[cfg(test)]
 mod tests {
-    use rustls::pki_types::pem::PemObject;
-    use rustls::pki_types::{CertificateRevocationListDer, PrivateKeyDer};
+    use rustls::pki_types::CertificateRevocationListDer;
 
     use super::super::settings::Ciphers;
     use super::*;
@@ -305,7 +302,6 @@ mod tests {
     #[test]
     fn settings_that_cannot_work_are_refused() {
         assert!(Server::new(&good()).is_ok() && Client::new(&good()).is_ok());
-        let old = CertificateDer::from_pem_slice(VERSION_1).unwrap();
         let noise = CertificateDer::from(vec![1, 2, 3]);
         let list = CertificateRevocationListDer::from(vec![1, 2, 3]);
         let suites = "TLS_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA";
@@ -314,7 +310,6 @@ mod tests {
             (Settings { key: None, ..good() }, "name a key store"),
             (Settings { trusted: Vec::new(), ..good() }, "name a trust store"),
             (Settings { key: good().key, ..good() }, "belongs to another certificate"),
-            (Settings { chain: vec![old], ..good() }, "issue it again with extensions"),
             (Settings { revoked: vec![list], ..good() }, "get it from the CA again"),
             (Settings { trusted: vec![noise], ..good() }, "remove it or export it again"),
             (Settings { ciphers, ..good() }, "no cipher suite for TLSv1.2 is left"),
@@ -323,15 +318,4 @@ mod tests {
             assert!(refusal.contains(remedy), "{refusal}");
         }
     }
-
-    /// What `openssl x509 -req` makes without an extension file.
-    const VERSION_1: &[u8] = b"-----BEGIN CERTIFICATE-----
-MIIBFjCBvQIUMtZHSVovV6KtyhUPbv5UFkFLE5owCgYIKoZIzj0EAwIwDjEMMAoG
-A1UEAwwDb2xkMB4XDTI2MTIyMDExMjQ0N1oXDTI2MTIyMTExMjQ0N1owDjEMMAoG
-A1UEAwwDb2xkMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAECA/toPKq48Y5jZGc
-XWJEOvCOHiASBEE8FuvfSMc2aXKyp2Ic2Zjjj5VeczTfmeqkuZRfb9QJjvt1bQeX
-bfim0zAKBggqhkjOPQQDAgNIADBFAiB49FjRs1zDOhCyhdSsHvdoFYy9wniNO1v4
-XM2bW/lAOwIhAL2lKgA/q3eI385K/8Xcsh41z7U5+J7GwCtfL3NbWso1
------END CERTIFICATE-----
-";
 }

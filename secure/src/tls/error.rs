@@ -6,6 +6,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{AlertDescription, CertificateError, PeerIncompatible};
 
 use crate::certificate::{self, Facts, day, printable};
+use crate::trust::{Fault, Kind};
 
 use super::outcome::Outcome;
 
@@ -70,24 +71,12 @@ impl Error {
         Error { text, outcome: Outcome::of(error) }
     }
 
-    /// What is wrong with the certificate that the other side presented.
-    pub(super) fn of_certificate(cause: &rustls::Error, leaf: &CertificateDer<'_>) -> Error {
-        let text = match (certificate::read(leaf), cause) {
-            (Err(fault), _) => format!("the other side's certificate is refused: {fault}"),
-            (Ok(facts), rustls::Error::InvalidCertificate(fault)) => {
-                format!(
-                    "the certificate of {} {}",
-                    quoted(&facts.subject),
-                    fault_text(fault, &facts)
-                )
-            }
-            (Ok(facts), cause) => format!(
-                "the certificate of {} cannot be checked: {cause}; get the list of revoked \
-                 certificates again",
-                quoted(&facts.subject)
-            ),
-        };
-        Error { text, outcome: Outcome::of(cause) }
+    /// A server's certificate lacks the name that was dialled.
+    pub(super) fn of_name(facts: &Facts, dialled: &str) -> Error {
+        let (subject, dialled, names) =
+            (quoted(&facts.subject), quoted(dialled), names_text(facts));
+        let text = format!("the certificate of {subject} does not fit {dialled}: it {names}");
+        Error { text, outcome: Outcome::Name }
     }
 
     /// An error if the certificate has expired since the first handshake. Resumption does not check
@@ -109,49 +98,8 @@ pub(super) fn quoted(name: &str) -> String {
     format!("\"{}\"", printable(name))
 }
 
-fn seconds(moment: UnixTime) -> i64 {
+pub(super) fn seconds(moment: UnixTime) -> i64 {
     i64::try_from(moment.as_secs()).unwrap_or(i64::MAX)
-}
-
-/// What is wrong with a certificate, after its name.
-fn fault_text(fault: &CertificateError, facts: &Facts) -> String {
-    use CertificateError as Fault;
-    match fault {
-        // The dates of the whole chain are checked, this certificate's first.
-        Fault::ExpiredContext { not_after, .. } => {
-            let moment = seconds(*not_after);
-            let is_own = moment == facts.not_after;
-            let whose = if is_own { "expired" } else { "has an issuer whose certificate expired" };
-            format!("{whose} on {}; replace it", day(moment))
-        }
-        Fault::NotValidYetContext { not_before, .. } => format!(
-            "or that of its issuer is valid from {} on; set the clocks, or wait",
-            day(seconds(*not_before))
-        ),
-        Fault::Revoked => "was revoked by its issuer; replace it".to_owned(),
-        Fault::UnknownIssuer if facts.subject_der == facts.issuer_der => {
-            "is self-signed and not in the trust store; add it there".to_owned()
-        }
-        Fault::UnknownIssuer => format!(
-            "was issued by {}, which the trust store does not hold; add that issuer's certificate",
-            quoted(&facts.issuer)
-        ),
-        Fault::InvalidPurpose | Fault::InvalidPurposeContext { .. } => "has the wrong usage: a \
-            client needs clientAuth, a server serverAuth, or no extended key usage at all; issue \
-            it again"
-            .to_owned(),
-        Fault::NotValidForNameContext { expected, .. } => {
-            let (dialled, names) = (quoted(&expected.to_str()), names_text(facts));
-            format!("does not fit {dialled}: it {names}")
-        }
-        Fault::Other(inner) if inner.to_string() == "CaUsedAsEndEntity" => "belongs to a CA and \
-            is not in the trust store; add it there, or issue one with CA:FALSE"
-            .to_owned(),
-        fault => match facts.problem {
-            Some(problem) => format!("is refused: {problem}"),
-            None => format!("is refused: {fault}; check the certificates of its issuers"),
-        },
-    }
 }
 
 /// The names in a server's certificate, and the remedy.
@@ -225,6 +173,17 @@ impl fmt::Display for Error {
 }
 
 impl std::error::Error for Error {}
+
+impl From<Fault> for Error {
+    fn from(fault: Fault) -> Error {
+        let outcome = match fault.kind {
+            Kind::Untrusted => Outcome::UnknownCa,
+            Kind::Dates => Outcome::Expired,
+            Kind::Usage => Outcome::Usage,
+        };
+        Error { text: fault.to_string(), outcome }
+    }
+}
 
 impl From<Error> for io::Error {
     fn from(error: Error) -> io::Error {

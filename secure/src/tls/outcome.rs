@@ -1,6 +1,6 @@
 //! How a handshake has ended, in the few classes that metrics have. The log has the exact reason.
 
-use rustls::{AlertDescription as Alert, CertificateError as Fault, Error as Cause};
+use rustls::{AlertDescription as Alert, Error as Cause};
 
 /// How a handshake has ended, whichever side refused the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,15 +43,7 @@ impl Outcome {
     pub(super) fn of(cause: &Cause) -> Outcome {
         match cause {
             Cause::NoCertificatesPresented => Outcome::NoCertificate,
-            Cause::InvalidCertificate(fault) => match fault {
-                Fault::Expired
-                | Fault::ExpiredContext { .. }
-                | Fault::NotValidYet
-                | Fault::NotValidYetContext { .. } => Outcome::Expired,
-                Fault::NotValidForName | Fault::NotValidForNameContext { .. } => Outcome::Name,
-                Fault::InvalidPurpose | Fault::InvalidPurposeContext { .. } => Outcome::Usage,
-                _ => Outcome::UnknownCa,
-            },
+            Cause::InvalidCertificate(_) => Outcome::UnknownCa,
             Cause::AlertReceived(alert) => match *alert {
                 Alert::CertificateRequired => Outcome::NoCertificate,
                 Alert::CertificateExpired => Outcome::Expired,

@@ -51,17 +51,21 @@ mod tests {
     fn settings(usages: &[ExtendedKeyUsagePurpose]) -> Settings {
         let mut params = rcgen::CertificateParams::new(["zk1".to_owned()]).unwrap();
         params.extended_key_usages = usages.to_vec();
-        self_signed(&params)
+        issued(&params)
     }
 
-    fn self_signed(params: &rcgen::CertificateParams) -> Settings {
-        let key = rcgen::KeyPair::generate().unwrap();
-        let chain = vec![params.self_signed(&key).unwrap().der().clone()];
-        let key = Some(PrivateKeyDer::Pkcs8(key.serialize_der().into()));
+    /// By a CA of its own: the usages of a certificate that is itself trusted do not count.
+    fn issued(params: &rcgen::CertificateParams) -> Settings {
+        let [key, ca_key] = [(); 2].map(|()| rcgen::KeyPair::generate().unwrap());
+        let mut ca = rcgen::CertificateParams::default();
+        ca.distinguished_name.push(rcgen::DnType::CommonName, "CA");
+        ca.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        let trusted = vec![ca.self_signed(&ca_key).unwrap().der().clone()];
+        let own = params.signed_by(&key, &rcgen::Issuer::new(ca, ca_key)).unwrap();
         Settings {
-            trusted: chain.clone(),
-            chain,
-            key,
+            trusted,
+            chain: vec![own.der().clone()],
+            key: Some(PrivateKeyDer::Pkcs8(key.serialize_der().into())),
             names: Names::Unchecked,
             ..Settings::default()
         }
@@ -114,10 +118,10 @@ mod tests {
     }
 
     /// What a server and a client count for one handshake. The server trusts the client's
-    /// certificate if `is_trusted`.
+    /// CA if `is_trusted`.
     fn outcomes(mut client: Settings, is_trusted: bool) -> [Vec<String>; 2] {
         let mut server = settings(&[]);
-        server.trusted.extend(client.chain.iter().filter(|_| is_trusted).cloned());
+        server.trusted.extend(client.trusted.iter().filter(|_| is_trusted).cloned());
         client.trusted = server.chain.clone();
         let (server, mut client) = (Server::new(&server).unwrap(), Client::new(&client).unwrap());
         let tally = Arc::default();
@@ -140,7 +144,7 @@ mod tests {
             (Settings { protocols: tls12, ..settings(&[]) }, true, "ok TLSv1.2"),
             (Settings { key: None, ..settings(&[]) }, true, "no_certificate TLSv1.3"),
             (settings(&[]), false, "unknown_ca TLSv1.3"),
-            (self_signed(&expired), true, "expired TLSv1.3"),
+            (issued(&expired), true, "expired TLSv1.3"),
             (settings(&[ServerAuth]), true, "usage TLSv1.3"),
         ] {
             assert_eq!(outcomes(client, is_trusted)[0], [expected]);

@@ -1,169 +1,163 @@
-//! Which certificates are accepted: webpki's rules, and one exception that users of Java need.
+//! Has rustls check certificates by [`Trust`], and the handshake's signature by the certificate's key.
 //!
-//! The exception: `openssl req -x509` makes a certificate that is its own CA, and people use it as
-//! a server's or client's certificate and put the very same one into the trust store. webpki
-//! refuses a CA's certificate in this place, after it has checked its dates. It is accepted when it
-//! is byte for byte in the trust store. Signatures of the handshake are checked as always.
-//!
-//! The text of each refusal is written here, because the certificate is not available later. The
-//! other side gets alert 46 (certificate_unknown) for all of them, as from Java's servers.
+//! The other side gets alert 46 (certificate_unknown) for every refusal, as from Java's servers.
 
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error as Cause, OtherError,
     SignatureScheme,
 };
 
-use super::error::Error;
-use super::settings::Names;
+use super::error::{Error, seconds};
+use super::settings::{ClientCertificates, Names};
+use crate::certificate::{self, Facts};
+use crate::trust::{Role, Trust, is_signed};
 
-/// Verifies the certificates of clients.
+/// Verifies the other side, whether that is a client or a server.
 #[derive(Debug)]
-pub(super) struct Clients {
-    pub rules: Arc<dyn ClientCertVerifier>,
-    pub trusted: Vec<CertificateDer<'static>>,
-}
-
-/// Verifies the certificates of servers.
-#[derive(Debug)]
-pub(super) struct Servers {
-    pub rules: Arc<WebPkiServerVerifier>,
-    pub trusted: Vec<CertificateDer<'static>>,
+pub(super) struct Verifier {
+    pub trust: Trust,
+    pub algorithms: WebPkiSupportedAlgorithms,
+    /// The subjects that clients are told, to choose their certificates by.
+    pub hints: Vec<DistinguishedName>,
+    pub clients: ClientCertificates,
     pub names: Names,
 }
 
-/// Whether the only fault is that a CA's certificate is used, and it is itself trusted.
-fn is_trusted_itself(
-    fault: &Cause,
-    leaf: &CertificateDer<'_>,
-    trusted: &[CertificateDer<'static>],
-) -> bool {
-    // webpki's own type is not reachable through rustls; its text is the name of the fault.
-    matches!(fault, Cause::InvalidCertificate(CertificateError::Other(inner))
-        if inner.to_string() == "CaUsedAsEndEntity")
-        && trusted.iter().any(|certificate| certificate == leaf)
-}
+type Signature = Result<HandshakeSignatureValid, Cause>;
 
-fn refuse(fault: &Cause, leaf: &CertificateDer<'_>) -> Cause {
-    let error = Error::of_certificate(fault, leaf);
+fn refuse(error: Error) -> Cause {
     CertificateError::Other(OtherError(Arc::new(error))).into()
 }
 
-impl ClientCertVerifier for Clients {
-    fn offer_client_auth(&self) -> bool {
-        self.rules.offer_client_auth()
+fn key_of(leaf: &CertificateDer<'_>) -> Result<Vec<u8>, Cause> {
+    Ok(certificate::read(leaf).map_err(|_| CertificateError::BadEncoding)?.key)
+}
+
+impl Verifier {
+    fn check(
+        &self,
+        leaf: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+        role: Role,
+        now: UnixTime,
+    ) -> Result<Facts, Cause> {
+        self.trust.check(leaf, others, role, seconds(now)).map_err(|fault| refuse(fault.into()))
     }
 
+    /// rustls's own function takes only certificates of version 3.
+    fn tls12(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        by: &DigitallySignedStruct,
+    ) -> Signature {
+        let found = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == by.scheme);
+        match is_signed(found.map_or(&[], |it| it.1), &key_of(leaf)?, message, by.signature()) {
+            true => Ok(HandshakeSignatureValid::assertion()),
+            false => Err(CertificateError::BadSignature.into()),
+        }
+    }
+
+    fn tls13(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        by: &DigitallySignedStruct,
+    ) -> Signature {
+        verify_tls13_signature_with_raw_key(message, &key_of(leaf)?.into(), by, &self.algorithms)
+    }
+}
+
+impl ClientCertVerifier for Verifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.rules.client_auth_mandatory()
+        self.clients == ClientCertificates::Need
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.rules.root_hint_subjects()
+        &self.hints
     }
 
     fn verify_client_cert(
         &self,
         leaf: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
+        others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Cause> {
-        match self.rules.verify_client_cert(leaf, chain, now) {
-            Err(fault) if is_trusted_itself(&fault, leaf, &self.trusted) => {
-                Ok(ClientCertVerified::assertion())
-            }
-            verdict => verdict.map_err(|fault| refuse(&fault, leaf)),
-        }
+        self.check(leaf, others, Role::Client, now).map(|_| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
         &self,
         message: &[u8],
         leaf: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Cause> {
-        self.rules.verify_tls12_signature(message, leaf, signature)
+        by: &DigitallySignedStruct,
+    ) -> Signature {
+        self.tls12(message, leaf, by)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
         leaf: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Cause> {
-        self.rules.verify_tls13_signature(message, leaf, signature)
+        by: &DigitallySignedStruct,
+    ) -> Signature {
+        self.tls13(message, leaf, by)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.rules.supported_verify_schemes()
+        self.algorithms.supported_schemes()
     }
 }
 
-impl Servers {
-    fn verify(
-        &self,
-        leaf: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        now: UnixTime,
-    ) -> Result<(), Cause> {
-        use CertificateError::{NotValidForName, NotValidForNameContext};
-        let mut verdict = self.rules.verify_server_cert(leaf, chain, name, &[], now).map(drop);
-        if let Err(fault) = &verdict
-            && is_trusted_itself(fault, leaf, &self.trusted)
-        {
-            verdict = verify_server_name(&ParsedCertificate::try_from(leaf)?, name);
-        }
-        match verdict {
-            // The name is checked last, so all other checks have passed.
-            Err(Cause::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }))
-                if self.names == Names::Unchecked =>
-            {
-                Ok(())
-            }
-            verdict => verdict,
-        }
-    }
-}
-
-impl ServerCertVerifier for Servers {
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
+        others: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Cause> {
-        let verdict = self.verify(leaf, chain, name, now);
-        verdict.map(|()| ServerCertVerified::assertion()).map_err(|fault| refuse(&fault, leaf))
+        let (mut facts, name) = (self.check(leaf, others, Role::Server, now)?, name.to_str());
+        if facts.dns_names.is_empty() && facts.addresses.is_empty() {
+            // As for Java's client, the common name counts then.
+            let common = certificate::hosts_named(&facts);
+            facts
+                .addresses
+                .extend(common.iter().filter_map(|it| it.parse::<std::net::IpAddr>().ok()));
+            facts.dns_names.extend(common.into_iter().filter(|_| facts.addresses.is_empty()));
+        }
+        if self.names == Names::Checked && !certificate::named(&facts, &name) {
+            return Err(refuse(Error::of_name(&facts, &name)));
+        }
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
         &self,
         message: &[u8],
         leaf: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Cause> {
-        self.rules.verify_tls12_signature(message, leaf, signature)
+        by: &DigitallySignedStruct,
+    ) -> Signature {
+        self.tls12(message, leaf, by)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
         leaf: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Cause> {
-        self.rules.verify_tls13_signature(message, leaf, signature)
+        by: &DigitallySignedStruct,
+    ) -> Signature {
+        self.tls13(message, leaf, by)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.rules.supported_verify_schemes()
+        self.algorithms.supported_schemes()
     }
 }

@@ -17,6 +17,7 @@ const PASSWORD: &str = "pw-of-ann";
 const JAAS: &str = "Server {\n  // users\n  org.apache.zookeeper.server.auth.DigestLoginModule required\n  \
      user_ann=\"pw-of-ann\" user_bob='x y';\n};\nClient {\n  com.sun.security.auth.module.Krb5LoginModule \
      required useKeyTab=true keyTab=/etc/${name}.keytab principal=\"zk/h@R\";\n};\n";
+use zk_secure::trust::{List, Role, Trust};
 
 const NAMES: &str =
     "RULE:[2:$1-$2@$0](.*-h@R)s/-h@R/x/g\nRULE:[1:$1@$0](a+b*@.*)s/@.*//L\nDEFAULT\nzk/h@R";
@@ -32,6 +33,9 @@ pub fn certificate(bytes: &[u8]) {
         assert_eq!(certificate::subject(bytes), Ok(facts.subject));
         assert!(!certificate::day(facts.not_after).is_empty());
     }
+    let mut trust = Trust::default();
+    List::read(bytes).into_iter().for_each(|list| trust.revoke(list));
+    assert!(trust.check(bytes, &[bytes.into()], Role::Client, 0).is_err(), "nothing is trusted");
 }
 
 /// One end of a connection, which has received these bytes and may get `step` of them at a time.

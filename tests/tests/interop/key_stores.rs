@@ -133,14 +133,31 @@ fn keys_that_cannot_be_used_are_named() {
     }
     let folder = Folder::new("unusable");
     folder.issue("-algorithm EC -pkeyopt ec_paramgen_curve:P-256");
-    for (options, named) in [("", "version 1"), ("-sha1 -extfile leaf.cnf", "SHA-1")] {
+    let identity = |options: &str| {
         folder.run(&format!(
             "openssl x509 -req -in leaf.csr -CA ca.pem -CAkey ca.key -set_serial 8 \
-             -out bad.pem {options}"
+             -out other.pem {options}"
         ));
-        let file = [folder.read("bad.pem"), folder.read("key.pem")].concat();
-        let error = store::identity(&file, "").unwrap_err().to_string();
-        assert!(error.contains(named) && error.contains("CN=zk1"), "{error}");
+        store::identity(&[folder.read("other.pem"), folder.read("key.pem")].concat(), "").map(drop)
+    };
+    assert!(identity("").is_ok(), "version 1 is no reason");
+    let error = identity("-sha1 -extfile leaf.cnf").unwrap_err().to_string();
+    assert!(error.contains("SHA-1") && error.contains("CN=zk1"), "{error}");
+}
+
+#[test]
+fn of_several_keys_a_valid_and_usable_one_is_taken() {
+    let folder = Folder::new("several");
+    for store in ["JKS", "PKCS12"] {
+        for (name, options) in
+            [("a", "-startdate -400d"), ("b", "-keysize 521"), ("c", ""), ("d", "-startdate +9d")]
+        {
+            folder.run(&format!(
+                "keytool -J-XX:TieredStopAtLevel=1 -storepass secret -keypass secret -genkeypair \
+                 -keyalg EC -alias {name} -dname CN={name} -storetype {store} -keystore {store} {options}"
+            ));
+        }
+        assert_eq!(folder.chain(store).unwrap(), ["CN=c"], "{store}");
     }
 }
 

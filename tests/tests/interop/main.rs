@@ -1,6 +1,7 @@
 //! Tests that need other software: Apache's servers and C client, Kerberos, valgrind, btrfs.
 
 mod capi;
+mod chains;
 mod client_cpp;
 mod client_sasl;
 mod differential;

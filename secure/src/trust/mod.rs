@@ -1,0 +1,88 @@
+//! Decides whether a chain of certificates is trusted, for every port and every client.
+//!
+//! The rules are those of Apache's server on Java 17; `docs/SECURITY.md` lists where they are stricter.
+//! webpki has other rules, so only signatures are left to it. A chain is input: its length and the
+//! signatures that are checked for it are bounded.
+
+mod fault;
+mod signature;
+mod names;
+mod parsed;
+mod revoked;
+mod path;
+
+use std::collections::HashMap;
+
+use rustls::pki_types::CertificateDer;
+
+use crate::certificate::{Facts, Malformed};
+pub use fault::{Fault, Kind};
+use parsed::Parsed;
+use path::Search;
+pub use revoked::List;
+pub use signature::{Algorithms, is_signed};
+
+/// Certificates of a chain at most, as in Java.
+const CHAIN_MAX: usize = 10;
+
+/// What the other side's certificate is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It has connected.
+    Client,
+    /// It has accepted.
+    Server,
+}
+
+/// A trust store with its lists of revoked certificates.
+#[derive(Debug, Default)]
+pub struct Trust {
+    by_subject: HashMap<names::Name, Vec<Parsed>>,
+    lists: Vec<List>,
+}
+
+impl Trust {
+    /// Trusts a certificate itself, and as an issuer if it is a CA's.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn add(&mut self, certificate: &[u8]) -> Result<(), Malformed> {
+        let parsed = Parsed::read(certificate)?;
+        self.by_subject.entry(parsed.subject.clone()).or_default().push(parsed);
+        Ok(())
+    }
+
+    /// Refuses the certificates of a list from now on.
+    pub fn revoke(&mut self, list: List) {
+        self.lists.push(list);
+    }
+
+    /// Checks the other side's certificate and those that it has sent with it, at a time in seconds since
+    /// 1970. Returns the content of the first.
+    ///
+    /// # Errors
+    /// With the reason and the remedy.
+    pub fn check(
+        &self,
+        leaf: &[u8],
+        others: &[CertificateDer<'_>],
+        role: Role,
+        now_s: i64,
+    ) -> Result<Facts, Fault> {
+        let leaf = Parsed::read(leaf)?;
+        if others.len() >= CHAIN_MAX {
+            let text = "comes with more than 9 others; send only those of its issuers";
+            return Err(Fault::of(&leaf.facts, Kind::Untrusted, text));
+        }
+        let others: Result<Vec<Parsed>, _> = others.iter().map(|it| Parsed::read(it)).collect();
+        Search::new(self, &others?, role, now_s).run(&leaf)?;
+        Ok(leaf.facts)
+    }
+
+    fn named(&self, subject: &names::Name) -> &[Parsed] {
+        self.by_subject.get(subject).map_or(&[], Vec::as_slice)
+    }
+}
+
+#[cfg(test)]
+mod tests;

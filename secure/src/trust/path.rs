@@ -1,0 +1,253 @@
+//! Finds a path from a certificate to the trust store, and checks it (RFC 5280, section 6).
+//!
+//! As in Java, a chain that was sent in order is the only path that is tried.
+
+use std::fmt::Display;
+
+use super::fault::{Fault, Kind};
+use super::names::General;
+use super::parsed::{ANY_POLICY, Parsed};
+use super::{Role, Trust};
+use crate::certificate::{Problem, day, printable};
+
+/// Signatures that are checked in the search for one path.
+const SIGNATURES_MAX: u32 = 32;
+/// CAs between a certificate and the trust store, if they were not sent in order; as in Java.
+const SEARCHED_MAX: usize = 5;
+/// Names of a certificate below a CA with name constraints.
+const NAMES_MAX: usize = 1000;
+
+type Verdict = Result<(), Fault>;
+
+/// The search for one chain. A path begins with the other side's certificate, and leaves out the trusted one.
+pub struct Search<'a> {
+    trust: &'a Trust,
+    others: &'a [Parsed],
+    role: Role,
+    now_s: i64,
+    signatures_left: u32,
+}
+
+impl<'a> Search<'a> {
+    pub fn new(trust: &'a Trust, others: &'a [Parsed], role: Role, now_s: i64) -> Search<'a> {
+        Search { trust, others, role, now_s, signatures_left: SIGNATURES_MAX }
+    }
+
+    pub fn run(mut self, leaf: &'a Parsed) -> Verdict {
+        if let Some(problem) = leaf.facts.problem.filter(|problem| problem.is_of_key()) {
+            return Err(fault(&[leaf], Kind::Untrusted, format_args!("is refused: {problem}")));
+        }
+        self.check_dates(&[leaf])?;
+        if self.trust.named(&leaf.subject).iter().any(|it| it.signed == leaf.signed) {
+            return self.check_lists(&[leaf], None);
+        }
+        match self.in_order(leaf) {
+            Some(path) => {
+                for end in 1..path.len() {
+                    self.check_link(&path[..end], path[end])?;
+                }
+                self.end(&path, true)?;
+            }
+            None => self.extend(&mut vec![leaf])?,
+        }
+        let usage = "has the wrong usage: a client needs clientAuth, a server serverAuth, or no \
+            extended key usage at all, and a key usage must have digitalSignature; issue it again";
+        if leaf.may_be(self.role) { Ok(()) } else { Err(fault(&[leaf], Kind::Usage, usage)) }
+    }
+
+    /// The chain up to the trust store, if each certificate is followed by its issuer's.
+    fn in_order(&self, leaf: &'a Parsed) -> Option<Vec<&'a Parsed>> {
+        let mut path = vec![leaf];
+        for next in self.others {
+            if next.subject != last(&path).issuer {
+                return None;
+            }
+            if self.trust.named(&next.subject).iter().any(|it| it.facts.key == next.facts.key) {
+                break;
+            }
+            path.push(next);
+        }
+        (!self.trust.named(&last(&path).issuer).is_empty()).then_some(path)
+    }
+
+    /// Tries the trust store, and then each other certificate, as the issuer of the path's last one.
+    fn extend(&mut self, path: &mut Vec<&'a Parsed>) -> Verdict {
+        let (top, mut verdict) = (last(path), self.end(path, false));
+        let has_trusted_name = !self.trust.named(&top.issuer).is_empty();
+        for next in self.others {
+            let is_new = path.iter().all(|it| it.facts.key != next.facts.key);
+            let fits = next.subject == top.issuer;
+            if verdict.is_err() && is_new && fits && path.len() <= SEARCHED_MAX {
+                let longer = self.check_link(path, next).and_then(|()| {
+                    path.push(next);
+                    (self.extend(path), path.pop()).0
+                });
+                // Why a trusted issuer does not do is the better reason.
+                verdict = if has_trusted_name { longer.or(verdict) } else { longer };
+            }
+        }
+        verdict
+    }
+
+    /// Tries each trusted certificate as the issuer of the path's last one. Java compares key identifiers
+    /// only for a chain in order, and looks at the dates of a root only above CAs that were out of order.
+    fn end(&mut self, path: &[&Parsed], is_in_order: bool) -> Verdict {
+        let (top, mut best) = (last(path), None);
+        let named = self.trust.named(&top.issuer).iter();
+        for root in named.filter(|it| !is_in_order || it.is_named_by(&top.more.authority)) {
+            let whole = [path, &[root]].concat();
+            let verdict = self.check_issuer(path, root, true).and_then(|()| {
+                if is_in_order || path.len() == 1 { Ok(()) } else { self.check_dates(&whole) }?;
+                self.check_lists(&whole, None)?;
+                // Only now, because a stranger's constraints could take long.
+                (1..whole.len()).try_for_each(|at| check_names(&whole[..at], whole[at]))?;
+                check_policies(path)
+            });
+            let Err(fault) = verdict else { return Ok(()) };
+            // Of two CAs with one name, the reason should be about the one that has signed.
+            if best.is_none() || (self.signatures_left > 0 && top.signed.is_by(&root.facts.key)) {
+                best = Some(fault);
+            }
+        }
+        Err(best.unwrap_or_else(|| self.unknown_issuer(path)))
+    }
+
+    fn unknown_issuer(&self, path: &[&Parsed]) -> Fault {
+        let (top, issuer) = (last(path), printable(&last(path).facts.issuer));
+        let text = match self.trust.named(&top.issuer) {
+            _ if path.len() == 1 && top.is_self_issued() => {
+                "is self-signed and not in the trust store; add it there".to_owned()
+            }
+            [] => format!(
+                "was issued by \"{issuer}\", which the trust store does not hold; add that issuer's \
+                 certificate, or this one alone"
+            ),
+            _ => format!(
+                "was issued by another certificate of \"{issuer}\" than the trust store holds; add that \
+                 one"
+            ),
+        };
+        fault(&path[..1], Kind::Untrusted, text)
+    }
+
+    /// Checks a certificate that was sent, as the issuer of the path's last one.
+    fn check_link(&mut self, path: &[&Parsed], issuer: &Parsed) -> Verdict {
+        self.check_issuer(path, issuer, false)?;
+        let longer = [path, &[issuer]].concat();
+        let below = path[1..].iter().filter(|it| !it.is_self_issued()).count() as u64;
+        if issuer.more.path_length.is_some_and(|most| below > most) {
+            let text = "allows fewer CAs below it; issue the certificate directly";
+            return Err(fault(&longer, Kind::Untrusted, text));
+        }
+        self.check_dates(&longer)
+    }
+
+    /// The checks that also apply to a trusted issuer.
+    fn check_issuer(&mut self, path: &[&Parsed], issuer: &Parsed, is_trusted: bool) -> Verdict {
+        let (top, longer) = (last(path), [path, &[issuer]].concat());
+        let refuse = |path, text: &dyn Display| Err(fault(path, Kind::Untrusted, text));
+        if let Some(problem @ Problem::WeakSignature) = top.facts.problem {
+            return refuse(path, &format_args!("is refused: {problem}"));
+        }
+        if let Some(problem) = issuer.facts.problem.filter(|problem| problem.is_of_key()) {
+            return refuse(&longer, &format_args!("is refused: {problem}"));
+        }
+        if let Some(name) = top.signed.unsupported() {
+            let remedy = "issue it again with SHA-256 (openssl x509 -req -sha256)";
+            return refuse(
+                path,
+                &format_args!("is signed by {name}, which is not supported; {remedy}"),
+            );
+        }
+        if let Some(oid) = &top.more.unknown {
+            let remedy = "issue it again without that";
+            return refuse(path, &format_args!("has the critical extension {oid}; {remedy}"));
+        }
+        let Some(left) = self.signatures_left.checked_sub(1) else {
+            return refuse(&path[..1], &"has too many possible issuers; send them in order");
+        };
+        self.signatures_left = left;
+        if !top.signed.is_by(&issuer.facts.key) {
+            return refuse(
+                path,
+                &"was not signed by the key of the issuer that it names; issue it again",
+            );
+        }
+        if !issuer.is_authority(is_trusted) {
+            let text =
+                "may not sign others, for it lacks CA:true or keyCertSign; have a CA issue it";
+            return refuse(&longer, &text);
+        }
+        self.check_lists(path, Some(issuer))
+    }
+
+    /// Checks the path's last certificate.
+    fn check_dates(&self, path: &[&Parsed]) -> Verdict {
+        let facts = &last(path).facts;
+        let text = match self.now_s {
+            now_s if now_s > facts.not_after => {
+                format!("expired on {}; replace it", day(facts.not_after))
+            }
+            now_s if now_s < facts.not_before => {
+                format!("is valid from {} on; set the clocks, or wait", day(facts.not_before))
+            }
+            _ => return Ok(()),
+        };
+        Err(fault(path, Kind::Dates, text))
+    }
+
+    /// Checks the path's last certificate.
+    fn check_lists(&self, path: &[&Parsed], issuer: Option<&Parsed>) -> Verdict {
+        let (top, namesakes) = (last(path), self.trust.named(&last(path).issuer));
+        match self.trust.lists.iter().any(|list| list.revokes(top, issuer, namesakes)) {
+            true => Err(fault(path, Kind::Untrusted, "was revoked by its issuer; replace it")),
+            false => Ok(()),
+        }
+    }
+}
+
+fn last<'a>(path: &[&'a Parsed]) -> &'a Parsed {
+    path.last().expect("a path begins with the other side's certificate")
+}
+
+/// `what` is said of the path's last certificate.
+fn fault(path: &[&Parsed], kind: Kind, what: impl Display) -> Fault {
+    let name = printable(&last(path).facts.subject);
+    match path {
+        [leaf] => Fault::of(&leaf.facts, kind, what),
+        _ => {
+            let what = format_args!("has an issuer whose certificate, of \"{name}\", {what}");
+            Fault::of(&path[0].facts, kind, what)
+        }
+    }
+}
+
+fn check_names(path: &[&Parsed], issuer: &Parsed) -> Verdict {
+    let Some(constraints) = &issuer.more.constraints else { return Ok(()) };
+    for (at, it) in path.iter().enumerate().filter(|(at, it)| *at == 0 || !it.is_self_issued()) {
+        let names = General::all(&it.facts.subject_der, &it.more.alternatives)?;
+        if names.len() > NAMES_MAX || !names.iter().all(|name| constraints.allow(name)) {
+            let issuer = printable(&issuer.facts.subject);
+            let text =
+                format!("has a name that \"{issuer}\" may not issue; see its name constraints");
+            return Err(fault(&path[..=at], Kind::Untrusted, text));
+        }
+    }
+    Ok(())
+}
+
+/// Where a policy is required, all certificates must name one and the same. That is stricter than RFC 5280,
+/// and needs no tree of policies.
+fn check_policies(path: &[&Parsed]) -> Verdict {
+    let is_common = |policy: &Vec<u8>| {
+        policy != ANY_POLICY
+            && path.iter().all(|it| it.more.policies.contains(policy) && !it.more.maps_policies)
+    };
+    if path.iter().any(|it| it.more.requires_policy)
+        && !last(path).more.policies.iter().any(is_common)
+    {
+        let text = "lacks the policy that an issuer requires; name the same one in the whole chain";
+        return Err(fault(&path[..1], Kind::Untrusted, text));
+    }
+    Ok(())
+}

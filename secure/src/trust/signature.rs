@@ -1,0 +1,74 @@
+//! Signatures of certificates, lists and handshakes. ring checks them, through rustls.
+
+use std::sync::LazyLock;
+
+use rustls::crypto::{WebPkiSupportedAlgorithms, ring};
+use rustls::pki_types::SignatureVerificationAlgorithm;
+
+use crate::certificate::Malformed;
+use crate::certificate::der::{self, Reader};
+
+/// Ways to check a signature.
+pub type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
+
+#[allow(deprecated, reason = "signatures against quantum computers would need another library")]
+static SUPPORTED: LazyLock<WebPkiSupportedAlgorithms> =
+    LazyLock::new(|| ring::default_provider().signature_verification_algorithms);
+
+/// Whether a signature is valid for a SubjectPublicKeyInfo, by the algorithm that fits that key.
+pub fn is_signed(algorithms: Algorithms<'_>, key: &[u8], message: &[u8], signature: &[u8]) -> bool {
+    let parts = || {
+        let mut key = Reader::new(key).inside(der::SEQUENCE, "public key")?;
+        Ok::<_, Malformed>((key.body(der::SEQUENCE, "public key")?, key.bits("public key")?))
+    };
+    let Ok((kind, bits)) = parts() else { return false };
+    let fitting = algorithms.iter().find(|it| it.public_key_alg_id().as_ref() == kind);
+    fitting.is_some_and(|it| it.verify_signature(bits, message, signature).is_ok())
+}
+
+/// A certificate or a list, with its signature.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Signed {
+    /// With its tag and length.
+    pub content: Vec<u8>,
+    /// The body of the AlgorithmIdentifier.
+    pub algorithm: Vec<u8>,
+    signature: Vec<u8>,
+}
+
+impl Signed {
+    pub fn read(bytes: &[u8], field: &'static str) -> Result<Signed, Malformed> {
+        let mut whole = Reader::new(bytes);
+        let mut parts = whole.inside(der::SEQUENCE, field)?;
+        let signed = Signed {
+            content: parts.element(der::SEQUENCE, field)?.whole.to_vec(),
+            algorithm: parts.body(der::SEQUENCE, "signature algorithm")?.to_vec(),
+            signature: parts.bits("signature")?.to_vec(),
+        };
+        if whole.is_empty() && parts.is_empty() { Ok(signed) } else { Err(Malformed { field }) }
+    }
+
+    fn algorithms(&self) -> Vec<&'static dyn SignatureVerificationAlgorithm> {
+        let all = SUPPORTED.all.iter().copied();
+        all.filter(|it| it.signature_alg_id().as_ref() == self.algorithm).collect()
+    }
+
+    pub fn is_by(&self, key: &[u8]) -> bool {
+        is_signed(&self.algorithms(), key, &self.content, &self.signature)
+    }
+
+    /// The name of its algorithm, if that is not supported.
+    pub fn unsupported(&self) -> Option<String> {
+        if !self.algorithms().is_empty() {
+            return None;
+        }
+        let oid = Reader::new(&self.algorithm).body(der::OID, "").and_then(der::dotted);
+        Some(match oid.as_deref().unwrap_or("an unknown algorithm") {
+            "1.2.840.10045.4.3.4" => "ECDSA with SHA-512".to_owned(),
+            "1.2.840.113549.1.1.10" => {
+                "RSASSA-PSS with a salt of another length than its hash".into()
+            }
+            other => other.to_owned(),
+        })
+    }
+}

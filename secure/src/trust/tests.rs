@@ -1,0 +1,107 @@
+//! Examples of each rule. `tests/tests/interop/chains` compares random chains with Apache's verdicts.
+
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
+
+use super::*;
+
+const NOW_S: i64 = 1_800_000_000;
+
+struct Made {
+    der: CertificateDer<'static>,
+    issuer: Issuer<'static, KeyPair>,
+}
+
+fn issue(name: &str, serial: u64, is_ca: bool, by: Option<&Made>) -> Made {
+    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.serial_number = Some(serial.into());
+    params.is_ca = if is_ca { IsCa::Ca(BasicConstraints::Unconstrained) } else { IsCa::NoCa };
+    let made = by.map_or_else(|| params.self_signed(&key), |by| params.signed_by(&key, &by.issuer));
+    Made { der: made.unwrap().der().clone(), issuer: Issuer::new(params, key) }
+}
+
+fn list(by: &Made, serial: u64) -> List {
+    let day = date_time_ymd(2020, 1, 1);
+    let entry = rcgen::RevokedCertParams {
+        serial_number: serial.into(),
+        revocation_time: day,
+        reason_code: Some(rcgen::RevocationReason::KeyCompromise),
+        invalidity_date: None,
+    };
+    let params = rcgen::CertificateRevocationListParams {
+        this_update: day,
+        next_update: date_time_ymd(2020, 2, 1),
+        crl_number: 1.into(),
+        issuing_distribution_point: None,
+        revoked_certs: vec![entry],
+        key_identifier_method: rcgen::KeyIdMethod::Sha256,
+    };
+    List::read(params.signed_by(&by.issuer).unwrap().der()).unwrap()
+}
+
+fn check(trusted: &[&Made], lists: Vec<List>, chain: &[&Made]) -> Result<(), String> {
+    let mut trust = Trust { lists, ..Trust::default() };
+    trusted.iter().for_each(|it| trust.add(&it.der).unwrap());
+    let others: Vec<_> = chain[1..].iter().map(|it| it.der.clone()).collect();
+    let verdict = trust.check(&chain[0].der, &others, Role::Client, NOW_S);
+    verdict.map(drop).map_err(|fault| fault.to_string())
+}
+
+#[test]
+fn a_trusted_certificate_that_is_no_ca_vouches_only_for_itself() {
+    let ca = issue("ca", 1, true, None);
+    let (alice, bob) = (issue("alice", 2, false, Some(&ca)), issue("bob", 3, false, Some(&ca)));
+    let forged = issue("root", 4, false, Some(&alice));
+    assert_eq!(check(&[&alice], vec![], &[&alice, &ca]), Ok(()));
+    assert!(check(&[&alice], vec![], &[&bob, &ca]).unwrap_err().contains("does not hold"));
+    for trusted in [&alice, &ca] {
+        let refusal = check(&[trusted], vec![], &[&forged, &alice]).unwrap_err();
+        assert!(refusal.contains("may not sign others"), "{refusal}");
+    }
+}
+
+/// Goal: a revoked certificate ends every path through it, in any order and whichever one is trusted.
+#[test]
+fn revocation_counts_along_the_whole_path() {
+    let root = issue("root", 1, true, None);
+    let upper = issue("upper", 2, true, Some(&root));
+    let lower = issue("lower", 3, true, Some(&upper));
+    let leaf = issue("leaf", 4, false, Some(&lower));
+    let path = [&root, &upper, &lower, &leaf];
+    for chain in [[&leaf, &lower, &upper], [&leaf, &upper, &lower]] {
+        for trusted in 0..4 {
+            for (revoked, by) in (1..4).flat_map(|revoked| (0..3).map(move |by| (revoked, by))) {
+                let lists = vec![list(path[by], revoked as u64 + 1)];
+                let verdict = check(&[path[trusted]], lists, &chain);
+                let counts = by + 1 == revoked && revoked >= trusted;
+                let is_revoked = verdict.as_ref().is_err_and(|it| it.contains("was revoked"));
+                assert_eq!(
+                    (verdict.is_err(), is_revoked),
+                    (counts, counts),
+                    "{trusted} {revoked} {by}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn each_of_two_cas_with_one_name_revokes_only_its_own() {
+    let [old, new] = [1, 2].map(|serial| issue("ca", serial, true, None));
+    let [alice, eve] = [&old, &new].map(|by| issue("client", 7, false, Some(by)));
+    assert_eq!(check(&[&old, &new], vec![list(&new, 7)], &[&alice]), Ok(()));
+    assert!(check(&[&old, &new], vec![list(&old, 8), list(&new, 7)], &[&eve]).is_err());
+}
+
+#[test]
+fn no_changed_byte_passes() {
+    let ca = issue("ca", 1, true, None);
+    let (mut trust, leaf) = (Trust::default(), issue("leaf", 2, false, Some(&ca)).der);
+    trust.add(&ca.der).unwrap();
+    assert!(trust.check(&leaf, &[], Role::Server, NOW_S).is_ok());
+    for at in 0..leaf.len() {
+        let mut changed = leaf.to_vec();
+        changed[at] ^= 1 << (at % 8);
+        assert!(trust.check(&changed, &[], Role::Server, NOW_S).is_err(), "byte {at}");
+    }
+}

@@ -1,0 +1,315 @@
+//! Makes a trust store and a chain from a seed. Most parts are usual, and each may be odd.
+
+use std::process::Command;
+
+use rcgen::{KeyPair, PublicKeyData, SigningKey};
+use zk_secure::certificate::der::{self, SEQUENCE, write};
+use zk_secure::trust::Role;
+use zk_tests::program;
+use zk_tests::rng::Rng;
+use zk_tests::tools::tool;
+
+const TRUE: &[u8] = &[der::BOOLEAN, 1, 0xff];
+const NETSCAPE_TYPE: &[u8] = &[0x60, 0x86, 0x48, 1, 0x86, 0xf8, 0x42, 1, 1];
+const POLICIES: [&[u8]; 3] = [&[42, 3, 1], &[42, 3, 2], &[85, 29, 32, 0]];
+const PURPOSES: [&[u8]; 4] = [
+    &[43, 6, 1, 5, 5, 7, 3, 1],
+    &[43, 6, 1, 5, 5, 7, 3, 2],
+    &[43, 6, 1, 5, 5, 7, 3, 3],
+    &[85, 29, 37, 0],
+];
+type Bodies = &'static [&'static [u8]];
+/// By the tag of their kind: alternative names, and the subtrees of name constraints.
+const NAMES: [(u8, Bodies, Bodies); 4] = [
+    (
+        0x82,
+        &[b"a.test", b"b.A.test", b"ba.test", b"*.a.test", b"c.example"],
+        &[b"a.test", b".a.test", b"test", b"b.a.test"],
+    ),
+    (0x81, &[b"u@a.test", b"v@a.test", b"u@b.a.test"], &[b"a.test", b".a.test", b"u@a.test"]),
+    (0x86, &[b"spiffe://a.test/x", b"https://u@b.a.test:1/", b"urn:a:b"], &[b"a.test", b".a.test"]),
+    (
+        0x87,
+        &[&[10, 0, 0, 1], &[10, 1, 0, 1], &[1; 16]],
+        &[&[10, 0, 0, 0, 255, 255, 0, 0], &[10, 0, 0, 0, 255, 0, 0, 0]],
+    ),
+];
+
+/// A key for each certificate of a case, with the algorithm of its signatures.
+pub struct Keys(Vec<(KeyPair, Vec<u8>)>);
+
+impl Keys {
+    pub fn new() -> Keys {
+        let oid = |body: &[u8]| write(der::OID, &[body]);
+        let ecdsa = |hash| oid(&[0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, hash]);
+        let made = |kind| KeyPair::generate_for(kind).unwrap();
+        let rsa =
+            program::run(Command::new(tool("openssl")).args(["genpkey", "-algorithm", "RSA"]));
+        let with_sha256 =
+            [oid(&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 11]), vec![der::NULL, 0]];
+        let mut all = vec![
+            (KeyPair::from_pem(&rsa).unwrap(), with_sha256.concat()),
+            (made(&rcgen::PKCS_ECDSA_P384_SHA384), ecdsa(3)),
+            (made(&rcgen::PKCS_ED25519), oid(&[0x2b, 0x65, 0x70])),
+        ];
+        all.extend((0..7).map(|_| (made(&rcgen::PKCS_ECDSA_P256_SHA256), ecdsa(2))));
+        Keys(all)
+    }
+}
+
+/// What one side trusts, and what the other sends.
+pub struct Case {
+    pub role: Role,
+    pub trusted: Vec<Vec<u8>>,
+    pub chain: Vec<Vec<u8>>,
+    /// Words of the refusals that SECURITY.md lists, as far as the case has their causes.
+    pub stricter: Vec<&'static str>,
+    /// What was drawn, for a failure's message.
+    pub story: String,
+}
+
+/// A certificate, and what those below it and the case need to know of it.
+#[derive(Clone, Default)]
+struct Made {
+    der: Vec<u8>,
+    name: [String; 2],
+    key: usize,
+    serial: u8,
+    issuer: Vec<u8>,
+    is_old: bool,
+    is_valid: bool,
+    has_constraints: bool,
+}
+
+struct Maker<'a> {
+    rng: Rng,
+    keys: &'a Keys,
+    next_key: usize,
+    story: String,
+    requires_policy: bool,
+}
+
+fn sequence(parts: &[Vec<u8>]) -> Vec<u8> {
+    write(SEQUENCE, &[&parts.concat()])
+}
+
+fn distinguished(parts: &[String], tag: u8) -> Vec<u8> {
+    let part = |(kind, text): (u8, &String)| {
+        let pair = [write(der::OID, &[&[85, 4, kind]]), write(tag, &[text.as_bytes()])];
+        write(der::SET, &[&sequence(&pair)])
+    };
+    sequence(&[10, 3].into_iter().zip(parts).map(part).collect::<Vec<_>>())
+}
+
+impl Case {
+    pub fn new(seed: u64, keys: &Keys) -> Case {
+        let mut rng = Rng::new(seed);
+        let (next_key, story) = (rng.below(10), String::new());
+        let mut maker = Maker { rng, keys, next_key, story, requires_policy: false };
+        let (mut path, issuers) =
+            (Vec::<Made>::new(), *maker.rng.pick(&[0, 1, 1, 2, 2, 2, 3, 3, 4]));
+        for at in 0..=issuers {
+            path.push(maker.issue(at, at < issuers, path.last()));
+        }
+        let anchor = if maker.rng.one_in(4) { maker.rng.below(issuers + 1) } else { 0 };
+        let stranger = maker.issue(anchor, true, None);
+        let Maker { mut rng, mut story, requires_policy, .. } = maker;
+        let mut trusted: Vec<&Made> = Vec::from_iter((!rng.one_in(20)).then_some(&path[anchor]));
+        if trusted.is_empty() || rng.one_in(5) {
+            trusted.push(&stranger);
+        }
+        let mut chain: Vec<&Made> = path.iter().rev().collect();
+        if issuers > 0 && rng.one_in(2) {
+            chain.pop();
+        }
+        if rng.one_in(4) && chain.len() > 1 {
+            let at = 1 + rng.below(chain.len() - 1);
+            match rng.below(4) {
+                0 => _ = chain.remove(at),
+                1 => chain.insert(at, &stranger),
+                _ => chain[1..].rotate_left(at),
+            }
+        }
+        let serials = |all: &[&Made]| all.iter().map(|it| it.serial).collect::<Vec<_>>();
+        story += &format!("  trusted {:?}, sent {:?}", serials(&trusted), serials(&chain));
+        let (root, is_pinned) = (&path[anchor], anchor == issuers);
+        let constrained = path.iter().filter(|it| it.has_constraints).count();
+        let stricter = [
+            (is_pinned && !root.is_valid, "expired on"),
+            (is_pinned && !root.is_valid, "is valid from"),
+            (path[..issuers].iter().any(|it| it.is_old), "may not sign others"),
+            (root.has_constraints || constrained > 1, "name constraints"),
+            (story.contains("[qualifier]"), "critical extension 2.5.29.32"),
+            (requires_policy, "lacks the policy"),
+        ];
+        let ders = |all: Vec<&Made>| all.iter().map(|it| it.der.clone()).collect();
+        Case {
+            role: *rng.pick(&[Role::Client, Role::Server]),
+            trusted: ders(trusted),
+            chain: ders(chain),
+            stricter: stricter.iter().filter(|it| it.0).map(|it| it.1).collect(),
+            story,
+        }
+    }
+}
+
+impl Maker<'_> {
+    /// Draws whether something rare happens, and notes it.
+    fn rarely(&mut self, one_in: usize, what: &str) -> bool {
+        let happens = self.rng.one_in(one_in);
+        self.story += &if happens { format!(" [{what}]") } else { String::new() };
+        happens
+    }
+
+    fn issue(&mut self, depth: usize, is_ca: bool, by: Option<&Made>) -> Made {
+        let common = *self.rng.pick(&["app", "b.a.test", "10.1.0.1", "An App"]);
+        let common = if is_ca { format!("The CA {depth}") } else { common.to_owned() };
+        let mut name = [(*self.rng.pick(&["One", "One", "One", "Two"])).to_owned(), common];
+        self.next_key += 1;
+        let (key, serial) = (self.next_key % self.keys.0.len(), self.next_key as u8);
+        self.story += &format!("  {serial} {name:?}");
+        if let Some(by) = by.filter(|_| self.rarely(30, "its issuer's name")) {
+            name = by.name.clone();
+        }
+        let is_old = self.rarely(if is_ca { 15 } else { 6 }, "version 1");
+        let mut made = Made { name, key, serial, is_old, is_valid: true, ..Made::default() };
+        let by = by.unwrap_or(&made).clone();
+        made.issuer = match () {
+            () if self.rarely(20, "issuer in capitals") => distinguished(
+                &by.name.each_ref().map(|it| it.to_uppercase().replace(' ', "  ")),
+                0x0c,
+            ),
+            () if self.rarely(20, "issuer printable") => distinguished(&by.name, 0x13),
+            () if self.rarely(80, "issuer in IA5") => distinguished(&by.name, 0x16),
+            () => distinguished(&by.name, 0x0c),
+        };
+        let years = match () {
+            () if self.rarely(30, "expired") => ["2001", "2002"],
+            () if self.rarely(60, "early") => ["2098", "2099"],
+            () => ["2001", "2099"],
+        };
+        made.is_valid = years == ["2001", "2099"];
+        let extensions = if is_old { Vec::new() } else { self.extensions(is_ca, &mut made, &by) };
+        let (signer, algorithm) =
+            &self.keys.0[(by.key + usize::from(self.rarely(60, "forged")) * 7) % 10];
+        let algorithm = write(SEQUENCE, &[algorithm]);
+        let content = sequence(&[
+            if is_old { Vec::new() } else { write(der::context(0), &[&[der::INTEGER, 1, 2]]) },
+            vec![der::INTEGER, 1, serial],
+            algorithm.clone(),
+            made.issuer.clone(),
+            sequence(&years.map(|year| write(0x18, &[year.as_bytes(), b"0101000000Z"]))),
+            distinguished(&made.name, 0x0c),
+            self.keys.0[key].0.subject_public_key_info(),
+            extensions,
+        ]);
+        let signature = write(der::BITS, &[&[0], &signer.sign(&content).unwrap()]);
+        self.story.push('\n');
+        Made { der: sequence(&[content, algorithm, signature]), ..made }
+    }
+
+    fn extensions(&mut self, is_ca: bool, made: &mut Made, by: &Made) -> Vec<u8> {
+        let mut all = self.usages(is_ca);
+        all.extend(self.policies(is_ca));
+        if self.rarely(3, "key ids") {
+            let mut parts =
+                vec![write(0x80, &[&[by.key as u8 + 100 * u8::from(self.rarely(15, "wrong id"))]])];
+            if self.rarely(4, "issuer's serial") {
+                let issuer = if by.issuer.is_empty() { &made.issuer } else { &by.issuer };
+                parts.push(write(der::context(1), &[&write(0xa4, &[issuer])]));
+                parts.push(vec![0x82, 1, by.serial + u8::from(self.rarely(6, "wrong serial"))]);
+            }
+            all.extend([(14, vec![der::OCTETS, 1, made.key as u8]), (35, sequence(&parts))]);
+        }
+        if self.rarely(if is_ca { 10 } else { 2 }, "names") {
+            all.push((
+                17,
+                sequence(&[self.name(false), self.name(false)][..1 + self.rng.below(2)]),
+            ));
+        }
+        made.has_constraints = is_ca && self.rarely(4, "constraints");
+        if made.has_constraints {
+            let mut trees = Vec::new();
+            for number in *self.rng.pick(&[&[0u8][..], &[0], &[1], &[0, 1]]) {
+                self.story += [" permits", " excludes"][usize::from(*number)];
+                let bases: Vec<_> =
+                    (0..=self.rng.below(2)).map(|_| sequence(&[self.name(true)])).collect();
+                trees.push(write(der::context(*number), &[&bases.concat()]));
+            }
+            all.push((30, sequence(&trees)));
+        }
+        let mut all: Vec<_> =
+            all.into_iter().map(|(id, value)| (vec![85, 29, id], value)).collect();
+        if self.rarely(20, "Netscape's type") {
+            all.push((
+                NETSCAPE_TYPE.into(),
+                vec![der::BITS, 2, 0, *self.rng.pick(&[0x80, 0x40, 0xc4])],
+            ));
+        }
+        if all.is_empty() || self.rarely(15, "unknown") {
+            all.push((vec![42, 3, 4], vec![der::NULL, 0]));
+        }
+        let encode = |(oid, value): (Vec<u8>, Vec<u8>)| {
+            let is_rare = oid.len() != 3 || oid[0] != 85 || [14, 35].contains(&oid[2]);
+            let is_critical =
+                self.rarely(if is_rare { 20 } else { 3 }, &format!("critical {oid:?}"));
+            let flag = if is_critical { TRUE.to_vec() } else { Vec::new() };
+            sequence(&[write(der::OID, &[&oid]), flag, write(der::OCTETS, &[&value])])
+        };
+        write(der::context(3), &[&sequence(&all.into_iter().map(encode).collect::<Vec<_>>())])
+    }
+
+    /// Extensions by the last number of their identifier.
+    fn usages(&mut self, is_ca: bool) -> Vec<(u8, Vec<u8>)> {
+        let mut all = Vec::new();
+        if is_ca != self.rarely(20, "CA reversed") {
+            let mut parts = vec![TRUE.to_vec()];
+            let length = self.rng.below(3) as u8;
+            parts.extend(
+                self.rarely(4, &format!("length {length}")).then(|| vec![der::INTEGER, 1, length]),
+            );
+            all.push((19, sequence(&parts)));
+        } else if self.rarely(2, "CA:false") {
+            all.push((19, sequence(&[])));
+        }
+        let bits = *self.rng.pick(&[0x86, 0x86, 0xa4, 0x84, 0x80, 0x06, 0x20]);
+        all.extend(
+            self.rarely(4, &format!("usage {bits:x}")).then(|| (15, vec![der::BITS, 2, 0, bits])),
+        );
+        let purposes = [0; 2].map(|_| self.rng.below(4));
+        if self.rarely(3, &format!("purposes {purposes:?}")) {
+            all.push((37, sequence(&purposes.map(|at| write(der::OID, &[PURPOSES[at]])))));
+        }
+        all
+    }
+
+    fn policies(&mut self, is_ca: bool) -> Vec<(u8, Vec<u8>)> {
+        let (mut all, oid) = (Vec::new(), |at: usize| write(der::OID, &[POLICIES[at]]));
+        let at = *self.rng.pick(&[0, 0, 0, 1, 2]);
+        if self.rarely(2, &format!("policy {at}")) {
+            let notice = [write(der::OID, &[&[43, 6, 1, 5, 5, 7, 2, 1]]), write(0x16, &[b"x"])];
+            let notice = self.rarely(8, "qualifier").then(|| sequence(&[sequence(&notice)]));
+            all.push((32, sequence(&[sequence(&[oid(at), notice.unwrap_or_default()])])));
+        }
+        if is_ca && self.rarely(20, "requires a policy") {
+            self.requires_policy = true;
+            all.push((36, sequence(&[vec![0x80, 1, self.rng.below(3) as u8]])));
+        }
+        if is_ca && self.rarely(30, "maps") {
+            all.push((33, sequence(&[sequence(&[oid(0), oid(1)])])));
+        }
+        all.extend((is_ca && self.rarely(30, "inhibits")).then(|| (54, vec![der::INTEGER, 1, 0])));
+        all
+    }
+
+    /// An alternative name, or the base of a subtree.
+    fn name(&mut self, is_base: bool) -> Vec<u8> {
+        if is_base && self.rarely(5, "O=One") {
+            return write(0xa4, &[&distinguished(&["one".to_owned()], 0x13)]);
+        }
+        let (tag, names, bases) = NAMES[*self.rng.pick(&[0, 0, 1, 2, 3])];
+        let body = *self.rng.pick(if is_base { bases } else { names });
+        self.story += &format!(" {tag:x}:{}", body.escape_ascii());
+        write(tag, &[body])
+    }
+}
