@@ -1,9 +1,9 @@
 //! `zk-agent container`: the settings of a server in a container, from the variables that people know
-//! from the official ZooKeeper image, and those of Bitnami's for TLS and SASL.
+//! from the official ZooKeeper image, those of Bitnami's for TLS and SASL, and those of Confluent's.
 //!
 //! Reads the environment, the files that it names, and the host's name and addresses. Writes only
 //! `conf/zoo.cfg`, password files beside it, and `myid`, all in the data directory. A `zoo.cfg` in
-//! the configuration directory overrides all variables. An error about a value names its variable.
+//! the configuration directory overrides all variables but the id. An error about a value names its variable.
 //!
 //! The file is rewritten at each start, so that a changed variable takes effect on an existing
 //! volume. Only a membership that reconfigs have made is kept.
@@ -14,6 +14,7 @@ mod servers;
 mod secure;
 mod list;
 mod voters;
+mod confluent;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,7 +23,7 @@ use std::path::{Path, PathBuf};
 use crate::settings::files::without_mark;
 use crate::settings::given::{Origin, Refusal};
 use crate::settings::load::load_bytes;
-use crate::settings::paths;
+use crate::settings::{Source, offline, paths};
 pub use list::{follow_list, restarts};
 pub use passwords::{execute_again, hide_passwords};
 use secure::Secure;
@@ -207,12 +208,17 @@ fn unknown(variables: &Variables) -> (Vec<String>, Option<Refused<'_>>) {
 
 /// Writes the settings file and `myid`. The error is a line for the operator.
 pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
+    let folder = variables.get("ZOO_CONF_DIR").map(|it| it.trim()).filter(|it| !it.is_empty());
+    let mounted = Path::new(folder.unwrap_or(CONF_DIR)).join("zoo.cfg");
+    if mounted.is_file() {
+        write_id_beside(&mounted, variables)?;
+        return Ok(Prepared { config: mounted, remarks: unknown(variables).0 });
+    }
+    let (variables, of_confluent) =
+        &confluent::translate(variables, Path::new(confluent::DATA_DIR))?;
     let get = |name: &str| variables.get(name).map(|v| v.trim()).filter(|v| !v.is_empty());
     let (mut remarks, refusal) = unknown(variables);
-    let given = Path::new(get("ZOO_CONF_DIR").unwrap_or(CONF_DIR)).join("zoo.cfg");
-    if given.is_file() {
-        return Ok(Prepared { config: given, remarks });
-    }
+    remarks.extend_from_slice(of_confluent);
     if let Some((variable, reason, remedy)) = refusal {
         return Err(refused(variable, "", &reason, remedy));
     }
@@ -261,6 +267,22 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
         write_settings(&config, &text)?;
     }
     Ok(Prepared { config, remarks })
+}
+
+/// Gives a new data directory of a mounted file its `myid`, as the official image does.
+fn write_id_beside(config: &Path, variables: &Variables) -> Result<(), String> {
+    let source = Source { file: Some(config.to_owned()), ..Source::default() };
+    // The start reports what is wrong with the file.
+    let Ok(data) = offline::load(&source, false).map(|it| it.data_dir) else { return Ok(()) };
+    let path = data.join("myid");
+    if path.exists() || data.join("zk-agent").exists() {
+        return Ok(());
+    }
+    let get = |name: &str| variables.get(name).map(|v| v.trim()).filter(|v| !v.is_empty());
+    let other = get("ZOO_SERVER_ID").or(get("ZOOKEEPER_SERVER_ID"));
+    let Some(id) = variables::id(get("ZOO_MY_ID"), other)? else { return Ok(()) };
+    let written = fs::create_dir_all(&data).and_then(|()| fs::write(&path, format!("{id}\n")));
+    written.map_err(|error| failed(&path, "ZOO_MY_ID", &error))
 }
 
 fn server_lines(list: &str) -> Result<Vec<String>, String> {

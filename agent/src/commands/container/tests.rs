@@ -48,6 +48,26 @@ fn without_variables_it_stands_alone() {
 }
 
 #[test]
+fn the_id_counts_beside_a_mounted_file_and_confluents_list_without_one() {
+    let volume = Volume::new();
+    let given =
+        [("ZOOKEEPER_SERVER_ID", "2"), ("ZOOKEEPER_SERVERS", "127.0.0.1:1:2;127.0.0.1:3:4")];
+    volume.prepare(&given, "box").unwrap();
+    assert!(volume.settings().contains("\nserver.2=127.0.0.1:3:4\n"), "{}", volume.settings());
+    let conf = volume.0.path().join("c");
+    fs::create_dir(&conf).unwrap();
+    fs::write(conf.join("zoo.cfg"), volume.settings()).unwrap();
+    fs::remove_dir_all(volume.0.path().join("d")).unwrap();
+    for id in ["1", "2"] {
+        assert_eq!(
+            volume.prepare(&[("ZOO_MY_ID", id)], "box").unwrap().config,
+            conf.join("zoo.cfg")
+        );
+        assert_eq!(volume.id().as_deref(), Some("1\n"));
+    }
+}
+
+#[test]
 fn variables_become_settings_and_extra_ones_stand_last() {
     let volume = Volume::new();
     let given = [
