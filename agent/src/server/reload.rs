@@ -1,6 +1,8 @@
 //! Reloads the settings after SIGHUP. A helper thread reads them, because a file system or a name
 //! server may be slow; the loop applies them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::logging;
 use crate::net::certificates::InUse;
 use crate::reload_result::{self, Outcome};
@@ -17,6 +19,8 @@ pub struct Reloader {
     source: Source,
     /// The settings as they were last read, as text.
     current: String,
+    /// Their `Settings::hashes`.
+    hashes: BTreeMap<String, u64>,
     pool: Pool<Reloaded>,
     /// Another reload was requested while one was running.
     again: bool,
@@ -29,7 +33,8 @@ impl Reloader {
     pub fn new(source: Source, settings: &Settings, wake: &Wake) -> Reloader {
         let pool = Pool::new("reload", 1, wake);
         let users = UsersWatch::new(source.clone(), wake);
-        Reloader { users, source, current: settings.to_string(), pool, again: false, count: 0 }
+        let (current, hashes) = (settings.to_string(), settings.hashes.clone());
+        Reloader { users, source, current, hashes, pool, again: false, count: 0 }
     }
 
     /// The settings as they were last read, as text.
@@ -47,7 +52,8 @@ impl Server {
         }
         systemd.reloading();
         let (source, before) = (reloader.source.clone(), reloader.current.clone());
-        if let Err(error) = reloader.pool.run(move || read_again(&source, &before)) {
+        let hashes = reloader.hashes.clone();
+        if let Err(error) = reloader.pool.run(move || read_again(&source, &before, &hashes)) {
             log::error!("settings: reload_refused reason=\"{error}\"");
             self.end_reload(&Err(error.to_string()));
         }
@@ -71,7 +77,7 @@ impl Server {
         changes.extend(self.parts.admin.iter().flat_map(|admin| admin.reload(&new)));
         self.parts.memory.tree_percent = new.tree_memory_percent;
         let Parts { reloader, sasl, whitelist, clients, peers, certificates, .. } = &mut self.parts;
-        reloader.current = new.to_string();
+        (reloader.current, reloader.hashes) = (new.to_string(), new.hashes);
         changes.extend(sasl.replace(new.sasl));
         *whitelist = new.whitelist;
         let limits = clients.limits_mut();
@@ -106,7 +112,8 @@ impl Server {
 }
 
 /// The settings that a reload applies, by the beginnings of their lines.
-const TAKES_EFFECT: [&str; 7] = [
+const TAKES_EFFECT: [&str; 8] = [
+    "metricsProvider.ssl.",
     "4lw.commands.whitelist=",
     "admin.needClientAuth=",
     "maxClientCnxns=",
@@ -116,8 +123,13 @@ const TAKES_EFFECT: [&str; 7] = [
     "ssl.",
 ];
 /// The same where there is SASL for clients.
-const SASL_TAKES_EFFECT: [&str; 4] =
-    ["java.security.auth.login.config=", "sasl.", "kerberos.", "security.auth_to_local="];
+const SASL_TAKES_EFFECT: [&str; 5] = [
+    "java.security.auth.login.config=",
+    "SASLAuthenticationProvider.superPassword=",
+    "sasl.",
+    "kerberos.",
+    "security.auth_to_local=",
+];
 /// The same where there is SASL between servers.
 const PEERS_SASL_TAKES_EFFECT: [&str; 4] = [
     "java.security.auth.login.config=",
@@ -128,7 +140,7 @@ const PEERS_SASL_TAKES_EFFECT: [&str; 4] = [
 /// Lines that are present whenever SASL is enabled for clients, and between servers.
 const KNOW_SASL: [&str; 2] = ["\nallowSaslFailedClients=", "\nquorum.auth.enableSasl=true"];
 
-fn read_again(source: &Source, before: &str) -> Reloaded {
+fn read_again(source: &Source, before: &str, hashes: &BTreeMap<String, u64>) -> Reloaded {
     let settings = match settings::load(source) {
         Ok(settings) => settings,
         Err(refusal) => {
@@ -170,6 +182,79 @@ fn read_again(source: &Source, before: &str) -> Reloaded {
             changes.push(format!("{line} (needs a restart)"));
         }
     }
+    for key in hidden_changes(hashes, &settings.hashes, &after) {
+        if takes_effect(&format!("{key}=")) {
+            log::info!("settings: reloaded {key}");
+            changes.push(key.to_owned());
+        } else {
+            log::warn!("settings: needs_restart {key}");
+            changes.push(format!("{key} (needs a restart)"));
+        }
+    }
     logging::set_level(settings.log_level);
     Ok(Box::new((settings, changes)))
+}
+
+/// The keys that were added, changed or removed, and whose values the text of the settings does not show.
+fn hidden_changes<'a>(
+    before: &'a BTreeMap<String, u64>,
+    after: &'a BTreeMap<String, u64>,
+    text: &str,
+) -> BTreeSet<&'a str> {
+    let shown: BTreeSet<&str> = text.lines().filter_map(|line| line.split('=').next()).collect();
+    // The list of members has lines of its own, and each reconfig names another file.
+    let is_listed = |key: &str| {
+        ["server.", "group.", "weight.", "dynamicConfigFile"].iter().any(|it| key.starts_with(it))
+    };
+    let changed =
+        before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key));
+    changed.map(String::as_str).filter(|key| !shown.contains(key) && !is_listed(key)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::keys::{KEYS, Support, ValueType};
+
+    /// Goal: no key changes in silence: a reload names it, whether it is set or taken out again.
+    #[test]
+    fn a_reload_names_every_key_that_changes() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("zoo.cfg");
+        let source = Source { file: Some(file.clone()), ..Source::default() };
+        let write = |line: &str| std::fs::write(&file, format!("dataDir=/a\nclientPort=1\n{line}"));
+        write("").unwrap();
+        let (plain, mut walked, mut silent) = (settings::load(&source).unwrap(), 0, Vec::new());
+        for key in KEYS.iter().filter(|key| key.support == Support::Honoured) {
+            let values: &[&str] = match (key.name, key.value_type) {
+                ("forceSync" | "leaderServes" | "skipACL", _) => &["yes", "no"],
+                ("4lw.commands.whitelist", _) => &["ruok"],
+                (name, _) if name.ends_with("superDigest") => {
+                    &["super:AAAAAAAAAAAAAAAAAAAAAAAAAAA="]
+                }
+                (_, ValueType::Flag | ValueType::Switch) => &["true", "false"],
+                (_, ValueType::Int) => &["7", "7000"],
+                (_, ValueType::Decimal) => &["0.7"],
+                // Any other text might be looked up.
+                (_, ValueType::Text) => &["127.0.0.7"],
+            };
+            let mut named = Vec::new();
+            for value in values {
+                write(&format!("{}={value}", key.name)).unwrap();
+                let Ok(set) = read_again(&source, &plain.to_string(), &plain.hashes) else {
+                    continue;
+                };
+                write("").unwrap();
+                let unset = read_again(&source, &set.0.to_string(), &set.0.hashes).unwrap();
+                named.push(
+                    [set.1, unset.1]
+                        .iter()
+                        .all(|all| all.iter().any(|it| it.starts_with(key.name))),
+                );
+            }
+            silent.extend((!named.is_empty() && !named.contains(&true)).then_some(key.name));
+            walked += usize::from(!named.is_empty());
+        }
+        assert!(silent.is_empty() && walked > 80, "of {walked} keys: {silent:?}");
+    }
 }

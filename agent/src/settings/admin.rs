@@ -296,8 +296,7 @@ fn with_tls(values: &Values, port: HttpPort, stores: Stores) -> Result<HttpPort,
         return Err(values.refuse(&key, &reason, "name the file".to_owned()));
     }
     // The files may exist only on the target host.
-    let opened =
-        secure::open(&stores).map_err(|fault| values.defer(secure::refusal(values, fault)));
+    let opened = secure::open(&stores).map_err(|fault| secure::defer(values, fault));
     let opened = opened.ok().map(|(server, opened)| (server, opened.own.map(|own| own.not_after)));
     Ok(HttpPort { stores: Some(stores), opened, ..port })
 }

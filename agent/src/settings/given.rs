@@ -86,8 +86,9 @@ pub struct Values {
     given: BTreeMap<String, Given>,
     /// Values that a later line with the same key has replaced.
     replaced: Vec<(String, Given)>,
-    /// Deferred refusals: only the target host can decide whether they apply.
-    deferred: RefCell<Vec<Refusal>>,
+    /// Deferred refusals: only the target host can decide whether they apply, unless they are marked as
+    /// certain.
+    deferred: RefCell<Vec<(Refusal, bool)>>,
     warnings: RefCell<Vec<Warning>>,
     asked: RefCell<BTreeSet<String>>,
 }
@@ -164,6 +165,13 @@ impl Values {
         known.into_iter().map(mask).collect()
     }
 
+    /// A hash of the value of each key that has an effect, to notice changes without keeping secrets.
+    pub fn hashes(&self) -> BTreeMap<String, u64> {
+        let counts = |key: &str| keys::find(key).is_some_and(|it| it.support == Support::Honoured);
+        let all = self.given.iter().filter(|(key, _)| counts(key));
+        all.map(|(key, it)| (key.clone(), zk_core::hash::hash(0, it.value.as_bytes()))).collect()
+    }
+
     /// A whole number within `range`, or `default` when the key isn't given.
     pub fn int(&self, key: &str, default: i64, range: RangeInclusive<i64>) -> Result<i64, Refusal> {
         let Some(text) = self.text(key) else { return Ok(default) };
@@ -214,11 +222,16 @@ impl Values {
 
     /// Defers a refusal that only the target host can confirm, so that loading continues.
     pub fn defer(&self, refusal: Refusal) {
-        self.deferred.borrow_mut().push(refusal);
+        self.deferred.borrow_mut().push((refusal, false));
+    }
+
+    /// Defers a refusal that holds on every host, for the sake of tools that do not use the setting.
+    pub fn defer_certain(&self, refusal: Refusal) {
+        self.deferred.borrow_mut().push((refusal, true));
     }
 
     /// Removes and returns the deferred refusals.
-    pub fn take_deferred(&self) -> Vec<Refusal> {
+    pub fn take_deferred(&self) -> Vec<(Refusal, bool)> {
         self.deferred.take()
     }
 

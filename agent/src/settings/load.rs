@@ -131,17 +131,24 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
         secure,
         sasl,
         peers: ensemble.map(|ensemble| ensemble.peers),
+        hashes: values.hashes(),
         warnings: Vec::new(),
     };
-    for refusal in values.take_deferred() {
-        if !source.elsewhere {
+    decide_deferred(source, values)?;
+    Ok(Settings { warnings: values.take_warnings(), ..settings })
+}
+
+/// Deferred refusals become warnings where the settings may be for another host.
+fn decide_deferred(source: &Source, values: &Values) -> Result<(), Refusal> {
+    for (refusal, is_certain) in values.take_deferred() {
+        if is_certain || !source.elsewhere {
             return Err(refusal);
         }
         let Refusal { origin, given, reason, remedy, .. } = refusal;
         let key = given.split('=').next().unwrap_or_default();
         values.warn_at(origin, key, format!("{reason}; on the host itself: {remedy}"));
     }
-    Ok(Settings { warnings: values.take_warnings(), ..settings })
+    Ok(())
 }
 
 pub(super) fn directories(values: &Values, source: &Source) -> Result<(PathBuf, PathBuf), Refusal> {

@@ -88,6 +88,8 @@ pub struct Settings {
     pub peers: Option<PeerSettings>,
     /// The core's configuration. `seed` is still 0: it does not come from a file.
     pub core: Config,
+    /// Of the given values, by key. The text of the settings does not show them all.
+    pub hashes: std::collections::BTreeMap<String, u64>,
     pub warnings: Vec<Warning>,
 }
 

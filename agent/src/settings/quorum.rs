@@ -80,7 +80,7 @@ pub fn read(
         Ok(opened) => opened,
         // The files may exist only on the target host.
         Err(fault) => {
-            values.defer(secure::refusal(values, fault));
+            secure::defer(values, fault);
             return Ok(Some(tls));
         }
     };
@@ -106,6 +106,7 @@ pub fn open(stores: &Stores) -> Result<(Ends, Opened), Fault> {
         key: format!("{FAMILY}trustStore.location"),
         text: refusal.to_string(),
         may_pass: false,
+        is_certain: true,
     })?;
     Ok((Ends { server, client }, opened))
 }

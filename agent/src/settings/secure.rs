@@ -73,7 +73,7 @@ pub fn read(
             settings.opened = Some((server, opened.own.map(|own| own.not_after)));
         }
         // The files may exist only on the target host.
-        Err(fault) => values.defer(refusal(values, fault)),
+        Err(fault) => defer(values, fault),
     }
     Ok(settings)
 }
@@ -88,14 +88,18 @@ pub fn open(stores: &Stores) -> Result<(Server, Opened), Fault> {
         key: stores.key_of(&refusal),
         text: refusal.to_string(),
         may_pass: false,
+        is_certain: true,
     })?;
     Ok((server, opened))
 }
 
-/// Converts an error of the stores into a refusal.
-pub fn refusal(values: &Values, fault: Fault) -> Refusal {
+/// Defers an error of the stores as a refusal.
+pub fn defer(values: &Values, fault: Fault) {
     let (reason, remedy) =
         fault.text.rsplit_once("; ").unwrap_or((&fault.text, "correct the file"));
     let refusal = values.refuse(&fault.key, reason, remedy.to_owned());
-    Refusal { may_pass: fault.may_pass, ..refusal }
+    match fault.is_certain {
+        true => values.defer_certain(refusal),
+        false => values.defer(Refusal { may_pass: fault.may_pass, ..refusal }),
+    }
 }

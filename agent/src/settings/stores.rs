@@ -65,6 +65,8 @@ pub struct Fault {
     pub text: String,
     /// The error may be temporary.
     pub may_pass: bool,
+    /// The file was read, and would be refused on every host.
+    pub is_certain: bool,
 }
 
 /// What the files hold.
@@ -188,7 +190,8 @@ impl Stores {
                 may_pass: files::may_pass(&error),
                 ..fault(error.to_string())
             })?;
-            tls.revoked = store::revoked(&bytes).map_err(|error| fault(error.to_string()))?;
+            tls.revoked = store::revoked(&bytes)
+                .map_err(|error| Fault { is_certain: true, ..fault(error.to_string()) })?;
         }
         Ok(Opened { tls, own, warnings })
     }
@@ -222,7 +225,13 @@ impl Stores {
         let bytes = read(&file.path, store::BYTES_MAX as u64);
         let bytes = bytes.map_err(|error| unread(&file.path, error))?;
         let fault = |error: StoreError| {
-            self.fault(&format!("{name}.location"), &file.path, error.to_string())
+            // Only the server's unit may have the password, as a credential.
+            let is_locked = matches!(
+                error,
+                StoreError::WrongPassword | StoreError::Key(store::KeyError::NoPassword)
+            );
+            let fault = self.fault(&format!("{name}.location"), &file.path, error.to_string());
+            Fault { is_certain: !(is_locked && password.is_empty()), ..fault }
         };
         let loaded = open(&bytes, &password).map_err(fault)?;
         let told = loaded.warnings.into_iter();
@@ -232,7 +241,7 @@ impl Stores {
 
     fn fault(&self, name: &str, path: &Path, text: String) -> Fault {
         let text = format!("{}: {text}", path.display());
-        Fault { key: format!("{}{name}", self.family), text, may_pass: false }
+        Fault { key: format!("{}{name}", self.family), text, may_pass: false, is_certain: false }
     }
 
     /// The key whose file a refusal is about.
