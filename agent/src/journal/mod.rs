@@ -121,7 +121,7 @@ fn cut(text: &str, bytes_max: usize) -> &str {
 }
 
 /// The fields of a line `room: event key=value`, the first of each name. They end at the first
-/// quote: a client's text stands in quotes, and may hold more of them.
+/// quote, because a client's text is logged in quotes and may itself contain one.
 fn line_fields(line: &str, field: &mut dyn FnMut(&str, &str)) {
     let (line, mut seen) = (line.split('"').next().unwrap_or(line), [false; 5]);
     let pairs = line.split(' ').filter_map(|word| word.split_once('=')).take(PAIRS_MAX);

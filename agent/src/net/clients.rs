@@ -74,7 +74,6 @@ pub struct Clients {
     large_bytes: usize,
     /// TLS handshakes; `None` when no port accepts TLS.
     entrance: Option<Box<Entrance>>,
-    /// For the lines about clients that are over a limit, or at the wrong port.
     /// Why clients were refused.
     pub refusals: Refusals,
     /// The network threads; `None` when the loop drives all sockets.

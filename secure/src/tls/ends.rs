@@ -24,8 +24,8 @@ use super::verify::Verifier;
 
 /// Servers whose sessions a client remembers.
 const SESSIONS_MAX: usize = 64;
-/// Bytes of the trusted subjects that clients are told; more are left out altogether. Java refuses a message
-/// above 32 KiB.
+/// The server sends clients the trusted subjects, or none if they take more than these bytes. Java refuses a
+/// message above 32 KiB.
 const HINT_BYTES_MAX: usize = 30_000;
 
 /// Why settings cannot be used, or a name cannot be dialled.

@@ -23,7 +23,7 @@ use crate::trust::{Role, Trust, is_signed};
 pub(super) struct Verifier {
     pub trust: Trust,
     pub algorithms: WebPkiSupportedAlgorithms,
-    /// The subjects that clients are told, to choose their certificates by.
+    /// The server sends these subjects, so that a client can choose its certificate.
     pub hints: Vec<DistinguishedName>,
     pub clients: ClientCertificates,
     pub names: Names,

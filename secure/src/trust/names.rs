@@ -68,8 +68,8 @@ impl General {
         General(element.tag, element.body.to_vec())
     }
 
-    /// All names of a certificate that constraints apply to. Its subject stands in for kinds of alternative
-    /// names that it lacks.
+    /// All names of a certificate that constraints apply to. The subject's common name and e-mail address
+    /// count where alternative names are missing.
     pub fn all(subject: &[u8], alternatives: &[General]) -> Result<Vec<General>, Malformed> {
         let (mut all, parts) = (alternatives.to_vec(), parts(subject)?);
         let values = |wanted| parts.iter().flatten().filter(move |(oid, _)| *oid == wanted);
