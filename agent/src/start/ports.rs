@@ -93,9 +93,12 @@ pub(super) fn listen_to_peers(
     poll: &Poll,
     wake: &Wake,
 ) -> Result<Box<Peers>, Failure> {
-    let listeners = peers::bind(settings, passed).map_err(Failure::Peers)?;
-    let peers = Peers::new(settings, listeners, poll.registry(), wake);
-    let peers = peers.map_err(system("register with the poll"))?;
+    let mut bound = settings.clone();
+    let listeners = peers::bind(&mut bound, passed).map_err(Failure::Peers)?;
+    let peers = Peers::new(&bound, listeners, poll.registry(), wake);
+    let mut peers = peers.map_err(system("register with the poll"))?;
+    // Addresses that are missing now are tried while the server runs.
+    peers.listen_at(&settings.election, &settings.quorum);
     for (port, address) in peers.addresses() {
         log::info!("start: listening port={port:?} address={address}");
     }

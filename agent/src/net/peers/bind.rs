@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use zk_core::Port;
 
 use super::LISTENERS_MAX;
+use crate::net::resolver::HostPort;
 use crate::net::socket_activation::{self, PassedSockets};
 use crate::net::{Listener, resolver};
 use crate::settings::PeerSettings;
@@ -13,19 +14,37 @@ use crate::settings::PeerSettings;
 /// Time between two attempts to bind a port, in ms.
 const PAUSE_MS: u64 = 1000;
 
-/// Binds this server's ports for its peers, with the configured number of attempts.
+/// Binds this server's ports for its peers, with the configured number of attempts. One address is
+/// enough for a port: those that this host lacks at present are taken out of `settings`.
 ///
 /// # Errors
 /// The error of the last attempt, with the address.
 pub fn bind(
-    settings: &PeerSettings,
+    settings: &mut PeerSettings,
     passed: &mut PassedSockets,
 ) -> Result<Vec<(Port, Listener)>, String> {
+    let PeerSettings { election, quorum, listen_on_all, bind_attempts, .. } = settings;
     let mut listeners = Vec::new();
-    for (port, names) in [(Port::Election, &settings.election), (Port::Quorum, &settings.quorum)] {
-        for name in places(names, settings.listen_on_all) {
-            listeners.push((port, bind_one(port, name, settings, passed)?));
+    for (port, names) in [(Port::Election, election), (Port::Quorum, quorum)] {
+        let mut bound = Vec::new();
+        for attempt in 1.. {
+            let Err((place, why)) = bind_all(port, names, *listen_on_all, passed, &mut bound)
+            else {
+                break;
+            };
+            let port = socket_activation::name_of(port);
+            if bind_attempts.is_some_and(|most| attempt >= most) {
+                return Err(format!(
+                    "cannot listen on the {port} port {place} after {attempt} attempts: {why}; check \
+                     that myid has the number of this host's line in the list, and that the port is \
+                     free; only behind NAT set quorumListenOnAllIPs=true"
+                ));
+            }
+            log::warn!("peers: bind_failed port={port} address={place} error=\"{why}\"");
+            std::thread::sleep(std::time::Duration::from_millis(PAUSE_MS));
         }
+        *names = bound.iter().map(|(name, _)| name.clone()).collect();
+        listeners.extend(bound.into_iter().map(|(_, listener)| (port, listener)));
     }
     Ok(listeners)
 }
@@ -41,34 +60,30 @@ pub(super) fn places(
     fresh.map(|(_, name)| name).take(LISTENERS_MAX / 2)
 }
 
-fn bind_one(
+/// Adds to `bound` the addresses that it lacks. The error is an address, and why it cannot be bound.
+fn bind_all(
     port: Port,
-    name: &(String, u16),
-    settings: &PeerSettings,
+    names: &[HostPort],
+    everywhere: bool,
     passed: &mut PassedSockets,
-) -> Result<Listener, String> {
-    let mut attempt = 0;
-    loop {
-        let why = match address_of(name, settings.listen_on_all) {
-            None => "no such host".to_owned(),
-            Some(address) => match open(port, address, passed) {
-                Ok(listener) => return Ok(listener),
-                Err(e) => e.to_string(),
-            },
-        };
-        attempt += 1;
-        let port = socket_activation::name_of(port);
-        let place = format!("{}:{}", name.0, name.1);
-        if settings.bind_attempts.is_some_and(|most| attempt >= most) {
-            return Err(format!(
-                "cannot listen on the {port} port {place} after {attempt} attempts: {why}; check \
-                 that myid has the number of this host's line in the list, and that the port is \
-                 free; only behind NAT set quorumListenOnAllIPs=true"
-            ));
+    bound: &mut Vec<(HostPort, Listener)>,
+) -> Result<(), (String, String)> {
+    let mut missing = None;
+    for name in places(names, everywhere) {
+        if bound.iter().any(|(known, _)| known == name) {
+            continue;
         }
-        log::warn!("peers: bind_failed port={port} address={place} error=\"{why}\"");
-        std::thread::sleep(std::time::Duration::from_millis(PAUSE_MS));
+        let failed = |why: String| (format!("{}:{}", name.0, name.1), why);
+        match address_of(name, everywhere).map(|address| open(port, address, passed)) {
+            Some(Ok(listener)) => bound.push((name.clone(), listener)),
+            Some(Err(e)) if e.kind() != io::ErrorKind::AddrNotAvailable => {
+                return Err(failed(e.to_string()));
+            }
+            Some(Err(e)) => missing = Some(failed(e.to_string())),
+            None => missing = Some(failed("no such host".to_owned())),
+        }
     }
+    missing.filter(|_| bound.is_empty()).map_or(Ok(()), Err)
 }
 
 fn open(port: Port, address: SocketAddr, passed: &mut PassedSockets) -> io::Result<Listener> {

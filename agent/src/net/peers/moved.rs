@@ -1,4 +1,5 @@
-//! Ports of this server that move when the ensemble is reconfigured.
+//! Ports of this server that move when the ensemble is reconfigured, or whose address was missing at
+//! the start.
 //!
 //! Connections to the old port stay open. A port that cannot be bound is tried again every second,
 //! with a new lookup of its name on the resolver's threads.
@@ -9,9 +10,10 @@ use mio::{Interest, Token};
 use zk_core::Port;
 
 use super::bind::{all_addresses, places};
+use super::unreachable::Unreachable;
 use super::{LISTENERS_MAX, Lookup, Peers, TOKENS};
 use crate::net::resolver::HostPort;
-use crate::net::{Listener, resolver};
+use crate::net::{Listener, resolver, socket_activation};
 use crate::settings::PeerSettings;
 
 /// Time between two attempts to bind a port, in ms.
@@ -30,6 +32,8 @@ pub(super) struct Moves {
     due_ms: Option<i64>,
     /// A listener was opened or closed.
     moved: bool,
+    /// Spaces out the lines about addresses that cannot be bound.
+    failures: Unreachable,
 }
 
 impl Moves {
@@ -45,6 +49,7 @@ impl Moves {
             asked: Vec::new(),
             due_ms: None,
             moved: false,
+            failures: Unreachable::default(),
         }
     }
 
@@ -137,7 +142,13 @@ impl Peers {
     }
 
     fn try_later(&mut self, port: Port, place: &HostPort, why: &str, now_ms: i64) {
-        log::error!("peers: bind_failed port={port:?} address={place:?} error=\"{why}\"");
+        if self.moves.failures.note(place, why, now_ms).is_some() {
+            let ((host, number), port) = (place, socket_activation::name_of(port));
+            log::error!(
+                "peers: bind_failed port={port} address={host}:{number} error=\"{why}\" (it is tried \
+                 again every second)"
+            );
+        }
         self.moves.due_ms = Some(now_ms + PAUSE_MS);
         self.wake_by(now_ms + PAUSE_MS);
     }

@@ -55,7 +55,7 @@ impl Side {
         };
         let poll = Poll::new().unwrap();
         let wake = crate::worker::wake_of(mio::Waker::new(poll.registry(), Token(2)).unwrap());
-        let listeners = bind(&settings, &mut PassedSockets::default()).unwrap();
+        let listeners = bind(&mut settings.clone(), &mut PassedSockets::default()).unwrap();
         let peers = Peers::new(&settings, listeners, poll.registry(), &wake).unwrap();
         let now_ms = clock::now().mono_ms;
         Side { poll, peers, seen: Vec::new(), bytes: Vec::new(), now_ms, held: false }
@@ -339,7 +339,7 @@ fn an_endless_queue_is_cut() {
 }
 
 #[test]
-fn a_taken_port_is_told_with_what_to_do() {
+fn a_taken_port_stops_the_start_and_a_missing_address_need_not() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap();
     let settings = PeerSettings {
@@ -352,10 +352,19 @@ fn a_taken_port_is_told_with_what_to_do() {
         tls: None,
         sasl: None,
     };
-    let error = bind(&settings, &mut PassedSockets::default()).unwrap_err();
+    let error = bind(&mut settings.clone(), &mut PassedSockets::default()).unwrap_err();
     let wanted = format!("cannot listen on the election port 127.0.0.1:{}", address.port());
     assert!(error.starts_with(&wanted), "{error}");
     assert!(error.contains("after 1 attempts") && error.contains("in use"), "{error}");
+
+    let (missing, free) = ((UNKNOWN_HOST.to_owned(), 1), ("127.0.0.1".to_owned(), 0));
+    let bound = |election: Vec<_>| {
+        let mut settings = PeerSettings { election, ..settings.clone() };
+        bind(&mut settings, &mut PassedSockets::default()).ok().map(|_| settings.election)
+    };
+    assert_eq!(bound(vec![missing.clone(), free.clone()]), Some(vec![free.clone()]));
+    assert_eq!(bound(vec![missing]), None, "a port needs one of its addresses");
+    assert_eq!(bound(vec![free, settings.election[0].clone()]), None, "another server is there");
 }
 
 /// Goal: a port that moves to a name is bound after a lookup on a thread. An unknown name is
