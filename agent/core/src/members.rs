@@ -20,6 +20,17 @@ pub struct Member {
     pub observer: bool,
 }
 
+impl Member {
+    /// Whether its line has an address such as 0.0.0.0, which names no host for other servers.
+    pub fn has_wildcard(&self) -> bool {
+        self.quorum.iter().any(|(host, _)| is_wildcard(host))
+    }
+}
+
+fn is_wildcard(host: &str) -> bool {
+    host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+}
+
 /// A configuration of the ensemble.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
@@ -112,6 +123,25 @@ impl Members {
             list.servers
                 .entry(sid)
                 .and_modify(|it| *it = Server { observer: it.observer, ..server });
+        }
+        Members::of(&list)
+    }
+
+    /// The same list, in which a wildcard of another server than `me` is replaced by that server's first
+    /// proper host in `known`.
+    pub fn without_wildcards(self, me: Sid, known: &[&Members]) -> Members {
+        let is_due = self.servers.iter().any(|(sid, it)| *sid != me && it.has_wildcard());
+        let Some(Ok(mut list)) = is_due.then(|| Ensemble::parse(&self.text, &LENIENT)) else {
+            return self;
+        };
+        for (sid, server) in list.servers.iter_mut().filter(|(sid, _)| **sid != me) {
+            let places = known.iter().flat_map(|it| it.servers.get(sid)).flat_map(|it| &it.quorum);
+            let Some(host) = places.map(|(host, _)| host).find(|host| !is_wildcard(host)) else {
+                continue;
+            };
+            for address in server.addresses.iter_mut().filter(|it| is_wildcard(&it.host)) {
+                address.host.clone_from(host);
+            }
         }
         Members::of(&list)
     }
@@ -283,6 +313,16 @@ pub fn is_named(host: &str, name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wildcards_of_others_give_way_to_known_hosts() {
+        let list = |text: &str| Members::parse(&text.replace(' ', "\n")).unwrap();
+        let known = list("server.1=a:1:2 server.2=b:1:2 server.3=0.0.0.0:1:2");
+        let offered =
+            list("server.1=[::]:3:4;5 server.2=0.0.0.0:1:2 server.3=0.0.0.0:6:7 version=8");
+        let wanted = list("server.1=a:3:4;5 server.2=0.0.0.0:1:2 server.3=0.0.0.0:6:7 version=8");
+        assert_eq!(offered.without_wildcards(2, &[&known]), wanted);
+    }
 
     fn members(sids: &[Sid]) -> Members {
         let member = Member { quorum: Vec::new(), election: Vec::new(), observer: false };

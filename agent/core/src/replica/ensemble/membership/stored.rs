@@ -193,7 +193,7 @@ impl Membership {
     /// 0.0.0.0 in a server's own line.
     pub(super) fn localized(&self, members: Members) -> Members {
         if self.is_dynamic {
-            return members;
+            return members.without_wildcards(self.me, &[&self.known.committed, &self.file]);
         }
         let (file, known) = (&self.file, &self.known);
         // After a reconfig an unedited file may have another server's address under the same id.
