@@ -5,10 +5,10 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use zk_agent::commands::container;
 use zk_agent::commands::line::{self, Command};
 use zk_agent::commands::offline::{self, Job};
 use zk_agent::commands::tools::run::{self, Arguments, Failure, Tool};
+use zk_agent::commands::{check, container};
 use zk_agent::disk::folders::is_same;
 use zk_agent::{logging, settings, start};
 
@@ -26,10 +26,10 @@ fn main() -> ExitCode {
     match command {
         Command::Help => print(line::HELP),
         Command::Version => print(&line::version_line()),
-        Command::CheckConfig(file) => match line::check_config(file) {
-            Ok(text) => print(&text),
-            Err(refusal) => refuse(&refusal.to_string()),
-        },
+        Command::CheckConfig(file, scope) => {
+            let checked = check::run(&line::source(Some(file), Vec::new()), scope);
+            checked.map_or_else(|why| refuse(&why), |text| print(&text))
+        }
         Command::Reload(file, pid) => match line::reload(file, pid) {
             Ok(text) => print(&text),
             Err(refusal) => refuse(&refusal),

@@ -12,6 +12,7 @@ _zk_agent() {
         --from) [[ $command == log ]] && return ;;
     esac
     case $command in
+        check-config) options='--here --elsewhere' ;;
         log) options='--json --data --from --to --cut --config' ;;
         snapshot) options='--tree --json --data --config' ;;
         verify) options='--log-dir --config' ;;

@@ -25,7 +25,7 @@ struct Row<'a> {
     here: &'a str,
 }
 
-/// The rows of the table of keys: those with four columns.
+/// The rows of the tables of keys: those with four columns, and those of keys without an effect.
 fn rows(settings: &str) -> Result<Vec<Row<'_>>, String> {
     let mut rows = Vec::new();
     for line in settings.lines() {
@@ -35,8 +35,9 @@ fn rows(settings: &str) -> Result<Vec<Row<'_>>, String> {
         let columns: Vec<&str> = line.split(" | ").map(str::trim).collect();
         let (key, default, does, here) = match columns[..] {
             [key, default, does, here] => (key, default, does, here),
-            // Two empty columns share their separator.
-            [key, "|", here] => (key, "", "", here),
+            [keys, here] if here.starts_with("no effect") || here.starts_with("later") => {
+                (keys, "", "", here)
+            }
             _ => continue,
         };
         rows.push(Row { key: key.trim_end_matches('`'), default, does, here });
@@ -98,8 +99,8 @@ mod tests {
         let mut table = String::new();
         for i in 0..10 {
             let _ = writeln!(table, "| `h{i}` | {i} | does {i} | honoured |");
-            let _ = writeln!(table, "| `v{i}` | | | no effect: {i} |");
-            let _ = writeln!(table, "| `l{i}` |  |  | later: {i} |");
+            let _ = writeln!(table, "| `v{i}` | no effect: {i} |");
+            let _ = writeln!(table, "| `l{i}` | later: {i} |");
         }
         let page = filled("@DATE@ @KEYS@ @VAIN@ @LATER@", &table, "2026").unwrap();
         assert!(page.contains(".TP\n.B h3\ndoes 3 (default: 3).\n"), "{page}");

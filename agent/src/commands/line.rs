@@ -10,6 +10,7 @@ use super::offline::Job;
 use super::recover;
 use super::tools::run::{Arguments, Tool};
 use crate::admin::four_letter::version;
+use crate::settings::given::Scope;
 use crate::settings::keys::distance;
 use crate::settings::{self, Source, own_id};
 
@@ -18,7 +19,7 @@ pub const HELP: &str = "\
 zk-agent, a ZooKeeper-compatible coordination server
 
 usage: zk-agent [--config FILE] [--port PORT] [-Dname=value ...]
-       zk-agent check-config FILE
+       zk-agent check-config [--here | --elsewhere] FILE
        zk-agent container [await-list [LEAVING-HOST]]
        zk-agent reload --config FILE PID
        zk-agent backup --config FILE --to DIR|- [--keep N]
@@ -40,7 +41,9 @@ $XDG_STATE_HOME/zk-agent or ~/.local/state/zk-agent.
 commands:
   container        serve with the settings of the variables ZOO_*, as in a container;
                    await-list only waits until the servers of $ZOO_SERVERS are the voters
-  check-config     print the settings of FILE, and the lines that have no effect
+  check-config     print the settings of FILE, and the lines that have no effect, or fail as
+                   the start would; --elsewhere: missing files and addresses are only warnings;
+                   --here: they are errors also without dataDir, and so are unreadable files
   reload           check FILE, and have the server PID read it again; waits until it has
   backup           write and check a copy of the data of a running or stopped server
   recover          begin a new history from a backup, or from a stopped server's own data
@@ -66,8 +69,8 @@ pub enum Command {
         /// `-D`.
         overrides: Vec<(String, String)>,
     },
-    /// Check a settings file.
-    CheckConfig(PathBuf),
+    /// Check a settings file; with a scope, exactly the faults of that count.
+    CheckConfig(PathBuf, Option<Scope>),
     /// Have a server read its settings again: the file, and the server's process id.
     Reload(PathBuf, i32),
     /// Serve with settings from the environment.
@@ -151,10 +154,7 @@ fn server(parser: &mut Parser) -> Result<Command, Error> {
 
 fn command(name: &str, parser: &mut Parser) -> Result<Command, Error> {
     match name {
-        "check-config" => {
-            let file = parser.value().map_err(|_| "check-config needs a file")?;
-            Ok(Command::CheckConfig(file.into()))
-        }
+        "check-config" => check_command(parser),
         "container" => match parser.next()? {
             None => Ok(Command::Container),
             Some(Arg::Value(word)) if word == "await-list" => match parser.next()? {
@@ -179,6 +179,19 @@ fn command(name: &str, parser: &mut Parser) -> Result<Command, Error> {
             _ => Err(format!("no command {name:?}; pass a settings file with --config").into()),
         },
     }
+}
+
+fn check_command(parser: &mut Parser) -> Result<Command, Error> {
+    let (mut file, mut scope) = (None, None);
+    while let Some(argument) = parser.next()? {
+        match argument {
+            Arg::Long("here") => scope = Some(Scope::Process),
+            Arg::Long("elsewhere") => scope = Some(Scope::Anywhere),
+            Arg::Value(path) if file.is_none() => file = Some(path.into()),
+            other => return Err(other.unexpected()),
+        }
+    }
+    Ok(Command::CheckConfig(file.ok_or("check-config needs a file")?, scope))
 }
 
 fn reload_command(parser: &mut Parser) -> Result<Command, Error> {
@@ -270,7 +283,7 @@ pub fn source(config: Option<PathBuf>, mut overrides: Vec<(String, String)>) -> 
     let credentials = std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from);
     let own_addresses = Some(own_id::own_addresses as fn() -> _);
     let state_dir = state_dir();
-    Source { file: config, overrides, state_dir, credentials, own_addresses, elsewhere: false }
+    Source { file: config, overrides, state_dir, credentials, own_addresses, only_checks: None }
 }
 
 /// The data directory of a server without a settings file.
@@ -290,18 +303,6 @@ pub fn reload(file: PathBuf, pid: i32) -> Result<String, String> {
     // Invalid settings are refused here, without disturbing the running server.
     settings::load(&source(Some(file), Vec::new())).map_err(|refusal| refusal.to_string())?;
     super::reload::ask(pid)
-}
-
-/// What `check-config` prints: the settings, then the warnings; or why they are refused. The file may be
-/// for another host.
-pub fn check_config(file: PathBuf) -> Result<String, settings::Refusal> {
-    let source = Source { elsewhere: true, ..source(Some(file), Vec::new()) };
-    let settings = settings::load(&source)?;
-    let mut text = settings.to_string();
-    for warning in &settings.warnings {
-        text.push_str(&format!("# warning: {warning}\n"));
-    }
-    Ok(text)
 }
 
 /// What `--version` prints.
@@ -328,7 +329,7 @@ mod tests {
         assert_eq!(parsed("--config=a -Dx=1 -Dy=2=3"), {
             Ok(run(Some("a"), &[("x", "1"), ("y", "2=3")]))
         });
-        assert_eq!(parsed("check-config a"), Ok(Command::CheckConfig("a".into())));
+        assert_eq!(parsed("check-config a"), Ok(Command::CheckConfig("a".into(), None)));
         let backup = Command::Offline(None, Job::Backup("/b".into(), Some(3)));
         assert_eq!(parsed("backup --keep 3 --to /b"), Ok(backup));
         let rest = Arguments { json: true, path: Some("dir".into()), ..Arguments::default() };

@@ -8,4 +8,5 @@ pub mod recover;
 pub mod offline;
 pub mod container;
 pub mod reload;
+pub mod check;
 pub mod line;

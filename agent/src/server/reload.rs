@@ -1,26 +1,29 @@
 //! Reloads the settings after SIGHUP. A helper thread reads them, because a file system or a name
 //! server may be slow; the loop applies them.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crate::logging;
 use crate::net::certificates::InUse;
 use crate::reload_result::{self, Outcome};
 use crate::server::users::UsersWatch;
 use crate::server::{Parts, Server};
+use crate::settings::effective::{Change, Effective};
+use crate::settings::keys::Part;
 use crate::settings::{self, Settings, Source};
 use crate::worker::{Pool, Wake};
 
-/// The new settings with a line for each difference, or why they were refused.
-type Reloaded = Result<Box<(Settings, Vec<String>)>, String>;
+/// The new settings, or why they were refused.
+type Reloaded = Result<Box<Settings>, String>;
+
+/// Keys that follow the list of members, which a reconfig changes without a restart.
+const OF_THE_LIST: [&str; 5] =
+    ["peerType", "clientPort", "clientPortAddress", "secureClientPort", "secureClientPortAddress"];
 
 /// The state of reloads.
 pub struct Reloader {
     source: Source,
     /// The settings as they were last read, as text.
     current: String,
-    /// Their `Settings::hashes`.
-    hashes: BTreeMap<String, u64>,
+    pub(super) in_force: InForce,
     pool: Pool<Reloaded>,
     /// Another reload was requested while one was running.
     again: bool,
@@ -33,8 +36,8 @@ impl Reloader {
     pub fn new(source: Source, settings: &Settings, wake: &Wake) -> Reloader {
         let pool = Pool::new("reload", 1, wake);
         let users = UsersWatch::new(source.clone(), wake);
-        let (current, hashes) = (settings.to_string(), settings.hashes.clone());
-        Reloader { users, source, current, hashes, pool, again: false, count: 0 }
+        let (current, in_force) = (settings.to_string(), InForce::of(settings));
+        Reloader { users, source, current, in_force, pool, again: false, count: 0 }
     }
 
     /// The settings as they were last read, as text.
@@ -51,10 +54,9 @@ impl Server {
             return;
         }
         systemd.reloading();
-        let (source, before) = (reloader.source.clone(), reloader.current.clone());
-        let hashes = reloader.hashes.clone();
-        if let Err(error) = reloader.pool.run(move || read_again(&source, &before, &hashes)) {
-            log::error!("settings: reload_refused reason=\"{error}\"");
+        let source = reloader.source.clone();
+        let read = move || settings::load(&source).map(Box::new).map_err(|why| why.to_string());
+        if let Err(error) = reloader.pool.run(read) {
             self.end_reload(&Err(error.to_string()));
         }
     }
@@ -63,13 +65,16 @@ impl Server {
     pub(super) fn take_reloaded(&mut self) {
         self.watch_users();
         if let Some(reloaded) = self.parts.reloader.pool.next_result() {
-            let outcome = reloaded.map(|new| self.apply(new.0, new.1));
+            let outcome = reloaded.map(|new| self.apply(*new));
             self.end_reload(&outcome);
         }
     }
 
-    /// Applies the settings that can change at run time. Returns `changes` with further lines.
-    fn apply(&mut self, new: Settings, mut changes: Vec<String>) -> Vec<String> {
+    /// Applies the settings that can change at run time. Returns a line for each difference.
+    fn apply(&mut self, new: Settings) -> Vec<String> {
+        let changes = self.parts.reloader.in_force.reload(&new);
+        let mut changes: Vec<String> = changes.into_iter().map(logged).collect();
+        logging::set_level(new.log_level);
         if let Some(ensemble) = &new.core.ensemble {
             self.step(zk_core::Event::FileRead { members: &ensemble.members });
             self.on_list_read();
@@ -77,7 +82,7 @@ impl Server {
         changes.extend(self.parts.admin.iter().flat_map(|admin| admin.reload(&new)));
         self.parts.memory.tree_percent = new.tree_memory_percent;
         let Parts { reloader, sasl, whitelist, clients, peers, certificates, .. } = &mut self.parts;
-        (reloader.current, reloader.hashes) = (new.to_string(), new.hashes);
+        reloader.current = new.to_string();
         changes.extend(sasl.replace(new.sasl));
         *whitelist = new.whitelist;
         let limits = clients.limits_mut();
@@ -98,6 +103,9 @@ impl Server {
     }
 
     fn end_reload(&mut self, outcome: &Outcome) {
+        if let Err(why) = outcome {
+            log::error!("settings: reload_refused reason=\"{why}\"");
+        }
         self.fit_memory();
         let Parts { reloader, systemd, .. } = &mut self.parts;
         // A second reload was requested meanwhile: only its result is reported.
@@ -111,150 +119,54 @@ impl Server {
     }
 }
 
-/// The settings that a reload applies, by the beginnings of their lines.
-const TAKES_EFFECT: [&str; 8] = [
-    "metricsProvider.ssl.",
-    "4lw.commands.whitelist=",
-    "admin.needClientAuth=",
-    "maxClientCnxns=",
-    "maxCnxns=",
-    "agent.logLevel=",
-    "agent.treeMemoryPercent=",
-    "ssl.",
-];
-/// The same where there is SASL for clients.
-const SASL_TAKES_EFFECT: [&str; 5] = [
-    "java.security.auth.login.config=",
-    "SASLAuthenticationProvider.superPassword=",
-    "sasl.",
-    "kerberos.",
-    "security.auth_to_local=",
-];
-/// The same where there is SASL between servers.
-const PEERS_SASL_TAKES_EFFECT: [&str; 4] = [
-    "java.security.auth.login.config=",
-    "quorum.auth.learner.",
-    "quorum.auth.server.",
-    "quorum.auth.kerberos.",
-];
-/// Lines that are present whenever SASL is enabled for clients, and between servers.
-const KNOW_SASL: [&str; 2] = ["\nallowSaslFailedClients=", "\nquorum.auth.enableSasl=true"];
-
-fn read_again(source: &Source, before: &str, hashes: &BTreeMap<String, u64>) -> Reloaded {
-    let settings = match settings::load(source) {
-        Ok(settings) => settings,
-        Err(refusal) => {
-            log::error!("settings: reload_refused reason=\"{refusal}\"");
-            return Err(refusal.to_string());
-        }
-    };
-    let (after, mut changes) = (settings.to_string(), Vec::new());
-    // Whether there is SASL is decided at the start.
-    let [clients, peers] = KNOW_SASL.map(|line| before.contains(line));
-    let takes_effect = |line: &str| {
-        let sasl = SASL_TAKES_EFFECT.iter().filter(|_| clients);
-        let sasl = sasl.chain(PEERS_SASL_TAKES_EFFECT.iter().filter(|_| peers));
-        // The core gets the rule for members only at the start.
-        let is_kept = line.starts_with("ssl.quorum.members=");
-        !is_kept && TAKES_EFFECT.iter().chain(sasl).any(|key| line.starts_with(key))
-    };
-    if KNOW_SASL.iter().any(|line| before.contains(line) && !after.contains(line)) {
-        log::warn!("settings: needs_restart no SASL");
-        changes.push("no SASL (needs a restart)".to_owned());
+/// Logs a change, and returns its line for the operator.
+fn logged(Change { text, is_applied }: Change) -> String {
+    if is_applied {
+        log::info!("settings: reloaded {text}");
+        return text;
     }
-    for line in after.lines().filter(|line| !before.lines().any(|old| old == *line)) {
-        // A reconfig changes these lines without a restart.
-        let listed = ["# ", "server.", "group.", "weight."].iter().any(|key| line.starts_with(key));
-        // This line of a member only reflects the length of its list.
-        let is_implied = line.starts_with("standaloneEnabled=")
-            && [before, &after].iter().all(|text| text.contains("# server "));
-        if is_implied || (listed && settings.core.reconfig_enabled) {
-            continue;
-        }
-        let own =
-            settings.core.ensemble.as_ref().map(|ensemble| format!("server.{}=", ensemble.me));
-        let is_another = own.is_some_and(|own| before.contains(&own) && !line.starts_with(&own));
-        if takes_effect(line) || (listed && is_another) {
-            log::info!("settings: reloaded {line}");
-            changes.push(line.to_owned());
-        } else {
-            log::warn!("settings: needs_restart {line}");
-            changes.push(format!("{line} (needs a restart)"));
-        }
-    }
-    for key in hidden_changes(hashes, &settings.hashes, &after) {
-        if takes_effect(&format!("{key}=")) {
-            log::info!("settings: reloaded {key}");
-            changes.push(key.to_owned());
-        } else {
-            log::warn!("settings: needs_restart {key}");
-            changes.push(format!("{key} (needs a restart)"));
-        }
-    }
-    logging::set_level(settings.log_level);
-    Ok(Box::new((settings, changes)))
+    log::warn!("settings: needs_restart {text}");
+    format!("{text} (needs a restart)")
 }
 
-/// The keys that were added, changed or removed, and whose values the text of the settings does not show.
-fn hidden_changes<'a>(
-    before: &'a BTreeMap<String, u64>,
-    after: &'a BTreeMap<String, u64>,
-    text: &str,
-) -> BTreeSet<&'a str> {
-    let shown: BTreeSet<&str> = text.lines().filter_map(|line| line.split('=').next()).collect();
-    // The list of members has lines of its own, and each reconfig names another file.
-    let is_listed = |key: &str| {
-        ["server.", "group.", "weight.", "dynamicConfigFile"].iter().any(|it| key.starts_with(it))
-    };
-    let changed =
-        before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key));
-    changed.map(String::as_str).filter(|key| !shown.contains(key) && !is_listed(key)).collect()
+/// The settings of the running server.
+pub struct InForce {
+    pub keys: Effective,
+    /// As it was last read.
+    list: Vec<String>,
+}
+
+impl InForce {
+    fn of(settings: &Settings) -> InForce {
+        InForce { keys: settings.effective.clone(), list: settings.list() }
+    }
+
+    /// Compares, and takes over what a reload applies.
+    fn reload(&mut self, new: &Settings) -> Vec<Change> {
+        let stays_member = self.keys.has(Part::Ensemble) && new.peers.is_some();
+        let is_dynamic = stays_member && new.core.reconfig_enabled;
+        let passed_over: &[&str] = match (stays_member, is_dynamic) {
+            (_, true) if !new.lists_servers => &OF_THE_LIST,
+            // Without reconfigs a member has no use for it; the container sets it as its list grows.
+            (true, false) => &["standaloneEnabled"],
+            _ => &[],
+        };
+        let mut changes = self.keys.reload(&new.effective, passed_over);
+        // A section of the JAAS file decides this, also without a change of any key.
+        if self.keys.has(Part::Sasl) != new.sasl.is_some() {
+            let text = if new.sasl.is_some() { "SASL" } else { "no SASL" }.to_owned();
+            changes.push(Change { text, is_applied: false });
+        }
+        let before = std::mem::replace(&mut self.list, new.list());
+        let own = new.core.ensemble.as_ref().map(|ensemble| format!("server.{}=", ensemble.me));
+        let own = own.filter(|own| stays_member && before.iter().any(|it| it.starts_with(own)));
+        for line in self.list.iter().filter(|line| !is_dynamic && !before.contains(line)) {
+            let is_applied = own.as_ref().is_some_and(|own| !line.starts_with(own));
+            changes.push(Change { text: line.clone(), is_applied });
+        }
+        changes
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::settings::keys::{KEYS, Support, ValueType};
-
-    /// Goal: no key changes in silence: a reload names it, whether it is set or taken out again.
-    #[test]
-    fn a_reload_names_every_key_that_changes() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("zoo.cfg");
-        let source = Source { file: Some(file.clone()), ..Source::default() };
-        let write = |line: &str| std::fs::write(&file, format!("dataDir=/a\nclientPort=1\n{line}"));
-        write("").unwrap();
-        let (plain, mut walked, mut silent) = (settings::load(&source).unwrap(), 0, Vec::new());
-        for key in KEYS.iter().filter(|key| key.support == Support::Honoured) {
-            let values: &[&str] = match (key.name, key.value_type) {
-                ("forceSync" | "leaderServes" | "skipACL", _) => &["yes", "no"],
-                ("4lw.commands.whitelist", _) => &["ruok"],
-                (name, _) if name.ends_with("superDigest") => {
-                    &["super:AAAAAAAAAAAAAAAAAAAAAAAAAAA="]
-                }
-                (_, ValueType::Flag | ValueType::Switch) => &["true", "false"],
-                (_, ValueType::Int) => &["7", "7000"],
-                (_, ValueType::Decimal) => &["0.7"],
-                // Any other text might be looked up.
-                (_, ValueType::Text) => &["127.0.0.7"],
-            };
-            let mut named = Vec::new();
-            for value in values {
-                write(&format!("{}={value}", key.name)).unwrap();
-                let Ok(set) = read_again(&source, &plain.to_string(), &plain.hashes) else {
-                    continue;
-                };
-                write("").unwrap();
-                let unset = read_again(&source, &set.0.to_string(), &set.0.hashes).unwrap();
-                named.push(
-                    [set.1, unset.1]
-                        .iter()
-                        .all(|all| all.iter().any(|it| it.starts_with(key.name))),
-                );
-            }
-            silent.extend((!named.is_empty() && !named.contains(&true)).then_some(key.name));
-            walked += usize::from(!named.is_empty());
-        }
-        assert!(silent.is_empty() && walked > 80, "of {walked} keys: {silent:?}");
-    }
-}
+mod tests;

@@ -3,8 +3,9 @@
 //! Nothing else of the settings takes effect that way: an edited `zoo.cfg` waits for a reload.
 
 use crate::server::{Parts, Server};
+use crate::settings::keys::Part;
 use crate::settings::stores::{Stamp, stamp};
-use crate::settings::{self, SaslSettings, Source};
+use crate::settings::{self, SaslSettings, Settings, Source};
 use crate::worker::{Pool, Wake};
 
 /// Time between two checks of the file, in ms.
@@ -13,7 +14,7 @@ const LOOK_EVERY_MS: i64 = 5000;
 /// The state of the checks, which run on a helper thread.
 pub struct UsersWatch {
     source: Source,
-    helper: Pool<(Stamp, Option<SaslSettings>)>,
+    helper: Pool<(Stamp, Option<Box<Settings>>)>,
     /// Of the file as it was last read here.
     stamp: Option<Stamp>,
     due_ms: i64,
@@ -28,16 +29,17 @@ impl UsersWatch {
 impl Server {
     pub(super) fn watch_users(&mut self) {
         let Parts { reloader, sasl, .. } = &mut self.parts;
-        let Some(SaslSettings { users_file: Some(file), lines, .. }) = sasl.settings() else {
+        let Some(SaslSettings { users_file: Some(file), .. }) = sasl.settings() else {
             return;
         };
         let watch = &mut reloader.users;
         if let Some((stamp, new)) = watch.helper.next_result() {
             watch.stamp = Some(stamp);
-            if new.as_ref().is_some_and(|new| new.lines != *lines) {
+            let Some(new) = new else { return };
+            if !reloader.in_force.keys.agrees_with(&new.effective, &[Part::Logins, Part::Sasl]) {
                 return log::warn!("settings: needs_reload the settings of SASL were edited");
             }
-            sasl.replace(new);
+            sasl.replace(new.sasl);
         } else if self.now.mono_ms >= watch.due_ms && watch.helper.pending() == 0 {
             watch.due_ms = self.now.mono_ms + LOOK_EVERY_MS;
             let (source, file, before) = (watch.source.clone(), file.clone(), watch.stamp.clone());
@@ -53,7 +55,7 @@ impl Server {
     }
 }
 
-fn read(source: &Source) -> Option<SaslSettings> {
+fn read(source: &Source) -> Option<Box<Settings>> {
     let refused = |why| log::error!("settings: users_refused reason=\"{why}\" (the old ones stay)");
-    settings::load(source).map_err(refused).ok()?.sasl
+    settings::load(source).map_err(refused).ok().map(Box::new)
 }

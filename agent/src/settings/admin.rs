@@ -1,6 +1,5 @@
 //! The admin port, the port for Prometheus, and the unix socket for local tools.
 
-use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
@@ -8,13 +7,14 @@ use nix::unistd::User;
 use zk_core::session::ip;
 use zk_secure::tls::{ClientCertificates, Server};
 
-use crate::settings::given::{Refusal, Values};
+use crate::settings::given::{Refusal, Scope, Values};
 use crate::settings::load::Source;
 use crate::settings::stores::Stores;
 use crate::settings::{PortKind, hosts, quorum, secure};
 
 const INT_MAX: i64 = i32::MAX as i64;
-const METRICS_TLS: &str = "metricsProvider.ssl.";
+/// The prefix of the keys for TLS on the port for Prometheus.
+pub const METRICS_TLS: &str = "metricsProvider.ssl.";
 
 /// A port for HTTP.
 #[derive(Clone, Debug)]
@@ -98,47 +98,44 @@ pub struct AdminSettings {
 /// # Errors
 /// If a value is invalid, or a store cannot be used.
 pub fn read(values: &Values, source: &Source) -> Result<AdminSettings, Refusal> {
-    let naming = match values.text("metricsProvider.naming").unwrap_or("3.9") {
+    let naming = match values.word("metricsProvider.naming") {
         "3.9" => Naming::Old,
         "3.10" => Naming::New,
         "both" => Naming::Both,
         _ => return Err(unknown(values, "metricsProvider.naming", "3.9, 3.10 or both")),
     };
-    let trusts_open_root = match values.text("admin.openRootAcl").unwrap_or("local") {
+    let trusts_open_root = match values.word("admin.openRootAcl") {
         "local" => false,
         "allow" => true,
         _ => return Err(unknown(values, "admin.openRootAcl", "local or allow")),
     };
-    let console = match values.text("admin.console.enabled").map(str::to_ascii_lowercase).as_deref()
-    {
-        None | Some("local") => Console::Local,
-        Some("true") => Console::On,
-        Some("false") => Console::Off,
+    let console = match &*values.word("admin.console.enabled").to_ascii_lowercase() {
+        "local" => Console::Local,
+        "true" => Console::On,
+        "false" => Console::Off,
         _ => return Err(unknown(values, "admin.console.enabled", "true, false or local")),
     };
     Ok(AdminSettings {
         port: admin_port(values, source)?,
         metrics_port: metrics_port(values)?,
         socket: values.text("agent.adminSocket").map(PathBuf::from),
-        idle_ms: match values.int("admin.idleTimeout", 30_000, i64::MIN..=INT_MAX)? {
+        idle_ms: match values.int("admin.idleTimeout")? {
             // Jetty's "never".
             ..=0 => INT_MAX as u64,
             ms => ms as u64,
         },
         command_path: command_path(values)?,
-        snapshot: values.flag("admin.snapshot.enabled", true),
-        restore: values.flag("admin.restore.enabled", true),
-        rate_interval: values
-            .int("admin.rateLimiterIntervalInMS", 300_000, i64::MIN..=i64::MAX)?
-            .max(0) as u64,
+        snapshot: values.flag("admin.snapshot.enabled"),
+        restore: values.flag("admin.restore.enabled"),
+        rate_interval: values.int("admin.rateLimiterIntervalInMS")? as u64,
         trusts_open_root,
         trusted_users: trusted_users(values),
-        needs_read: values.flag("admin.authRequired", false),
+        needs_read: values.flag("admin.authRequired"),
         proxies: proxies(values)?,
         console,
-        console_writes: values.flag("admin.console.writes", false),
+        console_writes: values.flag("admin.console.writes"),
         naming,
-        jvm_names: values.flag("metricsProvider.jvmNames", false),
+        jvm_names: values.flag("metricsProvider.jvmNames"),
         given: values.masked(),
     })
 }
@@ -149,7 +146,7 @@ fn unknown(values: &Values, key: &str, words: &str) -> Refusal {
 
 fn command_path(values: &Values) -> Result<String, Refusal> {
     const KEY: &str = "admin.commandURL";
-    let path = values.text(KEY).unwrap_or("/commands");
+    let path = values.word(KEY);
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/-_.~".contains(c);
     if !path.starts_with('/') || !path.chars().all(is_plain) {
         return Err(unknown(values, KEY, "a path of letters, digits and /-_.~, such as /commands"));
@@ -159,7 +156,7 @@ fn command_path(values: &Values) -> Result<String, Refusal> {
 
 fn trusted_users(values: &Values) -> Vec<(String, u32)> {
     const KEY: &str = "admin.trustedUsers";
-    let names = values.text(KEY).unwrap_or("").split(',').map(str::trim);
+    let names = values.word(KEY).split(',').map(str::trim);
     let with_id = |name: &str| {
         let by_name = |_| User::from_name(name).map(|user| user.map(|it| it.uid.as_raw()));
         let found = name.parse().map(Some).or_else(by_name);
@@ -167,7 +164,7 @@ fn trusted_users(values: &Values) -> Vec<(String, u32)> {
         if id.is_none() {
             let remedy = "give names or numbers of this host's users, with commas between";
             let refusal = values.refuse(KEY, &format!("there is no user {name:?}"), remedy.into());
-            values.defer(Refusal { may_pass: found.is_err(), ..refusal });
+            values.defer(Scope::Host, Refusal { may_pass: found.is_err(), ..refusal });
         }
         Some((name.to_owned(), id?))
     };
@@ -177,7 +174,7 @@ fn trusted_users(values: &Values) -> Vec<(String, u32)> {
 fn proxies(values: &Values) -> Result<Vec<String>, Refusal> {
     const KEY: &str = "admin.trustedProxies";
     const SWITCH: &str = "IPAuthenticationProvider.usexforwardedfor";
-    let list = values.text(KEY).unwrap_or("").split(',').map(str::trim);
+    let list = values.word(KEY).split(',').map(str::trim);
     let list: Vec<String> = list.filter(|rule| !rule.is_empty()).map(str::to_owned).collect();
     if !list.iter().all(|rule| ip::is_valid(rule)) {
         return Err(unknown(
@@ -186,7 +183,7 @@ fn proxies(values: &Values) -> Result<Vec<String>, Refusal> {
             "addresses or networks with commas between, such as 10.0.0.0/8",
         ));
     }
-    let is_on = values.flag(SWITCH, false);
+    let is_on = values.flag(SWITCH);
     if is_on && list.is_empty() {
         values.warn(SWITCH, format!("has no effect: any caller can write that header; set {KEY}"));
     } else if !is_on {
@@ -196,18 +193,21 @@ fn proxies(values: &Values) -> Result<Vec<String>, Refusal> {
 }
 
 fn admin_port(values: &Values, source: &Source) -> Result<Option<HttpPort>, Refusal> {
-    let host = values.text("admin.serverAddress").unwrap_or("127.0.0.1");
-    let port = values.int("admin.serverPort", 8080, 0..=65_535);
-    let kind =
-        match ["admin.forceHttps", "admin.portUnification"].map(|key| values.flag(key, false)) {
-            [true, _] => PortKind::Secure,
-            [false, true] => PortKind::Either,
-            [false, false] => PortKind::Plain,
-        };
-    let needs_certificates = values.flag("admin.needClientAuth", false);
-    if !values.flag("admin.enableServer", !values.with_prefix("admin.").is_empty()) {
+    const SWITCH: &str = "admin.enableServer";
+    let host = values.word("admin.serverAddress");
+    let port = values.int("admin.serverPort");
+    let kind = match ["admin.forceHttps", "admin.portUnification"].map(|key| values.flag(key)) {
+        [true, _] => PortKind::Secure,
+        [false, true] => PortKind::Either,
+        [false, false] => PortKind::Plain,
+    };
+    let needs_certificates = values.flag("admin.needClientAuth");
+    let is_implied = !values.has(SWITCH) && !values.with_prefix("admin.").is_empty();
+    if !values.flag(SWITCH) && !is_implied {
         return Ok(None);
     }
+    values.settle(SWITCH, true);
+    values.settle("admin.portUnification", kind == PortKind::Either);
     let port = plain_port(values, "admin.serverAddress", host, port? as u16)?;
     if kind == PortKind::Plain {
         if needs_certificates {
@@ -229,12 +229,13 @@ fn admin_port(values: &Values, source: &Source) -> Result<Option<HttpPort>, Refu
 
 fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
     const CLASS: &str = "metricsProvider.className";
+    const PLAIN: &str = "metricsProvider.httpPort";
     const HOST: &str = "metricsProvider.httpHost";
-    let host = values.text(HOST).unwrap_or("0.0.0.0");
-    let plain = values.int("metricsProvider.httpPort", 7000, -1..=65_535);
-    let secure = values.int("metricsProvider.httpsPort", -1, -1..=65_535);
+    let host = values.word(HOST);
+    let plain = values.int(PLAIN);
+    let secure = values.int("metricsProvider.httpsPort");
     let asked =
-        ["need", "want"].map(|word| values.flag(&format!("{METRICS_TLS}{word}.client.auth"), true));
+        ["need", "want"].map(|word| values.flag(&format!("{METRICS_TLS}{word}.client.auth")));
     match values.text(CLASS).and_then(|class| class.rsplit('.').next()) {
         Some("PrometheusMetricsProvider") => {}
         None | Some("DefaultMetricsProvider" | "NullMetricsProvider") => return Ok(None),
@@ -248,17 +249,18 @@ fn metrics_port(values: &Values) -> Result<Option<HttpPort>, Refusal> {
     }
     let (plain, secure) = (plain?, secure?);
     if plain < 0 && secure < 0 {
-        return Err(unknown(
-            values,
-            "metricsProvider.httpPort",
-            "a port, or metricsProvider.httpsPort",
-        ));
+        return Err(unknown(values, PLAIN, "a port, or metricsProvider.httpsPort"));
     }
     let port = plain_port(values, HOST, host, if secure < 0 { plain } else { secure } as u16)?;
+    let both = plain == secure && values.has(PLAIN);
+    values.settle(CLASS, "PrometheusMetricsProvider");
+    match secure < 0 || both {
+        true => values.settle(PLAIN, plain),
+        false => values.settle_as_unset(PLAIN),
+    }
     if secure < 0 {
         return Ok(Some(port));
     }
-    let both = plain == secure && values.has("metricsProvider.httpPort");
     let mut stores = Stores::read(values, METRICS_TLS)?;
     stores.clients = match asked {
         [true, _] => ClientCertificates::Need,
@@ -275,7 +277,7 @@ fn plain_port(values: &Values, key: &str, host: &str, port: u16) -> Result<HttpP
     }
     let address = hosts::look_up(host, port).first().copied().unwrap_or_else(|| {
         let refusal = values.refuse(key, "no such host", "give an address of this host".to_owned());
-        values.defer(Refusal { may_pass: true, ..refusal });
+        values.defer(Scope::Host, Refusal { may_pass: true, ..refusal });
         SocketAddr::new(IpAddr::from([127, 0, 0, 1]), port)
     });
     Ok(HttpPort {
@@ -299,48 +301,4 @@ fn with_tls(values: &Values, port: HttpPort, stores: Stores) -> Result<HttpPort,
     let opened = secure::open(&stores).map_err(|fault| secure::defer(values, fault));
     let opened = opened.ok().map(|(server, opened)| (server, opened.own.map(|own| own.not_after)));
     Ok(HttpPort { stores: Some(stores), opened, ..port })
-}
-
-impl fmt::Display for AdminSettings {
-    /// The settings of the ports that are on, in the syntax of zoo.cfg.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(port) = &self.port {
-            writeln!(f, "admin.enableServer=true\nadmin.serverAddress={}", port.host)?;
-            writeln!(f, "admin.serverPort={}", port.address.port())?;
-            writeln!(f, "admin.forceHttps={}", port.kind == PortKind::Secure)?;
-            writeln!(f, "admin.portUnification={}", port.kind == PortKind::Either)?;
-            let needs = port.stores.as_ref().is_some_and(|s| s.clients == ClientCertificates::Need);
-            writeln!(f, "admin.needClientAuth={needs}\nadmin.authRequired={}", self.needs_read)?;
-            writeln!(
-                f,
-                "admin.openRootAcl={}",
-                if self.trusts_open_root { "allow" } else { "local" }
-            )?;
-            writeln!(f, "admin.trustedProxies={}", self.proxies.join(","))?;
-            let users: Vec<&str> = self.trusted_users.iter().map(|(name, _)| &**name).collect();
-            writeln!(f, "admin.trustedUsers={}", users.join(","))?;
-            writeln!(f, "admin.snapshot.enabled={}", self.snapshot)?;
-            writeln!(f, "admin.restore.enabled={}", self.restore)?;
-            let console = ["false", "local", "true"][self.console as usize];
-            writeln!(f, "admin.console.enabled={console}")?;
-            writeln!(f, "admin.console.writes={}", self.console_writes)?;
-        }
-        if let Some(port) = &self.metrics_port {
-            writeln!(f, "metricsProvider.className=PrometheusMetricsProvider")?;
-            writeln!(f, "metricsProvider.httpHost={}", port.host)?;
-            for (key, kind) in [("httpPort", PortKind::Secure), ("httpsPort", PortKind::Plain)] {
-                if port.kind != kind {
-                    writeln!(f, "metricsProvider.{key}={}", port.address.port())?;
-                }
-            }
-        }
-        if self.naming != Naming::Old {
-            writeln!(
-                f,
-                "metricsProvider.naming={}",
-                ["3.9", "3.10", "both"][self.naming as usize]
-            )?;
-        }
-        self.socket.iter().try_for_each(|path| writeln!(f, "agent.adminSocket={}", path.display()))
-    }
 }

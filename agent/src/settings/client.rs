@@ -5,11 +5,10 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use crate::settings::PortKind;
-use crate::settings::given::{Refusal, Values};
-use crate::settings::hosts;
+use crate::settings::given::{Refusal, Scope, Values};
 use crate::settings::load::Source;
 use crate::settings::servers::{HostPort, ServerLine, ServerList};
+use crate::settings::{PortKind, hosts, stores};
 
 /// The port of a server that is started without a file.
 const PORT: i64 = 2181;
@@ -25,13 +24,11 @@ struct Keys {
 
 #[derive(Clone, Debug)]
 pub struct ClientPorts {
-    /// The main port: the one without TLS, if there is one. The wildcard address if `unanswered` is
-    /// set.
+    /// The main port: the one without TLS, if there is one. The wildcard address if its host name
+    /// does not resolve here.
     pub address: SocketAddr,
     /// Whether the main port uses TLS.
     pub kind: PortKind,
-    /// The host name, if it does not resolve here.
-    pub unresolved: Option<String>,
     /// An additional port for TLS only.
     pub secure: Option<SocketAddr>,
 }
@@ -61,11 +58,11 @@ pub fn ports(
         (true, None) => None,
     };
     let secure_port = secure.place.as_ref().map_or(0, |(_, port)| i64::from(*port));
-    let secure_port = values.int(SECURE.port, secure_port, 0..=65535)? as u16;
+    let secure_port = values.int_or(SECURE.port, secure_port)? as u16;
     let wants_secure = secure_port != 0;
     let wants_plain = match values.has(PLAIN.port) {
         // Port 0 means any free port, unless there is a TLS port.
-        true => values.int(PLAIN.port, 0, 0..=65535)? != 0 || !wants_secure,
+        true => values.int_or(PLAIN.port, 0)? != 0 || !wants_secure,
         false => default.is_some(),
     };
     if !wants_plain && !wants_secure {
@@ -76,14 +73,17 @@ pub fn ports(
             remedy,
         ));
     }
-    let unified = values.flag("client.portUnification", false);
+    let unified = values.flag("client.portUnification");
     if !wants_plain {
-        let (address, unresolved) = address(values, source, SECURE, &secure, secure_port)?;
-        return Ok(ClientPorts { address, unresolved, kind: PortKind::Secure, secure: None });
+        let (address, host) = address(values, source, SECURE, &secure, secure_port)?;
+        // Scripts find the main port's address under this key.
+        values.settle(PLAIN.address, host);
+        values.settle_as_unset(PLAIN.port);
+        return Ok(ClientPorts { address, kind: PortKind::Secure, secure: None });
     }
-    let port = values.int(PLAIN.port, default.unwrap_or(0), 0..=65535)? as u16;
-    let (main, unresolved) = address(values, source, PLAIN, &plain, port)?;
-    let mut place = ClientPorts { address: main, unresolved, kind: PortKind::Plain, secure: None };
+    let port = values.int_or(PLAIN.port, default.unwrap_or(0))? as u16;
+    let (main, _) = address(values, source, PLAIN, &plain, port)?;
+    let mut place = ClientPorts { address: main, kind: PortKind::Plain, secure: None };
     if unified {
         place.kind = PortKind::Either;
     }
@@ -106,7 +106,7 @@ pub fn ports(
 /// operator must have meant a server with TLS only.
 fn check_stores(values: &Values, plain_port: u16) -> Result<(), Refusal> {
     for (key, _) in values.with_prefix("ssl.") {
-        if key.starts_with("ssl.quorum.") {
+        if key.starts_with("ssl.quorum.") || (plain_port != 0 && stores::serve_admin(values)) {
             continue;
         }
         if plain_port == 0 {
@@ -125,8 +125,23 @@ fn secure_place(list: &ServerList, own: Option<&ServerLine>) -> Option<HostPort>
     Some((place.host.clone(), place.port))
 }
 
-/// Returns the address of a port, and the host name if it does not resolve here.
+/// Returns the address of a port, and its host as it is printed.
 fn address(
+    values: &Values,
+    source: &Source,
+    keys: Keys,
+    listed: &Listed<'_>,
+    port: u16,
+) -> Result<(SocketAddr, String), Refusal> {
+    let (address, unresolved) = resolve(values, source, keys, listed, port)?;
+    let host = unresolved.unwrap_or_else(|| address.ip().to_string());
+    values.settle(keys.address, &host);
+    values.settle(keys.port, port);
+    Ok((address, host))
+}
+
+/// Returns the address of a port, and the host name if it does not resolve here.
+fn resolve(
     values: &Values,
     source: &Source,
     keys: Keys,
@@ -155,7 +170,7 @@ fn address(
         Some(line) => line.refuse(&reason, remedy),
         None => values.refuse(keys.address, &reason, remedy.to_owned()),
     };
-    values.defer(Refusal { may_pass: true, ..refusal });
+    values.defer(Scope::Host, Refusal { may_pass: true, ..refusal });
     let everywhere = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port);
     Ok((everywhere, Some(host.to_owned())))
 }

@@ -8,7 +8,7 @@ use std::{fs, io};
 use zk_core::{EmptyDisk, EnsembleConfig, Members};
 
 use crate::settings::files::{self, read_entries, without_mark};
-use crate::settings::given::{Origin, Refusal, Values};
+use crate::settings::given::{Origin, Refusal, Scope, Values};
 use crate::settings::keys;
 use crate::settings::servers::{HostPort, ServerLine, ServerList};
 use crate::settings::{EnsembleSettings, PeerSettings, hosts, own_id, paths};
@@ -36,17 +36,17 @@ struct Keys {
 }
 
 fn keys(values: &Values) -> Result<Keys, Refusal> {
-    if values.int("electionAlg", 3, i64::MIN..=i64::MAX)? != 3 {
+    if values.int("electionAlg")? != 3 {
         let remedy = "leave it out".into();
         return Err(values.refuse("electionAlg", "there is only one, number 3", remedy));
     }
-    let peer_type = values.text("peerType").unwrap_or("participant").to_ascii_lowercase();
+    let peer_type = values.word("peerType").to_ascii_lowercase();
     if peer_type != "participant" && peer_type != "observer" {
         let remedy = "give participant or observer".into();
         return Err(values.refuse("peerType", "no such role", remedy));
     }
     // For a Java socket, 0 means no limit.
-    let connect_timeout_ms = match values.int("cnxTimeout", 5000, 0..=INT_MAX)? {
+    let connect_timeout_ms = match values.int("cnxTimeout")? {
         0 => INT_MAX,
         given => given,
     };
@@ -57,26 +57,18 @@ fn keys(values: &Values) -> Result<Keys, Refusal> {
         );
     }
     Ok(Keys {
-        init_ticks: values.int("initLimit", 0, i64::MIN..=INT_MAX)?.max(0),
-        sync_ticks: values.int("syncLimit", 0, i64::MIN..=INT_MAX)?.max(0),
+        init_ticks: values.int_or("initLimit", 0)?,
+        sync_ticks: values.int_or("syncLimit", 0)?,
         connect_timeout_ms,
-        bind_attempts: bind_attempts(values)?,
-        listen_on_all: values.flag("quorumListenOnAllIPs", false),
-        tcp_keepalive: values.flag("tcpKeepAlive", false),
-        standalone: values.flag("standaloneEnabled", true),
-        empty_disk: match values.flag("db.autocreate", true) {
+        bind_attempts: values.int_from("electionPortBindRetry", 0)?,
+        listen_on_all: values.flag("quorumListenOnAllIPs"),
+        tcp_keepalive: values.flag("tcpKeepAlive"),
+        standalone: values.flag("standaloneEnabled"),
+        empty_disk: match values.flag("db.autocreate") {
             true => EmptyDisk::Asks,
             false => EmptyDisk::Abstains,
         },
     })
-}
-
-/// Attempts to bind a port; 0 for unlimited. A negative number means the default, as in Apache's
-/// server.
-fn bind_attempts(values: &Values) -> Result<i64, Refusal> {
-    const DEFAULT: i64 = 3;
-    let given = values.int("electionPortBindRetry", DEFAULT, i64::MIN..=INT_MAX)?;
-    Ok(if given < 0 { DEFAULT } else { given })
 }
 
 /// Reads the server list from the config file or from the dynamic file that it names.
@@ -93,6 +85,8 @@ pub fn server_list(values: &Values, file: Option<&Path>) -> Result<ServerList, R
             let remedy = "keep the list in one file".into();
             return Err(values.refuse(key, "dynamicConfigFile is given too", remedy));
         }
+        // The list is printed instead, and each reconfig names another file.
+        values.settle_as_unset("dynamicConfigFile");
         let path = file_beside(file, path);
         dynamic_list(values, &path, &mut list)?;
         list.ensemble.version = version_of(&path);
@@ -146,7 +140,7 @@ fn version_of(path: &Path) -> i64 {
 fn proposed(values: &Values, file: Option<&Path>) -> Result<Option<Members>, Refusal> {
     let Some(file) = file.filter(|_| values.has("dynamicConfigFile")) else { return Ok(None) };
     let path = pending_file(file);
-    if !values.flag("reconfigEnabled", false) {
+    if !values.flag("reconfigEnabled") {
         return Ok(None);
     }
     let read = fs::read(&path);
@@ -224,7 +218,9 @@ pub fn ensemble(
     // On a host that is not in the list, any line serves to check the remaining settings.
     let first = list.servers.first_key_value().expect("an ensemble has servers").0;
     let line = &list.servers[&me.unwrap_or(*first)];
-    if me.is_some() && own_addresses.is_some() && !keys.listen_on_all {
+    // A reconfig may give this server's line the name by which the others know it.
+    let listen_on_all = keys.listen_on_all || line.member.has_wildcard();
+    if me.is_some() && own_addresses.is_some() && !listen_on_all {
         warn_of_loopback(values, list, line);
     }
     Ok(Some(EnsembleSettings {
@@ -245,7 +241,7 @@ pub fn ensemble(
         peers: PeerSettings {
             election: line.member.election.clone(),
             quorum: line.member.quorum.clone(),
-            listen_on_all: keys.listen_on_all,
+            listen_on_all,
             bind_attempts: (keys.bind_attempts > 0).then_some(keys.bind_attempts as u32),
             connect_timeout_ms: keys.connect_timeout_ms,
             tcp_keepalive: keys.tcp_keepalive,
@@ -358,14 +354,15 @@ fn my_id(
                     id
                 }
                 Err(own_id::NotFound { why, may_pass }) => {
-                    values.defer(Refusal { may_pass, ..refuse("myid", why, REMEDY) });
+                    values.defer(Scope::Host, Refusal { may_pass, ..refuse("myid", why, REMEDY) });
                     return Ok(None);
                 }
             }
         }
         (Err(error), _) => {
             let may_pass = files::may_pass(&error);
-            values.defer(Refusal { may_pass, ..refuse("myid", error.to_string(), REMEDY) });
+            let refusal = Refusal { may_pass, ..refuse("myid", error.to_string(), REMEDY) };
+            values.defer(files::scope(&path, &error), refusal);
             return Ok(None);
         }
         (Ok(text), _) => {
@@ -443,7 +440,7 @@ fn warn(values: &Values, list: &ServerList, me: Option<i64>) {
         values.warn("peerType", "has no effect: the server list gives another role");
     }
     let upgrading = "localSessionsUpgradingEnabled";
-    if values.flag(upgrading, false) && !values.flag("localSessionsEnabled", false) {
+    if values.flag(upgrading) && !values.flag("localSessionsEnabled") {
         values.warn(upgrading, "has no effect without localSessionsEnabled");
     }
 }

@@ -5,7 +5,7 @@ use std::{fs, io};
 
 pub use zk_wire::properties::without_mark;
 
-use crate::settings::given::{Origin, Refusal};
+use crate::settings::given::{Origin, Refusal, Scope};
 use crate::settings::properties::{Entry, parse_properties};
 
 /// A larger file cannot be a config file.
@@ -32,6 +32,12 @@ pub fn may_pass(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidFilename, IsADirectory, NotADirectory, NotFound, PermissionDenied};
     let written = [NotFound, PermissionDenied, IsADirectory, NotADirectory, InvalidFilename];
     !written.contains(&error.kind())
+}
+
+/// For whom it holds that a file cannot be read.
+pub fn scope(path: &Path, error: &io::Error) -> Scope {
+    let is_hidden = error.kind() == io::ErrorKind::PermissionDenied;
+    if is_hidden || path.starts_with("/run/credentials") { Scope::Process } else { Scope::Host }
 }
 
 /// Reads a file; `what` names the file in a refusal.

@@ -1,14 +1,13 @@
-//! The value and origin of each key, and typed getters that refuse invalid values.
+//! The value and origin of each key, and getters that apply its row in the table of keys.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use zk_wire::properties::is_secret;
 
-use crate::settings::keys::{self, Support, ValueType};
+use crate::settings::keys::{self, Key, Part, Support, ValueType};
 use crate::settings::meant;
 
 /// Where a value was given.
@@ -57,6 +56,17 @@ impl fmt::Display for Refusal {
 
 impl std::error::Error for Refusal {}
 
+/// For whom a refusal holds, from the widest to the narrowest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Scope {
+    /// On every host.
+    Anywhere,
+    /// On this host, such as a file that is missing.
+    Host,
+    /// For this process. The server's unit may have other rights, and credentials.
+    Process,
+}
+
 /// Something the operator should know, but no reason not to start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
@@ -86,10 +96,11 @@ pub struct Values {
     given: BTreeMap<String, Given>,
     /// Values that a later line with the same key has replaced.
     replaced: Vec<(String, Given)>,
-    /// Deferred refusals: only the target host can decide whether they apply, unless they are marked as
-    /// certain.
-    deferred: RefCell<Vec<(Refusal, bool)>>,
+    /// Refusals that need not hold for the server itself.
+    deferred: RefCell<Vec<(Refusal, Scope)>>,
     warnings: RefCell<Vec<Warning>>,
+    /// Values that follow from more than their own key; `None` where it counts for nothing.
+    settled: RefCell<BTreeMap<String, Option<String>>>,
     asked: RefCell<BTreeSet<String>>,
 }
 
@@ -126,17 +137,22 @@ impl Values {
         }
     }
 
-    /// The value of a key. An empty one counts as given.
-    pub fn text(&self, key: &str) -> Option<&str> {
-        assert!(keys::find(key).is_some_and(|known| known.support == Support::Honoured), "{key}");
+    /// The row of a key that the server reads.
+    fn row(&self, key: &str) -> Key {
+        let row = keys::find(key).filter(|row| row.support == Support::Honoured);
         self.asked.borrow_mut().insert(key.to_owned());
+        row.unwrap_or_else(|| panic!("{key} is read, and is not honoured in the table"))
+    }
+
+    /// The value of a key, if it is given. An empty one counts as given.
+    pub fn text(&self, key: &str) -> Option<&str> {
+        self.row(key);
         self.given.get(key).map(|given| given.value.as_str())
     }
 
-    /// The value of a key that belongs to a family, such as `ssl.*`.
-    pub fn of_family(&self, key: &str) -> Option<&str> {
-        assert!(keys::find(key).is_some_and(|known| known.support == Support::Honoured), "{key}");
-        self.given.get(key).map(|given| given.value.as_str())
+    /// The value of a key, or else its default, or else an empty text.
+    pub fn word(&self, key: &str) -> &str {
+        self.text(key).or(self.row(key).default_value()).unwrap_or("")
     }
 
     /// The whole number given for a key that need not be honoured here.
@@ -165,49 +181,88 @@ impl Values {
         known.into_iter().map(mask).collect()
     }
 
-    /// A hash of the value of each key that has an effect, to notice changes without keeping secrets.
-    pub fn hashes(&self) -> BTreeMap<String, u64> {
-        let counts = |key: &str| keys::find(key).is_some_and(|it| it.support == Support::Honoured);
-        let all = self.given.iter().filter(|(key, _)| counts(key));
-        all.map(|(key, it)| (key.clone(), zk_core::hash::hash(0, it.value.as_bytes()))).collect()
+    /// Records the value that a key has in effect, where that is not simply the given one.
+    pub fn settle(&self, key: &str, value: impl fmt::Display) {
+        self.row(key);
+        self.settled.borrow_mut().insert(key.to_owned(), Some(value.to_string()));
     }
 
-    /// A whole number within `range`, or `default` when the key isn't given.
-    pub fn int(&self, key: &str, default: i64, range: RangeInclusive<i64>) -> Result<i64, Refusal> {
+    /// Records that a key counts for nothing in these settings.
+    pub fn settle_as_unset(&self, key: &str) {
+        self.settled.borrow_mut().insert(key.to_owned(), None);
+    }
+
+    /// The value that a key has in effect, and whether it is more than the table's default.
+    pub fn effective(&self, name: &str, key: &Key) -> (Option<String>, bool) {
+        if let Some(settled) = self.settled.borrow().get(name) {
+            return (settled.clone(), true);
+        }
+        let Some(Given { value, .. }) = self.given.get(name) else {
+            return (key.default_value().map(str::to_owned), false);
+        };
+        let value = match (key.value_type, whole_number(value)) {
+            (ValueType::Int { least, floor, .. }, Some(number)) if number >= least => {
+                number.max(floor).to_string()
+            }
+            _ if key.is_boolean() => value.eq_ignore_ascii_case("true").to_string(),
+            _ => value.clone(),
+        };
+        (Some(value), true)
+    }
+
+    /// A whole number within its range.
+    pub fn int(&self, key: &str) -> Result<i64, Refusal> {
+        self.int_or(key, self.default_int(key))
+    }
+
+    /// The same, but a number below `least` means the default, as in Apache's server.
+    pub fn int_from(&self, key: &str, least: i64) -> Result<i64, Refusal> {
+        let number = self.int(key)?;
+        if number >= least {
+            return Ok(number);
+        }
+        self.settle(key, self.default_int(key));
+        Ok(self.default_int(key))
+    }
+
+    /// A whole number within its range, for a key whose default is derived.
+    pub fn int_or(&self, key: &str, default: i64) -> Result<i64, Refusal> {
+        let ValueType::Int { least, most, floor } = self.row(key).value_type else {
+            panic!("{key} is no whole number in the table")
+        };
         let Some(text) = self.text(key) else { return Ok(default) };
-        let remedy = || match (*range.start(), *range.end()) {
-            (0, i64::MAX) => "give 0 or more".to_owned(),
+        let remedy = || match (least, most) {
             (least, i64::MAX) => format!("give {least} or more"),
+            (i64::MIN, most) => format!("give {most} or less"),
             (least, most) => format!("give a number from {least} to {most}"),
         };
         match whole_number(text) {
-            Some(number) if range.contains(&number) => Ok(number),
+            Some(number) if (least..=most).contains(&number) => Ok(number.max(floor)),
             Some(_) => Err(self.refuse(key, "out of range", remedy())),
             None => Err(self.refuse(key, "not a whole number", remedy())),
         }
     }
 
-    /// A decimal number, or `default`.
-    pub fn decimal(&self, key: &str, default: f64) -> Result<f64, Refusal> {
-        let Some(text) = self.text(key) else { return Ok(default) };
-        match text.parse::<f64>() {
-            Ok(number) if number.is_finite() => Ok(number),
-            _ => Err(self.refuse(key, "not a number", "give one such as 0.33".into())),
+    fn default_int(&self, key: &str) -> i64 {
+        let default = self.row(key).default_value().and_then(whole_number);
+        default.unwrap_or_else(|| panic!("{key} has no number for a default"))
+    }
+
+    /// A decimal number, or a fraction.
+    pub fn decimal(&self, key: &str) -> Result<f64, Refusal> {
+        let number = self.word(key).parse().unwrap_or(f64::NAN);
+        if self.row(key).value_type == ValueType::Fraction && !(0.0..=1.0).contains(&number) {
+            return Err(self.refuse(key, "not a fraction", "give a number from 0 to 1".into()));
+        }
+        match number.is_finite() {
+            true => Ok(number),
+            false => Err(self.refuse(key, "not a number", "give one such as 0.33".into())),
         }
     }
 
-    /// A decimal number from 0 to 1, or `default`.
-    pub fn fraction(&self, key: &str, default: f64) -> Result<f64, Refusal> {
-        let Some(text) = self.text(key) else { return Ok(default) };
-        match text.parse::<f64>() {
-            Ok(number) if (0.0..=1.0).contains(&number) => Ok(number),
-            _ => Err(self.refuse(key, "not a fraction", "give a number from 0 to 1".into())),
-        }
-    }
-
-    /// `true` or `false`, or `default`.
-    pub fn flag(&self, key: &str, default: bool) -> bool {
-        self.text(key).map_or(default, |text| text.eq_ignore_ascii_case("true"))
+    /// Whether a key is `true`.
+    pub fn flag(&self, key: &str) -> bool {
+        self.word(key).eq_ignore_ascii_case("true")
     }
 
     /// A refusal of a key. If the key is missing, the origin is the whole file.
@@ -220,18 +275,14 @@ impl Values {
         Refusal { origin, given, reason: reason.to_owned(), remedy, may_pass: false }
     }
 
-    /// Defers a refusal that only the target host can confirm, so that loading continues.
-    pub fn defer(&self, refusal: Refusal) {
-        self.deferred.borrow_mut().push((refusal, false));
-    }
-
-    /// Defers a refusal that holds on every host, for the sake of tools that do not use the setting.
-    pub fn defer_certain(&self, refusal: Refusal) {
-        self.deferred.borrow_mut().push((refusal, true));
+    /// Defers a refusal, so that loading continues: a check may be for another host, and a tool may not
+    /// use the setting.
+    pub fn defer(&self, scope: Scope, refusal: Refusal) {
+        self.deferred.borrow_mut().push((refusal, scope));
     }
 
     /// Removes and returns the deferred refusals.
-    pub fn take_deferred(&self) -> Vec<(Refusal, bool)> {
+    pub fn take_deferred(&self) -> Vec<(Refusal, Scope)> {
         self.deferred.take()
     }
 
@@ -289,33 +340,31 @@ impl Values {
         Ok(())
     }
 
-    fn check_known(&self, name: &str, value: &str, key: keys::Key) -> Result<(), Refusal> {
+    fn check_known(&self, name: &str, value: &str, key: Key) -> Result<(), Refusal> {
         let is_true = value.eq_ignore_ascii_case("true");
         let is_false = value.eq_ignore_ascii_case("false");
         match key.value_type {
-            ValueType::Int if whole_number(value).is_none() => {
+            // An unused provider of metrics may have any text for its ports.
+            ValueType::Int { .. } if whole_number(value).is_none() && key.part != Part::Metrics => {
                 return Err(self.refuse(name, "not a whole number", "give digits only".into()));
             }
-            ValueType::Decimal if value.parse::<f64>().is_err() => {
+            ValueType::Decimal | ValueType::Fraction if value.parse::<f64>().is_err() => {
                 return Err(self.refuse(name, "not a number", "give one such as 0.33".into()));
             }
             ValueType::Flag if !is_true && !is_false => {
                 let remedy = "give true or false".into();
                 return Err(self.refuse(name, "neither true nor false", remedy));
             }
-            ValueType::Switch
-                if !is_true && !is_false && !value.is_empty() && meant::protects(name) =>
-            {
-                // Treating a typo as "off" would let every client in.
+            ValueType::Guard if !is_true && !is_false && !value.is_empty() => {
                 let remedy = "give true or false, and a comment a line of its own".into();
                 return Err(self.refuse(name, "neither true nor false", remedy));
             }
-            ValueType::Switch if !is_true && !is_false => {
+            ValueType::Switch | ValueType::Guard if !is_true && !is_false => {
                 self.warn(name, "is off: only the value true turns it on");
             }
             _ => {}
         }
-        let off = matches!(key.value_type, ValueType::Flag | ValueType::Switch) && !is_true;
+        let off = key.is_boolean() && !is_true;
         match key.support {
             Support::Later(reason) if !off => {
                 self.warn(name, format!("has no effect yet: {reason}"))

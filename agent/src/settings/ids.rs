@@ -17,7 +17,7 @@ const GROUP: &str = "ssl.x509.clientCertIdSanExtractMatcherGroupIndex";
 /// # Errors
 /// If the rule is invalid. It is never ignored, because it decides a client's identity.
 pub fn read(values: &Values) -> Result<ClientId, Refusal> {
-    let by_name = match values.text(TYPE).unwrap_or("") {
+    let by_name = match values.word(TYPE) {
         "" => false,
         text if text.eq_ignore_ascii_case("subject") => false,
         text if text.eq_ignore_ascii_case("san") => true,
@@ -33,17 +33,17 @@ pub fn read(values: &Values) -> Result<ClientId, Refusal> {
         }
         return Ok(ClientId::Subject);
     }
-    let Some(kind) = Kind::of(values.int(KIND, 0, 0..=8)?) else {
+    let Some(kind) = Kind::of(values.int_or(KIND, 0)?) else {
         let remedy = "give 1 for e-mail, 2 for DNS, 6 for URI or 7 for IP address";
         return Err(values.refuse(KIND, "names of this type cannot be ids", remedy.to_owned()));
     };
     let pattern = |key| {
-        Pattern::parse(values.text(key).unwrap_or(".*")).map_err(|reason| {
+        Pattern::parse(values.word(key)).map_err(|reason| {
             let remedy = "use the pattern syntax of security.auth_to_local".to_owned();
             values.refuse(key, &reason, remedy)
         })
     };
-    let group = values.int(GROUP, 0, 0..=99)? as usize;
+    let group = values.int(GROUP)? as usize;
     let rule = Alternative::new(kind, pattern(WANTED)?, pattern(EXTRACT)?, group);
     let rule = rule.map_err(|reason| {
         let remedy = format!("give the number of a group of {EXTRACT}");

@@ -1,7 +1,5 @@
 //! `ioThreads`: how many threads read and write the sockets of clients.
 
-use std::fmt;
-
 use crate::settings::given::{Refusal, Values};
 
 const KEY: &str = "ioThreads";
@@ -23,15 +21,17 @@ impl IoThreads {
     /// # Errors
     /// When it is neither `auto` nor a number in range.
     pub fn read(values: &Values) -> Result<IoThreads, Refusal> {
-        if values.text(KEY).is_none_or(|text| text.eq_ignore_ascii_case("auto")) {
+        if values.word(KEY).eq_ignore_ascii_case("auto") {
             // It follows the process's affinity and its control group's CPU quota.
             let processors = std::thread::available_parallelism().map_or(1, usize::from);
             return Ok(IoThreads::auto(processors));
         }
-        let count = values.int(KEY, 1, 1..=COUNT_MAX).map_err(|_| {
-            let remedy = format!("give auto, or a number from 1 to {COUNT_MAX}");
-            values.refuse(KEY, "not a number of threads", remedy)
-        })?;
+        let count = values.number(KEY).filter(|count| (1..=COUNT_MAX).contains(count)).ok_or_else(
+            || {
+                let remedy = format!("give auto, or a number from 1 to {COUNT_MAX}");
+                values.refuse(KEY, "not a number of threads", remedy)
+            },
+        )?;
         Ok(IoThreads { count: count as usize, is_auto: false })
     }
 
@@ -48,12 +48,6 @@ impl IoThreads {
     /// Whether the number follows the processors.
     pub fn is_auto(self) -> bool {
         self.is_auto
-    }
-}
-
-impl fmt::Display for IoThreads {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.is_auto { f.write_str("auto") } else { self.count.fmt(f) }
     }
 }
 

@@ -1,15 +1,15 @@
 //! Reads the file, the command line and the environment, and fills in [`Settings`].
 
 use std::net::IpAddr;
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use zk_core::{Config, LocalSessions};
 use zk_secure::identity::ClientId;
 
+use crate::settings::effective::Effective;
 use crate::settings::ensemble::{Locations, check_client_address, ensemble, server_list};
 use crate::settings::files::{parse, read_entries};
-use crate::settings::given::{Origin, Refusal, Values};
+use crate::settings::given::{Origin, Refusal, Scope, Values};
 use crate::settings::io_threads::IoThreads;
 use crate::settings::properties::Entry;
 use crate::settings::{
@@ -17,11 +17,7 @@ use crate::settings::{
     Word, admin, client, credentials, digest, paths, quorum, quorum_sasl, sasl, secure,
 };
 
-const ANY: i64 = i64::MAX;
 const INT_MAX: i64 = i32::MAX as i64;
-/// The range of keys whose sign Apache's server does not check: 0 or less means off, or the
-/// minimum.
-const INTS: RangeInclusive<i64> = i64::MIN..=INT_MAX;
 /// Minimum time without a leader before read-only clients are served, in ms.
 const READ_ONLY_AFTER_MS: i64 = 2000;
 
@@ -38,9 +34,8 @@ pub struct Source {
     /// Returns the addresses of this host, by which a server without `myid` finds itself in the
     /// list. `None` if the caller must not look up names.
     pub own_addresses: Option<fn() -> Vec<IpAddr>>,
-    /// The settings are only checked and may be for another host. Errors that only that host can
-    /// confirm become warnings.
-    pub elsewhere: bool,
+    /// The settings are only checked. Refusals of a narrower scope than this become warnings.
+    pub only_checks: Option<Scope>,
 }
 
 /// Reads and checks everything.
@@ -84,8 +79,9 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
     let (data_dir, log_dir) = directories(values, source)?;
     let place = Locations { file: source.file.as_deref(), data_dir: &data_dir };
     let mut ensemble = ensemble(values, place, &mut list, source.own_addresses)?;
-    let tls = quorum::read(values, ensemble.as_ref())?;
     let logins = quorum_sasl::read(values, source, ensemble.as_ref())?;
+    let has_logins = logins.as_ref().is_some_and(|logins| logins.insists);
+    let tls = quorum::read(values, ensemble.as_ref(), has_logins)?;
     if let Some(ensemble) = &mut ensemble {
         (ensemble.peers.tls, ensemble.peers.sasl) = (tls, logins);
     }
@@ -117,10 +113,9 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
         log_dir,
         client_address: client.address,
         client_kind: client.kind,
-        client_host: client.unresolved,
         lone_line: lone.map(|line| line.given.clone()),
         backlog: backlog(values)?,
-        tree_memory_percent: values.int("agent.treeMemoryPercent", 75, 0..=100)? as u64,
+        tree_memory_percent: values.int("agent.treeMemoryPercent")? as u64,
         limits: client_limits(values, source)?,
         disk: disk(values)?,
         throttle: throttle(values, local_sessions(values, ensemble.as_ref()))?,
@@ -131,17 +126,18 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
         secure,
         sasl,
         peers: ensemble.map(|ensemble| ensemble.peers),
-        hashes: values.hashes(),
+        effective: Effective::default(),
         warnings: Vec::new(),
     };
     decide_deferred(source, values)?;
-    Ok(Settings { warnings: values.take_warnings(), ..settings })
+    let effective = Effective::of(values, settings.parts());
+    Ok(Settings { effective, warnings: values.take_warnings(), ..settings })
 }
 
-/// Deferred refusals become warnings where the settings may be for another host.
+/// In a check, a deferred refusal is a warning if it need not hold for the server, or if that would wait.
 fn decide_deferred(source: &Source, values: &Values) -> Result<(), Refusal> {
-    for (refusal, is_certain) in values.take_deferred() {
-        if is_certain || !source.elsewhere {
+    for (refusal, scope) in values.take_deferred() {
+        if source.only_checks.is_none_or(|counted| scope <= counted && !refusal.may_pass) {
             return Err(refusal);
         }
         let Refusal { origin, given, reason, remedy, .. } = refusal;
@@ -158,28 +154,29 @@ pub(super) fn directories(values: &Values, source: &Source) -> Result<(PathBuf, 
         return Err(values.refuse("dataDir", "not given", remedy));
     };
     let log = paths::directory(values, "dataLogDir")?.unwrap_or_else(|| data.clone());
+    values.settle("dataDir", data.display());
+    values.settle("dataLogDir", log.display());
     Ok((data, log))
 }
 
 fn backlog(values: &Values) -> Result<Option<i32>, Refusal> {
-    let length = values.int("clientPortListenBacklog", -1, INTS)?;
+    let length = values.int("clientPortListenBacklog")?;
     Ok((length > 0).then_some(length as i32))
 }
 
 fn client_limits(values: &Values, source: &Source) -> Result<ClientLimits, Refusal> {
     // Apache's server has no limit per address when it is started without a file.
-    let per_ip = if source.file.is_some() { 60 } else { 0 };
-    let threshold = values.int("largeRequestThreshold", -1, INTS)?;
+    let per_ip = values.int_or("maxClientCnxns", if source.file.is_some() { 60 } else { 0 })?;
+    values.settle("maxClientCnxns", per_ip);
+    let threshold = values.int("largeRequestThreshold")?;
     Ok(ClientLimits {
-        connections_per_ip_max: values.int("maxClientCnxns", per_ip, INTS)?.max(0) as u32,
-        connections_max: values.int("maxCnxns", 0, INTS)?.max(0) as u32,
-        handshake_ms: values.int("nio.sessionlessCnxnTimeout", 10_000, 1..=INT_MAX)?,
+        connections_per_ip_max: per_ip as u32,
+        connections_max: values.int("maxCnxns")? as u32,
+        handshake_ms: values.int("nio.sessionlessCnxnTimeout")?,
         request_bytes_max: request_bytes_max(values)?,
         large_request_bytes: (threshold > 0).then_some(threshold as usize),
-        large_requests_bytes_max: {
-            values.int("largeRequestMaxBytes", 104_857_600, i64::MIN..=ANY)?.max(0) as usize
-        },
-        tcp_keepalive: values.flag("clientTcpKeepAlive", false),
+        large_requests_bytes_max: values.int("largeRequestMaxBytes")? as usize,
+        tcp_keepalive: values.flag("clientTcpKeepAlive"),
         io_threads: IoThreads::read(values)?,
     })
 }
@@ -187,13 +184,13 @@ fn client_limits(values: &Values, source: &Source) -> Result<ClientLimits, Refus
 /// The minimum still fits a ConnectRequest. People write Java's largest int for "no limit", so the
 /// value is capped to leave space for a header.
 fn request_bytes_max(values: &Values) -> Result<usize, Refusal> {
-    let bytes = values.int("jute.maxbuffer", 0xf_ffff, 64..=INT_MAX)?;
+    let bytes = values.int("jute.maxbuffer")?;
     Ok(bytes.min(INT_MAX - 1024) as usize)
 }
 
 fn disk(values: &Values) -> Result<DiskSettings, Refusal> {
-    let kept = values.int("autopurge.snapRetainCount", 3, INTS)?;
-    if kept < 3 {
+    let kept = values.int("autopurge.snapRetainCount")?;
+    if values.number("autopurge.snapRetainCount").is_some_and(|given| given < kept) {
         values.warn("autopurge.snapRetainCount", "is raised to 3, the minimum");
     }
     let purge = purge_wanted(values)?;
@@ -203,9 +200,9 @@ fn disk(values: &Values) -> Result<DiskSettings, Refusal> {
     }
     Ok(DiskSettings {
         sync,
-        sync_warning_ms: values.int("fsync.warningthresholdms", 1000, i64::MIN..=ANY)?.max(0),
-        snapshots_kept: purge.then_some(kept.max(3) as u32),
-        create_directories: values.flag("datadir.autocreate", true),
+        sync_warning_ms: values.int("fsync.warningthresholdms")?,
+        snapshots_kept: purge.then_some(kept as u32),
+        create_directories: values.flag("datadir.autocreate"),
     })
 }
 
@@ -216,30 +213,31 @@ fn purge_wanted(values: &Values) -> Result<bool, Refusal> {
     let Some(text) = values.text(KEY) else { return Ok(true) };
     let digits = ["ms", "s", "m", "h", "d"].iter().find_map(|unit| text.strip_suffix(unit));
     match digits.unwrap_or(text).trim().parse::<i64>() {
-        Ok(number) => Ok(number > 0),
+        Ok(..=0) => {
+            values.settle(KEY, 0);
+            Ok(false)
+        }
+        Ok(_) => Ok(true),
         Err(_) => Err(values.refuse(KEY, "not a duration", "give hours, or 30m, 12h, 1d".into())),
     }
 }
 
 fn throttle(values: &Values, locals: LocalSessions) -> Result<ThrottleSettings, Refusal> {
     let key = |name: &str| format!("connection_throttle_{name}");
-    let weight = |name: &str, default| -> Result<i64, Refusal> {
-        let weight = values.int(&key(name), default, -INT_MAX..=INT_MAX)?;
-        Ok(if weight <= 0 { default } else { weight })
-    };
-    let local = weight("local_session_weight", 1)?;
-    let global = weight("global_session_weight", 3)?.max(local);
-    let renew = weight("renew_session_weight", 2)?.max(local);
-    let weighed = values.flag(&key("weight_enabled"), false);
+    let weight = |name: &str| values.int_from(&key(name), 1);
+    let local = weight("local_session_weight")?;
+    let global = weight("global_session_weight")?.max(local);
+    let renew = weight("renew_session_weight")?.max(local);
+    let weighed = values.flag(&key("weight_enabled"));
     let factor = if weighed { global } else { 1 };
     Ok(ThrottleSettings {
-        tokens: values.int(&key("tokens"), 0, INTS)?.max(0) * factor,
-        fill_ms: values.int(&key("fill_time"), 1, INTS)?.max(1),
-        fill_count: values.int(&key("fill_count"), 1, INTS)?.max(0) * factor,
-        freeze_ms: values.int(&key("freeze_time"), -1, -1..=INT_MAX)?,
-        drop_increase: values.fraction(&key("drop_increase"), 0.02)?,
-        drop_decrease: values.fraction(&key("drop_decrease"), 0.002)?,
-        decrease_ratio: values.fraction(&key("decrease_ratio"), 0.0)?,
+        tokens: values.int(&key("tokens"))? * factor,
+        fill_ms: values.int(&key("fill_time"))?,
+        fill_count: values.int(&key("fill_count"))? * factor,
+        freeze_ms: values.int(&key("freeze_time"))?,
+        drop_increase: values.decimal(&key("drop_increase"))?,
+        drop_decrease: values.decimal(&key("drop_decrease"))?,
+        decrease_ratio: values.decimal(&key("decrease_ratio"))?,
         new_weight: match (weighed, locals) {
             (false, _) => 1,
             (true, LocalSessions::Off) => global,
@@ -251,42 +249,42 @@ fn throttle(values: &Values, locals: LocalSessions) -> Result<ThrottleSettings, 
 
 fn whitelist(values: &Values) -> Whitelist {
     const KEY: &str = "4lw.commands.whitelist";
-    let (mut whitelist, unknown) = Whitelist::parse(values.text(KEY).unwrap_or("srvr"));
+    let (mut whitelist, unknown) = Whitelist::parse(values.word(KEY));
     if !unknown.is_empty() {
         values.warn(KEY, format!("no such words: {}", unknown.join(", ")));
     }
-    if values.flag("readonlymode.enabled", false) {
+    if values.flag("readonlymode.enabled") {
         whitelist.enable(Word::Isro);
     }
+    values.settle(KEY, &whitelist);
     whitelist
 }
 
 fn log_level(values: &Values) -> Result<log::LevelFilter, Refusal> {
     const KEY: &str = "agent.logLevel";
-    let Some(text) = values.text(KEY) else { return Ok(log::LevelFilter::Info) };
     let remedy = "give off, error, warn, info, debug or trace".to_owned();
-    text.parse().map_err(|_| values.refuse(KEY, "no such level", remedy))
+    values.word(KEY).parse().map_err(|_| values.refuse(KEY, "no such level", remedy))
 }
 
 /// Whether requests that are too old are dropped. Those of closed connections always are.
 fn stale_checks(values: &Values) -> bool {
     const DROP: &str = "request_throttle_drop_stale";
-    let drop = values.flag(DROP, true);
+    let drop = values.flag(DROP);
     for (key, on) in [
         (DROP, drop),
-        ("request_stale_connection_check", values.flag("request_stale_connection_check", true)),
+        ("request_stale_connection_check", values.flag("request_stale_connection_check")),
     ] {
         if !on {
             values.warn(key, "waiting requests of a closed connection are dropped anyway");
         }
     }
-    drop && values.flag("request_stale_latency_check", false)
+    drop && values.flag("request_stale_latency_check")
 }
 
 /// Only servers of an ensemble have local sessions.
 fn local_sessions(values: &Values, ensemble: Option<&EnsembleSettings>) -> LocalSessions {
-    let on = values.flag("localSessionsEnabled", false) && ensemble.is_some();
-    match values.flag("localSessionsUpgradingEnabled", false) {
+    let on = values.flag("localSessionsEnabled") && ensemble.is_some();
+    match values.flag("localSessionsUpgradingEnabled") {
         _ if !on => LocalSessions::Off,
         true => LocalSessions::Upgraded,
         false => LocalSessions::On,
@@ -298,52 +296,46 @@ fn core(
     source: &Source,
     ensemble: Option<&EnsembleSettings>,
 ) -> Result<Config, Refusal> {
-    let tick = values.int("tickTime", 3000, 1..=INT_MAX / 20)?;
+    let tick = values.int("tickTime")?;
     let (least, most) = session_timeouts(values, tick)?;
-    let audit = values.flag("audit.enable", false);
+    let audit = values.flag("audit.enable");
     if audit && log_level(values)? < log::LevelFilter::Info {
         values.warn("audit.enable", "logs failures at most: agent.logLevel is below info");
     }
-    let ttl_znodes = values.flag("extendedTypesEnabled", false);
-    let snap_kib = values.int("snapSizeLimitInKb", 4_194_304, i64::MIN..=ANY >> 10)?;
+    let ttl_znodes = values.flag("extendedTypesEnabled");
+    let snap_kib = values.int("snapSizeLimitInKb")?;
     Ok(Config {
         tick_ms: tick as i32,
         session_timeout_min_ms: least as i32,
         session_timeout_max_ms: most as i32,
         request_bytes_max: request_bytes_max(values)?,
-        outstanding_max: values.int("globalOutstandingLimit", 1000, INTS)?.max(0) as usize,
+        outstanding_max: values.int("globalOutstandingLimit")? as usize,
         audit,
         slow_request_ms: slow_request_ms(values)?,
-        throttle_requests_max: values.int("request_throttle_max_requests", 0, INTS)?.max(0)
-            as usize,
-        throttled_op_wait_ms: values.int("throttled_op_wait_time", 0, INTS)?.max(0),
+        throttle_requests_max: values.int("request_throttle_max_requests")? as usize,
+        throttled_op_wait_ms: values.int("throttled_op_wait_time")?,
         throttle_drops_late: stale_checks(values),
-        enforce_quota: values.flag("enforceQuota", false),
+        enforce_quota: values.flag("enforceQuota"),
         // Any other value leaves it on, as in Apache's server.
         leader_serves: values.text("leaderServes") != Some("no"),
-        repair: values.flag("agent.repair", true),
-        create2_in_multi: values.flag("agent.create2InMulti", false),
-        reconfig_enabled: values.flag("reconfigEnabled", false),
-        standalone_enabled: values.flag("standaloneEnabled", true),
-        several_addresses: values.flag("multiAddress.enabled", false),
-        digest_enabled: values.flag("digest.enabled", true),
-        close_session_paths: values.flag("closeSessionTxn.enabled", true),
-        container_check_ms: values.int("znode.container.checkIntervalMs", 60_000, 1..=ANY)?,
-        container_per_minute_max: {
-            values.int("znode.container.maxPerMinute", 10_000, 1..=INT_MAX)? as u32
-        },
-        container_never_used_ms: {
-            values.int("znode.container.maxNeverUsedIntervalMs", 0, 0..=ANY)?
-        },
-        snapshot_txns: values.int("snapCount", 100_000, INTS)?.max(2) as u32,
-        snapshot_log_bytes: (snap_kib.max(0) as u64) << 10,
+        repair: values.flag("agent.repair"),
+        create2_in_multi: values.flag("agent.create2InMulti"),
+        reconfig_enabled: values.flag("reconfigEnabled"),
+        standalone_enabled: values.flag("standaloneEnabled"),
+        several_addresses: values.flag("multiAddress.enabled"),
+        digest_enabled: values.flag("digest.enabled"),
+        close_session_paths: values.flag("closeSessionTxn.enabled"),
+        container_check_ms: values.int("znode.container.checkIntervalMs")?,
+        container_per_minute_max: values.int("znode.container.maxPerMinute")? as u32,
+        container_never_used_ms: values.int("znode.container.maxNeverUsedIntervalMs")?,
+        snapshot_txns: values.int("snapCount")? as u32,
+        snapshot_log_bytes: (snap_kib as u64) << 10,
         log_sync_permille: log_share(values)?,
-        epoch_txns_max: values.int("agent.epochTxnsMax", EPOCH_TXNS_MAX, 1..=EPOCH_TXNS_MAX)?
-            as u32,
+        epoch_txns_max: values.int("agent.epochTxnsMax")? as u32,
         ttl_znodes,
         ttl_if_present: !values.has("extendedTypesEnabled"),
         // Without extendedTypesEnabled Apache's server deletes such znodes at its start.
-        emulate_353_ttl: values.flag("emulate353TTLNodes", false),
+        emulate_353_ttl: values.flag("emulate353TTLNodes"),
         session_tag: ensemble.map_or(1, |ensemble| ensemble.core.me as u8),
         ensemble: ensemble.map(|ensemble| ensemble.core.clone()),
         peer_names: ensemble
@@ -351,7 +343,7 @@ fn core(
             .map_or_else(Default::default, |tls| tls.members),
         local_sessions: local_sessions(values, ensemble),
         read_only_after_ms: {
-            let on = values.flag("readonlymode.enabled", false) && ensemble.is_some();
+            let on = values.flag("readonlymode.enabled") && ensemble.is_some();
             on.then_some(READ_ONLY_AFTER_MS.max(tick))
         },
         ..access(values, source.credentials.as_deref())?
@@ -361,8 +353,10 @@ fn core(
 /// The least and the largest session timeout, in ms.
 fn session_timeouts(values: &Values, tick: i64) -> Result<(i64, i64), Refusal> {
     let timeout = |key: &str, ticks: i64| -> Result<i64, Refusal> {
-        let given = values.int(key, -1, INTS)?;
-        Ok(if given == -1 { tick * ticks } else { given.max(0) })
+        let given = values.int_or(key, -1)?;
+        let ms = if given == -1 { tick * ticks } else { given.max(0) };
+        values.settle(key, ms);
+        Ok(ms)
     };
     let (least, most) = (timeout("minSessionTimeout", 2)?, timeout("maxSessionTimeout", 20)?);
     if least > most {
@@ -376,18 +370,15 @@ fn session_timeouts(values: &Values, tick: i64) -> Result<(i64, i64), Refusal> {
 
 /// With 0 no request counts as slow.
 fn slow_request_ms(values: &Values) -> Result<Option<i64>, Refusal> {
-    let ms = values.int("agent.slowRequestMs", 200, 0..=INT_MAX)?;
+    let ms = values.int("agent.slowRequestMs")?;
     Ok((ms > 0).then_some(ms))
 }
-
-/// Most txns in one epoch: the counter has 32 bits and must not run out.
-const EPOCH_TXNS_MAX: i64 = 0xff00_0000;
 
 /// How much log may be sent instead of the database, in thousandths of the database's size.
 fn log_share(values: &Values) -> Result<Option<u32>, Refusal> {
     const KEY: &str = "snapshotSizeFactor";
     const DEFAULT: f64 = 0.33;
-    let given = values.decimal(KEY, DEFAULT)?;
+    let given = values.decimal(KEY)?;
     if given > 1.0 {
         values.warn(KEY, format!("is above 1: {DEFAULT} is used instead"));
     }
@@ -403,12 +394,12 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
         values.warn("skipACL", "no permission is checked: every client may do everything");
     }
     let algorithm = format!("{DIGEST}.digestAlg");
-    let digest = digest::by_name(values.text(&algorithm).unwrap_or("SHA1"));
+    let digest = digest::by_name(values.word(&algorithm));
     let digest = digest.ok_or_else(|| {
         let remedy = "give SHA1, MD5, SHA-256, SHA-384, SHA-512 or SHA3-256".into();
         values.refuse(&algorithm, "no such algorithm", remedy)
     })?;
-    let enabled = values.flag(&format!("{DIGEST}.enabled"), true);
+    let enabled = values.flag(&format!("{DIGEST}.enabled"));
     let key = format!("{DIGEST}.superDigest");
     let super_digest = values.text(&key).filter(|id| !id.is_empty()).map(str::to_owned);
     let credential = credentials::read(credentials, "superdigest")?;
@@ -448,7 +439,7 @@ fn ensemble_names(values: &Values) -> Option<Vec<String>> {
             values.warn(key, remark);
         }
     }
-    let names = values.text("ensembleAuthName").unwrap_or("").split(',').map(str::trim);
+    let names = values.word("ensembleAuthName").split(',').map(str::trim);
     let names = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
     configured.then_some(names)
 }
@@ -458,7 +449,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::settings::keys::{KEYS, Support};
+    use crate::settings::keys::{self, Support};
 
     /// Goal: whatever a file holds, it is read or refused. Method: lines of known keys and
     /// nonsense, combined at random.
@@ -470,11 +461,11 @@ mod tests {
             (state >> 33) as usize % below
         };
         let values = ["", "0", "-1", "true", "yes", "9999999999", "0x", "a,b", "*", "\\u00e9"];
-        let mut read = 0;
+        let (names, mut read) = (keys::all().map(|key| key.name).collect::<Vec<_>>(), 0);
         for _ in 0..3000 {
             let mut text = String::from("dataDir=/d\nclientPort=1\n");
             for _ in 0..random(4) {
-                let key = KEYS[random(KEYS.len())].name;
+                let key = names[random(names.len())];
                 // A name would be looked up.
                 if key != "clientPortAddress" && key != "dynamicConfigFile" {
                     text.push_str(&format!("{key}={}\n", values[random(values.len())]));
@@ -503,22 +494,28 @@ mod tests {
     /// Goal: a key is marked as honoured if and only if the code reads it.
     #[test]
     fn every_honoured_key_is_read() {
-        let given = [
-            ("enforce.auth.enabled", "true"),
-            ("enforce.auth.schemes", "ip"),
-            ("secureClientPort", "2281"),
-            ("ssl.keyStore.location", "/k"),
-            ("ssl.clientAuth", "none"),
-            ("ssl.x509.clientCertIdType", "SAN"),
-            ("ssl.x509.clientCertIdSanMatchType", "6"),
-        ];
-        let overrides = given.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
+        let mut text = "enforce.auth.enabled=true enforce.auth.schemes=ip secureClientPort=2281 \
+            ssl.x509.clientCertIdType=SAN ssl.x509.clientCertIdSanMatchType=6 admin.forceHttps=true \
+            metricsProvider.className=PrometheusMetricsProvider metricsProvider.httpsPort=1"
+            .to_owned();
+        for family in ["ssl.", "ssl.quorum.", "metricsProvider.ssl."] {
+            text += &format!(" {family}keyStore.location=/k {family}trustStore.location=/t");
+        }
+        let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
+        let overrides = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         let state_dir = Some(PathBuf::from("/x"));
-        let source = Source { overrides, state_dir, elsewhere: true, ..Source::default() };
+        let only_checks = Some(Scope::Anywhere);
+        let source = Source { overrides, state_dir, only_checks, ..Source::default() };
         let values = read(&source).unwrap();
         assemble(&source, &values).unwrap();
-        let honoured = KEYS.iter().filter(|key| key.support == Support::Honoured);
+        // The content of a store decides its type.
+        let is_read = |key: &keys::Key| {
+            let needs_kerberos = key.name == "java.security.krb5.conf";
+            key.prefix().is_none() && !key.name.ends_with("Store.type") && !needs_kerberos
+        };
+        let honoured = keys::all().filter(|key| key.support == Support::Honoured && is_read(key));
         let honoured: BTreeSet<String> = honoured.map(|key| key.name.to_owned()).collect();
-        assert_eq!(values.asked(), honoured);
+        let asked = values.asked();
+        assert_eq!(asked.symmetric_difference(&honoured).collect::<Vec<_>>(), [""; 0]);
     }
 }

@@ -7,18 +7,6 @@ use zk_wire::ensemble::{Rules, Server};
 
 use crate::settings::keys::{self, distance};
 
-/// Keys that set the data's location or control access. With the prefix `zookeeper.` they have no
-/// effect.
-const DECISIVE: &[&str] = &[
-    "dataDir",
-    "dataLogDir",
-    "dynamicConfigFile",
-    "clientPortAddress",
-    "enforce.auth.enabled",
-    "enforce.auth.schemes",
-    "sessionRequireClientSASLAuth",
-];
-
 /// The prefixes of the keys of the server list.
 const LIST: [&str; 3] = ["server", "group", "weight"];
 
@@ -27,17 +15,10 @@ const FORM: &str = "write each server on a line of its own, such as server.1=zk1
 /// Fewest digits of a port for servers.
 const PORT_DIGITS_MIN: usize = 4;
 
-/// Whether turning a switch off lets every client in, so that a typo must not turn it off.
-pub fn protects(name: &str) -> bool {
-    let of_admin = ["admin.forceHttps", "admin.needClientAuth"];
-    ["enforce.auth.enabled", "sessionRequireClientSASLAuth"].contains(&name)
-        || of_admin.contains(&name)
-}
-
 /// Returns why an unknown key must be refused, and the remedy.
 pub fn decisive(name: &str, value: &str) -> Option<(String, String)> {
     if let Some(rest) = name.strip_prefix("zookeeper.")
-        && (DECISIVE.contains(&rest) || keys::is_server_list_key(rest))
+        && keys::find(rest).is_some_and(|key| key.is_strict)
     {
         return Some(("has no effect by this name".to_owned(), format!("write {rest}")));
     }

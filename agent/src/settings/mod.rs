@@ -1,8 +1,8 @@
 //! The settings: Apache's `zoo.cfg`, checked once, before anything else is touched.
 //!
-//! May read files and the environment; never writes, never opens a socket. A key either does what
-//! it does in Apache's server, or is named in a warning with the reason, or is refused with file,
-//! line and remedy.
+//! May read files and the environment, and set `$KRB5_CONFIG`; never writes a file, never opens a
+//! socket. A key either does what it does in Apache's server, or is named in a warning with the
+//! reason, or is refused with file, line and remedy.
 
 pub mod properties;
 pub mod words;
@@ -14,11 +14,12 @@ pub mod given;
 pub mod servers;
 pub mod files;
 pub mod paths;
+pub mod effective;
 pub mod credentials;
 pub mod own_id;
 pub mod ensemble;
-pub mod client;
 pub mod stores;
+pub mod client;
 pub mod ids;
 pub mod secure;
 pub mod quorum;
@@ -33,17 +34,18 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use zk_core::{Config, EnsembleConfig, LocalSessions};
+use zk_core::{Config, EnsembleConfig};
 
+use effective::Effective;
 pub use given::{Refusal, Warning};
 pub use io_threads::IoThreads;
+use keys::Part;
 pub use load::{Source, load};
 pub use quorum::QuorumTls;
 pub use quorum_sasl::QuorumSasl;
 pub use sasl::SaslSettings;
 pub use secure::SecureSettings;
 use servers::ServerLine;
-use stores::Stores;
 pub use words::{Whitelist, Word};
 
 /// Everything that can be set, with Apache's defaults filled in.
@@ -65,8 +67,6 @@ pub struct Settings {
     pub secure: Option<SecureSettings>,
     /// SASL for clients; `None` if it is not configured.
     pub sasl: Option<SaslSettings>,
-    /// The host name of `client_address`, if it does not resolve and the settings are only checked.
-    pub client_host: Option<String>,
     /// The server line of a standalone server, if it has one.
     pub lone_line: Option<String>,
     /// Length of the accept queue; `None` for the largest that the kernel has.
@@ -88,8 +88,8 @@ pub struct Settings {
     pub peers: Option<PeerSettings>,
     /// The core's configuration. `seed` is still 0: it does not come from a file.
     pub core: Config,
-    /// Of the given values, by key. The text of the settings does not show them all.
-    pub hashes: std::collections::BTreeMap<String, u64>,
+    /// The value of each key.
+    pub effective: Effective,
     pub warnings: Vec<Warning>,
 }
 
@@ -192,131 +192,54 @@ pub struct ThrottleSettings {
     pub renew_weight: i64,
 }
 
+impl Settings {
+    /// The parts that the server has.
+    fn parts(&self) -> Vec<Part> {
+        let has_stores = |port: &Option<admin::HttpPort>, family| {
+            port.iter().flat_map(|port| &port.stores).any(|stores| stores.family == family)
+        };
+        let peer_tls = self.peers.as_ref().is_some_and(|peers| peers.tls.is_some());
+        let peer_sasl = self.peers.as_ref().is_some_and(|peers| peers.sasl.is_some());
+        let parts = [
+            (Part::Server, true),
+            (Part::Ensemble, self.peers.is_some()),
+            (Part::ClientTls, self.secure.is_some()),
+            (Part::PeerTls, peer_tls),
+            (Part::ClientStores, self.secure.is_some() || has_stores(&self.admin.port, "ssl.")),
+            (Part::PeerStores, peer_tls || has_stores(&self.admin.port, quorum::FAMILY)),
+            (Part::Logins, self.sasl.is_some() || peer_sasl),
+            (Part::Sasl, self.sasl.is_some()),
+            (Part::PeerSasl, peer_sasl),
+            (Part::Admin, self.admin.port.is_some()),
+            (Part::Metrics, self.admin.metrics_port.is_some()),
+            (Part::MetricsStores, has_stores(&self.admin.metrics_port, admin::METRICS_TLS)),
+        ];
+        parts.into_iter().filter(|(_, has)| *has).map(|(part, _)| part).collect()
+    }
+
+    /// The server list, after a comment with this server's place in it.
+    pub fn list(&self) -> Vec<String> {
+        let Some(EnsembleConfig { members, me, .. }) = &self.core.ensemble else {
+            let comment = self.lone_line.iter().map(|_| "# this server, which stands alone".into());
+            return comment.chain(self.lone_line.clone()).collect();
+        };
+        let voters = members.voters().count();
+        let observers = members.servers.len() - voters;
+        let role = if members.is_voter(*me) { "a voter" } else { "an observer" };
+        let me = match *me {
+            ensemble::UNKNOWN_ID => "not known here which server".to_owned(),
+            me => format!("server {me}, {role}"),
+        };
+        let comment = format!("# {me}, of {voters} voters and {observers} observers");
+        let lines = members.text.lines().filter(|line| !line.starts_with("version="));
+        [comment].into_iter().chain(lines.map(str::to_owned)).collect()
+    }
+}
+
 impl fmt::Display for Settings {
     /// The effective settings, one `key=value` a line, in the syntax of zoo.cfg.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (core, limits, disk) = (&self.core, &self.limits, &self.disk);
-        writeln!(f, "dataDir={}", self.data_dir.display())?;
-        writeln!(f, "dataLogDir={}", self.log_dir.display())?;
-        match &self.client_host {
-            Some(host) => writeln!(f, "clientPortAddress={host}")?,
-            None => writeln!(f, "clientPortAddress={}", self.client_address.ip())?,
-        }
-        match self.client_kind {
-            PortKind::Secure => writeln!(f, "secureClientPort={}", self.client_address.port())?,
-            _ => writeln!(f, "clientPort={}", self.client_address.port())?,
-        }
-        if let Some(secure) = &self.secure {
-            write_secure(f, secure, self.client_kind)?;
-        }
-        for line in self.sasl.iter().flat_map(|sasl| &sasl.lines) {
-            writeln!(f, "{line}")?;
-        }
-        writeln!(f, "clientPortListenBacklog={}", self.backlog.unwrap_or(-1))?;
-        writeln!(f, "tickTime={}", core.tick_ms)?;
-        writeln!(f, "minSessionTimeout={}", core.session_timeout_min_ms)?;
-        writeln!(f, "maxSessionTimeout={}", core.session_timeout_max_ms)?;
-        writeln!(f, "maxClientCnxns={}", limits.connections_per_ip_max)?;
-        writeln!(f, "maxCnxns={}", limits.connections_max)?;
-        writeln!(f, "globalOutstandingLimit={}", core.outstanding_max)?;
-        writeln!(f, "jute.maxbuffer={}", limits.request_bytes_max)?;
-        writeln!(f, "nio.sessionlessCnxnTimeout={}", limits.handshake_ms)?;
-        writeln!(f, "snapCount={}", core.snapshot_txns)?;
-        writeln!(f, "snapSizeLimitInKb={}", core.snapshot_log_bytes >> 10)?;
-        writeln!(f, "fsync.warningthresholdms={}", disk.sync_warning_ms)?;
-        writeln!(f, "forceSync={}", if disk.sync { "yes" } else { "no" })?;
-        match disk.snapshots_kept {
-            Some(count) => writeln!(f, "autopurge.snapRetainCount={count}")?,
-            None => writeln!(f, "autopurge.purgeInterval=0")?,
-        }
-        writeln!(f, "skipACL={}", if core.skip_acl { "yes" } else { "no" })?;
-        writeln!(f, "enforceQuota={}", core.enforce_quota)?;
-        writeln!(f, "audit.enable={}", core.audit)?;
-        writeln!(f, "digest.enabled={}", core.digest_enabled)?;
-        writeln!(f, "4lw.commands.whitelist={}", self.whitelist)?;
-        if let (Some(ensemble), Some(peers)) = (&core.ensemble, &self.peers) {
-            writeln!(f, "reconfigEnabled={}", core.reconfig_enabled)?;
-            writeln!(f, "agent.repair={}", core.repair)?;
-            writeln!(f, "agent.create2InMulti={}", core.create2_in_multi)?;
-            writeln!(f, "leaderServes={}", if core.leader_serves { "yes" } else { "no" })?;
-            let (local, upgraded) = match core.local_sessions {
-                LocalSessions::Off => (false, false),
-                LocalSessions::On => (true, false),
-                LocalSessions::Upgraded => (true, true),
-            };
-            writeln!(f, "localSessionsEnabled={local}")?;
-            writeln!(f, "localSessionsUpgradingEnabled={upgraded}")?;
-            writeln!(f, "readonlymode.enabled={}", core.read_only_after_ms.is_some())?;
-            if let (None, Some(sasl)) = (&self.sasl, &peers.sasl) {
-                writeln!(f, "{}", sasl.file_line)?;
-            }
-            write_ensemble(f, ensemble, peers)?;
-        }
-        if let Some(line) = &self.lone_line {
-            writeln!(f, "# this server, which stands alone\n{line}")?;
-        }
-        write!(f, "{}", self.admin)?;
-        writeln!(f, "ioThreads={}", limits.io_threads)?;
-        writeln!(f, "agent.treeMemoryPercent={}", self.tree_memory_percent)?;
-        writeln!(f, "agent.slowRequestMs={}", core.slow_request_ms.unwrap_or(0))?;
-        writeln!(f, "agent.logLevel={}", self.log_level.as_str().to_ascii_lowercase())
+        self.effective.fmt(f)?;
+        self.list().iter().try_for_each(|line| writeln!(f, "{line}"))
     }
-}
-
-fn write_secure(
-    f: &mut fmt::Formatter<'_>,
-    secure: &SecureSettings,
-    kind: PortKind,
-) -> fmt::Result {
-    if let Some(address) = secure.address {
-        writeln!(f, "secureClientPortAddress={}", address.ip())?;
-        writeln!(f, "secureClientPort={}", address.port())?;
-    }
-    writeln!(f, "client.portUnification={}", kind == PortKind::Either)?;
-    write_stores(f, &secure.stores)
-}
-
-fn write_stores(f: &mut fmt::Formatter<'_>, stores: &Stores) -> fmt::Result {
-    let family = stores.family;
-    for (name, file) in [("keyStore", &stores.key), ("trustStore", &stores.trust)] {
-        if let Some(file) = file {
-            writeln!(f, "{family}{name}.location={}", file.path.display())?;
-        }
-    }
-    let asked = format!("{:?}", stores.clients).to_ascii_lowercase();
-    writeln!(f, "{family}clientAuth={asked}")
-}
-
-fn write_ensemble(
-    f: &mut fmt::Formatter<'_>,
-    ensemble: &EnsembleConfig,
-    peers: &PeerSettings,
-) -> fmt::Result {
-    let members = &ensemble.members;
-    let voters = members.voters().count();
-    let observers = members.servers.len() - voters;
-    let role = if members.is_voter(ensemble.me) { "a voter" } else { "an observer" };
-    let me = match ensemble.me {
-        ensemble::UNKNOWN_ID => "not known here which server".to_owned(),
-        me => format!("server {me}, {role}"),
-    };
-    writeln!(f, "# {me}, of {voters} voters and {observers} observers")?;
-    writeln!(f, "initLimit={}", ensemble.init_ticks)?;
-    writeln!(f, "syncLimit={}", ensemble.sync_ticks)?;
-    writeln!(f, "cnxTimeout={}", peers.connect_timeout_ms)?;
-    writeln!(f, "electionPortBindRetry={}", peers.bind_attempts.unwrap_or(0))?;
-    writeln!(f, "quorumListenOnAllIPs={}", peers.listen_on_all)?;
-    if let Some(tls) = &peers.tls {
-        writeln!(f, "sslQuorum={}", tls.dials)?;
-        writeln!(f, "portUnification={}", tls.accepts == PortKind::Either)?;
-        write_stores(f, &tls.stores)?;
-        writeln!(f, "ssl.quorum.members={}", quorum::word(tls.members))?;
-    }
-    for line in peers.sasl.iter().flat_map(|sasl| &sasl.lines) {
-        writeln!(f, "{line}")?;
-    }
-    // A single voter is an ensemble only if this is false.
-    writeln!(f, "standaloneEnabled={}", voters > 1)?;
-    let lines = members.text.lines().filter(|line| !line.starts_with("version="));
-    lines.into_iter().try_for_each(|line| writeln!(f, "{line}"))
 }

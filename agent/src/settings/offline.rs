@@ -34,8 +34,8 @@ pub fn load(source: &Source, asks: bool) -> Result<Offline, Refusal> {
     };
     let port = asks.then(port).transpose()?.flatten();
     let core = Config {
-        digest_enabled: values.flag("digest.enabled", true),
-        emulate_353_ttl: values.flag("emulate353TTLNodes", false),
+        digest_enabled: values.flag("digest.enabled"),
+        emulate_353_ttl: values.flag("emulate353TTLNodes"),
         ..Config::default()
     };
     Ok(Offline { data_dir, log_dir, core, port })

@@ -8,9 +8,9 @@ use zk_core::{PeerNames, is_named};
 use zk_secure::certificate::{hosts_named, printable};
 use zk_secure::tls::{Client, ClientCertificates, Server, trial};
 
-use crate::settings::given::{Refusal, Values};
+use crate::settings::given::{Refusal, Scope, Values};
 use crate::settings::secure;
-use crate::settings::stores::{Fault, Opened, Stores, is_off};
+use crate::settings::stores::{Fault, Opened, Stores, is_off, serve_admin};
 use crate::settings::{EnsembleSettings, PortKind, ensemble};
 
 /// The prefix of the keys.
@@ -43,18 +43,21 @@ pub struct Ends {
     pub client: Client,
 }
 
-/// Reads the settings; `None` where there is no TLS between servers.
+/// Reads the settings; `None` where there is no TLS between servers. `has_logins`: servers that connect
+/// must authenticate by SASL.
 ///
 /// # Errors
 /// If a value is invalid, or a setting that protects the ensemble cannot be honoured.
 pub fn read(
     values: &Values,
     ensemble: Option<&EnsembleSettings>,
+    has_logins: bool,
 ) -> Result<Option<QuorumTls>, Refusal> {
-    let (dials, takes_both) = (values.flag(DIALS, false), values.flag(TAKES_BOTH, false));
+    let (dials, takes_both) = (values.flag(DIALS), values.flag(TAKES_BOTH));
     let members = members(values)?;
     let Some(ensemble) = ensemble.filter(|_| dials || takes_both) else {
-        if let Some((key, _)) = values.with_prefix(FAMILY).first() {
+        if let Some((key, _)) = values.with_prefix(FAMILY).first().filter(|_| !serve_admin(values))
+        {
             let reason = match ensemble {
                 None => "this server is standalone",
                 Some(_) => {
@@ -73,7 +76,9 @@ pub fn read(
         values.warn(TAKES_BOTH, text);
         return Ok(None);
     }
-    check_stores(values, &stores, members)?;
+    check_stores(values, &stores, members != PeerNames::Ignored && !has_logins)?;
+    stores.settle(values);
+    values.settle(MEMBERS, word(members));
     let accepts = if takes_both { PortKind::Either } else { PortKind::Secure };
     let mut tls = QuorumTls { dials, accepts, stores, opened: None, members };
     let (ends, opened) = match open(&tls.stores) {
@@ -106,13 +111,13 @@ pub fn open(stores: &Stores) -> Result<(Ends, Opened), Fault> {
         key: format!("{FAMILY}trustStore.location"),
         text: refusal.to_string(),
         may_pass: false,
-        is_certain: true,
+        scope: Scope::Anywhere,
     })?;
     Ok((Ends { server, client }, opened))
 }
 
 /// The value of `ssl.quorum.members` for a rule.
-pub fn word(members: PeerNames) -> &'static str {
+fn word(members: PeerNames) -> &'static str {
     match members {
         PeerNames::Required => "true",
         PeerNames::Warned => "warn",
@@ -151,7 +156,8 @@ fn members(values: &Values) -> Result<PeerNames, Refusal> {
     }
 }
 
-fn check_stores(values: &Values, stores: &Stores, members: PeerNames) -> Result<(), Refusal> {
+/// `names_members`: only its certificate shows that a server that connects is a member.
+fn check_stores(values: &Values, stores: &Stores, names_members: bool) -> Result<(), Refusal> {
     for (name, file, what) in [
         ("keyStore", &stores.key, "this server's certificate and key"),
         ("trustStore", &stores.trust, "the certificates of the CA"),
@@ -162,14 +168,12 @@ fn check_stores(values: &Values, stores: &Stores, members: PeerNames) -> Result<
             return Err(values.refuse(&key, "not given, and TLS between servers needs it", remedy));
         }
     }
-    if members != PeerNames::Ignored && stores.clients != ClientCertificates::Need {
+    if names_members && stores.clients != ClientCertificates::Need {
         let reason = "members are identified by their certificates";
-        let remedy = "leave it out; or set ssl.quorum.members=false, and every host that reaches \
-                      the port can join";
+        let remedy = "leave it out; or require SASL by quorum.auth.serverRequireSasl=true; or set \
+                      ssl.quorum.members=false, and every host that reaches the port can join";
         return Err(values.refuse("ssl.quorum.clientAuth", reason, remedy.to_owned()));
     }
-    let wait = "ssl.quorum.handshakeDetectionTimeoutMillis";
-    values.warn(wait, "has no effect: the first byte of a connection shows whether it has TLS");
     Ok(())
 }
 
@@ -180,6 +184,10 @@ fn check_own(values: &Values, opened: &Opened, members: PeerNames, ensemble: &En
     let names = hosts_named(own);
     let is_me = |sid: &i64| ensemble.core.me == ensemble::UNKNOWN_ID || ensemble.core.me == *sid;
     let servers = ensemble.core.members.servers.iter().filter(|(sid, _)| is_me(sid));
+    // With a wildcard in its own line, a server does not know what the others call it.
+    if servers.clone().any(|(_, member)| member.has_wildcard()) {
+        return;
+    }
     let places = servers.flat_map(|(_, member)| member.quorum.iter().chain(&member.election));
     let mut hosts: Vec<&str> = places.map(|(host, _)| host.as_str()).collect();
     hosts.dedup();

@@ -13,10 +13,10 @@ use zk_secure::sasl::digest::Users;
 use zk_secure::sasl::gssapi::{Acceptor, Initiator, Library};
 use zk_secure::sasl::jaas::{File, Mechanism, Section};
 
-use crate::settings::EnsembleSettings;
 use crate::settings::given::{Refusal, Values};
 use crate::settings::load::Source;
 use crate::settings::sasl::{self, BETWEEN_SERVERS as ENABLED, FIPS, JAAS};
+use crate::settings::{EnsembleSettings, keys};
 
 const DIALS: &str = "quorum.auth.learnerRequireSasl";
 const INSISTS: &str = "quorum.auth.serverRequireSasl";
@@ -38,10 +38,6 @@ pub struct QuorumSasl {
     pub logins: Option<Logins>,
     /// The configuration in force at the start, and the one that was proposed.
     pub members: (Members, Option<Members>),
-    /// The settings as `key=value`, without passwords and without the name of the JAAS file.
-    pub lines: Vec<String>,
-    /// The JAAS file as `key=value`.
-    pub file_line: String,
 }
 
 /// The credentials for both directions.
@@ -139,11 +135,12 @@ pub fn read(
     source: &Source,
     ensemble: Option<&EnsembleSettings>,
 ) -> Result<Option<QuorumSasl>, Refusal> {
-    let enabled = values.flag(ENABLED, false);
-    let (dials, insists) = (values.flag(DIALS, false), values.flag(INSISTS, false));
-    let name = |key, default: &str| sasl::text(values, key).unwrap_or_else(|| default.to_owned());
-    let (learner, server) = (name(LEARNER, "QuorumLearner"), name(SERVER, "QuorumServer"));
-    let service = name(SERVICE, "zkquorum/localhost");
+    let enabled = values.flag(ENABLED);
+    let (dials, insists) = (values.flag(DIALS), values.flag(INSISTS));
+    let [learner, server, service] = [LEARNER, SERVER, SERVICE].map(|key| {
+        let default = || keys::find(key)?.default_value().map(str::to_owned);
+        sasl::text(values, key).or_else(default).unwrap_or_default()
+    });
     let Some(ensemble) = ensemble else {
         for (key, on) in [(ENABLED, enabled), (DIALS, dials), (INSISTS, insists)] {
             if on {
@@ -166,21 +163,12 @@ pub fn read(
     if !enabled {
         return Ok(None);
     }
-    let lines = [
-        format!("{ENABLED}=true"),
-        format!("{DIALS}={dials}"),
-        format!("{INSISTS}={insists}"),
-        format!("{LEARNER}={learner}"),
-        format!("{SERVER}={server}"),
-        format!("{SERVICE}={service}"),
-    ];
     let logins = match sections(values, source, [&learner, &server])? {
         Some([own, others]) => logins(values, &own, &others, &service)?,
         None => None,
     };
-    let file_line = format!("{JAAS}={}", name(JAAS, "").replace('\\', "\\\\"));
     let members = (ensemble.core.members.clone(), ensemble.core.proposed.clone());
-    Ok(Some(QuorumSasl { dials, insists, logins, members, lines: lines.to_vec(), file_line }))
+    Ok(Some(QuorumSasl { dials, insists, logins, members }))
 }
 
 /// The sections for both sides. `None` if the file cannot be read here; that refusal is deferred.
@@ -235,7 +223,7 @@ fn logins(
             return lacks(reason, "use DigestLoginModule or Krb5LoginModule".to_owned());
         }
     }
-    if values.flag(FIPS, false) {
+    if values.flag(FIPS) {
         let reason = "servers authenticate by DIGEST-MD5, which it forbids";
         let remedy = "use Kerberos (Krb5LoginModule), or leave it out".to_owned();
         return Err(values.refuse(FIPS, reason, remedy));
@@ -271,30 +259,21 @@ fn kerberos(
         return Err(values.refuse(JAAS, &reason, remedy));
     };
     let (own_keytab, own_principal) = (own.option("keyTab"), own.option("principal"));
-    let loaded = Library::load().and_then(|library| {
+    let keytabs = [keytab, own_keytab.unwrap_or(keytab)];
+    Ok(sasl::with_kerberos(values, &keytabs, |library| {
         let acceptor = Acceptor::quorum(library, keytab, principal);
         acceptor.check()?;
         if let (Some(keytab), Some(principal)) = (own_keytab, own_principal) {
             Acceptor::quorum(library, keytab, principal).check()?;
         }
-        Ok((library, acceptor))
-    });
-    match loaded {
-        Ok((library, acceptor)) => {
-            let own = Own::Gssapi(Tickets {
-                library,
-                keytab: own_keytab.map(str::to_owned),
-                principal: own_principal.map(str::to_owned),
-                service: service.to_owned(),
-            });
-            Ok(Some(Logins { own, others: Others::Gssapi(acceptor) }))
-        }
-        Err(reason) => {
-            let remedy = "correct keyTab and principal of the section, or the keytab".to_owned();
-            values.defer(values.refuse(JAAS, &reason, remedy));
-            Ok(None)
-        }
-    }
+        let own = Own::Gssapi(Tickets {
+            library,
+            keytab: own_keytab.map(str::to_owned),
+            principal: own_principal.map(str::to_owned),
+            service: service.to_owned(),
+        });
+        Ok(Logins { own, others: Others::Gssapi(acceptor) })
+    }))
 }
 
 #[cfg(test)]
@@ -343,8 +322,7 @@ mod tests {
             assert_eq!(is_on, (count > 0).then_some((count > 1, count > 2)));
             let shown = format!("{settings}{settings:?}{:?}", settings.warnings);
             assert!(!shown.contains("hidden"), "{shown}");
-            let wanted = format!("\n{JAAS}={}/login.conf\n", dir.path().display());
-            assert_eq!(settings.to_string().contains(&wanted), count > 0, "{settings}");
+            assert_eq!(shown.contains("\nquorum.auth.enableSasl=true\n"), count > 0, "{settings}");
             assert!(!shown.contains("no client can authenticate") || count == 0, "{shown}");
         }
         let logins = |jaas: &str| {

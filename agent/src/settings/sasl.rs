@@ -17,10 +17,11 @@ use zk_secure::sasl::jaas::{self, Mechanism, Section};
 use zk_secure::sasl::principal::{Naming, Rules};
 
 use crate::settings::PortKind;
-use crate::settings::files::{SAVE_AS_UTF8, may_pass, without_mark};
-use crate::settings::given::{Origin, Refusal, Values};
+use crate::settings::files::{SAVE_AS_UTF8, may_pass, scope, without_mark};
+use crate::settings::given::{Origin, Refusal, Scope, Values};
 use crate::settings::load::Source;
 use crate::settings::paths::as_utf8;
+use crate::sys::process::set_variable;
 
 /// The key that names the JAAS file.
 pub const JAAS: &str = "java.security.auth.login.config";
@@ -33,6 +34,7 @@ const ADMITS_FAILED: &str = "allowSaslFailedClients";
 const REMOVE_HOST: &str = "kerberos.removeHostFromPrincipal";
 const REMOVE_REALM: &str = "kerberos.removeRealmFromPrincipal";
 const RULES: &str = "security.auth_to_local";
+const KRB5_CONF: &str = "java.security.krb5.conf";
 const REQUIRED: &str = "sessionRequireClientSASLAuth";
 const ENFORCED: &str = "enforce.auth.enabled";
 const SCHEMES: &str = "enforce.auth.schemes";
@@ -57,8 +59,6 @@ pub struct SaslSettings {
     pub judge: Judge,
     /// Maps names of users and principals to ids.
     pub naming: Naming,
-    /// The settings as `key=value`, without passwords.
-    pub lines: Vec<String>,
     /// The file of `sasl.users`.
     pub users_file: Option<PathBuf>,
 }
@@ -98,7 +98,7 @@ pub fn read(
     core: Config,
     clients: PortKind,
 ) -> Result<(Config, Option<SaslSettings>), Refusal> {
-    let ((rules, lines), forbidden) = (rules(values), values.flag(FIPS, false));
+    let (rules, forbidden) = (rules(values), values.flag(FIPS));
     let judge = judge(values, source)?;
     if let Judge::DigestMd5(_) = judge {
         check_digest(values, clients, forbidden)?;
@@ -127,7 +127,7 @@ pub fn read(
     let sasl = SaslConfig { admits_failed: rules.admits_failed || !authenticates, ..rules };
     let core = Config { sasl: Some(sasl), enforced_schemes, ..core };
     let users_file = text(values, USERS).map(PathBuf::from);
-    Ok((core, Some(SaslSettings { judge, naming, lines, users_file })))
+    Ok((core, Some(SaslSettings { judge, naming, users_file })))
 }
 
 /// A value decoded as UTF-8 if possible (the file is read as ISO-8859-1). `None` if it is empty.
@@ -136,29 +136,12 @@ pub fn text(values: &Values, key: &str) -> Option<String> {
     Some(as_utf8(text).unwrap_or_else(|| text.to_owned()))
 }
 
-/// The rules for the core, and the SASL settings as printable lines.
-fn rules(values: &Values) -> (SaslConfig, Vec<String>) {
-    let mut lines = Vec::new();
-    for key in [JAAS, SECTION, USERS, ANYONE, RULES] {
-        // A backslash is doubled in a properties file.
-        let given = text(values, key).map(|text| format!("{key}={}", text.replace('\\', "\\\\")));
-        lines.extend(given);
-    }
-    for key in [ADMITS_FAILED, REMOVE_HOST, REMOVE_REALM] {
-        lines.push(format!("{key}={}", values.flag(key, false)));
-    }
-    let mut supers = Vec::new();
-    let numbered = values.with_prefix("superUser.");
-    let one = values.text(SUPER_USER).map(|name| (SUPER_USER, name));
-    for (key, name) in one.into_iter().chain(numbered) {
-        if !name.is_empty() {
-            let name = as_utf8(name).unwrap_or_else(|| name.to_owned());
-            lines.push(format!("{key}={name}"));
-            supers.push(name);
-        }
-    }
-    let admits_failed = values.flag(ADMITS_FAILED, false);
-    (SaslConfig { admits_failed, supers, anyone: text(values, ANYONE) }, lines)
+/// The rules for the core.
+fn rules(values: &Values) -> SaslConfig {
+    let numbered = values.with_prefix("superUser.").into_iter().map(|(key, _)| key);
+    let supers = [SUPER_USER].into_iter().chain(numbered).filter_map(|key| text(values, key));
+    let (admits_failed, anyone) = (values.flag(ADMITS_FAILED), text(values, ANYONE));
+    SaslConfig { admits_failed, supers: supers.collect(), anyone }
 }
 
 fn judge(values: &Values, source: &Source) -> Result<Judge, Refusal> {
@@ -235,7 +218,7 @@ pub fn read_file(values: &Values, key: &str, path: &Path) -> Result<Option<Strin
         Ok(bytes) => bytes,
         Err(error) => {
             let refusal = values.refuse(key, &error.to_string(), "give a readable file".to_owned());
-            values.defer(Refusal { may_pass: may_pass(&error), ..refusal });
+            values.defer(scope(path, &error), Refusal { may_pass: may_pass(&error), ..refusal });
             return Ok(None);
         }
     };
@@ -306,7 +289,7 @@ fn find_section(
         let remedy = "give the section's name exactly, by sasl.serverconfig".to_owned();
         return Err(values.refuse(key, &reason, remedy));
     }
-    if !values.flag(BETWEEN_SERVERS, false) {
+    if !values.flag(BETWEEN_SERVERS) {
         values.warn(JAAS, format!("{reason}; no client can authenticate by it"));
     }
     Ok(None)
@@ -320,18 +303,44 @@ fn kerberos(values: &Values, section: &Section) -> Result<Judge, Refusal> {
         let remedy = "add keyTab=\"/path\" and principal=\"zookeeper/host@REALM\"".to_owned();
         return Err(values.refuse(JAAS, &reason, remedy));
     };
-    let acceptor = Library::load().and_then(|library| {
+    let acceptor = with_kerberos(values, &[keytab], |library| {
         let acceptor = Acceptor::new(library, keytab, principal);
         acceptor.check().map(|()| acceptor)
     });
-    match acceptor {
-        Ok(acceptor) => Ok(Judge::Gssapi(acceptor)),
-        Err(reason) => {
+    Ok(acceptor.map_or(Judge::Elsewhere, Judge::Gssapi))
+}
+
+/// Loads the library, and tries `keytabs` by `attempt`. `None` after a refusal, which is deferred.
+pub fn with_kerberos<T>(
+    values: &Values,
+    keytabs: &[&str],
+    attempt: impl FnOnce(Library) -> Result<T, String>,
+) -> Option<T> {
+    let done = use_krb5_conf(values).and_then(|()| {
+        Library::load().and_then(attempt).map_err(|reason| {
+            let unread = |path: &&str| Some(scope(Path::new(path), &File::open(path).err()?));
             let remedy = "correct keyTab and principal of the section, or the keytab".to_owned();
-            values.defer(values.refuse(JAAS, &reason, remedy));
-            Ok(Judge::Elsewhere)
-        }
+            let scope = keytabs.iter().find_map(unread).unwrap_or(Scope::Host);
+            (scope, values.refuse(JAAS, &reason, remedy))
+        })
+    });
+    done.map_err(|(scope, refusal)| values.defer(scope, refusal)).ok()
+}
+
+/// The library finds its settings only by a variable, and would pass over a missing file in silence.
+fn use_krb5_conf(values: &Values) -> Result<(), (Scope, Refusal)> {
+    const VARIABLE: &str = "KRB5_CONFIG";
+    let Some(path) = text(values, KRB5_CONF) else { return Ok(()) };
+    if let Err(error) = File::open(&path) {
+        let remedy = "give a readable file, or leave it out for /etc/krb5.conf".to_owned();
+        let refusal = values.refuse(KRB5_CONF, &error.to_string(), remedy);
+        return Err((scope(Path::new(&path), &error), refusal));
     }
+    if std::env::var_os(VARIABLE).is_some_and(|it| it == *path) || set_variable(VARIABLE, &path) {
+        return Ok(());
+    }
+    let remedy = format!("restart the server; if it does not start, set ${VARIABLE} to this path");
+    Err((Scope::Host, values.refuse(KRB5_CONF, "it is taken only at the start", remedy)))
 }
 
 /// Refuses DIGEST-MD5 where the settings forbid MD5, and warns of it where clients have no TLS.
@@ -350,24 +359,24 @@ fn check_digest(values: &Values, clients: PortKind, forbidden: bool) -> Result<(
 }
 
 fn naming(values: &Values, judge: &Judge) -> Result<Naming, Refusal> {
-    let realm = match judge {
+    let realm = text(values, "java.security.krb5.realm").or_else(|| match judge {
         Judge::Gssapi(_) => Library::load().and_then(Library::default_realm).ok(),
         _ => None,
-    };
+    });
     let rules = text(values, RULES);
     let rules = Rules::parse(rules.as_deref().unwrap_or("DEFAULT"), realm.as_deref());
     Ok(Naming {
         rules: rules.map_err(|what| values.refuse(RULES, &what, "correct the rule".to_owned()))?,
-        remove_host: values.flag(REMOVE_HOST, false),
-        remove_realm: values.flag(REMOVE_REALM, false),
+        remove_host: values.flag(REMOVE_HOST),
+        remove_realm: values.flag(REMOVE_REALM),
     })
 }
 
 /// The schemes in which each client must have an identity. If one is not available the server does
 /// not start, because it would let no client in.
 fn enforced_schemes(values: &Values, core: &Config, sasl: bool) -> Result<Vec<String>, Refusal> {
-    let (required, enforced) = (values.flag(REQUIRED, false), values.flag(ENFORCED, false));
-    let schemes = values.text(SCHEMES).unwrap_or("").split(',').map(str::trim);
+    let (required, enforced) = (values.flag(REQUIRED), values.flag(ENFORCED));
+    let schemes = values.word(SCHEMES).split(',').map(str::trim);
     let schemes: Vec<String> = schemes.filter(|s| !s.is_empty()).map(str::to_owned).collect();
     if required {
         if !sasl {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use zk_secure::identity::ClientId;
 use zk_secure::tls::{ClientCertificates, Server};
 
-use crate::settings::given::{Refusal, Values};
+use crate::settings::given::{Refusal, Scope, Values};
 use crate::settings::ids;
 use crate::settings::load::Source;
 use crate::settings::stores::{Fault, Opened, Stores};
@@ -38,13 +38,14 @@ pub fn read(
     source: &Source,
 ) -> Result<SecureSettings, Refusal> {
     const PROVIDER: &str = "ssl.authProvider";
-    let provider = values.text(PROVIDER).unwrap_or("x509");
+    let provider = values.word(PROVIDER);
     if !["x509", ""].contains(&provider) {
         let remedy = "leave it out: certificates are checked by the scheme x509".to_owned();
         return Err(values.refuse(PROVIDER, "no such scheme for certificates", remedy));
     }
     let mut stores = Stores::read(values, "ssl.")?;
     stores.take_credentials(source.credentials.as_deref());
+    stores.settle(values);
     if stores.key.is_none() {
         let remedy = "name the file with the server's certificate and key".to_owned();
         return Err(values.refuse("ssl.keyStore.location", "not given, and TLS needs it", remedy));
@@ -54,15 +55,14 @@ pub fn read(
         let reason = "not given, and clients have to show certificates";
         return Err(values.refuse("ssl.trustStore.location", reason, remedy.to_owned()));
     }
-    let handshakes =
-        values.int("netty.server.outstandingHandshake.limit", -1, i64::MIN..=i64::MAX)?;
+    let handshakes = values.int("netty.server.outstandingHandshake.limit")?;
     let mut settings = SecureSettings {
         address,
         stores,
         opened: None,
         ids: ids::read(values)?,
         handshakes_max: usize::try_from(handshakes).ok().filter(|limit| *limit > 0),
-        drops_early: values.flag("netty.server.earlyDropSecureConnectionHandshakes", false),
+        drops_early: values.flag("netty.server.earlyDropSecureConnectionHandshakes"),
     };
     match open(&settings.stores) {
         Ok((server, opened)) => {
@@ -88,7 +88,7 @@ pub fn open(stores: &Stores) -> Result<(Server, Opened), Fault> {
         key: stores.key_of(&refusal),
         text: refusal.to_string(),
         may_pass: false,
-        is_certain: true,
+        scope: Scope::Anywhere,
     })?;
     Ok((server, opened))
 }
@@ -98,8 +98,5 @@ pub fn defer(values: &Values, fault: Fault) {
     let (reason, remedy) =
         fault.text.rsplit_once("; ").unwrap_or((&fault.text, "correct the file"));
     let refusal = values.refuse(&fault.key, reason, remedy.to_owned());
-    match fault.is_certain {
-        true => values.defer_certain(refusal),
-        false => values.defer(Refusal { may_pass: fault.may_pass, ..refusal }),
-    }
+    values.defer(fault.scope, Refusal { may_pass: fault.may_pass, ..refusal });
 }

@@ -11,11 +11,13 @@ use zk_secure::certificate::{self, Facts};
 use zk_secure::store::{self, Loaded, StoreError};
 use zk_secure::tls::{Ciphers, ClientCertificates, Names, Protocols, Settings as Tls};
 
-use crate::settings::given::{Refusal, Values};
-use crate::settings::{credentials, files};
+use crate::settings::given::{Refusal, Scope, Values};
+use crate::settings::{credentials, files, paths};
 
 /// Longest password in a file, in bytes.
 const PASSWORD_BYTES_MAX: u64 = 64 << 10;
+/// Exists on a host that systemd has booted.
+const SYSTEMD: &str = "/run/systemd/system";
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoreFile {
@@ -65,8 +67,7 @@ pub struct Fault {
     pub text: String,
     /// The error may be temporary.
     pub may_pass: bool,
-    /// The file was read, and would be refused on every host.
-    pub is_certain: bool,
+    pub scope: Scope,
 }
 
 /// What the files hold.
@@ -98,9 +99,9 @@ impl Stores {
             values.refuse(&key(name), reason, remedy.to_owned())
         };
         let mut protocols = Protocols::default();
-        let name =
-            if values.has(&key("enabledProtocols")) { "enabledProtocols" } else { "protocol" };
-        if let Some(text) = values.of_family(&key(name)) {
+        let has_list = values.text(&key("enabledProtocols")).is_some();
+        let name = if has_list { "enabledProtocols" } else { "protocol" };
+        if let Some(text) = values.text(&key(name)) {
             // Between servers, `protocol=TLSv1.3` means both versions, as in Apache's server.
             let both = family != "ssl." && name == "protocol" && text.trim() == "TLSv1.3";
             let (given, warnings) = Protocols::parse(if both { "TLSv1.3,TLSv1.2" } else { text })
@@ -109,22 +110,19 @@ impl Stores {
             protocols = given;
         }
         let mut ciphers = Ciphers::default();
-        if let Some(text) = values.of_family(&key("ciphersuites")) {
+        if let Some(text) = values.text(&key("ciphersuites")) {
             let given = Ciphers::parse(text).map_err(|reason| refused("ciphersuites", reason))?;
             parsed("ciphersuites", given.1);
             ciphers = given.0;
         }
-        let clients = match values.of_family(&key("clientAuth")).map(str::to_ascii_lowercase) {
-            None => ClientCertificates::Need,
-            Some(text) => match text.trim() {
-                "need" | "" => ClientCertificates::Need,
-                "want" => ClientCertificates::Want,
-                "none" => ClientCertificates::None,
-                _ => {
-                    let remedy = "give need, want or none".to_owned();
-                    return Err(values.refuse(&key("clientAuth"), "not understood", remedy));
-                }
-            },
+        let clients = match &*values.word(&key("clientAuth")).to_ascii_lowercase() {
+            "need" | "" => ClientCertificates::Need,
+            "want" => ClientCertificates::Want,
+            "none" => ClientCertificates::None,
+            _ => {
+                let remedy = "give need, want or none".to_owned();
+                return Err(values.refuse(&key("clientAuth"), "not understood", remedy));
+            }
         };
         Ok(Stores {
             family,
@@ -135,8 +133,8 @@ impl Stores {
             ciphers,
             clients,
             // As in Apache's server, the general switch turns this one off too.
-            checks_hosts: is_on(values, &key("clientHostnameVerification"))
-                && !is_off(values, &key("hostnameVerification")),
+            checks_hosts: values.flag(&key("clientHostnameVerification"))
+                & !is_off(values, &key("hostnameVerification")),
         })
     }
 
@@ -155,6 +153,17 @@ impl Stores {
         {
             key.password = Password::File(path);
         }
+    }
+
+    /// Records the values in effect: a credential may stand in for a store.
+    pub fn settle(&self, values: &Values) {
+        for (name, file) in [("keyStore", &self.key), ("trustStore", &self.trust)] {
+            if let Some(file) = file {
+                values.settle(&format!("{}{name}.location", self.family), file.path.display());
+            }
+        }
+        let asked = format!("{:?}", self.clients).to_ascii_lowercase();
+        values.settle(&format!("{}clientAuth", self.family), asked);
     }
 
     /// The file with our certificate, for the log.
@@ -188,10 +197,10 @@ impl Stores {
             let bytes = read(path, store::BYTES_MAX as u64);
             let bytes = bytes.map_err(|error| Fault {
                 may_pass: files::may_pass(&error),
+                scope: files::scope(path, &error),
                 ..fault(error.to_string())
             })?;
-            tls.revoked = store::revoked(&bytes)
-                .map_err(|error| Fault { is_certain: true, ..fault(error.to_string()) })?;
+            tls.revoked = store::revoked(&bytes).map_err(|error| fault(error.to_string()))?;
         }
         Ok(Opened { tls, own, warnings })
     }
@@ -205,6 +214,7 @@ impl Stores {
     ) -> Result<T, Fault> {
         let unread = |path: &Path, error: io::Error| Fault {
             may_pass: files::may_pass(&error),
+            scope: files::scope(path, &error),
             ..self.fault(&format!("{name}.location"), path, error.to_string())
         };
         let password = match &file.password {
@@ -231,7 +241,11 @@ impl Stores {
                 StoreError::WrongPassword | StoreError::Key(store::KeyError::NoPassword)
             );
             let fault = self.fault(&format!("{name}.location"), &file.path, error.to_string());
-            Fault { is_certain: !(is_locked && password.is_empty()), ..fault }
+            match is_locked && password.is_empty() {
+                true if Path::new(SYSTEMD).exists() => Fault { scope: Scope::Process, ..fault },
+                true => Fault { scope: Scope::Host, ..fault },
+                false => fault,
+            }
         };
         let loaded = open(&bytes, &password).map_err(fault)?;
         let told = loaded.warnings.into_iter();
@@ -241,7 +255,12 @@ impl Stores {
 
     fn fault(&self, name: &str, path: &Path, text: String) -> Fault {
         let text = format!("{}: {text}", path.display());
-        Fault { key: format!("{}{name}", self.family), text, may_pass: false, is_certain: false }
+        Fault {
+            key: format!("{}{name}", self.family),
+            text,
+            may_pass: false,
+            scope: Scope::Anywhere,
+        }
     }
 
     /// The key whose file a refusal is about.
@@ -283,12 +302,17 @@ fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 
 fn store(values: &Values, family: &str, name: &str) -> Option<StoreFile> {
     let given = |suffix: &str| {
-        let text = values.of_family(&format!("{family}{name}.{suffix}"));
+        let text = values.text(&format!("{family}{name}.{suffix}"));
         text.filter(|text| !text.is_empty())
     };
-    let path = PathBuf::from(given("location")?);
+    // The file is read as ISO-8859-1, and editors write UTF-8.
+    let path_of = |text: &str| {
+        let utf8 = paths::as_utf8(text).filter(|_| !Path::new(text).exists());
+        PathBuf::from(utf8.as_deref().unwrap_or(text))
+    };
+    let path = path_of(given("location")?);
     let password = match given("passwordPath") {
-        Some(file) => Password::File(PathBuf::from(file)),
+        Some(file) => Password::File(path_of(file)),
         None => Password::Text(given("password").unwrap_or_default().to_owned()),
     };
     Some(StoreFile { path, password })
@@ -298,41 +322,36 @@ fn store(values: &Values, family: &str, name: &str) -> Option<StoreFile> {
 /// the server depend on other services.
 fn revoked(values: &Values, family: &str) -> Result<Option<PathBuf>, Refusal> {
     let (key, file) = (format!("{family}crl"), format!("{family}crlFile"));
-    let given = values.of_family(&file).filter(|text| !text.is_empty()).map(PathBuf::from);
-    if is_on(values, &key) && given.is_none() {
+    let given = values.text(&file).filter(|text| !text.is_empty()).map(PathBuf::from);
+    if values.flag(&key) && given.is_none() {
         let reason = "this server fetches no lists of revoked certificates";
         return Err(values.refuse(&key, reason, format!("name a file with them: {file}=")));
     }
     Ok(given)
 }
 
-fn is_on(values: &Values, key: &str) -> bool {
-    values.of_family(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+/// Whether the admin port uses stores.
+pub(super) fn serve_admin(values: &Values) -> bool {
+    values.flag("admin.forceHttps") || values.flag("admin.portUnification")
 }
 
 /// Whether a key of a family is set to `false`.
 pub(super) fn is_off(values: &Values, key: &str) -> bool {
-    values.of_family(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("false"))
+    values.text(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("false"))
 }
 
 /// Refuses unsupported settings that control access, instead of ignoring them.
 fn refuse_what_is_missing(values: &Values, family: &str) -> Result<(), Refusal> {
     let key = |name: &str| format!("{family}{name}");
     let ocsp = key("ocsp");
-    if is_on(values, &ocsp) {
+    if values.flag(&ocsp) {
         let remedy = format!("name a file with revoked certificates instead: {family}crlFile=");
         return Err(values.refuse(&ocsp, "this server does not support OCSP", remedy));
     }
     let supplier = key("context.supplier.class");
-    if values.of_family(&supplier).is_some_and(|text| !text.is_empty()) {
+    if values.text(&supplier).is_some_and(|text| !text.is_empty()) {
         let remedy = format!("name the stores by {family}keyStore.location and so on");
         return Err(values.refuse(&supplier, "a Java class cannot be used here", remedy));
-    }
-    if is_on(values, &key("allowReverseDnsLookup")) {
-        values.warn(
-            &key("allowReverseDnsLookup"),
-            "has no effect: names are never looked up by address",
-        );
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The resources that this process uses.
+//! This process: the resources that it uses, and its environment.
 
 use std::fs;
 
@@ -24,6 +24,17 @@ pub fn page_bytes() -> u64 {
 
 fn constant(name: SysconfVar) -> Option<u64> {
     u64::try_from(sysconf(name).ok()??).ok().filter(|value| *value > 0)
+}
+
+/// Sets a variable of the environment. Returns false, and does nothing, unless this is the only thread.
+pub fn set_variable(name: &str, value: &str) -> bool {
+    let is_alone = fs::read_dir("/proc/self/task").is_ok_and(|threads| threads.count() == 1);
+    if is_alone {
+        // SAFETY: No other thread can read the environment meanwhile: the kernel lists only this one,
+        // and only this one could start another.
+        unsafe { std::env::set_var(name, value) };
+    }
+    is_alone
 }
 
 /// Reads it.

@@ -4,5 +4,6 @@ mod support;
 
 mod ensemble_settings;
 mod event_loop;
+mod manual;
 mod mistakes;
 mod settings;

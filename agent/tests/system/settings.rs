@@ -1,9 +1,7 @@
 //! zoo.cfg as operators write it: what is honoured, what is warned about, what is refused and how.
 
-use std::fs;
 use std::path::PathBuf;
 
-use zk_agent::settings::keys::{KEYS, Support};
 use zk_agent::settings::{Settings, Source, Word, load};
 
 use crate::support::ConfigDir;
@@ -287,21 +285,4 @@ fn what_is_printed_can_be_read() {
     let settings = of("tickTime=1234\nmaxClientCnxns=7\nforceSync=no").unwrap();
     let again = ConfigDir::new().load(&settings.to_string()).unwrap();
     assert_eq!(again.to_string(), settings.to_string());
-}
-
-/// Goal: docs/SETTINGS.md agrees with `keys` on every key.
-#[test]
-fn the_page_names_every_key() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/SETTINGS.md");
-    let page = fs::read_to_string(page).unwrap();
-    for key in KEYS {
-        let row = page.lines().find(|line| line.starts_with(&format!("| `{}` |", key.name)));
-        let row = row.unwrap_or_else(|| panic!("docs/SETTINGS.md lacks {}", key.name));
-        let wanted = match key.support {
-            Support::Honoured => "| honoured |".to_owned(),
-            Support::NoEffect(reason) => format!("| no effect: {reason} |"),
-            Support::Later(reason) => format!("| later: {reason} |"),
-        };
-        assert!(row.contains(&wanted), "docs/SETTINGS.md says of {}: {row}", key.name);
-    }
 }

@@ -210,12 +210,6 @@ fn a_reload_is_waited_for() {
     assert!(text.contains("maxClientCnxns=7\n"), "{text}");
     assert!(text.contains("tickTime=4000 (needs a restart)\n"), "{text}");
     assert!(daemon.output().contains("settings: reloaded maxClientCnxns=7"), "it was waited for");
-    let store = format!("{local}\nsecureClientPort=1\nssl.clientAuth=none\nssl.keyStore.location=");
-    for (file, code) in [(home.join("zoo.cfg"), 78), (home.join("elsewhere"), 0)] {
-        let config = write_config(home, &format!("{store}{}", file.display()));
-        let checked = run(&["check-config", &config.display().to_string()], home);
-        assert_eq!(checked.status.code(), Some(code), "only a file that was read is refused");
-    }
     let (code, text) = reload(&format!("{local}\ntickTime=soon"));
     assert_eq!(code, Some(78), "{text}");
     assert!(text.contains("tickTime=soon"), "{text}");

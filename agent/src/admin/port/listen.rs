@@ -147,7 +147,9 @@ impl Listening {
     /// Gives new connections the certificates of reloaded settings. Returns a line for each refusal.
     pub fn reload(&self, new: &Settings) -> Vec<String> {
         if new.secure.is_some() {
-            *lock(&self.shared.clients) = ClientRules::of(new.secure.as_ref(), self.client_kind);
+            // As on the client port, the rule for ids stays until a restart.
+            let rules = ClientRules::of(new.secure.as_ref(), self.client_kind);
+            lock(&self.shared.clients).need_certificates = rules.need_certificates;
         }
         let ports = self.certificates.iter().zip([&new.admin.port, &new.admin.metrics_port]);
         let replace = |(old, port): (&Option<Arc<Mutex<Certificates>>>, &Option<HttpPort>)| {

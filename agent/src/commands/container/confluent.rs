@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use super::{PLAIN, Variables, refused};
-use crate::settings::keys::KEYS;
+use crate::settings::keys;
 
 const PREFIX: &str = "ZOOKEEPER_";
 /// Variables that are no keys.
@@ -106,7 +106,7 @@ fn is_service_link(short: &str, value: &str) -> bool {
 
 fn key_of(short: &str) -> Option<&'static str> {
     let letters = |name: &str| name.replace(['_', '.', '-'], "").to_ascii_uppercase();
-    KEYS.iter().map(|key| key.name).find(|name| letters(name) == letters(short))
+    keys::all().map(|key| key.name).find(|name| letters(name) == letters(short))
 }
 
 #[cfg(test)]

@@ -27,8 +27,7 @@ fn side(dials: bool, insists: bool, password: &str) -> Side {
     let own = Own::DigestMd5("zk".to_owned(), password.to_owned());
     let logins = Some(Logins { own, others: Others::DigestMd5(Arc::new(users)) });
     let members = (Members::default(), None);
-    let (lines, file_line) = (Vec::new(), String::new());
-    Side::with(Some(QuorumSasl { dials, insists, logins, members, lines, file_line }))
+    Side::with(Some(QuorumSasl { dials, insists, logins, members }))
 }
 
 /// The first side dials the second. On the port for votes it sends its initial message and a vote.

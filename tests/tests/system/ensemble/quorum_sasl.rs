@@ -63,6 +63,25 @@ fn introduce(name: &str, kinds: &[Kind], has_tls: bool) {
     servers.finish(load);
 }
 
+/// Goal: TLS may only encrypt, if SASL shows who is a member.
+#[test]
+fn members_need_no_certificates_to_connect_where_sasl_is_required() {
+    let folder = Scratch::new("sasl-encrypted");
+    let ca = Authority::new(folder.path(), "ca");
+    let file = folder.path().join("jaas.conf");
+    std::fs::write(&file, jaas("quorumsecret")).unwrap();
+    let mut servers = Rolling::start(&[OURS; 3], |at, options| {
+        let options = options.lines(&SWITCHES).property(JAAS, &file.display().to_string());
+        certified(&ca, at, options.lines(&["sslQuorum=true", "ssl.quorum.clientAuth=none"]))
+    });
+    let leader = servers.wait_serving();
+    let other = (leader + 1) % 3;
+    std::fs::write(&file, jaas("another")).unwrap();
+    servers.ensemble.respawn(other);
+    servers.wait_line(other, "it refuses the password");
+    assert_eq!(servers.ensemble.mode(other), None);
+}
+
 #[test]
 fn three_of_ours_with_tls_get_sasl_without_a_stop() {
     introduce("sasl-ours", &[OURS, OURS, OURS], true);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use zk_secure::tls::{Names, Settings};
 use zk_tests::certificates::Authority;
 use zk_tests::ensemble::Member;
-use zk_tests::rolling::{Rolling, certified};
+use zk_tests::rolling::{Rolling, certified, host};
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options};
 use zk_tests::tools::Release;
@@ -171,4 +171,25 @@ fn a_server_needs_the_certificate_of_its_own_host() {
     std::fs::rename(&kept, &own).unwrap();
     secured.servers.ensemble.servers[0].signal("HUP");
     secured.servers.wait_serving();
+}
+
+/// Goal: with 0.0.0.0 in each own line, the first leader's list does not lock that server out. Method:
+/// it is stopped after its list is in force, and must come back as a follower, and then lead again.
+#[test]
+fn a_wildcard_in_the_own_line_names_no_host_for_the_others() {
+    let folder = Scratch::new("tls-wildcard");
+    let ca = Authority::new(folder.path(), "ca");
+    let mut servers = Rolling::start(&[OURS; 3], |at, mut options| {
+        let own = format!("server.{}=", at + 1);
+        let line = options.config.iter_mut().find(|line| line.starts_with(&own)).unwrap();
+        *line = line.replace(&host(at), "0.0.0.0");
+        certified(&ca, at, options.lines(&["sslQuorum=true", "reconfigEnabled=true"]))
+    });
+    servers.wait_serving();
+    let load = servers.load();
+    servers.change_leaders(&load);
+    servers.roll(&[], &load);
+    let output = servers.ensemble.output();
+    assert!(!output.contains("peer_refused") && !output.contains("refuse this"), "{output}");
+    servers.finish(load);
 }

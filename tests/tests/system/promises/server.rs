@@ -10,7 +10,7 @@ use crate::admin::http::{Admin, PORT_ON, standalone};
 
 #[test]
 fn keys_and_events_stay() {
-    let keys = zk_agent::settings::keys::KEYS.iter().map(|key| key.name.to_owned()).collect();
+    let keys = zk_agent::settings::keys::all().map(|key| key.name.to_owned()).collect();
     check("keys.txt", &keys);
     let ids =
         zk_agent::journal::events::EVENTS.iter().map(|(id, _)| format!("{id:032x}")).collect();

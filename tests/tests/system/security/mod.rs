@@ -2,6 +2,7 @@
 //! certificates that end are seen.
 
 mod advisories;
+mod check;
 mod expiry;
 mod metrics;
 mod storm;

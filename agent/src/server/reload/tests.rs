@@ -1,0 +1,124 @@
+//! Walks the table of keys, on a standalone server and on a member that has every part.
+
+use std::fs;
+
+use super::*;
+use crate::settings::given::Scope;
+use crate::settings::keys::{self, Key, Support, ValueType};
+
+const ALONE: &str = "dataDir=HERE\nclientPort=1\n";
+/// Its stores are missing, so it is only checked.
+const MEMBER: &str = "dataDir=HERE\nclientPort=1\nsecureClientPort=2\ninitLimit=5\nsyncLimit=5\n\
+    server.1=127.0.0.1:3:4\nserver.2=127.0.0.1:5:6\nserver.3=127.0.0.1:8:9\n\
+    ssl.keyStore.location=HERE/k\nssl.trustStore.location=HERE/t\nssl.crlFile=HERE/c\n\
+    ssl.x509.clientCertIdType=SAN\nssl.x509.clientCertIdSanMatchType=2\n\
+    ssl.x509.clientCertIdSanExtractRegex=(.*)\nsslQuorum=true\nssl.quorum.members=false\n\
+    ssl.quorum.keyStore.location=HERE/k\nssl.quorum.trustStore.location=HERE/t\n\
+    ssl.quorum.crlFile=HERE/c\njava.security.auth.login.config=HERE/j\nenforce.auth.schemes=ip\n\
+    quorum.auth.enableSasl=true\nquorum.auth.learnerRequireSasl=true\nadmin.enableServer=true\n\
+    metricsProvider.className=PrometheusMetricsProvider\nmetricsProvider.httpsPort=10\n\
+    metricsProvider.ssl.keyStore.location=HERE/k\nmetricsProvider.ssl.trustStore.location=HERE/t\n";
+
+struct Host(tempfile::TempDir);
+
+impl Host {
+    fn new() -> Host {
+        let host = Host(tempfile::tempdir().unwrap());
+        fs::write(host.0.path().join("myid"), "1").unwrap();
+        host
+    }
+
+    fn load(&self, text: &str) -> Option<Settings> {
+        let file = self.0.path().join("zoo.cfg");
+        fs::write(&file, text.replace("HERE", self.0.path().to_str().unwrap())).unwrap();
+        let only_checks = Some(Scope::Anywhere);
+        settings::load(&Source { file: Some(file), only_checks, ..Source::default() }).ok()
+    }
+}
+
+/// Values of which one is valid and not the default. No text here is looked up as a name.
+fn samples(key: &Key) -> &'static [&'static str] {
+    match (key.name.rsplit('.').next().unwrap(), key.value_type) {
+        _ if key.is_boolean() => &["true", "false"],
+        (_, ValueType::Int { .. }) => &["7", "7000", "1"],
+        (_, ValueType::Decimal | ValueType::Fraction) => &["0.7"],
+        ("protocol" | "enabledProtocols", _) => &["TLSv1.2"],
+        ("ciphersuites", _) => &["TLS_AES_128_GCM_SHA256"],
+        ("clientAuth", _) => &["want"],
+        ("whitelist", _) => &["ruok"],
+        ("logLevel" | "members", _) => &["warn"],
+        ("digestAlg", _) => &["MD5"],
+        ("peerType", _) => &["observer"],
+        ("openRootAcl", _) => &["allow"],
+        ("naming", _) => &["both"],
+        ("enabled", _) => &["true"],
+        ("auth_to_local", _) => &["RULE:[1:$1]"],
+        ("commandURL", _) => &["/c"],
+        ("clientCertIdType", _) => &["SAN"],
+        ("ioThreads" | "purgeInterval" | "trustedUsers", _) => &["0", "2"],
+        _ => &["127.0.0.7"],
+    }
+}
+
+/// Goal: every key changes the output of `check-config`, and a reload applies or names it, whether it
+/// is set or taken out again.
+#[test]
+fn no_key_changes_in_silence() {
+    // One has a single valid value, and the list has a test of its own.
+    let is_walked = |key: &Key| {
+        let is_list = keys::is_server_list_key(key.name) || key.name == "dynamicConfigFile";
+        key.support == Support::Honoured && key.name != "electionAlg" && !is_list
+    };
+    let host = Host::new();
+    let dynamic = format!("{MEMBER}reconfigEnabled=true\n");
+    let bases = [ALONE, MEMBER, &dynamic].map(|text| (text, host.load(text).expect(text)));
+    let mut silent = Vec::new();
+    for key in keys::all().filter(is_walked) {
+        let (name, mut is_seen) = (key.name.replace('*', "x"), false);
+        for ((text, before), value) in
+            bases.iter().flat_map(|base| samples(&key).iter().map(move |value| (base, value)))
+        {
+            let Some(after) = host.load(&format!("{text}{name}={value}")) else { continue };
+            let change = |from: &Settings, to| {
+                let changes = InForce::of(from).reload(to).into_iter();
+                changes.into_iter().find(|it| it.text.split('=').next() == Some(&name))
+            };
+            let (Some(set), Some(unset)) = (change(before, &after), change(&after, before)) else {
+                continue;
+            };
+            let has_part = before.effective.has(key.part) && after.effective.has(key.part);
+            assert_eq!([set.is_applied, unset.is_applied], [key.reloads && has_part; 2], "{name}");
+            assert_ne!(before.to_string(), after.to_string(), "{name}");
+            let shown = format!("{after}{}", set.text);
+            assert!(key.value_type != ValueType::Secret || !shown.contains(value), "{name}");
+            is_seen = true;
+        }
+        silent.extend((!is_seen).then_some(name));
+    }
+    assert_eq!(silent, [""; 0]);
+}
+
+#[test]
+fn what_needs_a_restart_is_named_until_it_is_undone() {
+    let host = Host::new();
+    let mut in_force = InForce::of(&host.load(ALONE).unwrap());
+    let mut reload = |more: &str| -> Vec<String> {
+        let changes = in_force.reload(&host.load(&format!("{ALONE}{more}")).unwrap());
+        changes.into_iter().map(logged).collect()
+    };
+    let (both, waits) = ("skipACL=yes\nmaxCnxns=7", "skipACL=yes (needs a restart)");
+    assert_eq!(reload(both), ["maxCnxns=7", waits]);
+    assert_eq!(reload(both), [waits]);
+    assert_eq!(reload("maxCnxns=7\nenforceQuota=FALSE"), [""; 0]);
+    let without_port = "ssl.keyStore.location=/k (needs a restart)";
+    assert_eq!(reload("maxCnxns=7\nssl.keyStore.location=/k"), [without_port]);
+}
+
+#[test]
+fn only_the_own_line_of_the_list_needs_a_restart() {
+    let host = Host::new();
+    let moved = host.load(&MEMBER.replace(":3:4", ":3:11").replace(":5:6", ":5:12")).unwrap();
+    let changes = InForce::of(&host.load(MEMBER).unwrap()).reload(&moved);
+    let applied: Vec<_> = changes.iter().map(|it| (&it.text[..8], it.is_applied)).collect();
+    assert_eq!(applied, [("server.1", false), ("server.2", true)]);
+}

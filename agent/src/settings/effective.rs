@@ -1,0 +1,142 @@
+//! The value of each key as the server understands it: what `check-config` prints, and what a reload
+//! compares.
+//!
+//! Pure. It follows the table of keys and knows none by name. Of a secret it keeps only a hash.
+
+use std::fmt;
+
+use zk_wire::properties::is_secret;
+
+use crate::settings::given::Values;
+use crate::settings::keys::{self, Key, Part, Support};
+use crate::settings::paths::as_utf8;
+
+#[derive(Clone, Debug, Default)]
+pub struct Effective {
+    /// In the order of the table.
+    lines: Vec<Line>,
+    parts: Vec<Part>,
+}
+
+#[derive(Clone, Debug)]
+struct Line {
+    name: String,
+    key: Key,
+    value: Value,
+    is_printed: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Value {
+    Unset,
+    Text(String),
+    Secret(u64),
+}
+
+/// A difference between the running server and its file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// `key=value`, or only the key if it was removed or is a secret.
+    pub text: String,
+    /// Otherwise it needs a restart.
+    pub is_applied: bool,
+}
+
+impl Effective {
+    /// After all settings have been read. `parts`: those that the server has.
+    pub fn of(values: &Values, parts: Vec<Part>) -> Effective {
+        let mut lines = Vec::new();
+        for key in keys::all().filter(|key| key.support == Support::Honoured) {
+            let names = match key.prefix() {
+                // The list is printed as it was parsed.
+                Some(prefix) if keys::is_server_list_key(prefix) => Vec::new(),
+                Some(prefix) => values.with_prefix(prefix).iter().map(|(name, _)| *name).collect(),
+                None => vec![key.name],
+            };
+            for name in names {
+                let (value, is_set) = values.effective(name, &key);
+                let value = match value {
+                    None => Value::Unset,
+                    Some(text) if is_secret(name) => {
+                        Value::Secret(zk_core::hash::hash(0, text.as_bytes()))
+                    }
+                    Some(text) => Value::Text(escaped(&text)),
+                };
+                let is_printed = is_set || (key.is_usual && parts.contains(&key.part));
+                lines.push(Line { name: escaped(name), key, value, is_printed });
+            }
+        }
+        Effective { lines, parts }
+    }
+
+    pub fn has(&self, part: Part) -> bool {
+        self.parts.contains(&part)
+    }
+
+    /// Whether a reload would change no key of these parts.
+    pub fn agrees_with(&self, other: &Effective, parts: &[Part]) -> bool {
+        let of = |all: &Effective| -> Vec<(String, Value)> {
+            let lines =
+                all.lines.iter().filter(|it| it.key.reloads && parts.contains(&it.key.part));
+            lines.map(|line| (line.name.clone(), line.value.clone())).collect()
+        };
+        of(self) == of(other)
+    }
+
+    /// Takes over what a reload applies, and returns all differences but those of `passed_over`.
+    /// What needs a restart keeps its value, so that each later reload names it again.
+    pub fn reload(&mut self, new: &Effective, passed_over: &[&str]) -> Vec<Change> {
+        for line in &new.lines {
+            if self.line(&line.name).is_none() {
+                self.lines.push(Line { value: Value::Unset, ..line.clone() });
+            }
+        }
+        let mut changes = Vec::new();
+        for line in self.lines.iter_mut().filter(|line| !passed_over.contains(&&*line.name)) {
+            let value = new.line(&line.name).map_or(&Value::Unset, |line| &line.value);
+            if *value == line.value {
+                continue;
+            }
+            let text = match value {
+                Value::Text(text) => format!("{}={text}", line.name),
+                _ => line.name.clone(),
+            };
+            let part = line.key.part;
+            let is_applied = line.key.reloads && self.parts.contains(&part) && new.has(part);
+            if is_applied {
+                line.value = value.clone();
+            }
+            changes.push(Change { text, is_applied });
+        }
+        changes
+    }
+
+    fn line(&self, name: &str) -> Option<&Line> {
+        self.lines.iter().find(|line| line.name == name)
+    }
+}
+
+/// A value on one line of zoo.cfg.
+fn escaped(text: &str) -> String {
+    let one = |c: char| match c {
+        '\\' => "\\\\".to_owned(),
+        _ if c.is_control() => format!("\\u{:04x}", u32::from(c)),
+        _ => c.to_string(),
+    };
+    as_utf8(text).as_deref().unwrap_or(text).chars().map(one).collect()
+}
+
+impl fmt::Display for Effective {
+    /// In the syntax of zoo.cfg.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for Line { name, key, value, .. } in self.lines.iter().filter(|line| line.is_printed) {
+            match value {
+                Value::Secret(_) => writeln!(f, "# {name} is set")?,
+                Value::Text(text) => writeln!(f, "{name}={text}")?,
+                Value::Unset if key.is_usual => writeln!(f, "{name}=")?,
+                Value::Unset => {}
+            }
+        }
+        Ok(())
+    }
+}

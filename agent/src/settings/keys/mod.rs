@@ -1,0 +1,149 @@
+//! The table of keys: all that Apache ZooKeeper's server reads, and ours.
+//!
+//! Each is declared once, with type, range and default, whether a reload applies it, and what it
+//! decides. The getters of `given`, the text of `check-config`, the reload, the container's variables
+//! and the tables of `docs/SETTINGS.md` all follow from it.
+
+mod key;
+mod unused;
+mod server;
+mod access;
+mod http;
+
+pub use key::{Decides, Key, Part, Preset, Support, ValueType};
+
+/// The keys with an effect, by their headings in the manual.
+pub const SECTIONS: &[(&str, Part, &[Key])] = &[
+    ("Data", Part::Server, server::DATA),
+    ("Clients", Part::Server, server::CLIENTS),
+    ("Throttles", Part::Server, server::THROTTLE),
+    ("Members", Part::Ensemble, server::ENSEMBLE),
+    ("Access control", Part::Server, access::ACCESS),
+    ("SASL", Part::Logins, access::LOGINS),
+    ("SASL", Part::Sasl, access::SASL),
+    ("SASL", Part::PeerSasl, access::PEER_SASL),
+    ("TLS", Part::ClientTls, access::CLIENT_TLS),
+    ("TLS", Part::PeerTls, access::PEER_TLS),
+    ("TLS", Part::ClientStores, access::CLIENT_STORES),
+    ("TLS", Part::PeerStores, access::PEER_STORES),
+    ("The admin port", Part::Admin, http::ADMIN),
+    ("Metrics", Part::Metrics, http::METRICS),
+    ("Metrics", Part::MetricsStores, access::METRICS_STORES),
+];
+
+/// Every key; those without an effect come last.
+pub fn all() -> impl Iterator<Item = Key> {
+    let used = SECTIONS.iter().flat_map(|&(_, part, keys)| {
+        keys.iter().map(move |&key| match part {
+            // A reload builds TLS anew from all keys of a family.
+            Part::ClientStores | Part::PeerStores | Part::MetricsStores => {
+                Key { part, ..key.reloads().decides(Decides::Access) }
+            }
+            _ => Key { part, ..key },
+        })
+    });
+    let unused = unused::UNUSED.iter();
+    used.chain(
+        unused.flat_map(|&(support, keys)| keys.iter().map(move |&key| Key { support, ..key })),
+    )
+}
+
+/// Looks up a key; `None` for a name that no server reads.
+pub fn find(name: &str) -> Option<Key> {
+    all().find(|key| key.name == name || key.prefix().is_some_and(|it| name.starts_with(it)))
+}
+
+/// Whether a key belongs to the server list: members, groups, weights.
+pub fn is_server_list_key(name: &str) -> bool {
+    ["server.", "group", "weight"].iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// The known key of which the unknown `name` is probably a misspelling.
+pub fn nearest(name: &str) -> Option<String> {
+    // Any key of a provider of metrics is known.
+    let known = all().filter(|key| key.prefix().is_none() && key.part != Part::MetricsStores);
+    let wanted = name.to_ascii_lowercase();
+    let near = known.map(|key| (distance(&wanted, &key.name.to_ascii_lowercase()), key.name));
+    let (distance, key) = near.min()?;
+    // A short name is close to many keys, so at most a quarter of the letters may differ.
+    let allowed = (name.chars().count() / 4).min(2);
+    (distance <= allowed).then(|| key.to_owned())
+}
+
+/// The edit distance of two words: insertions, deletions, replacements and swaps of neighbours.
+pub(crate) fn distance(a: &str, b: &str) -> usize {
+    let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
+    if a.len().abs_diff(b.len()) > 2 {
+        return usize::MAX;
+    }
+    let mut rows = vec![vec![0; b.len() + 1]; a.len() + 1];
+    rows[0] = (0..=b.len()).collect();
+    for i in 1..=a.len() {
+        rows[i][0] = i;
+        for j in 1..=b.len() {
+            let same = usize::from(a[i - 1] != b[j - 1]);
+            let mut best = (rows[i - 1][j] + 1).min(rows[i][j - 1] + 1);
+            best = best.min(rows[i - 1][j - 1] + same);
+            if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
+                best = best.min(rows[i - 2][j - 2] + 1);
+            }
+            rows[i][j] = best;
+        }
+    }
+    rows[a.len()][b.len()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Support::{Honoured, NoEffect};
+    use super::*;
+
+    #[test]
+    fn each_name_finds_its_own_row() {
+        for (at, key) in all().enumerate() {
+            assert_eq!(find(key.name).unwrap().name, key.name);
+            assert!(all().take(at).all(|other| other.name != key.name), "{}", key.name);
+        }
+    }
+
+    /// Goal: zkctl, which has no table, hides the same values.
+    #[test]
+    fn secrets_are_known_by_their_names() {
+        for key in all().filter(|key| !key.name.ends_with("passwordPath")) {
+            let is_secret = zk_wire::properties::is_secret(key.name);
+            assert_eq!(key.value_type == ValueType::Secret, is_secret, "{}", key.name);
+        }
+    }
+
+    #[test]
+    fn families_are_known() {
+        assert!(matches!(find("metricsProvider.maxQueueSize").unwrap().support, NoEffect(_)));
+        for name in ["server.1", "group.1", "authProvider.sasl", "ssl.keyStore.location", "dataDir"]
+            .into_iter()
+            .chain(["ssl.quorum.clientAuth", "ssl.quorum.members"])
+        {
+            assert_eq!(find(name).unwrap().support, Honoured, "{name}");
+        }
+        for name in ["ssl.nope", "datadir", "foo", ""] {
+            assert!(find(name).is_none(), "{name}");
+        }
+    }
+
+    #[test]
+    fn typos_are_told_from_strangers() {
+        let cases = [
+            ("datadir", Some("dataDir")),
+            ("tickTme", Some("tickTime")),
+            ("clientPrto", Some("clientPort")),
+            ("autopurge.snapRetain", None),
+            ("ssl.keystore.location", Some("ssl.keyStore.location")),
+            ("maxclientcnxn", Some("maxClientCnxns")),
+            ("foo", None),
+            ("x", None),
+            ("com.example.setting", None),
+        ];
+        for (name, meant) in cases {
+            assert_eq!(nearest(name).as_deref(), meant, "{name}");
+        }
+    }
+}
