@@ -1,5 +1,5 @@
 //! `zk-agent container`: the settings of a server in a container, from the variables that people know
-//! from the official ZooKeeper image, those of Bitnami's for TLS and SASL, and those of Confluent's.
+//! from the official ZooKeeper image, Bitnami's and Confluent's.
 //!
 //! Reads the environment, the files that it names, and the host's name and addresses. Writes only
 //! `conf/zoo.cfg`, password files beside it, and `myid`, all in the data directory. A `zoo.cfg` in
@@ -12,53 +12,29 @@ mod variables;
 mod passwords;
 mod servers;
 mod secure;
+mod images;
 mod list;
 mod voters;
-mod confluent;
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use zk_core::members::LENIENT;
+use zk_wire::ensemble::Server;
+use zk_wire::properties::Document;
+
 use crate::settings::files::without_mark;
 use crate::settings::given::{Origin, Refusal};
 use crate::settings::load::load_bytes;
-use crate::settings::{Source, offline, paths};
+use crate::settings::{Source, keys, offline, paths};
+use images::Asked;
 pub use list::{follow_list, restarts};
 pub use passwords::{execute_again, hide_passwords};
-use secure::Secure;
 pub use voters::await_list;
 
 /// The environment variables.
 pub type Variables = BTreeMap<String, String>;
-
-/// Variables that become one line each: name, key, and the official image's default (`None` where
-/// ours is better).
-const PLAIN: &[(&str, &str, Option<&str>)] = &[
-    ("ZOO_TICK_TIME", "tickTime", Some("2000")),
-    ("ZOO_INIT_LIMIT", "initLimit", Some("5")),
-    ("ZOO_SYNC_LIMIT", "syncLimit", Some("2")),
-    ("ZOO_MAX_CLIENT_CNXNS", "maxClientCnxns", Some("60")),
-    ("ZOO_STANDALONE_ENABLED", "standaloneEnabled", Some("true")),
-    ("ZOO_AUTOPURGE_SNAPRETAINCOUNT", "autopurge.snapRetainCount", None),
-    ("ZOO_AUTOPURGE_PURGEINTERVAL", "autopurge.purgeInterval", None),
-    ("ZOO_ADMINSERVER_ENABLED", "admin.enableServer", None),
-    ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist", None),
-    ("ZOO_PORT", "clientPort", None),
-];
-
-/// Variables that are read elsewhere, or that only a Java server has a use for.
-const OTHERS: &[&str] = &[
-    "ZOO_MY_ID",
-    "ZOO_SERVER_ID",
-    "ZOO_SERVERS",
-    "ZOO_CFG_EXTRA",
-    "ZOO_CONF_DIR",
-    "ZOO_DATA_DIR",
-    "ZOO_DATA_LOG_DIR",
-    "ZOO_LOG_DIR",
-    "ZOO_LOG4J_PROP",
-];
 
 /// The default directories.
 const CONF_DIR: &str = "/conf";
@@ -117,7 +93,7 @@ impl Host {
     /// Whether a host in a server's line is this one: by its address, its name, or the first part
     /// of that.
     fn is(&self, host: &str) -> bool {
-        match host.trim_matches(['[', ']']).parse::<std::net::IpAddr>() {
+        match host.parse::<std::net::IpAddr>() {
             Ok(ip) => self.addresses.contains(&ip),
             Err(_) => {
                 let first = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
@@ -127,12 +103,33 @@ impl Host {
     }
 }
 
+/// A key, its value, and the variable that it comes from.
+#[derive(Clone, Debug)]
+struct Setting {
+    key: String,
+    value: String,
+    variable: String,
+}
+
+impl Setting {
+    fn new(key: &str, value: &str, variable: &str) -> Setting {
+        Setting { key: key.to_owned(), value: value.to_owned(), variable: variable.to_owned() }
+    }
+}
+
 /// The lines of the settings, each with the variable it comes from.
-struct Lines(Vec<(String, &'static str)>);
+struct Lines(Vec<(String, String)>);
 
 impl Lines {
-    fn add(&mut self, line: String, from: &'static str) {
-        self.0.push((line, from));
+    /// Adds a line as it was given.
+    fn add(&mut self, line: &str, from: &str) {
+        self.0.push((line.to_owned(), from.to_owned()));
+    }
+
+    fn set(&mut self, key: &str, value: &str, from: &str) {
+        let mut line = Document::default();
+        line.set(key, value);
+        self.add(String::from_utf8_lossy(&line.bytes()).trim_end(), from);
     }
 
     fn text(&self) -> String {
@@ -141,27 +138,27 @@ impl Lines {
     }
 
     /// The variable that a line of the text comes from; the first line is 1, and a comment.
-    fn variable(&self, line: usize) -> Option<&'static str> {
-        self.0.get(line.checked_sub(2)?).map(|(_, from)| *from)
+    fn variable(&self, line: usize) -> Option<String> {
+        self.0.get(line.checked_sub(2)?).map(|(_, from)| from.clone())
     }
 }
 
-/// A member as its line names it: id, host, and whether the line has a port for clients.
-struct Member<'a> {
+/// A member as its line names it: id, host, and its port for clients.
+struct Member {
     id: i64,
-    host: &'a str,
-    has_client: bool,
+    /// Empty if the line is invalid, which the settings report.
+    host: String,
+    client_port: Option<u16>,
 }
 
-fn member(line: &str) -> Option<Member<'_>> {
+fn member(line: &str) -> Option<Member> {
     let (id, rest) = line.strip_prefix("server.")?.split_once('=')?;
-    let (addresses, client) =
-        rest.split_once(';').map_or((rest, ""), |(front, back)| (front, back));
-    let host = match addresses.strip_prefix('[') {
-        Some(rest) => rest.split(']').next()?,
-        None => addresses.split(':').next()?,
-    };
-    Some(Member { id: id.trim().parse().ok()?, host, has_client: !client.is_empty() })
+    let server = Server::parse(rest, &LENIENT).ok();
+    Some(Member {
+        id: id.trim().parse().ok()?,
+        host: server.as_ref().map_or(String::new(), |it| it.addresses[0].host.clone()),
+        client_port: server.and_then(|it| Some(it.client?.port)),
+    })
 }
 
 fn refused(variable: &str, value: &str, reason: &str, remedy: &str) -> String {
@@ -190,44 +187,30 @@ fn directory(variable: &str, given: Option<&str>, default: &str) -> Result<PathB
     }
 }
 
-/// A variable that stops the start: its name, the reason and the remedy.
-type Refused<'a> = (&'a str, String, &'static str);
-
-/// Unknown `ZOO_*` variables: a warning for each, and the first one that must stop the start.
-fn unknown(variables: &Variables) -> (Vec<String>, Option<Refused<'_>>) {
-    let (mut remarks, mut refusal) = (Vec::new(), None);
-    for (name, value) in variables.iter().filter(|(name, _)| name.starts_with("ZOO_")) {
-        let is_plain = PLAIN.iter().any(|(plain, ..)| plain == name);
-        if !is_plain && !OTHERS.contains(&name.as_str()) && !secure::knows(name) {
-            remarks.push(format!("${name} has no effect: there is no such variable"));
-            refusal = refusal.or(variables::must_refuse(name, value.trim()));
-        }
-    }
-    (remarks, refusal)
-}
-
 /// Writes the settings file and `myid`. The error is a line for the operator.
 pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     let folder = variables.get("ZOO_CONF_DIR").map(|it| it.trim()).filter(|it| !it.is_empty());
     let mounted = Path::new(folder.unwrap_or(CONF_DIR)).join("zoo.cfg");
     if mounted.is_file() {
         write_id_beside(&mounted, variables)?;
-        return Ok(Prepared { config: mounted, remarks: unknown(variables).0 });
+        return Ok(Prepared {
+            remarks: images::beside_a_file(variables, &mounted),
+            config: mounted,
+        });
     }
-    let (variables, of_confluent) =
-        &confluent::translate(variables, Path::new(confluent::DATA_DIR))?;
-    let get = |name: &str| variables.get(name).map(|v| v.trim()).filter(|v| !v.is_empty());
-    let (mut remarks, refusal) = unknown(variables);
-    remarks.extend_from_slice(of_confluent);
-    if let Some((variable, reason, remedy)) = refusal {
-        return Err(refused(variable, "", &reason, remedy));
-    }
+    let mut asked = Asked::by(variables)?;
+    let variables = &asked.variables.clone();
+    let get = |name: &str| variables.get(name).map(|v| v.trim());
     let data = directory("ZOO_DATA_DIR", get("ZOO_DATA_DIR"), DATA_DIR)?;
     let log = directory("ZOO_DATA_LOG_DIR", get("ZOO_DATA_LOG_DIR"), LOG_DIR)?;
+    if get("ZOO_DATA_DIR").is_none() {
+        check_other_volumes(&data, &images::DATA_DIRS.map(Path::new))?;
+    }
     let extra = get("ZOO_CFG_EXTRA").unwrap_or("").split_whitespace();
     let extra: Vec<&str> = extra.filter(|entry| entry.starts_with("server.")).collect();
     let list = match get("ZOO_SERVERS") {
         Some(list) => list.to_owned(),
+        None if extra.is_empty() && !has_plain_port(&asked) => "localhost".to_owned(),
         None if extra.is_empty() => "server.1=localhost:2888:3888;2181".to_owned(),
         None => extra.join(" "),
     };
@@ -237,14 +220,15 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
         Some(file) => list::at_start(file, &config, given_id, host)?,
         None => server_lines(&list)?,
     };
-    let secure = secure::from(variables, &conf)?;
-    remarks.extend_from_slice(&secure.remarks);
+    let mut secure = secure::from(variables, &conf)?;
+    secure.settings.iter().try_for_each(|it| asked.set(&it.key, &it.value, &it.variable))?;
+    secure.hide_passwords(&mut asked.settings, &conf);
     fs::create_dir_all(&conf).map_err(|error| failed(&conf, "ZOO_DATA_DIR", &error))?;
     fs::create_dir_all(&log).map_err(|error| failed(&log, "ZOO_DATA_LOG_DIR", &error))?;
 
     let id = identity(given_id, &servers, &data, host)?;
     let before = read(&config);
-    let lines = lines(variables, &servers, [&data, &log], id, before.as_deref(), &secure);
+    let lines = lines(&asked, &servers, [&data, &log], id, before.as_deref());
     let text = lines.text();
     // Loading the settings needs these files. They are removed again if the settings are refused.
     secure.write(&conf)?;
@@ -266,7 +250,28 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     if before.as_deref() != Some(&text) {
         write_settings(&config, &text)?;
     }
-    Ok(Prepared { config, remarks })
+    Ok(Prepared { config, remarks: [asked.remarks, secure.remarks].concat() })
+}
+
+/// Confluent's image opens only the ports that are named.
+fn has_plain_port(asked: &Asked) -> bool {
+    let is_named = |key| asked.value_of(key).is_some();
+    !asked.is_confluent || is_named("clientPort") || !is_named("secureClientPort")
+}
+
+/// A server that begins empty beside another image's volume would seem to have lost everything.
+fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> {
+    let has_data = |dir: &Path| ["version-2", "zk-agent"].iter().any(|it| dir.join(it).exists());
+    let Some(other) = others.iter().find(|other| has_data(other) && !has_data(data)) else {
+        return Ok(());
+    };
+    let reason = format!("not given, and {} holds data", other.display());
+    Err(refused(
+        "ZOO_DATA_DIR",
+        "",
+        &reason,
+        "name it, and the volume of the log in ZOO_DATA_LOG_DIR",
+    ))
 }
 
 /// Gives a new data directory of a mounted file its `myid`, as the official image does.
@@ -337,11 +342,11 @@ fn identity(
     if let Some(id) = given {
         return Ok(id);
     }
-    let members: Vec<Member<'_>> = servers.iter().filter_map(|line| member(line)).collect();
+    let members: Vec<Member> = servers.iter().filter_map(|line| member(line)).collect();
     if let [only] = &members[..] {
         return Ok(only.id);
     }
-    let mut mine = members.iter().filter(|member| host.is(member.host));
+    let mut mine = members.iter().filter(|member| host.is(&member.host));
     if let (Some(member), None) = (mine.next(), mine.next()) {
         return Ok(member.id);
     }
@@ -356,61 +361,58 @@ fn identity(
 }
 
 fn lines(
-    variables: &Variables,
+    asked: &Asked,
     servers: &[String],
     [data, log]: [&Path; 2],
     id: i64,
     before: Option<&str>,
-    secure: &Secure,
 ) -> Lines {
-    let get = |name: &str| variables.get(name).map(|v| v.trim()).filter(|v| !v.is_empty());
+    let get = |name: &str| asked.variables.get(name).map(|v| v.trim());
     let mut lines = Lines(Vec::new());
-    let escaped = |text: &str| text.replace('\\', "\\\\").replace('\n', "\\n");
-    for (key, path, name) in
-        [("dataDir", data, "ZOO_DATA_DIR"), ("dataLogDir", log, "ZOO_DATA_LOG_DIR")]
-    {
-        lines.add(format!("{key}={}", escaped(&path.display().to_string())), name);
-    }
+    lines.set("dataDir", &data.to_string_lossy(), "ZOO_DATA_DIR");
+    lines.set("dataLogDir", &log.to_string_lossy(), "ZOO_DATA_LOG_DIR");
+    // A key in `ZOO_CFG_EXTRA` wins; with both lines there would be a warning.
     let extra: Vec<&str> = get("ZOO_CFG_EXTRA").unwrap_or("").split_whitespace().collect();
-    let has_extra = |key: &str| extra.iter().any(|entry| entry.split('=').next() == Some(key));
+    let in_extra =
+        |key: &str| extra.iter().rev().find_map(|it| it.strip_prefix(key)?.strip_prefix('='));
+    let value_of = |key: &str| in_extra(key).or(asked.value_of(key));
     let stays_member =
         get("ZOO_SERVERS").and_then(list::file).is_some() && before.is_some_and(list::is_member);
-    for (name, key, default) in PLAIN {
-        let default =
-            if stays_member && *key == "standaloneEnabled" { Some("false") } else { *default };
-        // A key in `ZOO_CFG_EXTRA` replaces the default; with both lines there would be a warning.
-        if let Some(value) = get(name).or(default.filter(|_| !has_extra(key))) {
-            lines.add(format!("{key}={value}"), name);
+    for (key, value) in asked.defaults().filter(|(key, _)| value_of(key).is_none()) {
+        let value = if stays_member && key == "standaloneEnabled" { "false" } else { value };
+        lines.set(key, value, "ZOO_SERVERS");
+    }
+    let is_dynamic = value_of("reconfigEnabled").is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    let reconfigured = kept_members(before).filter(|_| is_dynamic);
+    for Setting { key, value, variable } in &asked.settings {
+        if in_extra(key).is_none() && !(reconfigured.is_some() && keys::is_server_list_key(key)) {
+            lines.set(key, value, variable);
         }
     }
-    for (key, value, name) in secure.settings.iter().filter(|(key, ..)| !has_extra(key)) {
-        lines.add(format!("{key}={}", escaped(value)), name);
-    }
-    let reconfigured = kept_members(before).filter(|_| extra.contains(&"reconfigEnabled=true"));
     match &reconfigured {
-        Some(kept) => kept.iter().for_each(|line| lines.add(line.clone(), "ZOO_DATA_DIR")),
+        Some(kept) => {
+            let kept = kept.iter().filter(|(key, _)| value_of(key).is_none());
+            kept.for_each(|(key, value)| lines.set(key, value, "ZOO_DATA_DIR"));
+        }
         None => {
             let me = servers.iter().filter_map(|line| member(line)).find(|member| member.id == id);
-            let named = me.is_some_and(|member| member.has_client);
-            if !named && get("ZOO_PORT").is_none() && !has_extra("clientPort") {
-                lines.add(format!("clientPort={CLIENT_PORT}"), "ZOO_PORT");
+            let named = me.is_some_and(|member| member.client_port.is_some());
+            if !named && value_of("clientPort").is_none() && has_plain_port(asked) {
+                lines.set("clientPort", &CLIENT_PORT.to_string(), "ZOO_PORT");
             }
             let once = servers.iter().filter(|line| !extra.contains(&line.as_str()));
-            once.for_each(|line| lines.add(line.clone(), "ZOO_SERVERS"));
+            once.for_each(|line| lines.add(line, "ZOO_SERVERS"));
         }
     }
-    extra.iter().for_each(|entry| lines.add((*entry).to_owned(), "ZOO_CFG_EXTRA"));
+    extra.iter().for_each(|entry| lines.add(entry, "ZOO_CFG_EXTRA"));
     lines
 }
 
-/// The lines of the previous settings file that hold the membership made by reconfigs.
-fn kept_members(before: Option<&str>) -> Option<Vec<String>> {
-    let lines: Vec<&str> = before?.lines().collect();
-    let file = lines.iter().find_map(|line| line.strip_prefix("dynamicConfigFile="))?;
-    let kept =
-        |line: &&&str| line.starts_with("dynamicConfigFile=") || line.starts_with("clientPort=");
-    let kept = lines.iter().filter(kept).map(|line| (*line).to_owned()).collect();
-    Path::new(file).is_file().then_some(kept)
+/// The keys of the previous settings file that hold the membership made by reconfigs, with their values.
+fn kept_members(before: Option<&str>) -> Option<Vec<(&'static str, String)>> {
+    let before = Document::parse(before?.as_bytes()).ok()?;
+    let kept = ["dynamicConfigFile", "clientPort"].map(|key| Some((key, before.path(key)?)));
+    Path::new(&kept[0].as_ref()?.1).is_file().then(|| kept.into_iter().flatten().collect())
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ pub enum Origin {
     /// As `-Dname=value`.
     CommandLine,
     /// In the environment variable of this name.
-    Environment(&'static str),
+    Environment(String),
 }
 
 impl fmt::Display for Origin {

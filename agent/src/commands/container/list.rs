@@ -49,7 +49,7 @@ pub(super) fn is_member(settings: &str) -> bool {
 /// Whether a list has this server: by its id if that is known, otherwise by its host.
 fn names(list: &[String], id: Option<i64>, host: &Host) -> bool {
     let mut members = list.iter().filter_map(|line| member(line));
-    members.any(|member| id.map_or_else(|| host.is(member.host), |id| id == member.id))
+    members.any(|member| id.map_or_else(|| host.is(&member.host), |id| id == member.id))
 }
 
 /// The id on the volume that holds these settings.

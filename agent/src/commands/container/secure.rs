@@ -1,4 +1,4 @@
-//! Translates the variables of Bitnami's image into settings: TLS and SASL for clients, SASL
+//! Translates the variables of Bitnami's image into settings: TLS and SASL, for clients and
 //! between servers.
 //!
 //! No password is written into the settings. Each has a file beside them that only the server's
@@ -9,7 +9,7 @@ use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use super::{Variables, failed, read, refused};
+use super::{Setting, Variables, failed, read, refused};
 
 const TLS: &str = "ZOO_TLS_CLIENT_ENABLE";
 const TLS_PORT: &str = "ZOO_TLS_PORT_NUMBER";
@@ -18,6 +18,16 @@ const KEY_STORE: &str = "ZOO_TLS_CLIENT_KEYSTORE_FILE";
 const KEY_PASSWORD: &str = "ZOO_TLS_CLIENT_KEYSTORE_PASSWORD";
 const TRUST_STORE: &str = "ZOO_TLS_CLIENT_TRUSTSTORE_FILE";
 const TRUST_PASSWORD: &str = "ZOO_TLS_CLIENT_TRUSTSTORE_PASSWORD";
+const PEER_TLS: &str = "ZOO_TLS_QUORUM_ENABLE";
+const PEER_AUTH: &str = "ZOO_TLS_QUORUM_CLIENT_AUTH";
+/// The variables of a key store and a trust store, each with that of its password.
+const STORES: [&str; 4] = [KEY_STORE, KEY_PASSWORD, TRUST_STORE, TRUST_PASSWORD];
+const PEER_STORES: [&str; 4] = [
+    "ZOO_TLS_QUORUM_KEYSTORE_FILE",
+    "ZOO_TLS_QUORUM_KEYSTORE_PASSWORD",
+    "ZOO_TLS_QUORUM_TRUSTSTORE_FILE",
+    "ZOO_TLS_QUORUM_TRUSTSTORE_PASSWORD",
+];
 const SASL: &str = "ZOO_ENABLE_AUTH";
 const USERS: &str = "ZOO_SERVER_USERS";
 const PASSWORDS: &str = "ZOO_SERVER_PASSWORDS";
@@ -28,24 +38,33 @@ const QUORUM_USERS: &str = "ZOO_QUORUM_SERVER_USERS";
 const QUORUM_PASSWORDS: &str = "ZOO_QUORUM_SERVER_PASSWORDS";
 
 /// Each switch, with the variables that apply only when it is on.
-const DETAILS: [(&str, &[&str]); 3] = [
+const DETAILS: [(&str, &[&str]); 4] = [
     (TLS, &[TLS_PORT, TLS_AUTH, KEY_STORE, KEY_PASSWORD, TRUST_STORE, TRUST_PASSWORD]),
+    (PEER_TLS, &[PEER_AUTH, PEER_STORES[0], PEER_STORES[1], PEER_STORES[2], PEER_STORES[3]]),
     (SASL, &[USERS, PASSWORDS]),
     (QUORUM, &[OWN_USER, OWN_PASSWORD, QUORUM_USERS, QUORUM_PASSWORDS]),
 ];
 
 /// Variables that are ignored: the type of a store is detected from its content, and the user
 /// belongs to the image's own client.
-const UNUSED: [&str; 4] = [
+const UNUSED: [&str; 6] = [
+    "ZOO_TLS_QUORUM_KEYSTORE_TYPE",
+    "ZOO_TLS_QUORUM_TRUSTSTORE_TYPE",
     "ZOO_TLS_CLIENT_KEYSTORE_TYPE",
     "ZOO_TLS_CLIENT_TRUSTSTORE_TYPE",
     "ZOO_CLIENT_USER",
     "ZOO_CLIENT_PASSWORD",
 ];
 
-/// The files with passwords, beside the settings.
-const KEY_SECRET: &str = "tls-keystore-password";
-const TRUST_SECRET: &str = "tls-truststore-password";
+/// The files with passwords, beside the settings; those of stores by their keys.
+const STORE_SECRETS: [(&str, &str); 6] = [
+    ("ssl.keyStore.password", "tls-keystore-password"),
+    ("ssl.trustStore.password", "tls-truststore-password"),
+    ("ssl.quorum.keyStore.password", "quorum-keystore-password"),
+    ("ssl.quorum.trustStore.password", "quorum-truststore-password"),
+    ("metricsProvider.ssl.keyStore.password", "metrics-keystore-password"),
+    ("metricsProvider.ssl.trustStore.password", "metrics-truststore-password"),
+];
 const USERS_SECRET: &str = "sasl-users";
 const QUORUM_SECRET: &str = "quorum-jaas";
 
@@ -64,8 +83,7 @@ pub fn knows(name: &str) -> bool {
 /// The settings that the variables give.
 #[derive(Default)]
 pub struct Secure {
-    /// Key, value, and the variable that it comes from.
-    pub settings: Vec<(&'static str, String, &'static str)>,
+    pub settings: Vec<Setting>,
     /// Warnings for the operator.
     pub remarks: Vec<String>,
     /// Files beside the settings, and what they hold.
@@ -81,7 +99,8 @@ pub fn from(variables: &Variables, conf: &Path) -> Result<Secure, String> {
     for (switch, details) in DETAILS {
         let is_on = is_on(variables, switch)?;
         match switch {
-            TLS if is_on => secure.add_tls(variables, conf)?,
+            TLS if is_on => secure.add_tls(variables)?,
+            PEER_TLS if is_on => secure.add_peer_tls(variables)?,
             SASL if is_on => secure.add_sasl(variables, conf)?,
             QUORUM if is_on => secure.add_quorum(variables, conf)?,
             _ => {
@@ -95,39 +114,69 @@ pub fn from(variables: &Variables, conf: &Path) -> Result<Secure, String> {
 }
 
 impl Secure {
-    fn add_tls(&mut self, variables: &Variables, conf: &Path) -> Result<(), String> {
-        let port = value(variables, TLS_PORT)?.unwrap_or_else(|| PORT.to_owned());
-        let auth = value(variables, TLS_AUTH)?.unwrap_or_else(|| "need".to_owned());
-        let asks = !auth.eq_ignore_ascii_case("none");
-        self.settings.push(("secureClientPort", port, TLS_PORT));
-        self.settings.push(("ssl.clientAuth", auth, TLS_AUTH));
-        let mut store = |keys: [&'static str; 2], store, password, secret| {
+    fn add(&mut self, key: &str, value: &str, variable: &str) {
+        self.settings.push(Setting::new(key, value, variable));
+    }
+
+    fn add_tls(&mut self, variables: &Variables) -> Result<(), String> {
+        self.add(
+            "secureClientPort",
+            value(variables, TLS_PORT)?.as_deref().unwrap_or(PORT),
+            TLS_PORT,
+        );
+        self.add_stores(variables, "ssl.", TLS_AUTH, STORES)
+    }
+
+    fn add_peer_tls(&mut self, variables: &Variables) -> Result<(), String> {
+        self.add("sslQuorum", "true", PEER_TLS);
+        self.add_stores(variables, "ssl.quorum.", PEER_AUTH, PEER_STORES)
+    }
+
+    fn add_stores(
+        &mut self,
+        variables: &Variables,
+        family: &str,
+        auth: &str,
+        [key, key_password, trust, trust_password]: [&str; 4],
+    ) -> Result<(), String> {
+        let asks = value(variables, auth)?.unwrap_or_else(|| "need".to_owned());
+        self.add(&format!("{family}clientAuth"), &asks, auth);
+        let mut store = |name: &str, store, password| {
             let Some(path) = value(variables, store)? else { return Ok(false) };
-            self.settings.push((keys[0], path, store));
-            let path = match file_or_text(variables, password) {
-                Some(Given::File(path)) => path,
-                Some(Given::Text(text)) => {
-                    self.secrets.push((secret, text.to_owned()));
-                    conf.join(secret)
+            self.add(&format!("{family}{name}.location"), &path, store);
+            let key = format!("{family}{name}.password");
+            match file_or_text(variables, password) {
+                Some(Given::File(path)) => {
+                    self.add(&format!("{key}Path"), &path.to_string_lossy(), password);
                 }
-                None => return Ok(true),
-            };
-            self.settings.push((keys[1], path.display().to_string(), password));
+                Some(Given::Text(text)) => self.add(&key, text, password),
+                None => {}
+            }
             Ok::<bool, String>(true)
         };
-        let keys = ["ssl.keyStore.location", "ssl.keyStore.passwordPath"];
-        if !store(keys, KEY_STORE, KEY_PASSWORD, KEY_SECRET)? {
+        if !store("keyStore", key, key_password)? {
             let remedy = "name the file with the server's certificate and key";
-            return Err(refused(KEY_STORE, "", "not given, and TLS needs it", remedy));
+            return Err(refused(key, "", "not given, and TLS needs it", remedy));
         }
-        let keys = ["ssl.trustStore.location", "ssl.trustStore.passwordPath"];
-        if !store(keys, TRUST_STORE, TRUST_PASSWORD, TRUST_SECRET)? && asks {
-            let remedy =
-                "name the file with the certificates of the CA, or set $ZOO_TLS_CLIENT_AUTH=none";
-            let reason = "not given, and clients have to show certificates";
-            return Err(refused(TRUST_STORE, "", reason, remedy));
+        let needs_trust = auth == PEER_AUTH || !asks.eq_ignore_ascii_case("none");
+        if !store("trustStore", trust, trust_password)? && needs_trust {
+            let reason = "not given, and the other side has to show a certificate";
+            let or = if auth == TLS_AUTH { ", or set $ZOO_TLS_CLIENT_AUTH=none" } else { "" };
+            let remedy = format!("name the file with the certificates of the CA{or}");
+            return Err(refused(trust, "", reason, &remedy));
         }
         Ok(())
+    }
+
+    /// Moves the passwords of stores from `settings` into files.
+    pub fn hide_passwords(&mut self, settings: &mut [Setting], conf: &Path) {
+        for setting in settings {
+            if let Some((_, name)) = STORE_SECRETS.iter().find(|(key, _)| *key == setting.key) {
+                let path = conf.join(name).display().to_string();
+                self.secrets.push((name, std::mem::replace(&mut setting.value, path)));
+                setting.key.push_str("Path");
+            }
+        }
     }
 
     fn add_sasl(&mut self, variables: &Variables, conf: &Path) -> Result<(), String> {
@@ -135,11 +184,11 @@ impl Secure {
         let lines = users.iter().map(|(name, word)| format!("{name}:{word}\n"));
         self.secrets.push((USERS_SECRET, lines.collect()));
         let provider = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
-        self.settings.push(("authProvider.1", provider.to_owned(), SASL));
-        self.settings.push(("sasl.users", conf.join(USERS_SECRET).display().to_string(), USERS));
+        self.add("authProvider.1", provider, SASL);
+        self.add("sasl.users", &conf.join(USERS_SECRET).to_string_lossy(), USERS);
         // Bitnami's image protects the root with ACLs after the first start. Without those every
         // client could change everything, so all clients must authenticate.
-        self.settings.push(("sessionRequireClientSASLAuth", "true".to_owned(), SASL));
+        self.add("sessionRequireClientSASLAuth", "true", SASL);
         Ok(())
     }
 
@@ -172,13 +221,13 @@ impl Secure {
         );
         self.secrets.push((QUORUM_SECRET, jaas));
         let path = conf.join(QUORUM_SECRET).display().to_string();
-        self.settings.push(("java.security.auth.login.config", path, QUORUM));
+        self.add("java.security.auth.login.config", &path, QUORUM);
         for key in [
             "quorum.auth.enableSasl",
             "quorum.auth.learnerRequireSasl",
             "quorum.auth.serverRequireSasl",
         ] {
-            self.settings.push((key, "true".to_owned(), QUORUM));
+            self.add(key, "true", QUORUM);
         }
         Ok(())
     }
@@ -204,8 +253,8 @@ impl Secure {
 /// # Errors
 /// A line for the operator when a file cannot be removed.
 pub fn forget(conf: &Path) -> Result<(), String> {
-    for path in [KEY_SECRET, TRUST_SECRET, USERS_SECRET, QUORUM_SECRET].map(|name| conf.join(name))
-    {
+    let names = STORE_SECRETS.iter().map(|(_, name)| *name).chain([USERS_SECRET, QUORUM_SECRET]);
+    for path in names.map(|name| conf.join(name)) {
         match fs::remove_file(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 return Err(failed(&path, "ZOO_DATA_DIR", &error));
@@ -265,7 +314,7 @@ fn quoted(word: &str) -> String {
 }
 
 /// The value of a variable, without blanks around it.
-fn value(variables: &Variables, name: &str) -> Result<Option<String>, String> {
+pub fn value(variables: &Variables, name: &str) -> Result<Option<String>, String> {
     let text = match file_or_text(variables, name) {
         None => return Ok(None),
         Some(Given::Text(text)) => text.to_owned(),
@@ -278,7 +327,7 @@ fn value(variables: &Variables, name: &str) -> Result<Option<String>, String> {
 }
 
 /// Whether a switch is on. A typo must not leave a server without protection.
-fn is_on(variables: &Variables, name: &str) -> Result<bool, String> {
+pub fn is_on(variables: &Variables, name: &str) -> Result<bool, String> {
     let text = value(variables, name)?.unwrap_or_default();
     match text.to_ascii_lowercase().as_str() {
         "yes" | "true" | "1" | "on" => Ok(true),
@@ -298,8 +347,10 @@ mod tests {
     }
 
     fn made(given: &[(&str, &str)]) -> Result<Vec<String>, String> {
-        let secure = from(&variables(given), Path::new("/d/conf"))?;
-        Ok(secure.settings.iter().map(|(key, value, _)| format!("{key}={value}")).collect())
+        let mut secure = from(&variables(given), Path::new("/d/conf"))?;
+        let mut settings = std::mem::take(&mut secure.settings);
+        secure.hide_passwords(&mut settings, Path::new("/d/conf"));
+        Ok(settings.iter().map(|it| format!("{}={}", it.key, it.value)).collect())
     }
 
     #[test]
@@ -319,6 +370,12 @@ mod tests {
         assert_eq!(lines[3], "ssl.keyStore.passwordPath=/d/conf/tls-keystore-password");
         assert_eq!(lines[5], "ssl.trustStore.passwordPath=/run/secrets/t");
         assert!(made(&[stores[0], stores[1], more[1]]).is_ok(), "no client shows a certificate");
+        let [key, password, trust, _] = PEER_STORES;
+        let between = [(PEER_TLS, "yes"), (key, "/k"), (password, "hidden"), (trust, "/t")];
+        let wanted = "sslQuorum=true ssl.quorum.clientAuth=need ssl.quorum.keyStore.location=/k \
+            ssl.quorum.keyStore.passwordPath=/d/conf/quorum-keystore-password \
+            ssl.quorum.trustStore.location=/t";
+        assert_eq!(made(&between).unwrap().join(" "), wanted);
     }
 
     #[test]
@@ -401,7 +458,7 @@ mod tests {
         for name in [TLS, KEY_STORE, "ZOO_TLS_CLIENT_KEYSTORE_FILE_FILE", "ZOO_ENABLE_AUTH_FILE"] {
             assert!(knows(name), "{name}");
         }
-        for name in ["ZOO_TLS_CLIENT_KEYSTORE", "ZOO_TLS_QUORUM_ENABLE", "ZOO_FILE"] {
+        for name in ["ZOO_TLS_CLIENT_KEYSTORE", "ZOO_FILE"] {
             assert!(!knows(name), "{name}");
         }
     }

@@ -108,7 +108,7 @@ fn other_images_variables_are_understood_or_refused() {
     let list = ("ZOO_SERVERS", "zk1:2888:3888::1,zk2:2888:3888::2,zk3:2888:3888::3");
     let login = [list, ("ZOO_SERVER_ID", "3"), ("ZOO_TLS_QUORUM_ENABLE", "yes")];
     let told = volume.prepare(&login, "box").unwrap_err();
-    assert!(told.starts_with("$ZOO_TLS_QUORUM_ENABLE: TLS between servers "), "{told}");
+    assert!(told.starts_with("$ZOO_TLS_QUORUM_KEYSTORE_FILE: not given"), "{told}");
     let told = volume.prepare(&[("ZOO_SERVERS", "zk1:2181")], "box").unwrap_err();
     assert!(told.starts_with("$ZOO_SERVERS: zk1:2181: it is not a server address; "), "{told}");
     assert_eq!(volume.id(), None);
@@ -150,6 +150,36 @@ fn a_file_goes_before_variables() {
     let prepared = volume.prepare(&[("ZOO_TICK_TIME", "nonsense")], "box").unwrap();
     assert_eq!(prepared.config, volume.0.path().join("c/zoo.cfg"));
     assert!(!volume.0.path().join("d").exists());
+    assert!(prepared.remarks.iter().any(|it| it.starts_with("$ZOO_TICK_TIME has no effect")));
+}
+
+#[test]
+fn confluents_port_with_tls_stays_the_only_one() {
+    let volume = Volume::new();
+    let given = [
+        ("ZOOKEEPER_SECURE_CLIENT_PORT", "2281"),
+        ("ZOOKEEPER_SSL_CLIENT_AUTH", "none"),
+        ("ZOOKEEPER_SSL_KEYSTORE_LOCATION", "/none"),
+        ("ZOOKEEPER_SSL_KEYSTORE_PASSWORD", "hidden"),
+    ];
+    let told = volume.prepare(&given, "box").unwrap_err();
+    assert!(told.starts_with("$ZOOKEEPER_SSL_KEYSTORE_LOCATION: ssl.keyStore.location="), "{told}");
+    let given = given.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let asked = Asked::by(&given.into()).unwrap();
+    let servers = server_lines("localhost").unwrap();
+    let text = lines(&asked, &servers, [Path::new("/d"); 2], 1, None).text();
+    assert!(!text.contains("\nclientPort") && !text.contains("2181"), "{text}");
+}
+
+#[test]
+fn data_on_another_images_volume_is_not_left_behind() {
+    let (own, other) = (Volume::new(), Volume::new());
+    let check = || check_other_volumes(own.0.path(), &[other.0.path()]);
+    assert_eq!(check(), Ok(()));
+    fs::create_dir(other.0.path().join("version-2")).unwrap();
+    assert!(check().unwrap_err().starts_with("$ZOO_DATA_DIR: not given"));
+    fs::create_dir(own.0.path().join("zk-agent")).unwrap();
+    assert_eq!(check(), Ok(()));
 }
 
 #[test]

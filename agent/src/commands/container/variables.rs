@@ -5,28 +5,41 @@
 const DECISIVE: [&str; 5] =
     ["ZOO_MY_ID", "ZOO_SERVERS", "ZOO_DATA_DIR", "ZOO_DATA_LOG_DIR", "ZOO_CONF_DIR"];
 
-/// Switches of other images that protect servers from each other, and why they are refused.
-const PROTECTION: [(&str, &str); 1] =
-    [("ZOO_TLS_QUORUM_ENABLE", "TLS between servers is not set up by variables")];
+/// Words in a name that concern protection, members or the data.
+const DECISIVE_WORDS: &str = "SSL TLS SECURE AUTH SASL KERBEROS KRB5 JAAS SUPER SUPERUSER PASSWORD \
+    PASSWORDS ACL KEYSTORE TRUSTSTORE QUORUM PEER PEERS SERVERS MEMBERS ENSEMBLE OBSERVER RECONFIG \
+    DATADIR DATALOGDIR";
 
-/// Why an unknown variable stops the start, if it does: its name, the reason and the remedy.
-pub fn must_refuse<'a>(name: &'a str, value: &str) -> Option<(&'a str, String, &'static str)> {
-    let switch = name.strip_suffix("_FILE").unwrap_or(name);
-    if let Some((_, lacks)) = PROTECTION.iter().find(|(known, _)| *known == switch) {
-        // A `_FILE` variable counts as on, because its file may hold yes.
-        let on = switch != name
-            || ["yes", "true", "1", "on"].iter().any(|yes| value.eq_ignore_ascii_case(yes));
-        let remedy = "leave it out, and let only the servers themselves reach ports 2888 and 3888";
-        return on.then(|| (name, (*lacks).to_owned(), remedy));
-    }
+/// Kubernetes makes such variables for each Service, also for one named zoo or zookeeper.
+pub fn is_service_link(name: &str, value: &str) -> bool {
+    let words: Vec<&str> = name.split('_').collect();
+    let is_port = |words: &[&str]| {
+        words[0] == "PORT" && words[1].parse::<u16>().is_ok() && ["TCP", "UDP"].contains(&words[2])
+    };
+    value.starts_with("tcp://")
+        || name.ends_with("_SERVICE_HOST")
+        || words.windows(2).any(|words| words == ["SERVICE", "PORT"])
+        || words.windows(3).any(is_port)
+}
+
+/// Why an unknown variable stops the start, if it does: the reason and the remedy.
+pub fn must_refuse(name: &str, value: &str) -> Option<(String, &'static str)> {
+    let is_off = ["no", "false", "0", "off"].iter().any(|off| value.eq_ignore_ascii_case(off));
+    let capitals = name.to_ascii_uppercase();
+    let is_decisive = capitals.starts_with("ZOO_CFG_SERVER_")
+        || capitals.split('_').any(|word| DECISIVE_WORDS.split(' ').any(|it| it == word));
     let letters = |name: &str| name.replace('_', "");
     let meant = DECISIVE.iter().find(|known| {
         let (name, known) = (letters(name), letters(known));
         // One letter more or less, or other underscores. A Kubernetes service link has whole words more.
         name == known || (name.len().abs_diff(known.len()) == 1 && is_one_off(&name, &known))
-    })?;
-    let reason = format!("there is no such variable; did you mean ${meant}?");
-    Some((name, reason, "correct the name, or leave it out"))
+    });
+    let reason = match meant {
+        Some(meant) => format!("did you mean ${meant}?"),
+        None if is_decisive && !is_off => "it seems to concern members or protection".to_owned(),
+        None => return None,
+    };
+    Some((format!("there is no such variable; {reason}"), "correct the name, or leave it out"))
 }
 
 /// Whether one of the words is the other one and a letter more.
@@ -69,18 +82,11 @@ mod tests {
             ("ZOO_SERVER", "zk1"),
             ("ZOO_MYID", "1"),
             ("ZOO_DATADIR", "/d"),
-            ("ZOO_TLS_QUORUM_ENABLE", "TRUE"),
-            ("ZOO_TLS_QUORUM_ENABLE_FILE", "/run/secrets/tls"),
+            ("ZOO_TLS_QUORUM_ENABLED", "TRUE"),
         ] {
             assert!(must_refuse(name, value).is_some(), "{name}");
         }
-        for (name, value) in [
-            ("ZOO_TLS_QUORUM_ENABLE", "no"),
-            ("ZOO_TICKTIME", "1"),
-            // As Kubernetes makes them for services of these names.
-            ("ZOO_SERVERS_PORT", "tcp://10.0.0.1:2181"),
-            ("ZOO_SERVICE_HOST", "10.0.0.1"),
-        ] {
+        for (name, value) in [("ZOO_TLS_QUORUM_ENABLED", "no"), ("ZOO_TICKTIME", "1")] {
             assert_eq!(must_refuse(name, value), None, "{name}");
         }
     }

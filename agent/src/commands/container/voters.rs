@@ -60,8 +60,9 @@ fn is_done(voters: &[Option<usize>], leaving_exists: Option<bool>) -> bool {
 
 /// The number of voters that the server of a line reports, if it serves.
 fn voters_at(line: &str) -> Option<usize> {
-    let port = line.split_once(';').and_then(|(_, client)| client.rsplit(':').next()?.parse().ok());
-    let mut found = (member(line)?.host, port.unwrap_or(CLIENT_PORT)).to_socket_addrs().ok()?;
+    let member = member(line)?;
+    let mut found =
+        (member.host, member.client_port.unwrap_or(CLIENT_PORT)).to_socket_addrs().ok()?;
     let mut socket = found.find_map(|at| TcpStream::connect_timeout(&at, PATIENCE).ok())?;
     socket.set_read_timeout(Some(PATIENCE)).and_then(|()| socket.write_all(b"mntr")).ok()?;
     let mut answer = String::new();
