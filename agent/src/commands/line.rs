@@ -273,13 +273,16 @@ fn zxid(text: &str) -> Result<Zxid, &'static str> {
 }
 
 /// Everything that settings come from: the file, `-D`, and Java's flags in the environment.
-pub fn source(config: Option<PathBuf>, mut overrides: Vec<(String, String)>) -> Source {
+pub fn source(config: Option<PathBuf>, given: Vec<(String, String)>) -> Source {
+    let mut overrides = Vec::new();
+    // In the order in which zkServer.sh passes them to Java.
     for name in ["SERVER_JVMFLAGS", "JVMFLAGS"] {
         let flags = std::env::var(name).unwrap_or_default();
         let defined = flags.split_whitespace().filter_map(|flag| flag.strip_prefix("-D"));
         let pairs = defined.filter_map(|text| text.split_once('='));
         overrides.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
+    overrides.extend(given);
     let credentials = std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from);
     let own_addresses = Some(own_id::own_addresses as fn() -> _);
     let state_dir = state_dir();

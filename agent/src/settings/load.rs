@@ -25,7 +25,8 @@ const READ_ONLY_AFTER_MS: i64 = 2000;
 pub struct Source {
     /// The file; none for a standalone server on loopback.
     pub file: Option<PathBuf>,
-    /// `-Dname=value`, as `(name, value)`. The file wins over these, as in Apache's server.
+    /// `-Dname=value`, as `(name, value)`. As in Apache's server, the last of a name counts, and the file
+    /// wins over these.
     pub overrides: Vec<(String, String)>,
     /// Where data goes without a file and without `dataDir`.
     pub state_dir: Option<PathBuf>,
@@ -66,7 +67,7 @@ fn collect(source: &Source, entries: Vec<Entry>) -> Result<Values, Refusal> {
         let file = source.file.clone().unwrap_or_default();
         values.set(&key, &value, Origin::File(file, line));
     }
-    for (name, value) in &source.overrides {
+    for (name, value) in source.overrides.iter().rev() {
         let name = name.strip_prefix("zookeeper.").unwrap_or(name);
         values.set_default(name, value.trim(), Origin::CommandLine);
     }
@@ -256,7 +257,7 @@ fn whitelist(values: &Values) -> Whitelist {
     if values.flag("readonlymode.enabled") {
         whitelist.enable(Word::Isro);
     }
-    values.settle(KEY, &whitelist);
+    values.settle(KEY, whitelist);
     whitelist
 }
 

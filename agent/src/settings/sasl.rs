@@ -251,7 +251,7 @@ fn fault(path: &Path, line: Option<usize>, given: &str, what: &str) -> Refusal {
 /// On a syntax error, with line and column.
 pub fn parse(source: &Source, path: &Path, text: &str) -> Result<jaas::File, Refusal> {
     let property = |name: &str| {
-        let given = source.overrides.iter().find(|(key, _)| key == name);
+        let given = source.overrides.iter().rfind(|(key, _)| key == name);
         match given {
             None if name == "user.home" => std::env::var("HOME").ok(),
             None if name == "user.name" => Some(User::from_uid(geteuid()).ok()??.name),

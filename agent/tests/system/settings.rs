@@ -261,10 +261,11 @@ fn a_credential_wins_over_the_file() {
 }
 
 #[test]
-fn the_file_wins_over_the_command_line() {
+fn the_file_wins_over_the_last_of_the_command_line() {
     let dir = ConfigDir::new();
     let file = dir.file(format!("{BASE}snapCount=10\n").as_bytes());
-    let overrides = [("zookeeper.snapCount", "20"), ("jute.maxbuffer", "4096")];
+    let overrides =
+        [("zookeeper.snapCount", "20"), ("jute.maxbuffer", "99"), ("jute.maxbuffer", "4096")];
     let source = Source {
         file: Some(file.clone()),
         overrides: overrides.iter().map(|&(k, v)| (k.to_owned(), v.to_owned())).collect(),
