@@ -20,7 +20,7 @@ const CASES: &[(&str, bool)] = &[
     ("TLS ssl.trustStore.location=HOME/none", false),
     ("TLS ssl.crlFile=HOME/none", false),
     ("TLS admin.serverPort=SECURE", false),
-    ("clientPort=SECURE ssl.keyStore.location=HOME/none", true),
+    ("ssl.keyStore.location=HOME/none", true),
     ("admin.forceHttps=true admin.serverPort=SECURE ssl.keyStore.location=OWN", true),
     ("admin.forceHttps=true admin.serverPort=SECURE ssl.keyStore.location=HOME/none", false),
     ("admin.serverPort=SECURE admin.trustedUsers=no-such-user", false),
@@ -35,9 +35,10 @@ const CASES: &[(&str, bool)] = &[
 fn the_check_and_the_start_agree() {
     for (lines, starts) in CASES {
         let files = Files::new();
-        let text = format!("dataDir=HOME clientPort=0 clientPortAddress=127.0.0.1 {lines}");
+        let text = format!("dataDir=HOME clientPort=PLAIN clientPortAddress=127.0.0.1 {lines}");
         let text = text.replace("TLS", TLS).replace(' ', "\n");
-        let text = text.replace("SECURE", &free_address().port().to_string());
+        let port = || free_address().port().to_string();
+        let text = text.replace("PLAIN", &port()).replace("SECURE", &port());
         let places = [("OWN", &*files.server), ("CA", &files.ca), ("HOME", files.home())];
         let line = |line: &str| match places.iter().find(|(word, _)| line.contains(word)) {
             Some((word, path)) => line.replace(word, path.to_str().unwrap()) + "\n",
