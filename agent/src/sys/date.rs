@@ -45,6 +45,14 @@ impl Date {
         format!("{weekday} {month} {day:02} {hour:02}:{minute:02}:{second:02} UTC {year}")
     }
 
+    /// As HTTP has it: `Mon, 06 Jul 2026 10:00:00 GMT`.
+    pub fn http(&self) -> String {
+        let (hour, minute, second) = self.clock();
+        let (weekday, month) = (WEEKDAYS[self.weekday], MONTHS[self.month]);
+        let (day, year) = (self.day, self.year);
+        format!("{weekday}, {day:02} {month} {year} {hour:02}:{minute:02}:{second:02} GMT")
+    }
+
     /// `2026-07-06 10:00 UTC`.
     pub fn minutes(&self) -> String {
         let (hour, minute, _) = self.clock();

@@ -6,11 +6,15 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 
 use crate::admin::json::{Json, object};
+use crate::sys::clock;
+use crate::sys::date::Date;
 
 /// The console may load its own files and call its own server, and nothing else.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
+/// The challenge of a 401. For `digest` a browser would open its own dialog, for HTTP's scheme of that name.
+const CHALLENGE: &str = "ZooKeeper realm=\"zk-agent\"";
 /// A body up to this size is sent in one write with its head.
 const JOINED_BYTES_MAX: usize = 16 << 10;
 
@@ -71,7 +75,11 @@ impl Response {
     /// # Errors
     /// When the connection is broken, or the other side does not read.
     pub fn send(self, out: &mut impl Write, has_body: bool, keeps_alive: bool) -> io::Result<()> {
-        let Response { status, content, headers } = self;
+        let mut whole = self.with("Date", Date::from_ms(clock::now().wall_ms).http());
+        if whole.status == 401 {
+            whole = whole.with("WWW-Authenticate", CHALLENGE);
+        }
+        let Response { status, content, headers } = whole;
         let length = match &content {
             Content::Text(text) => text.len() as u64,
             Content::File(_, length) => *length,

@@ -52,6 +52,8 @@ pub struct Caller {
     is_near: bool,
     /// Why its address may be a proxy's.
     doubt: Option<String>,
+    /// A header shows that it is.
+    has_proxys_address: bool,
 }
 
 impl Caller {
@@ -84,7 +86,9 @@ impl Caller {
         ids.extend(stated.iter().flatten().filter(|_| login.is_some()).cloned());
         ids.extend(origin.is_socket.then(|| Id::new("super", "")));
         let (rights, is_near) = (Rights::new(shared, ids), origin.is_socket || is_near);
-        Caller { origin, rights, stated, login: login.map(str::to_owned), is_near, doubt }
+        let (login, has_proxys_address) =
+            (login.map(str::to_owned), header.is_some() && doubt.is_some());
+        Caller { origin, rights, stated, login, is_near, doubt, has_proxys_address }
     }
 
     /// It is on this host, and is known to be root, the server's user or one that the settings name.
@@ -137,9 +141,15 @@ impl Caller {
 
     /// The same for `admin.authRequired`: the caller needs READ on `/`.
     pub fn refusal_as_reader(&self) -> Result<Option<Refusal>, Unanswered> {
-        let (rights, shared) = (self.rights.clone(), self.rights.shared());
-        let may_read = !shared.settings.needs_read
-            || shared.asker.ask(move |view| rights.permit(view.core.tree(), ROOT, perms::READ))?;
+        let shared = self.rights.shared();
+        if !shared.settings.needs_read {
+            return Ok(None);
+        }
+        let ids = self.rights.ids().iter();
+        let own = ids.filter(|id| id.scheme() != "ip" || !self.has_proxys_address);
+        let rights = Rights::new(shared, own.cloned().collect());
+        let may_read =
+            shared.asker.ask(move |view| rights.permit(view.core.tree(), ROOT, perms::READ))?;
         Ok(match &self.stated {
             _ if may_read => None,
             None if self.origin.certificate.is_none() => {

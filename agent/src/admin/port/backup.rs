@@ -13,7 +13,7 @@ use zk_core::replica::{ServerRole, ZabPhase};
 use zk_core::tree::sending::END_BYTES;
 use zk_wire::Zxid;
 
-use super::access::Caller;
+use super::access::{Caller, Refusal};
 use super::shared::{RateLimit, Shared};
 use crate::admin::desk::{Unanswered, lock};
 use crate::admin::ensemble::NOT_SERVING;
@@ -35,10 +35,7 @@ const OF_A_MEMBER: &str = "this server is a member of an ensemble, and would dif
     restore; stop the others, and run `zkctl cluster recover HOST.. --from BACKUP` on its host, with the \
     names of all members";
 
-/// The status and the reason of a failure.
-pub type Failure = (u16, String);
-
-pub fn unanswered(why: Unanswered) -> Failure {
+pub fn unanswered(why: Unanswered) -> Refusal {
     (503, why.to_string())
 }
 
@@ -51,7 +48,7 @@ pub struct Taken {
 }
 
 /// Takes the right to run one of the two commands: 0 is `snapshot`, 1 is `restore`.
-fn begin(shared: &Shared, which: usize) -> Result<MutexGuard<'_, [RateLimit; 2]>, Failure> {
+fn begin(shared: &Shared, which: usize) -> Result<MutexGuard<'_, [RateLimit; 2]>, Refusal> {
     let (name, is_on, interval, counter) = match (which, &shared.settings) {
         (0, it) => (
             "snapshot",
@@ -86,7 +83,7 @@ fn begin(shared: &Shared, which: usize) -> Result<MutexGuard<'_, [RateLimit; 2]>
 }
 
 /// Has the server write a snapshot of its own, and with `streams` returns the database.
-pub fn snapshot(shared: &Shared, caller: &Caller, streams: bool) -> Result<Taken, Failure> {
+pub fn snapshot(shared: &Shared, caller: &Caller, streams: bool) -> Result<Taken, Refusal> {
     let _running = begin(shared, 0)?;
     let taken = match (take_own(shared), streams) {
         (Ok(_), true) => export(shared),
@@ -108,7 +105,7 @@ pub fn snapshot(shared: &Shared, caller: &Caller, streams: bool) -> Result<Taken
 }
 
 /// Waits until a snapshot on disk holds all that is applied now; `None` on a server that only serves readers.
-fn take_own(shared: &Shared) -> Result<Option<Taken>, Failure> {
+fn take_own(shared: &Shared) -> Result<Option<Taken>, Refusal> {
     let asked = shared.asker.ask(|view| (view.core.status().zxid, view.meters.snapshots.failures));
     let ((wanted, failures), began) = (asked.map_err(unanswered)?, Instant::now());
     loop {
@@ -145,7 +142,7 @@ impl Drop for Exporting<'_> {
     }
 }
 
-fn export(shared: &Shared) -> Result<Taken, Failure> {
+fn export(shared: &Shared) -> Result<Taken, Refusal> {
     let dir = shared.own_dirs().map_err(unanswered)?.0;
     let failed = |error: io::Error| (500, format!("cannot write in {}: {error}", dir.display()));
     let mut writer = ApacheSnapshotWriter::begin(scratch_file(&dir).map_err(failed)?);
@@ -192,7 +189,7 @@ pub fn restore(
     shared: &Shared,
     caller: &Caller,
     body: &mut Body<'_, Link>,
-) -> Result<Zxid, Failure> {
+) -> Result<Zxid, Refusal> {
     if shared.settings.restore && body.is_consumed() {
         return Err((
             400,
@@ -221,7 +218,7 @@ pub fn restore(
     restored
 }
 
-fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Failure> {
+fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Refusal> {
     let place = shared
         .asker
         .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().identity().cluster));

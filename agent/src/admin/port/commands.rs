@@ -6,7 +6,7 @@ use zk_core::measures::Sizes;
 use zk_core::replica::ServerRole;
 
 use super::access::{Caller, Refusal};
-use super::backup::{self, Failure, unanswered};
+use super::backup::{self, unanswered};
 use super::rights::Rights;
 use super::shared::Shared;
 use super::{ensemble, lists};
@@ -85,7 +85,7 @@ fn respond(status: u16, fields: &Json) -> Response {
     Response::text(status, "application/json", fields.pretty())
 }
 
-fn failure(name: &str, (status, reason): Failure) -> Response {
+fn failure(name: &str, (status, reason): Refusal) -> Response {
     respond(status, &object! { "command": name, "error": reason })
 }
 
@@ -289,7 +289,7 @@ fn set_trace_mask(shared: &Shared, given: Option<&str>) -> Result<Json, Unanswer
     }
 }
 
-fn snapshot(shared: &Shared, caller: &Caller, request: &Request) -> Result<Response, Failure> {
+fn snapshot(shared: &Shared, caller: &Caller, request: &Request) -> Result<Response, Refusal> {
     let streams =
         request.argument("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
     let backup::Taken { zxid, bytes, file } = backup::snapshot(shared, caller, streams)?;
@@ -301,7 +301,7 @@ fn snapshot(shared: &Shared, caller: &Caller, request: &Request) -> Result<Respo
 }
 
 /// The command of 3.10. Its body is `{"percentage": N}`.
-fn shed(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Json, Failure> {
+fn shed(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Json, Refusal> {
     let bad = |reason: &str| (400, reason.to_owned());
     let mut bytes = Vec::new();
     body.copy_to(&mut bytes, 1024).map_err(|_| bad("The body is not a small JSON object"))?;

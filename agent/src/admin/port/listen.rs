@@ -349,7 +349,7 @@ impl Connection {
                 reason,
                 clock::now().mono_ms,
             ),
-            None => while self.serve_request() {},
+            None => while self.serve_request(refusals) {},
         }
         self.link.close();
     }
@@ -367,7 +367,7 @@ impl Connection {
     }
 
     /// Returns whether another request may follow.
-    fn serve_request(&mut self) -> bool {
+    fn serve_request(&mut self, refusals: &Mutex<LogLimit>) -> bool {
         let (name, mut response, has_body, keeps_alive) = match self.link.read_request() {
             Ok(None) => return false,
             Err((status, reason)) => ("other", Response::error(status, reason), true, false),
@@ -395,6 +395,14 @@ impl Connection {
                 503,
                 "other callers have not read their large answers yet; try again",
             );
+        }
+        if let 401 | 403 = response.status {
+            // The answer has the reason, which may name a path.
+            let lacks = if response.status == 401 { "a login" } else { "the permission" };
+            let (reason, now_ms) = (format!("it lacks {lacks} for {name}"), clock::now().mono_ms);
+            let peer = self.origin.address;
+            let level = lock(refusals).level(peer.ip(), &reason, now_ms);
+            log::log!(level, "admin: refused peer={peer} reason=\"{reason}\"");
         }
         *lock(&self.shared.counts).requests.entry((name, response.status)).or_default() += 1;
         response.send(&mut self.link, has_body, keeps_alive).is_ok() && keeps_alive

@@ -1,6 +1,6 @@
 //! What one answer may show: the znodes that its caller could find as a client, as far as memory allows.
 //!
-//! Lists of paths take each one from here. The names of one znode's children are not booked.
+//! Lists of paths take each one from here.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};

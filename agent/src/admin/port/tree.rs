@@ -25,6 +25,8 @@ const LIMIT_MAX: usize = 1000;
 /// Up to this many children are copied by one question. More are found by their slots, which keep their order
 /// while children come and go.
 const CHAINED_MAX: u32 = 512;
+/// Longer names of children are booked. A piece and a page of shorter ones need little memory.
+const NAME_BYTES_FREE: usize = 256;
 
 /// The argument `limit`.
 pub fn limit(request: &Request) -> Outcome<usize> {
@@ -157,16 +159,17 @@ fn children_from(
     let child = |number: u32| {
         let (node, is_ephemeral) =
             (tree.node(number), matches!(tree.kind(number), Kind::Ephemeral(_)));
-        let facts = (node.children, node.data_bytes(), is_ephemeral);
-        (tree.name(number).to_owned(), rights.permit(tree, number, perms::READ).then_some(facts))
+        let (name, facts) = (tree.name(number), (node.children, node.data_bytes(), is_ephemeral));
+        let fits = name.len() <= NAME_BYTES_FREE || rights.book(1, name.len());
+        fits.then(|| (name.to_owned(), rights.permit(tree, number, perms::READ).then_some(facts)))
     };
     if first == 0 && tree.node(parent).children <= CHAINED_MAX {
-        return (tree.children(parent).map(child).collect(), None);
+        return (tree.children(parent).filter_map(child).collect(), None);
     }
     let (numbers, next) = tree.in_slots(first, SLOTS_PER_PIECE);
     let mut numbers =
         numbers.filter(|number| *number != ROOT && tree.node(*number).parent == parent);
-    let found = numbers.by_ref().take(CHAINED_MAX as usize).map(child).collect();
+    let found = numbers.by_ref().take(CHAINED_MAX as usize).filter_map(child).collect();
     (found, numbers.next().or(next))
 }
 

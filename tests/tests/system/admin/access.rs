@@ -158,6 +158,16 @@ fn an_answer_that_would_not_fit_is_refused_and_leaves_room_for_the_next() {
 }
 
 #[test]
+fn long_names_of_children_count_towards_that_bound() {
+    let (_server, admin, mut conn) = standalone(&["forceSync=no"]);
+    for at in 0..180 {
+        conn.ok(Op::CREATE, &record::create(&format!("/{at}{}", "a".repeat(1_000_000)), b"", 0));
+    }
+    assert_eq!(admin.get("/api/children?path=/&limit=1").status, 503);
+    assert_eq!(admin.get("/api/children?path=/zookeeper").status, 200);
+}
+
+#[test]
 fn a_reload_gives_the_admin_port_the_new_stores() {
     let (files, others) = (Files::new(), Files::new());
     let lines = ["admin.forceHttps=true", "admin.needClientAuth=true"];
@@ -197,7 +207,7 @@ fn the_root_leads_to_the_console_and_commands_may_lie_below_other_pages() {
 
 #[test]
 fn with_auth_required_everything_but_the_probes_needs_read_on_the_root() {
-    let (_server, admin, mut conn) = standalone(&["admin.authRequired=true"]);
+    let (server, admin, mut conn) = standalone(&["admin.authRequired=true"]);
     give_to_alice(&mut conn, "/", perms::READ);
     for target in [
         "/commands",
@@ -213,6 +223,18 @@ fn with_auth_required_everything_but_the_probes_needs_read_on_the_root() {
         assert_eq!(statuses, [401, 403, 200], "{target}");
     }
     assert_eq!(admin.get("/health/ready").status, 200);
+    let refused = admin.get("/metrics");
+    assert_eq!(refused.header("www-authenticate"), Some("ZooKeeper realm=\"zk-agent\""));
+    assert!(refused.header("date").is_some_and(|it| it.len() == 29 && it.ends_with(" GMT")));
+    assert!(server.wait_line("it lacks a login for /metrics").contains("127.0.0.1"));
+}
+
+#[test]
+fn a_proxy_does_not_lend_its_address_to_readers() {
+    let (_server, admin, mut conn) = standalone(&["admin.authRequired=true"]);
+    conn.ok(Op::SET_ACL, &record::set_acl("/", &[Acl::new(perms::READ, "ip", "127.0.0.1")], -1));
+    assert_eq!(admin.get("/metrics").status, 200);
+    assert_eq!(admin.call("GET /metrics", &[FROM_AFAR], b"").status, 401);
 }
 
 #[test]
