@@ -21,6 +21,7 @@ pub mod request;
 pub mod multi;
 pub mod watch;
 pub mod properties;
+pub mod keys;
 pub mod ensemble;
 pub mod wording;
 

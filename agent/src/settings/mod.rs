@@ -7,7 +7,6 @@
 pub mod properties;
 pub mod words;
 pub mod digest;
-pub mod keys;
 pub mod meant;
 pub mod hosts;
 pub mod given;
@@ -35,6 +34,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use zk_core::{Config, EnsembleConfig};
+pub use zk_wire::keys;
 
 use effective::Effective;
 pub use given::{Refusal, Warning};

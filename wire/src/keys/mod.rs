@@ -1,8 +1,8 @@
 //! The table of keys: all that Apache ZooKeeper's server reads, and ours.
 //!
 //! Each is declared once, with type, range and default, whether a reload applies it, and what it
-//! decides. The getters of `given`, the text of `check-config`, the reload, the container's variables
-//! and the tables of `docs/SETTINGS.md` all follow from it.
+//! decides. The server's getters, the text of `check-config`, the reload, the container's variables, the
+//! migration and the tables of `docs/SETTINGS.md` all follow from it.
 
 mod key;
 mod unused;
@@ -71,7 +71,7 @@ pub fn nearest(name: &str) -> Option<String> {
 }
 
 /// The edit distance of two words: insertions, deletions, replacements and swaps of neighbours.
-pub(crate) fn distance(a: &str, b: &str) -> usize {
+pub fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     if a.len().abs_diff(b.len()) > 2 {
         return usize::MAX;
@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn secrets_are_known_by_their_names() {
         for key in all().filter(|key| !key.name.ends_with("passwordPath")) {
-            let is_secret = zk_wire::properties::is_secret(key.name);
+            let is_secret = crate::properties::is_secret(key.name);
             assert_eq!(key.value_type == ValueType::Secret, is_secret, "{}", key.name);
         }
     }
