@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use zk_core::Members;
+use zk_wire::keys::is_server_list_key;
 use zk_wire::properties::Document;
 
 use crate::disk::DiskError;
@@ -132,8 +133,8 @@ fn sorted(members: &Members, version: bool) -> String {
 /// Whether a key is removed from the settings when there is a dynamic file. `listed`: this server's
 /// line has a client address.
 fn goes(key: &str, listed: bool) -> bool {
-    let prefixes = ["server.", "group", "weight", "dynamicConfigFile", "peerType"];
-    prefixes.iter().any(|prefix| key.starts_with(prefix))
+    is_server_list_key(key)
+        || matches!(key, "dynamicConfigFile" | "peerType")
         || (listed && matches!(key, "clientPort" | "clientPortAddress"))
 }
 

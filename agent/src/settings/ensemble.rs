@@ -74,9 +74,8 @@ fn keys(values: &Values) -> Result<Keys, Refusal> {
 /// Reads the server list from the config file or from the dynamic file that it names.
 pub fn server_list(values: &Values, file: Option<&Path>) -> Result<ServerList, Refusal> {
     let mut list = ServerList::default();
-    let prefixes = ["server.", "group", "weight"];
-    let static_keys: Vec<(&str, &str)> =
-        prefixes.iter().flat_map(|prefix| values.with_prefix(prefix)).collect();
+    let prefixes = keys::LIST_PREFIXES.iter();
+    let static_keys: Vec<_> = prefixes.flat_map(|prefix| values.with_prefix(prefix)).collect();
     for &(key, value) in &static_keys {
         list.add(key, value, values.origin(key))?;
     }

@@ -31,6 +31,9 @@ pub const SECTIONS: &[(&str, Part, &[Key])] = &[
     ("Metrics", Part::MetricsStores, access::METRICS_STORES),
 ];
 
+/// The beginnings of the keys of the server list, as Apache's server tests them.
+pub const LIST_PREFIXES: [&str; 3] = ["server.", "group", "weight"];
+
 /// Every key; those without an effect come last.
 pub fn all() -> impl Iterator<Item = Key> {
     let used = SECTIONS.iter().flat_map(|&(_, part, keys)| {
@@ -55,7 +58,7 @@ pub fn find(name: &str) -> Option<Key> {
 
 /// Whether a key belongs to the server list: members, groups, weights.
 pub fn is_server_list_key(name: &str) -> bool {
-    ["server.", "group", "weight"].iter().any(|prefix| name.starts_with(prefix))
+    LIST_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// The known key of which the unknown `name` is probably a misspelling.
