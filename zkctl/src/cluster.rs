@@ -7,7 +7,7 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::request::ReconfigRequest;
 
 use crate::client_addresses::plain;
-use crate::conn::addresses;
+use crate::conn::{Conn, Target, addresses};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::{Answer, WORDS, ask, fields, remedy};
@@ -88,7 +88,15 @@ pub fn located(ctx: &mut Context<'_>, all: bool) -> Result<(Vec<String>, Vec<See
 
 /// Reads the configuration from the servers of `-s`; `None` on a standalone server.
 pub fn configuration(ctx: &mut Context<'_>) -> Result<Option<Ensemble>> {
-    parse_config(&ctx.conn()?.get(CONFIG, false)?.0.unwrap_or_default())
+    let read = match ctx.target.servers.split_once('/') {
+        // The configuration is outside every chroot.
+        Some((servers, _)) => {
+            let conn = Conn::open(&Target { servers: servers.to_owned(), ..ctx.target.clone() })?;
+            conn.get(CONFIG, false).and_then(|read| conn.close().map(|()| read))
+        }
+        None => ctx.conn()?.get(CONFIG, false),
+    };
+    parse_config(&read?.0.unwrap_or_default())
 }
 
 /// The configuration of an ensemble; `None` on a standalone server.

@@ -75,6 +75,12 @@ fn each_counts_once(kind: Kind) {
     let commands = [&["safe-to-stop"][..], &["cluster", "status"], &["health", "--all"]];
     let exits = |servers: &str| commands.map(|words| finish(spawn(servers, words)).exit);
     wait::until("all three are found", || exits(&all.join(",")) == [0; 3]);
+    // Also with a chroot, as in the connect string of Solr or Kafka.
+    for chroot in ["", "/solr"] {
+        let ran = finish(spawn(&(all.join(",") + chroot), &["members"]));
+        let rows = ran.out.lines().zip(&all).filter(|(row, address)| row.contains(*address));
+        assert!(rows.count() == 3 && !ran.out.contains("unknown"), "{ran:?}");
+    }
     assert!(!exits(&all[0]).contains(&0), "two members have no known address");
     ensemble.servers[2].kill();
     ensemble.wait_serving(2);
