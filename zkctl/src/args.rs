@@ -390,12 +390,22 @@ pub fn double_dash(words: Vec<String>) -> Vec<String> {
         .collect()
 }
 
+/// The arguments that are zkCli's own.
+pub struct OfZkcli {
+    /// The command.
+    pub words: Vec<String>,
+    /// The program is called `zkCli.sh`, and takes the settings of Java's client.
+    pub by_name: bool,
+    /// The file of `-client-configuration`.
+    pub configuration: Option<std::path::PathBuf>,
+}
+
 /// In zkCli mode, splits the arguments into zkctl's options and zkCli's command, which clap must
 /// not parse. When the program is called `zkCli.sh`, zkCli's connection options are accepted too.
-pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, Vec<String>)> {
+pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, OfZkcli)> {
     let program = words.first()?;
     let by_name = program.rsplit('/').next().is_some_and(|name| name.starts_with("zkCli"));
-    let mut wanted = by_name;
+    let (mut wanted, mut configuration) = (by_name, None);
     let mut ours = vec![program.clone()];
     let mut words = words[1..].iter();
     while let Some(word) = words.as_slice().first() {
@@ -409,6 +419,11 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, Vec<String>)> {
             // zkctl always waits for the connection, and a read-only server shows by its errors.
             "-r" | "-waitforconnection" if by_name => {
                 words.next();
+                continue;
+            }
+            "-client-configuration" if by_name => {
+                // Without a value there is no such file.
+                configuration = Some(words.nth(1).cloned().unwrap_or_default().into());
                 continue;
             }
             name => name,
@@ -439,7 +454,7 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, Vec<String>)> {
         wanted |= name == "--format" && value.as_deref() == Some("zkcli");
         ours.extend(value);
     }
-    wanted.then(|| (ours, words.cloned().collect()))
+    wanted.then(|| (ours, OfZkcli { words: words.cloned().collect(), by_name, configuration }))
 }
 
 #[cfg(test)]
@@ -494,7 +509,7 @@ mod tests {
     fn commands_of_zkcli_are_left_alone() {
         let of = |line: &str| {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            split_zkcli(&words)
+            split_zkcli(&words).map(|(ours, theirs)| (ours, theirs.words))
         };
         let (ours, theirs) = of("zkctl -s h:1 --format zkcli get -s /a").unwrap();
         assert_eq!(ours, ["zkctl", "-s", "h:1", "--format", "zkcli"]);

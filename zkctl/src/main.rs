@@ -49,8 +49,8 @@ mod admin;
 mod safe;
 mod sessions;
 mod demo;
-mod migrate;
 mod tls;
+mod migrate;
 mod status;
 mod setup;
 mod screen;
@@ -92,7 +92,10 @@ fn main() -> ExitCode {
     let done = words::of_process(words).and_then(|parsed| match (parsed, zkcli_words) {
         (Parsed::Text(text), _) => Ok(out.write_all(text.as_bytes())?),
         (Parsed::Run(cli), None) => call(&cli, &mut out),
-        (Parsed::Run(cli), Some(words)) => {
+        (Parsed::Run(mut cli), Some(args::OfZkcli { words, by_name, configuration })) => {
+            if by_name {
+                cli.globals.secure.of_java = zkcli::security(configuration.as_deref())?;
+            }
             zkcli::run(zkcli::Call { target: cli.globals.target()?, words }, &mut out)
         }
     });

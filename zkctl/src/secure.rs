@@ -66,6 +66,9 @@ pub struct Secure {
     /// The name of the servers' service in Kerberos
     #[arg(long, value_name = "NAME", env = "ZKCTL_SERVICE", default_value = "zookeeper")]
     pub service: String,
+    /// What zkCli.sh's own settings ask for; the options above win.
+    #[arg(skip)]
+    pub of_java: (Option<Tls>, Option<Sasl>),
 }
 
 /// The options above that take a value, for `split_zkcli`, which parses without clap.
@@ -85,7 +88,8 @@ pub const WITH_VALUE: [&str; 10] = [
 impl Secure {
     /// Returns TLS and SASL for sessions, and stores the TLS settings for four-letter words.
     pub fn open(&self) -> Result<(Option<Tls>, Option<Sasl>)> {
-        let (tls, sasl) = (self.tls()?, self.sasl()?);
+        let (tls, sasl) = self.of_java.clone();
+        let (tls, sasl) = (self.tls()?.or(tls), self.sasl()?.or(sasl));
         let opened = Security::open(tls.as_ref(), sasl.as_ref());
         let opened = opened.map_err(|error| Failure::usage(error.to_string()))?;
         // A second call would have the same options.
@@ -101,12 +105,9 @@ impl Secure {
     fn tls(&self) -> Result<Option<Tls>> {
         let ca = match &self.ca {
             Some(ca) => ca.clone(),
-            None if self.tls => {
-                let known = SYSTEM_CAS.iter().map(PathBuf::from).find(|path| path.is_file());
-                known.ok_or_else(|| {
-                    Failure::usage("--tls: this system has no CA bundle; name one with --ca")
-                })?
-            }
+            None if self.tls => system_cas().ok_or_else(|| {
+                Failure::usage("--tls: this system has no CA bundle; name one with --ca")
+            })?,
             None if self.cert.is_some() => {
                 return Err(Failure::usage("--cert needs TLS; give --ca or --tls too"));
             }
@@ -144,8 +145,13 @@ impl Secure {
     }
 }
 
+/// The system's CA bundle.
+pub fn system_cas() -> Option<PathBuf> {
+    SYSTEM_CAS.iter().map(PathBuf::from).find(|path| path.is_file())
+}
+
 /// The first line of a file; empty without a file.
-fn password(path: Option<&Path>) -> Result<String> {
+pub fn password(path: Option<&Path>) -> Result<String> {
     let Some(path) = path else { return Ok(String::new()) };
     let wrong = |why: &str| Failure::usage(format!("password file {}: {why}", path.display()));
     let text = std::fs::read_to_string(path).map_err(|error| wrong(&error.to_string()))?;

@@ -7,6 +7,7 @@
 
 mod admin;
 mod data;
+mod java;
 mod options;
 mod text;
 
@@ -23,6 +24,7 @@ use crate::failure::{Failure, Result, exit};
 use crate::interrupt::{self, Second};
 use crate::output::Harmless;
 use crate::prompt::{Prompt, is_interactive};
+pub use java::security;
 use options::{Options, Spec};
 
 /// How long to wait for events after the reply to a command.

@@ -63,3 +63,44 @@ fn a_user_authenticates_with_a_password_from_a_file() {
     let ran = run(&servers, &["--user", "bob", "--password-file", &wrong, "whoami"]);
     assert!(ran.exit == 6 && ran.error.contains("refuses user \"bob\""), "{ran:?}");
 }
+
+/// Goal: a script that gives zkCli.sh its stores and its login runs unchanged.
+#[test]
+fn zkcli_takes_the_settings_of_javas_client() {
+    let files = Files::new();
+    let (options, address) = files.secure(files.authenticate(Options::new(Kind::Ours)));
+    let _server = Server::start(options);
+    let link = files.home().join("zkCli.sh");
+    std::os::unix::fs::symlink(super::binary(), &link).unwrap();
+    let whoami = |lines: &str, flags: &str| {
+        let mut command = std::process::Command::new(&link);
+        super::isolate(&mut command).env("CLIENT_JVMFLAGS", flags).arg("-client-configuration");
+        command.arg(files.write("client.properties", lines));
+        command.args(["-server", &format!("localhost:{}", address.port()), "whoami"]);
+        let child =
+            command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::piped());
+        finish(child.spawn().unwrap())
+    };
+    let (ca, own) = (files.ca.display(), files.client.display());
+    let stores = format!(
+        "zookeeper.client.secure=true\nzookeeper.ssl.keyStore.location={own}\n\
+         zookeeper.ssl.trustStore.location={ca}\n"
+    );
+    let flags: String = stores.lines().map(|line| format!("-D{line} ")).collect();
+    let login = "Client { org.apache.zookeeper.server.auth.DigestLoginModule required \
+                 username=\"bob\" password=\"bobsecret\"; };";
+    let jaas =
+        format!("-Djava.security.auth.login.config={}", files.write("login", login).display());
+    for (lines, flags, is_bob) in [
+        (stores.as_str(), "-Dzookeeper.client.secure=false", false),
+        ("", &flags, false),
+        (&stores, &jaas, true),
+        ("zookeeper.sasl.client=false", &format!("{flags} {jaas}"), false),
+    ] {
+        let ran = whoami(lines, flags);
+        assert!(ran.exit == 0 && ran.out.contains("x509: CN=alice"), "{ran:?}");
+        assert_eq!(ran.out.contains("sasl: bob"), is_bob, "{ran:?}");
+    }
+    let ran = whoami("zookeeper.ssl.ocsp=true", &flags);
+    assert!(ran.exit == 2 && ran.error.contains("zookeeper.ssl.ocsp"), "{ran:?}");
+}
