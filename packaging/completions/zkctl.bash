@@ -4997,7 +4997,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__migrate__subcmd__from__subcmd__zookeeper)
-            opts="-n -y -o -h --conf --to --data-dir --stop --start --dry-run --yes --force --output --timeout --admin --help"
+            opts="-n -y -o -h --conf --options-taken --to --data-dir --stop --start --dry-run --yes --force --output --timeout --admin --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5117,7 +5117,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__migrate__subcmd__in__subcmd__place)
-            opts="-o -h --members --stop --start --zk-agent --wait --leader-last --force --options-taken --extended-types --output --timeout --admin --help to-zk-agent to-apache"
+            opts="-n -o -h --members --stop --start --zk-agent --wait --leader-last --force --options-taken --extended-types --dry-run --output --timeout --admin --help to-zk-agent to-apache"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

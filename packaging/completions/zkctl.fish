@@ -625,9 +625,10 @@ json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l options-taken -d 'Java options that zkctl cannot read or convert have been written into zoo.cfg'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -s n -l dry-run -d 'Only show what would be done'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -s y -l yes -d 'Do not ask for confirmation'
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l force -d 'Continue even if the ensemble loses its quorum meanwhile, or its release is refused'
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l force -d 'Continue even if the ensemble loses its quorum meanwhile, or its release or a certificate is refused'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l to -d 'The settings of zk-agent' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l data-dir -d 'The data directory of zk-agent' -r -F
@@ -640,7 +641,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s n -l dry-run -d 'Only show what would be done'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s y -l yes -d 'Do not ask for confirmation'
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l force -d 'Continue even if the ensemble loses its quorum meanwhile, or its release is refused'
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l force -d 'Continue even if the ensemble loses its quorum meanwhile, or its release or a certificate is refused'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l extended-types -d 'Apache\'s server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l members -d 'Client addresses (without TLS) of all members, this member first' -r
@@ -654,9 +655,10 @@ plain\t'Tab-separated fields, one record per line, for scripts'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l leader-last -d 'Allow this member to be the leader, because all others are migrated'
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l force -d 'Continue even if this member is the leader, some members do not serve, or their release is refused'
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l options-taken -d 'The Java options of Apache\'s server have been copied into zoo.cfg or --start'
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l force -d 'Continue even if this member is the leader, some members do not serve, or their release or a certificate is refused'
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l options-taken -d 'Java options that zoo.cfg lacks, or that zkctl cannot read, have been taken care of'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l extended-types -d 'Apache\'s server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL'
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -s n -l dry-run -d 'Only run the checks'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from help" -f -a "from-zookeeper" -d 'Copy the settings and data of Apache\'s server, and start zk-agent in its place'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from help" -f -a "back-to-zookeeper" -d 'Export the current data for Apache\'s server, and start that again'

@@ -38,17 +38,6 @@ pub fn read(path: &Path) -> Result<String> {
     std::fs::read_to_string(path).map_err(|error| of_file(path, &error))
 }
 
-/// Reads a file of settings as servers do: in ISO-8859-1, after a byte order mark.
-pub fn read_settings(path: &Path) -> Result<String> {
-    let bytes = std::fs::read(path).map_err(|error| of_file(path, &error))?;
-    if bytes.contains(&0) {
-        let what = format!("{}: the file is UTF-16 or binary; save it as UTF-8", path.display());
-        return Err(Failure::new(exit::FAILED, what));
-    }
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    Ok(bytes.iter().copied().map(char::from).collect())
-}
-
 /// Replaces a file, or the target of a link, atomically and durably. Owner and mode stay.
 pub fn write(path: &Path, text: &str) -> Result<()> {
     write_like(path, text.as_bytes(), path)

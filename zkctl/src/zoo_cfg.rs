@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use zk_wire::ensemble::{ConfigError, Ensemble, Rules};
-use zk_wire::properties::Document;
+use zk_wire::properties::{Document, without_mark};
 
 use crate::failure::{Failure, Result, exit};
 use crate::host;
@@ -55,7 +55,8 @@ pub fn members(conf: &Path) -> Result<Option<Ensemble>> {
 
 /// The number in `myid` of a data directory.
 pub fn my_id(data: &Path) -> Option<i64> {
-    host::read_settings(&data.join("myid")).ok()?.lines().next()?.trim().parse().ok()
+    let bytes = std::fs::read(data.join("myid")).ok()?;
+    String::from_utf8_lossy(without_mark(&bytes).ok()?).lines().next()?.trim().parse().ok()
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ pub struct Common {
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
-    /// Continue even if the ensemble loses its quorum meanwhile, or its release is refused
+    /// Continue even if the ensemble loses its quorum meanwhile, or its release or a certificate is refused
     #[arg(long)]
     pub force: bool,
 }
@@ -34,6 +34,9 @@ pub struct From {
     /// The zoo.cfg of Apache's server, or the directory that contains it
     #[arg(long, value_name = "PATH", default_value = "/etc/zookeeper/conf")]
     pub conf: PathBuf,
+    /// Java options that zkctl cannot read or convert have been written into zoo.cfg
+    #[arg(long)]
+    pub options_taken: bool,
     #[command(flatten)]
     pub ours: Common,
 }

@@ -11,10 +11,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nix::unistd::{Group, Uid, User, chown, geteuid};
-use zk_secure::sasl::jaas::{self, Mechanism};
-use zk_wire::properties::is_secret;
+use zk_secure::sasl::jaas::{self, Mechanism, Section};
+use zk_wire::properties::{Document, is_secret};
 
-use super::plan::{Fate, Found, Plan, Row};
+use super::found::{Found, JAAS, names_a_file, path_of};
+use super::plan::{Fate, Plan, Row};
 use crate::failure::{Failure, Result, exit};
 use crate::host;
 
@@ -24,43 +25,8 @@ const USER: &str = "zk-agent";
 /// Folders that our unit hides from the server (`ProtectHome=`, `PrivateTmp=`).
 const HIDDEN: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 
-/// The property of Java that names the JAAS file.
-const JAAS: &str = "java.security.auth.login.config";
-
 /// At most this much of a JAAS file is read.
 const JAAS_BYTES_MAX: u64 = 4 << 20;
-
-/// Whether the value of a key or property is the path of a file that the server reads.
-fn names_a_file(key: &str) -> bool {
-    let of_tls = [".location", ".passwordPath", ".crlFile"];
-    key == JAAS || key.starts_with("ssl.") && of_tls.iter().any(|end| key.ends_with(end))
-}
-
-/// The zoo.cfg key for a Java property.
-fn key_of(name: &str) -> &str {
-    let name = name.strip_prefix("-D").unwrap_or(name);
-    name.strip_prefix("zookeeper.").unwrap_or(name)
-}
-
-/// The path in a value. Java takes a URL for the JAAS file too, and one more `=` before it.
-fn path_of(key: &str, value: &str) -> PathBuf {
-    if key != JAAS {
-        return PathBuf::from(value);
-    }
-    let path = value.strip_prefix('=').unwrap_or(value);
-    let path = path.strip_prefix("file:").unwrap_or(path);
-    PathBuf::from(path.strip_prefix("//").unwrap_or(path))
-}
-
-/// Makes relative paths absolute: zk-agent has another working directory than Apache's server.
-pub fn complete(found: &mut Found, started_in: &Path) {
-    for (name, value) in found.keys.iter_mut().chain(&mut found.properties) {
-        let path = started_in.join(&*value);
-        if names_a_file(key_of(name)) && path.is_file() {
-            *value = path.display().to_string();
-        }
-    }
-}
 
 /// The user that zk-agent will run as.
 pub struct Reader {
@@ -161,19 +127,16 @@ impl Reader {
 }
 
 /// Writes the new settings. With a password in them only root and the server's group may read them.
-pub fn write_settings(to: &Path, text: &str, reader: Option<&Reader>) -> Result<()> {
-    let mut keys = text.lines().filter_map(|line| line.split('=').next());
-    if !keys.any(is_secret) {
-        return host::write(to, text);
+pub fn write_settings(to: &Path, file: &Document, reader: Option<&Reader>) -> Result<()> {
+    if !file.entries().any(|(key, _)| is_secret(key)) {
+        return host::write_like(to, &file.bytes(), to);
     }
-    let mut name = to.as_os_str().to_owned();
-    name.push(".new");
-    let fresh = PathBuf::from(name);
+    let fresh = host::with_suffix(to, ".new");
     // A leftover from an earlier run may be readable by others.
     let _ = std::fs::remove_file(&fresh);
     let write = || -> std::io::Result<()> {
         let options = File::options().write(true).create_new(true).mode(0o640).open(&fresh);
-        options?.write_all(text.as_bytes())?;
+        options?.write_all(&file.bytes())?;
         if let Some(reader) = reader {
             chown(&fresh, None, Some(reader.user.gid))?;
         }
@@ -191,45 +154,43 @@ fn quoted(path: &Path) -> String {
 
 /// Marks each file of the plan that the server could not read.
 pub fn check(plan: &mut Plan, found: &Found, reader: &Reader) -> Result<()> {
-    let mut keytabs = Vec::new();
     for row in &mut plan.rows {
-        let key = key_of(&row.key).to_owned();
-        let used = matches!(row.fate, Fate::Kept | Fate::Renamed) && !row.value.is_empty();
-        if !used || !names_a_file(&key) {
-            continue;
-        }
-        let path = path_of(&key, &row.value);
+        let Some(key) = row.new_key().filter(|key| names_a_file(key)) else { continue };
+        let Some(path) = plan.file.path(key).map(|value| path_of(key, &value)) else { continue };
         if let Some(why) = reader.trouble(&path)? {
             (row.fate, row.remark) = (Fate::Unreadable, why);
         }
-        if key == JAAS
-            && let Some(keytab) = keytab(&path, found)
-            && let Some(remark) = reader.trouble(&keytab)?
-        {
-            let (key, value) = ("keyTab".to_owned(), keytab.display().to_string());
-            keytabs.push(Row { key, value, fate: Fate::Unreadable, remark });
-        }
     }
-    plan.rows.append(&mut keytabs);
+    let section = section(&plan.file, found).filter(|it| it.mechanism() == Some(Mechanism::Gssapi));
+    if let Some(keytab) = section.as_ref().and_then(|section| section.option("keyTab")) {
+        let path = keytab.strip_prefix("FILE:").or(keytab.strip_prefix("file:")).unwrap_or(keytab);
+        let why = reader.trouble(Path::new(path))?;
+        plan.rows.extend(why.map(|why| Row::new("keyTab", path, Fate::Unreadable, why)));
+    }
     Ok(())
 }
 
-/// The keytab in the server's section of a JAAS file. `check-config` reports an invalid file.
-fn keytab(path: &Path, found: &Found) -> Option<PathBuf> {
+/// Refuses a password for the user `super` that only zk-agent would accept.
+pub fn check_super_user(plan: &mut Plan, found: &Found) {
+    const KEY: &str = "SASLAuthenticationProvider.superPassword";
+    let section =
+        section(&plan.file, found).filter(|it| it.mechanism() == Some(Mechanism::DigestMd5));
+    if plan.file.value(KEY).is_some() && section.is_some_and(|it| it.option("user_super").is_none())
+    {
+        let why = "Apache's server refuses the user super, whom the JAAS file lacks, and zk-agent would admit \
+                   that user; remove this setting, or add user_super";
+        plan.mark(KEY, Fate::Unsupported, why);
+    }
+}
+
+/// The server's section of the JAAS file. `check-config` reports an invalid file.
+fn section(file: &Document, found: &Found) -> Option<Section> {
     let mut bytes = Vec::new();
-    File::open(path).ok()?.take(JAAS_BYTES_MAX).read_to_end(&mut bytes).ok()?;
-    let property = |name: &str| {
-        let given = found.properties.iter().find(|(known, _)| known == name);
-        given.map(|(_, value)| value.clone())
-    };
-    let file = jaas::parse(&String::from_utf8_lossy(&bytes), &property).ok()?;
-    let name = found.value("sasl.serverconfig").map(str::to_owned);
-    let name = name.or_else(|| property("zookeeper.sasl.serverconfig"));
-    let section = file.section(name.as_deref().unwrap_or("Server"))?;
-    let keytab = section.option("keyTab")?;
-    let is_used = section.mechanism() == Some(Mechanism::Gssapi);
-    let path = keytab.strip_prefix("FILE:").or(keytab.strip_prefix("file:")).unwrap_or(keytab);
-    is_used.then(|| PathBuf::from(path))
+    let jaas = File::open(path_of(JAAS, &file.path(JAAS)?)).ok()?;
+    jaas.take(JAAS_BYTES_MAX).read_to_end(&mut bytes).ok()?;
+    let property = |name: &str| found.property(name).map(str::to_owned);
+    let jaas = jaas::parse(&String::from_utf8_lossy(&bytes), &property).ok()?;
+    jaas.section(file.value("sasl.serverconfig").unwrap_or("Server")).cloned()
 }
 
 #[cfg(test)]
@@ -238,7 +199,6 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use crate::migrate::scripts::Scripts;
 
     /// A directory that all users may enter, with no symbolic link in its path.
     struct TestDir(tempfile::TempDir);
@@ -285,7 +245,9 @@ mod tests {
             row("-Djava.security.auth.login.config", &jaas),
             row("dataDir", &none),
         ];
-        let mut plan = Plan { rows, lines: Vec::new() };
+        let mut file = Document::default();
+        rows.iter().for_each(|row| file.set(row.new_key().unwrap(), &row.value));
+        let mut plan = Plan { rows, file, ..Plan::default() };
         let reader = Reader { user, by_unit: false, theirs: None };
         check(&mut plan, &Found::default(), &reader).unwrap();
         let fates: Vec<bool> = plan.rows.iter().map(|row| row.fate == Fate::Unreadable).collect();
@@ -310,7 +272,8 @@ mod tests {
         assert!(why.contains("may not enter") && why.contains("chmod g+x"), "{why}");
         fs::set_permissions(place.0.path(), fs::Permissions::from_mode(0o755)).unwrap();
         let to = place.0.path().join("zoo.cfg");
-        write_settings(&to, "dataDir=/d\nssl.keyStore.password=x\n", Some(&reader)).unwrap();
+        let file = Document::parse(b"dataDir=/d\nssl.keyStore.password : x\n").unwrap();
+        write_settings(&to, &file, Some(&reader)).unwrap();
         assert_eq!(fs::metadata(&to).unwrap().mode() & 0o777, 0o640);
         assert_eq!(reader.trouble(&to).unwrap(), None);
     }
@@ -319,12 +282,6 @@ mod tests {
     fn paths_are_whole_and_where_the_unit_sees_them() {
         let place = TestDir::new();
         let key = place.file("k.pem", "", 0o644);
-        let text = "ssl.keyStore.location=k.pem\nssl.trustStore.location=none.pem\ndataDir=k.pem\n";
-        let mut found = Found::parse(text, Scripts::default(), None).unwrap();
-        complete(&mut found, place.0.path());
-        assert_eq!(found.value("ssl.keyStore.location"), key.to_str());
-        assert_eq!(found.value("ssl.trustStore.location"), Some("none.pem"));
-        assert_eq!(found.value("dataDir"), Some("k.pem"));
         let user = User::from_uid(geteuid()).unwrap().unwrap();
         let mut reader = Reader { user, by_unit: false, theirs: None };
         assert_eq!(reader.trouble(&key).unwrap(), None);

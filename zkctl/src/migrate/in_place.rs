@@ -10,10 +10,12 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 
+use super::admission::{Admission, Wanted, line};
+use super::found::{Found, apache_passes_over};
 use super::newest::{Both, Program};
-use super::plan::Found;
-use super::scripts::Scripts;
-use super::source::{ANSWER, SCRIPTS, Srvr};
+use super::plan::Fate;
+use super::running::{AGENT_VARIABLES, split};
+use super::source::{ANSWER, Search, Source, Srvr, Waived, check_config};
 use super::steps::{self, Undo, say};
 use crate::conn::{Conn, Target, addresses};
 use crate::context::Context;
@@ -21,9 +23,8 @@ use crate::failure::{Failure, Result, exit};
 use crate::fourletter::ask_plain;
 use crate::{host, safe};
 
-/// Prefixes of the Java options that configure Apache's server.
-const SERVER_OPTIONS: [&str; 4] =
-    ["-Dzookeeper.", "-Djute.", "-Dreadonlymode.", "-Djava.security.auth."];
+/// The variables of zk-agent's unit.
+const UNIT_VARIABLES: &str = "/etc/zk-agent/zoo.env";
 
 /// The program that the member runs afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -60,15 +61,18 @@ pub struct InPlace {
     /// Allow this member to be the leader, because all others are migrated
     #[arg(long)]
     pub leader_last: bool,
-    /// Continue even if this member is the leader, some members do not serve, or their release is refused
+    /// Continue even if this member is the leader, some members do not serve, or their release or a certificate is refused
     #[arg(long)]
     pub force: bool,
-    /// The Java options of Apache's server have been copied into zoo.cfg or --start
+    /// Java options that zoo.cfg lacks, or that zkctl cannot read, have been taken care of
     #[arg(long)]
     pub options_taken: bool,
     /// Apache's server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL
     #[arg(long)]
     pub extended_types: bool,
+    /// Only run the checks
+    #[arg(short = 'n', long)]
+    pub dry_run: bool,
 }
 
 /// A member that has passed all checks.
@@ -80,12 +84,17 @@ struct Member {
     log: PathBuf,
     /// Client addresses of all members, this one first.
     addresses: Vec<String>,
+    admission: Admission,
 }
 
 /// migrate in-place
 pub fn run(ctx: &Context<'_>, args: &InPlace) -> Result<()> {
     let member = check(ctx, args)
         .map_err(|failure| Failure::usage(format!("migrate: {failure}; nothing was changed")))?;
+    if args.dry_run {
+        say(ctx, "all checks have passed; nothing was changed");
+        return Ok(());
+    }
     let stopped = stop(ctx, args, &member);
     let has_started = stopped.is_ok();
     stopped.and_then(|()| start(ctx, args, &member)).map_err(|failure| {
@@ -107,30 +116,35 @@ fn srvr(address: &str) -> Option<Srvr> {
 }
 
 fn check(ctx: &Context<'_>, args: &InPlace) -> Result<Member> {
-    let config = args.config.display();
-    let mut found = Found::parse(&host::read_settings(&args.config)?, Scripts::default(), None)?;
-    if let Some(path) = found.value("dynamicConfigFile") {
-        let file =
-            host::dynamic_file(Path::new(path), args.config.parent().unwrap_or(Path::new(".")));
-        found.dynamic = file.ok().flatten().and_then(|file| host::read_settings(&file).ok());
-    }
-    let agent = args.zk_agent.clone().map_or_else(host::agent, Ok)?;
-    // The export needs the program only after the stop.
-    host::run(Command::new(&agent).arg("--version"))?;
-    let data = found.value("dataDir").ok_or_else(|| failed(format!("{config} has no dataDir")))?;
-    if !Path::new(data).is_dir() {
-        return Err(failed(format!("dataDir {data} is not a directory")));
-    }
-    let log = found.value("dataLogDir").unwrap_or(data);
-    if args.direction == Direction::ToZkAgent && !args.options_taken {
-        check_java_options(&args.config)?;
-    }
     let addresses = addresses(&args.members)?;
     let target =
         if args.direction == Direction::ToApache { Program::Apache } else { Program::ZkAgent };
-    let dirs = [data, log].map(Path::new);
+    let (conf, address) = (&args.config, Some(addresses[0].as_str()));
+    let old = Source::read(&Search { conf, program: target.other(), address, stop: &args.stop })?;
+    let agent = args.zk_agent.clone().map_or_else(host::agent, Ok)?;
+    // The export needs the program only after the stop.
+    host::run(Command::new(&agent).arg("--version"))?;
+    if !old.data.is_dir() {
+        return Err(failed(format!("dataDir {} is not a directory", old.data.display())));
+    }
+    let dirs = [old.data.as_path(), old.log.as_path()];
     let both = Both::new(&agent, dirs, dirs);
     both.check_is_behind(target, srvr(&addresses[0]).map(|told| told.program))?;
+    let wanted = match target {
+        Program::ZkAgent => for_zk_agent(args, &old, &agent)?,
+        Program::Apache => for_apache(args, &old)?,
+    };
+    let mut admission = old.admission(ctx, conf, None);
+    admission.anonymous.check_settings(&wanted.settings).or_else(|why| {
+        // Options that cannot be read may be in --start.
+        if old.unknown.is_some() && !start_options(&args.start).is_empty() {
+            Ok(())
+        } else {
+            Err(failed(why))
+        }
+    })?;
+    let is_known = old.found.runs || target == Program::ZkAgent && !args.options_taken;
+    admission.wanted = Some(wanted).filter(|_| is_known && old.unknown.is_none());
     if !args.force {
         let told: Vec<_> = addresses.iter().map(|address| srvr(address)).collect();
         let modes: Vec<_> = told.iter().map(|told| Some(told.as_ref()?.mode.clone())).collect();
@@ -139,41 +153,84 @@ fn check(ctx: &Context<'_>, args: &InPlace) -> Result<Member> {
         if target == Program::ZkAgent {
             members.iter().try_for_each(|(address, told)| told.check_release(address))?;
         }
-        check_ids(ctx, &members, found.voters(), dirs[0])?;
+        let voters = old.found.members().map_or(0, |list| list.voters().count());
+        check_ids(ctx, &members, voters, old.id)?;
     }
-    if args.direction == Direction::ToZkAgent {
-        // Its warnings name the keys that will have no effect.
-        let mut command = Command::new(&agent);
-        command.arg("check-config").arg(&args.config).stdout(std::io::stderr());
-        run_attached(&mut command, &format!("zk-agent check-config {config}"))?;
-    }
-    Ok(Member { agent, target, both, data: data.into(), log: log.into(), addresses })
+    Ok(Member { agent, target, both, data: old.data, log: old.log, addresses, admission })
 }
 
-/// Refuses options in the scripts beside zoo.cfg. zk-agent does not read them, and would serve
-/// without a super user, with other limits, or without asking for SASL.
-fn check_java_options(config: &Path) -> Result<()> {
-    for file in SCRIPTS.map(|name| config.with_file_name(name)).iter().filter(|f| f.exists()) {
-        let text = std::fs::read(file).map_err(|error| host::of_file(file, &error))?;
-        if let Some((line, option)) = server_option(&String::from_utf8_lossy(&text)) {
-            return Err(failed(format!(
-                "{}:{line}: {option}: zk-agent does not read this file; write the option into {} \
-                 as a key, then add --options-taken (migrate.sh: OPTIONS=taken)",
-                file.display(),
-                config.display()
-            )));
+/// Refuses unless zk-agent will start, and have the settings of Apache's server with its Java options.
+fn for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Wanted> {
+    let waived = Waived { options: args.options_taken, certificates: args.force };
+    let (plan, config) = (old.plan(agent, None, waived)?, args.config.display());
+    let mut causes = Vec::new();
+    for row in &plan.rows {
+        match row.fate {
+            Fate::Changed => eprintln!("zkctl: {}: {}", row.key, row.remark),
+            _ if row.stops() => causes.push(format!("{}: {}", row.key, row.remark)),
+            _ => {}
         }
     }
-    Ok(())
+    let (wanted, options) = (plan.wanted(), start_options(&args.start));
+    let has = Found::of_process(old.found.file.clone(), &options, &std::env::current_dir()?);
+    let has = has.in_force(Program::ZkAgent);
+    let mut keys = wanted.differences(Program::ZkAgent, &has);
+    // The operator's word does not count against what the running server shows.
+    keys.retain(|(_, decides)| !args.options_taken || *decides && old.found.runs);
+    for (key, _) in keys {
+        let option =
+            plan.rows.iter().find(|row| row.key.starts_with("-D") && row.key.ends_with(&key));
+        let name = option.map_or(&key, |row| &row.key);
+        let place = old.found.scripts.place(name).map(|it| format!("{it}: ")).unwrap_or_default();
+        let remedy = match wanted.settings.get(&key) {
+            None => "remove it from the options of zk-agent".to_owned(),
+            value => format!("write {} into {config}", line(&key, value)),
+        };
+        causes.push(format!(
+            "{place}{name}: zk-agent would have {}; {remedy}",
+            line(&key, has.get(&key))
+        ));
+    }
+    if !causes.is_empty() {
+        return Err(failed(causes.join("; ")));
+    }
+    // Its warnings name the keys that will have no effect.
+    let mut command = check_config(agent, &args.config, &options);
+    run_attached(command.stdout(std::io::stderr()), &format!("zk-agent check-config {config}"))?;
+    Ok(wanted)
 }
 
-/// The line number and name of the first server option in a script, whichever variable holds it.
-fn server_option(script: &str) -> Option<(usize, &str)> {
-    let mut lines = script.lines().zip(1..).filter(|(line, _)| !line.trim_start().starts_with('#'));
-    lines.find_map(|(line, number)| {
-        let at = SERVER_OPTIONS.iter().filter_map(|prefix| line.find(prefix)).min()?;
-        Some((number, line[at..].split(['=', '"', ' ']).next()?))
-    })
+/// The settings of zk-agent, which Apache's server must have. Its options show only after its start.
+fn for_apache(args: &InPlace, old: &Source) -> Result<Wanted> {
+    if let Some(why) = old.unknown.as_ref().filter(|_| !args.options_taken) {
+        return Err(failed(why.clone()));
+    }
+    let mut settings = old.found.in_force(Program::ZkAgent);
+    if settings.remove("sasl.users").is_some() && !args.options_taken {
+        let remedy =
+            "write its users into the JAAS file of Apache's server, then add --options-taken";
+        return Err(failed(format!("sasl.users: Apache's server does not read it; {remedy}")));
+    }
+    for (key, value) in settings.iter().filter(|(key, _)| apache_passes_over(key)) {
+        eprintln!(
+            "zkctl: Apache's server needs the option -D{key}={value}; it does not read this key"
+        );
+    }
+    Ok(Wanted { settings, ..Wanted::default() })
+}
+
+/// The options that a start command gives zk-agent, as far as they show beforehand.
+fn start_options(start: &str) -> Vec<String> {
+    let inherited = match start.contains("systemctl") {
+        true => std::fs::read_to_string(UNIT_VARIABLES).unwrap_or_default(),
+        false => AGENT_VARIABLES.map(|name| std::env::var(name).unwrap_or_default()).join(" "),
+    };
+    let lines = inherited.lines().filter(|line| !line.starts_with('#')).chain([start]);
+    let words: Vec<String> = lines.flat_map(|line| split(line, false)).collect();
+    let words = words.iter().flat_map(|word| word.split_whitespace());
+    let words = words.map(|word| word.split_once("JVMFLAGS=").map_or(word, |(_, value)| value));
+    let words = words.map(|word| word.trim_matches(['"', '\'', ';']));
+    words.filter(|word| word.starts_with("-D")).map(str::to_owned).collect()
 }
 
 /// Refuses unless all members serve, exactly one leads, and the first one may be stopped.
@@ -200,10 +257,8 @@ fn check_ids(
     ctx: &Context<'_>,
     members: &[(&String, Srvr)],
     voters: usize,
-    data: &Path,
+    myid: Option<i64>,
 ) -> Result<()> {
-    let myid = host::read_settings(&data.join("myid")).unwrap_or_default();
-    let myid = myid.trim_start_matches('\u{feff}').trim().parse::<i64>().ok();
     let mut seen = std::collections::BTreeMap::new();
     for (at, (address, told)) in members.iter().enumerate() {
         let conn = match Conn::open(&Target {
@@ -256,6 +311,7 @@ fn start(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
     run_attached(Command::new("bash").args(["-c", &args.start]), "the start command")?;
     wait(args, here, "did not serve", || srvr(here).is_some())?;
     srvr(here).map(|told| steps::check_program(member.target, here, told)).transpose()?;
+    member.admission.check(member.target)?;
     // It has caught up once it has all txns that any member had when it began to serve.
     let zxids = member.addresses.iter().filter_map(|address| srvr(address)?.zxid);
     let newest = zxids.max().unwrap_or(0);
@@ -331,14 +387,5 @@ mod tests {
             let refusal = refusal(modes, leader_last).unwrap();
             assert!(refusal.contains(expected), "{modes:?}: {refusal}");
         }
-    }
-
-    #[test]
-    fn server_options_are_found_outside_comments() {
-        let script =
-            " # -Dzookeeper.a=1\nA=-Xmx1g\nB=\"-Dfoo=1 -Djute.maxbuffer=5 -Dzookeeper.b\"\n";
-        assert_eq!(server_option(script), Some((3, "-Djute.maxbuffer")));
-        assert_eq!(server_option("A=\"-Dzookeeper.b\""), Some((1, "-Dzookeeper.b")));
-        assert_eq!(server_option("A=-Dzookeeperx -Djava.security.egd=x"), None);
     }
 }

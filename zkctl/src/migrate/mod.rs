@@ -3,20 +3,24 @@
 //! `from-zookeeper` and `back-to-zookeeper` copy settings and data. They change nothing before
 //! confirmation, move aside what they replace, and undo their steps if the new server does not
 //! serve. `in-place` keeps zoo.cfg and the data directory. Settings and data are interpreted only
-//! by `zk-agent check-config`, `verify`, `log` and `export`.
+//! by `zk-agent check-config`, `verify`, `log` and `export`. No migration succeeds if the new server
+//! admits other clients than the old one.
 
+mod newest;
 mod running;
 mod scripts;
+mod units;
+mod found;
+mod admission;
+mod changes;
 mod plan;
 mod files;
-mod newest;
 mod source;
 mod args;
 mod steps;
 mod in_place;
 
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::{Value, json};
 use zk_wire::properties::is_secret;
@@ -26,9 +30,8 @@ use crate::failure::{Failure, Result, exit};
 use crate::host::{self, agent};
 use args::{Back, Common, From};
 use newest::Program;
-use plan::{Destination, Judgement, Plan, judgement};
-use source::Source;
-use steps::TempDir;
+use plan::{Destination, Fate, Plan, Row};
+use source::{Search, Source, Waived};
 
 /// Takes over from an Apache server on this host, and goes back.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -41,33 +44,17 @@ pub enum MigrateCommand {
     InPlace(in_place::InPlace),
 }
 
-/// Runs `check-config` on a text, with a temporary directory as its dataDir.
-fn judged(source: &Source, text: &str, work: &Path) -> Result<Judgement> {
-    let file = work.join("zoo.cfg");
-    let mut lines: Vec<String> = Vec::new();
-    for line in text.lines() {
-        lines.push(match (line.split_once('='), &source.found.dynamic) {
-            (Some(("dataDir", _)), _) => format!("dataDir={}", work.display()),
-            (Some(("dynamicConfigFile", _)), Some(members)) => {
-                let file = work.join("zoo.cfg.dynamic.0");
-                host::write(&file, members)?;
-                format!("dynamicConfigFile={}", file.display())
-            }
-            _ => line.to_owned(),
-        });
-    }
-    host::write(&file, &(lines.join("\n") + "\n"))?;
-    if let Some(id) = source.id {
-        host::write(&work.join("myid"), &format!("{id}\n"))?;
-    }
-    let ran = host::run(Command::new(agent()?).arg("check-config").arg(&file))?;
-    Ok(judgement(&file, ran.code, &ran.out, &ran.error))
+/// Apache's server, whose unit the command `stop` may name.
+fn apaches(conf: &Path, stop: Option<&str>) -> Result<Source> {
+    let stop = stop.unwrap_or(steps::STOP_APACHE);
+    Source::read(&Search { conf, program: Program::Apache, address: None, stop }).map_err(unchanged)
 }
 
-fn planned(source: &Source, ours: &Common) -> Result<Plan> {
+fn planned(source: &Source, args: &From) -> Result<Plan> {
+    let ours = &args.ours;
     let places = Destination { data: ours.data_dir.clone(), dynamic: source.dynamic_to(&ours.to) };
-    let work = TempDir::new()?;
-    let mut plan = plan::plan(&source.found, &places, &mut |text| judged(source, text, &work.0))?;
+    let waived = Waived { options: args.options_taken, certificates: ours.force };
+    let mut plan = source.plan(&agent()?, Some(&places), waived)?;
     match files::Reader::find(&ours.data_dir, ours.start.is_none(), &source.data) {
         Some(reader) => files::check(&mut plan, &source.found, &reader)?,
         None => eprintln!("zkctl: run it as root to see whether zk-agent can read all files"),
@@ -115,8 +102,15 @@ fn unchanged(refusal: Failure) -> Failure {
 
 fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     let ours = &args.ours;
-    let source = Source::read(&args.conf)?;
-    let plan = planned(&source, ours)?;
+    let source = apaches(&args.conf, ours.stop.as_deref())?;
+    let mut plan = planned(&source, args)?;
+    let mut admission = source.admission(ctx, &ours.to, None);
+    // Not if options are unknown: then that is the cause.
+    if let (Err(why), false) =
+        (admission.anonymous.check_settings(&plan.wanted().settings), plan.stops())
+    {
+        plan.rows.push(Row::new("zoo.cfg", "", Fate::Unsupported, why));
+    }
     show(ctx, &plan)?;
     for remark in source.remarks() {
         eprintln!("zkctl: {remark}");
@@ -150,13 +144,17 @@ fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     if before.is_some() {
         may_stop(ctx, &source.address, ours)?;
     }
-    steps::forth(ctx, &source, &plan, ours, &args.conf, before.as_ref())
+    let copied = steps::forth(ctx, &source, &plan, args)?;
+    admission.wanted = (source.unknown.is_none()).then(|| plan.wanted());
+    steps::finish(ctx, &source, ours, copied, &admission, before.as_ref())?;
+    steps::say(ctx, "the way back: zkctl migrate back-to-zookeeper");
+    Ok(())
 }
 
 fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
     let ours = &args.ours;
     let conf = steps::origin(&ours.to)?;
-    let source = Source::read(&conf)?;
+    let source = apaches(&conf, None)?;
     let before = source.srvr();
     steps::both(&source, ours)?
         .check_is_behind(Program::Apache, before.as_ref().map(|told| told.program))
@@ -176,7 +174,9 @@ fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
     if before.is_some() {
         may_stop(ctx, &source.address, ours)?;
     }
-    steps::back(ctx, &source, args, before.as_ref())
+    let admission = source.admission(ctx, &conf, None);
+    let exported = steps::back(ctx, &source, args)?;
+    steps::finish(ctx, &source, ours, exported, &admission, before.as_ref())
 }
 
 /// migrate

@@ -3,34 +3,35 @@
 //! Keys are kept unchanged, except for those that name directories. Java properties become keys.
 //! The warning of `check-config` for a key is added to its row.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use zk_wire::properties::{self, is_secret};
+use zk_wire::properties::{Document, is_secret};
 
-use super::scripts::Scripts;
-use crate::failure::{Failure, Result, exit};
-
-/// Parts of the names of security keys. If zk-agent lacks the feature of such a key, nothing is
-/// migrated.
-const PROTECTION: &[&str] = &[
-    "ssl",
-    "secureClientPort",
-    "quorum.auth",
-    "authProvider",
-    "sessionRequireClientSASLAuth",
-    "enforce.auth",
-    "sslQuorum",
-    "java.security.auth.login.config",
-];
+use super::admission::{Wanted, decides};
+use super::changes;
+use super::found::{Found, apache_passes_over, key_of_option};
+use super::newest::Program;
+use crate::failure::Result;
+use crate::zoo_cfg::DYNAMIC;
 
 /// Fragments of the warnings for features that zk-agent lacks. A key that is merely unused
 /// protected nothing.
 const LACKS: &[&str] = &["no effect yet", "later", "not known", "no such key", "unknown"];
 
-/// Properties without the prefix `zookeeper.` that Apache's server reads.
-const UNPREFIXED: &[&str] =
-    &["jute.maxbuffer", "readonlymode.enabled", "java.security.auth.login.config"];
+/// In the warning of `check-config` for what stops a start on this host.
+const STOPS_HERE: &str = "; on the host itself: ";
+
+/// Prefixes of the properties by which Java itself refuses clients, and for which there is no key.
+const JAVA_REFUSES: &[&str] = &[
+    "java.security.properties",
+    "java.security.krb5.realm",
+    "jdk.tls.server.protocols",
+    "jdk.tls.server.cipherSuites",
+    "com.sun.net.ssl.checkRevocation",
+];
+
+const OF_JAVA: &str = "a matter of the Java virtual machine";
 
 /// Prefixes of the logging properties that Apache's start script sets.
 const LOGS: &[&str] = &["log.", "root.logger", "console.", "tracelog.", "jmx.", "logback."];
@@ -42,12 +43,16 @@ pub enum Fate {
     Kept,
     /// It gets another value, or was a Java property.
     Renamed,
+    /// Its meaning or its default is another one.
+    Changed,
     /// It has no effect.
     Ignored,
     /// The migration stops because the server could not read the file that it names.
     Unreadable,
     /// The migration stops because of it.
     Unsupported,
+    /// The same, unless the operator answers for the Java options.
+    Unknown,
 }
 
 impl Fate {
@@ -56,9 +61,10 @@ impl Fate {
         match self {
             Fate::Kept => "kept",
             Fate::Renamed => "renamed",
+            Fate::Changed => "changed",
             Fate::Ignored => "ignored",
             Fate::Unreadable => "unreadable",
-            Fate::Unsupported => "unsupported",
+            Fate::Unsupported | Fate::Unknown => "unsupported",
         }
     }
 }
@@ -76,95 +82,20 @@ pub struct Row {
     pub remark: String,
 }
 
-/// The settings of an Apache server as they were found.
-#[derive(Clone, Debug, Default)]
-pub struct Found {
-    /// The keys of zoo.cfg in order; of duplicates the last one.
-    pub keys: Vec<(String, String)>,
-    /// The `-Dname=value` options; of duplicates the last one.
-    pub properties: Vec<(String, String)>,
-    /// Other JVM options.
-    pub options: Vec<String>,
-    /// The scripts that set the options.
-    pub scripts: Scripts,
-    /// The members of the dynamic file, if there is one.
-    pub dynamic: Option<String>,
-}
-
-impl Found {
-    /// Parses zoo.cfg. The Java options are those of the running server, or else those of the
-    /// `scripts`.
-    pub fn parse(config: &str, scripts: Scripts, running: Option<&[String]>) -> Result<Found> {
-        let entries = properties::parse(config)
-            .map_err(|error| Failure::new(exit::FAILED, format!("zoo.cfg: {error}")))?;
-        let mut keys: Vec<(String, String)> = Vec::new();
-        for entry in entries {
-            keys.retain(|(key, _)| *key != entry.key);
-            keys.push((entry.key, entry.value.trim().to_owned()));
-        }
-        let mut found = Found { keys, ..Found::default() };
-        for word in running.map_or_else(|| scripts.options(), <[String]>::to_vec) {
-            match word.strip_prefix("-D").and_then(|text| text.split_once('=')) {
-                Some((name, value)) if scripts.doubt(name).is_none() => {
-                    found.properties.retain(|(before, _)| before != name);
-                    found.properties.push((name.to_owned(), value.to_owned()));
-                }
-                _ => found.options.push(word),
-            }
-        }
-        found.scripts = scripts;
-        Ok(found)
+impl Row {
+    pub fn new(key: &str, value: &str, fate: Fate, remark: impl Into<String>) -> Row {
+        Row { key: key.to_owned(), value: value.to_owned(), fate, remark: remark.into() }
     }
 
-    /// The value of a key.
-    pub fn value(&self, key: &str) -> Option<&str> {
-        let found = self.keys.iter().find(|(name, _)| name == key);
-        found.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
+    /// The key in zk-agent's file, if the row has one.
+    pub fn new_key(&self) -> Option<&str> {
+        let key = self.key.strip_prefix("-D").map_or(Some(self.key.as_str()), key_of_option);
+        key.filter(|_| self.fate != Fate::Ignored)
     }
 
-    /// Whether the server is a member of an ensemble, and so needs a myid.
-    pub fn is_member(&self) -> bool {
-        let lines = self.keys.iter().filter(|(key, _)| key.starts_with("server.")).count();
-        let dynamic = self.dynamic.as_deref().unwrap_or("").lines();
-        lines + dynamic.filter(|line| line.trim_start().starts_with("server.")).count() > 1
-    }
-
-    /// The voters in the list.
-    pub fn voters(&self) -> usize {
-        let dynamic =
-            self.dynamic.as_deref().unwrap_or("").lines().filter_map(|line| line.split_once('='));
-        let all =
-            self.keys.iter().map(|(key, value)| (key.as_str(), value.as_str())).chain(dynamic);
-        all.filter(|(key, value)| {
-            key.trim().starts_with("server.") && !value.to_lowercase().contains(":observer")
-        })
-        .count()
-    }
-
-    /// The client port, in the keys or in the line of a server.
-    pub fn client_port(&self, id: Option<i64>) -> Option<u16> {
-        let own = id.map(|id| format!("server.{id}"));
-        let lines = self.keys.iter().filter(|(key, _)| Some(key) == own.as_ref());
-        let dynamic = self.dynamic.as_deref().unwrap_or("");
-        let listed = dynamic.lines().filter_map(|line| line.split_once('='));
-        let listed = listed.filter(|(key, _)| Some(*key) == own.as_deref());
-        let clients = lines.map(|(_, value)| value.as_str()).chain(listed.map(|(_, value)| value));
-        let mut ports = clients.filter_map(|value| {
-            let client = value.split(';').nth(1)?;
-            client.rsplit(':').next()?.trim().parse().ok()
-        });
-        ports.next().or_else(|| self.value("clientPort")?.parse().ok())
-    }
-
-    /// Where clients on this host connect, and whether they have to speak TLS there.
-    pub fn address(&self, id: Option<i64>) -> (String, bool) {
-        let secure = self.value("secureClientPort").and_then(|port| port.parse().ok());
-        let (port, key, tls) = match (self.client_port(id).filter(|port| *port != 0), secure) {
-            (None, Some(port)) => (port, "secureClientPortAddress", true),
-            (port, _) => (port.unwrap_or(2181), "clientPortAddress", false),
-        };
-        let host = self.value(key).filter(|host| *host != "0.0.0.0");
-        (format!("{}:{port}", host.unwrap_or("127.0.0.1")), tls)
+    /// Whether it stops the migration.
+    pub fn stops(&self) -> bool {
+        self.fate >= Fate::Unreadable
     }
 }
 
@@ -177,29 +108,180 @@ pub enum Judgement {
 }
 
 /// The new settings, and the table of what became of the old ones.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Plan {
-    /// The lines of the new file.
-    pub lines: Vec<String>,
+    /// The new file. Keys without effect stay in it, for a migration back by hand.
+    pub file: Document,
     /// The table.
     pub rows: Vec<Row>,
+    /// The keys of the file that have no effect.
+    pub idle: BTreeSet<String>,
 }
 
 impl Plan {
-    /// The text of the new file.
-    pub fn text(&self) -> String {
-        self.lines.iter().map(|line| format!("{line}\n")).collect()
-    }
-
     /// Whether something stops the migration.
     pub fn stops(&self) -> bool {
-        self.rows.iter().any(|row| matches!(row.fate, Fate::Unsupported | Fate::Unreadable))
+        self.rows.iter().any(Row::stops)
+    }
+
+    /// What zk-agent must have. Call it when the files that the plan names exist.
+    pub fn wanted(&self) -> Wanted {
+        let found = Found { file: self.file.clone(), ..Found::default() };
+        Wanted { settings: found.in_force(Program::ZkAgent), idle: self.idle.clone() }
+    }
+
+    /// Gives the row of a key in the new file another fate, or adds a row. The first refusal stays.
+    pub fn mark(&mut self, key: &str, fate: Fate, remark: &str) {
+        match self.rows.iter_mut().find(|row| row.new_key() == Some(key)) {
+            Some(row) if !row.stops() => (row.fate, row.remark) = (fate, remark.to_owned()),
+            Some(row) if row.remark == remark || fate < Fate::Unreadable => {}
+            _ => self.rows.push(Row::new(key, "", fate, remark)),
+        }
+    }
+
+    fn add_keys(&mut self, found: &Found, places: Option<&Destination>) {
+        for (key, value) in found.keys() {
+            let whole = found.completed(key, &value);
+            let (fate, new, remark) = match (key, places) {
+                (DYNAMIC, _) if found.dynamic.is_none() => {
+                    // Without the member list the server would start standalone and accept its own
+                    // writes.
+                    let why = "no such file, neither beside zoo.cfg nor in the folder above; write \
+                               its whole path into zoo.cfg";
+                    (Fate::Unsupported, None, why.to_owned())
+                }
+                (DYNAMIC, Some(Destination { dynamic: Some(path), .. }))
+                | ("dataDir", Some(Destination { data: path, .. })) => {
+                    (Fate::Renamed, Some(path.display().to_string()), path.display().to_string())
+                }
+                ("dataLogDir", Some(Destination { data, .. })) => (
+                    Fate::Renamed,
+                    None,
+                    format!("{}: logs stand with the snapshots", data.display()),
+                ),
+                _ if apache_passes_over(key) && found.property(key).is_some() => {
+                    (Fate::Ignored, None, format!("Apache's server reads -D{key} instead"))
+                }
+                _ if apache_passes_over(key) && decides(key) && found.runs && !value.is_empty() => {
+                    let why = "the running server does not read this key, and zk-agent would admit others \
+                               by it; remove it, and add it after the migration";
+                    (Fate::Unsupported, None, why.to_owned())
+                }
+                _ if apache_passes_over(key) => {
+                    let what = "it takes effect; Apache's server does not read it from zoo.cfg";
+                    (Fate::Changed, Some(whole), what.to_owned())
+                }
+                _ if whole != value => (Fate::Renamed, Some(whole.clone()), whole),
+                _ => (Fate::Kept, Some(whole), String::new()),
+            };
+            let is_repeated = found.file.entries().filter(|(own, _)| *own == key).count() > 1;
+            match new {
+                Some(new) if new != value || is_repeated => self.file.set(key, &new),
+                Some(_) => {}
+                None => self.file.remove(|own| own == key),
+            }
+            self.rows.push(Row::new(key, &value, fate, remark));
+        }
+    }
+
+    /// Turns Java properties into keys.
+    fn add_options(&mut self, found: &Found) {
+        for (name, value) in &found.properties {
+            let is_of_log = |key: &&str| LOGS.iter().any(|start| key.starts_with(start));
+            let refuses = JAVA_REFUSES.iter().any(|it| name.starts_with(it)) && value != "false";
+            let (fate, remark) = match (key_of_option(name), found.scripts.doubt(value)) {
+                (None, _) if refuses => {
+                    let why = "Java decides by it who is let in, and there is no such key; set what it does \
+                               in zoo.cfg or krb5.conf, then add --options-taken";
+                    (Fate::Unknown, why.to_owned())
+                }
+                (None, _) if name.starts_with("zookeeper.") => {
+                    (Fate::Ignored, "Apache's server does not read this option".to_owned())
+                }
+                (None, _) => (Fate::Ignored, OF_JAVA.to_owned()),
+                (Some(key), _) if is_of_log(&key) => (Fate::Ignored, OF_JAVA.to_owned()),
+                (Some(key), _) if self.file.entries().any(|(own, _)| own == key) => {
+                    (Fate::Ignored, format!("zoo.cfg sets {key}"))
+                }
+                (Some(_), Some(doubt)) => (Fate::Unknown, doubt.to_string()),
+                (Some(key), None) => {
+                    self.file.set(key, &found.completed(key, value));
+                    (Fate::Renamed, format!("{key} in zoo.cfg"))
+                }
+            };
+            self.rows.push(Row::new(
+                &format!("-D{name}"),
+                &found.scripts.shown(value),
+                fate,
+                remark,
+            ));
+        }
+        for option in &found.options {
+            let shown = found.scripts.shown(option);
+            let key = if is_secret(&shown) {
+                shown.split('=').next().unwrap_or_default()
+            } else {
+                &shown
+            };
+            // An unresolved word may expand to any option, and an unresolved -D to any property.
+            let may_set = !option.starts_with('-') || option.starts_with("-D");
+            self.rows.push(match found.scripts.doubt(option).filter(|_| may_set) {
+                Some(doubt) => Row::new(key, "", Fate::Unknown, doubt.to_string()),
+                None => Row::new(key, "", Fate::Ignored, OF_JAVA),
+            });
+        }
+    }
+
+    /// Each key that `judge` refuses is left out, until it accepts the rest. Returns its warnings.
+    fn judge(&mut self, judge: &mut Judge<'_>) -> Result<Vec<(String, String)>> {
+        let mut file = self.file.clone();
+        loop {
+            let (number, why) = match judge(&file)? {
+                Judgement::Taken(warnings) => return Ok(warnings),
+                Judgement::Refused(number, why) => (number, why),
+            };
+            let entries = zk_wire::properties::parse_bytes(&file.bytes()).unwrap_or_default();
+            let Some(entry) = entries.into_iter().find(|entry| entry.line == number) else {
+                self.rows.push(Row::new("zoo.cfg", "", Fate::Unsupported, why));
+                return Ok(Vec::new());
+            };
+            let is_option =
+                |row: &Row| row.key.starts_with("-D") && row.new_key() == Some(&entry.key);
+            if self.rows.iter().any(is_option) && !decides(&entry.key) {
+                self.mark(
+                    &entry.key,
+                    Fate::Unknown,
+                    &format!("{why}, or add --options-taken to drop it"),
+                );
+                self.file.remove(|key| key == entry.key);
+            } else {
+                self.mark(&entry.key, Fate::Unsupported, &why);
+            }
+            file.remove(|key| key == entry.key);
+        }
+    }
+
+    fn add_warning(&mut self, key: &str, text: &str) {
+        let no_effect = ["no effect", "later", "is none of", "not known", "unknown"];
+        let has = |words: &[&str]| words.iter().any(|words| text.contains(words));
+        if text.contains(STOPS_HERE) {
+            self.mark(key, Fate::Unsupported, &text.replace(STOPS_HERE, "; "));
+        } else if has(&no_effect) && has(LACKS) && decides(key) {
+            self.mark(key, Fate::Unsupported, text);
+        } else if has(&no_effect) {
+            self.mark(key, Fate::Ignored, text);
+            // The keys of Java are carried over in any case: what they name decides on identities.
+            self.idle.extend((!key.starts_with("java.security.")).then(|| key.to_owned()));
+        } else if key.ends_with("ciphersuites") || key.ends_with("enabledProtocols") {
+            self.mark(key, Fate::Changed, text);
+        } else if let Some(row) = self.rows.iter().find(|row| row.new_key() == Some(key)) {
+            self.mark(key, row.fate, text);
+        }
     }
 }
 
-fn escaped(value: &str) -> String {
-    value.replace('\\', "\\\\")
-}
+/// Runs `check-config` on a file.
+pub type Judge<'a> = dyn FnMut(&Document) -> Result<Judgement> + 'a;
 
 /// The paths that zk-agent will use.
 pub struct Destination {
@@ -209,127 +291,18 @@ pub struct Destination {
     pub dynamic: Option<PathBuf>,
 }
 
-/// Makes a plan. Each line that `judge` refuses is removed, until it accepts the rest.
-pub fn plan(
-    found: &Found,
-    places: &Destination,
-    judge: &mut dyn FnMut(&str) -> Result<Judgement>,
-) -> Result<Plan> {
-    let mut rows: Vec<Row> = Vec::new();
-    // Each line with the row it belongs to.
-    let mut lines: Vec<(String, usize)> = Vec::new();
-    let data = places.data.display().to_string();
-    for (key, value) in &found.keys {
-        let (fate, new, remark) = match key.as_str() {
-            "dataDir" => (Fate::Renamed, Some(data.clone()), data.clone()),
-            "dataLogDir" => (Fate::Renamed, None, format!("{data}: logs stand with the snapshots")),
-            "dynamicConfigFile" => match &places.dynamic {
-                Some(path) => {
-                    let path = path.display().to_string();
-                    (Fate::Renamed, Some(path.clone()), path)
-                }
-                None => {
-                    // Without the member list the server would start standalone and accept its own
-                    // writes.
-                    let why = "no such file, neither beside zoo.cfg nor in the folder above; write \
-                               its whole path into zoo.cfg";
-                    (Fate::Unsupported, None, why.to_owned())
-                }
-            },
-            _ => (Fate::Kept, Some(value.clone()), String::new()),
-        };
-        if let Some(new) = new {
-            lines.push((format!("{key}={}", escaped(&new)), rows.len()));
-        }
-        rows.push(Row { key: key.clone(), value: value.clone(), fate, remark });
+/// Makes a plan. Without `places` the data stays where it is.
+pub fn plan(found: &Found, places: Option<&Destination>, judge: &mut Judge<'_>) -> Result<Plan> {
+    let mut plan = Plan { file: found.file.clone(), ..Plan::default() };
+    plan.add_keys(found, places);
+    plan.add_options(found);
+    for (key, text) in plan.judge(judge)? {
+        plan.add_warning(&key, &text);
     }
-    add_properties(found, &mut rows, &mut lines);
-    let warnings = loop {
-        let text: String = lines.iter().map(|(line, _)| format!("{line}\n")).collect();
-        match judge(&text)? {
-            Judgement::Taken(warnings) => break warnings,
-            Judgement::Refused(number, why) => {
-                let Some(at) = number.checked_sub(1).filter(|at| *at < lines.len()) else {
-                    let row = Row {
-                        key: "zoo.cfg".to_owned(),
-                        value: String::new(),
-                        fate: Fate::Unsupported,
-                        remark: why,
-                    };
-                    rows.push(row);
-                    break Vec::new();
-                };
-                let (_, row) = lines.remove(at);
-                (rows[row].fate, rows[row].remark) = (Fate::Unsupported, why);
-            }
-        }
-    };
-    let warned: BTreeMap<String, String> = warnings.into_iter().collect();
-    let mut without = BTreeSet::new();
-    for (line, row) in &lines {
-        let key = line.split('=').next().unwrap_or_default();
-        let Some(text) = warned.get(key) else { continue };
-        let row = &mut rows[*row];
-        if let Some(fate) = without_effect(&row.key, text) {
-            row.fate = fate;
-            without.insert(line.clone());
-        }
-        row.remark.clone_from(text);
+    for (key, what) in changes::of(&found.in_force(Program::Apache)) {
+        plan.mark(key, Fate::Changed, what);
     }
-    // Keys without effect stay in the file, for a migration back by hand.
-    Ok(Plan { lines: lines.into_iter().map(|(line, _)| line).collect(), rows })
-}
-
-/// The fate of a key whose warning means "no effect"; `None` for other warnings.
-fn without_effect(key: &str, warning: &str) -> Option<Fate> {
-    let no_effect = ["no effect", "later", "is none of", "not known", "unknown"];
-    if !no_effect.iter().any(|words| warning.contains(words)) {
-        return None;
-    }
-    let protects = PROTECTION.iter().any(|start| key.contains(start));
-    let lacks = LACKS.iter().any(|words| warning.contains(words));
-    Some(if protects && lacks { Fate::Unsupported } else { Fate::Ignored })
-}
-
-/// Turns Java properties into keys. zoo.cfg takes precedence, as in Apache's server.
-fn add_properties(found: &Found, rows: &mut Vec<Row>, lines: &mut Vec<(String, usize)>) {
-    for (name, value) in &found.properties {
-        let key = name.strip_prefix("zookeeper.").unwrap_or(name);
-        let row = |fate: Fate, remark: String| Row {
-            key: format!("-D{name}"),
-            value: found.scripts.shown(value),
-            fate,
-            remark,
-        };
-        let is_read = name.starts_with("zookeeper.") || UNPREFIXED.contains(&name.as_str());
-        if name.starts_with("java.security.krb5.") {
-            let place = "KRB5_CONFIG in /etc/zk-agent/zoo.env names another file";
-            rows.push(row(Fate::Ignored, format!("Kerberos reads /etc/krb5.conf; {place}")));
-        } else if !is_read || LOGS.iter().any(|start| key.starts_with(start)) {
-            rows.push(row(Fate::Ignored, "a matter of the Java virtual machine".to_owned()));
-        } else if found.value(key).is_some() {
-            rows.push(row(Fate::Ignored, format!("zoo.cfg sets {key}")));
-        } else if let Some(doubt) = found.scripts.doubt(value) {
-            rows.push(row(Fate::Unsupported, doubt.to_string()));
-        } else {
-            lines.push((format!("{key}={}", escaped(value)), rows.len()));
-            rows.push(row(Fate::Renamed, format!("{key} in zoo.cfg")));
-        }
-    }
-    for option in &found.options {
-        let shown = found.scripts.shown(option);
-        let key = match is_secret(&shown) {
-            true => shown.split('=').next().unwrap_or_default().to_owned(),
-            false => shown,
-        };
-        // An unresolved word may expand to any option, and an unresolved -D to any property.
-        let may_set = !option.starts_with('-') || option.starts_with("-D");
-        let (fate, remark) = match found.scripts.doubt(option).filter(|_| may_set) {
-            Some(doubt) => (Fate::Unsupported, doubt.to_string()),
-            None => (Fate::Ignored, "a matter of the Java virtual machine".to_owned()),
-        };
-        rows.push(Row { key, value: String::new(), fate, remark });
-    }
+    Ok(plan)
 }
 
 /// Parses the output of `zk-agent check-config FILE`: a refusal is `FILE:LINE: key..` on standard
@@ -360,13 +333,20 @@ pub fn judgement(file: &Path, code: i32, out: &str, error: &str) -> Judgement {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::migrate::found::tests::found;
+    use crate::migrate::scripts::Scripts;
 
     const CONFIG: &str = "# c\ntickTime=2000\ndataDir=/tmp/zookeeper\ndataLogDir=/log\n\
         clientPort=2181\nforceSync = no\nbogus=1\nsslQuorum=true\nclientPort=2199\n";
-    fn scripts(text: &str) -> Scripts {
+
+    fn stopped(config: &str, text: &str) -> Found {
         let mut scripts = Scripts::new("/conf");
         scripts.read("java.env", text);
-        scripts
+        Found::of_scripts(Document::parse(config.as_bytes()).unwrap(), scripts)
+    }
+
+    fn text(plan: &Plan) -> String {
+        String::from_utf8(plan.file.bytes()).unwrap()
     }
 
     const ENVIRONMENT: &str = "JAVA=/usr/bin/java\nJAVA_OPTS=\"-Xmx1g -Dzookeeper.skipACL=yes \
@@ -378,11 +358,11 @@ mod tests {
 
     #[test]
     fn each_key_has_a_fate() {
-        let found = Found::parse(CONFIG, scripts(ENVIRONMENT), None).unwrap();
-        assert_eq!(found.client_port(None), Some(2199));
+        let found = stopped(CONFIG, ENVIRONMENT);
         let places = Destination { data: "/new".into(), dynamic: None };
         let mut asked = 0;
-        let plan = plan(&found, &places, &mut |text| {
+        let plan = plan(&found, Some(&places), &mut |file| {
+            let text = String::from_utf8(file.bytes()).unwrap();
             asked += 1;
             let at = text.lines().position(|line| line.starts_with("sslQuorum"));
             Ok(match at {
@@ -409,24 +389,20 @@ mod tests {
             assert_eq!(fate(&plan, key).fate, wanted, "{key}");
         }
         assert_eq!(
-            plan.text(),
-            "tickTime=2000\ndataDir=/new\nforceSync=no\nbogus=1\nclientPort=2199\nskipACL=yes\n\
-             jute.maxbuffer=0x200000\n"
+            text(&plan),
+            "# c\ntickTime=2000\ndataDir=/new\nclientPort=2199\nforceSync = no\nbogus=1\n\
+             sslQuorum=true\nskipACL=yes\njute.maxbuffer=0x200000\n"
         );
     }
 
     #[test]
     fn protection_is_not_dropped_in_silence() {
-        let found = Found::parse(
+        let found = stopped(
             "dataDir=/d\nsecureClientPort=2281\nssl.quorum.keyStore.location=/q\n\
              authProvider.1=org.example.Own\nssl.sslProvider=JDK\n",
-            scripts(
-                "JVMFLAGS=\"-Dzookeeper.ssl.keyStore.location=/k -Djava.security.krb5.conf=/r \
+            "JVMFLAGS=\"-Dzookeeper.ssl.keyStore.location=/k -Djava.security.krb5.conf=/r \
                  -Djava.security.auth.login.config=/j\"",
-            ),
-            None,
-        )
-        .unwrap();
+        );
         let places = Destination { data: "/new".into(), dynamic: None };
         let warnings = [
             ("ssl.quorum.keyStore.location", "has no effect yet: TLS between servers comes later"),
@@ -434,7 +410,8 @@ mod tests {
             ("ssl.sslProvider", "has no effect: a matter of the Java virtual machine"),
         ];
         let warnings = warnings.map(|(key, text)| (key.to_owned(), text.to_owned())).to_vec();
-        let plan = plan(&found, &places, &mut |_| Ok(Judgement::Taken(warnings.clone()))).unwrap();
+        let plan =
+            plan(&found, Some(&places), &mut |_| Ok(Judgement::Taken(warnings.clone()))).unwrap();
         for (key, wanted) in [
             ("ssl.quorum.keyStore.location", Fate::Unsupported),
             ("authProvider.1", Fate::Unsupported),
@@ -442,30 +419,33 @@ mod tests {
             ("secureClientPort", Fate::Kept),
             ("-Dzookeeper.ssl.keyStore.location", Fate::Renamed),
             ("-Djava.security.auth.login.config", Fate::Renamed),
-            ("-Djava.security.krb5.conf", Fate::Ignored),
+            ("-Djava.security.krb5.conf", Fate::Renamed),
         ] {
             assert_eq!(fate(&plan, key).fate, wanted, "{key}");
         }
-        let text = plan.text();
+        let text = text(&plan);
         assert!(text.contains("\nssl.keyStore.location=/k\n"), "{text}");
-        assert!(text.ends_with("\njava.security.auth.login.config=/j\n"), "{text}");
+        assert!(
+            text.ends_with("\njava.security.krb5.conf=/r\njava.security.auth.login.config=/j\n"),
+            "{text}"
+        );
     }
 
     #[test]
     fn what_is_not_known_stops_the_migration() {
         let flags = "JVMFLAGS=\"-Xmx$HEAP -Djute.maxbuffer=$SIZE -Dfoo=$BAR $MORE\"";
         let config = "dataDir=/d\ndynamicConfigFile=conf/members\n";
-        let found = Found::parse(config, scripts(flags), None).unwrap();
+        let found = stopped(config, flags);
         let places = Destination { data: "/new".into(), dynamic: None };
-        let plan = plan(&found, &places, &mut |_| Ok(Judgement::Taken(Vec::new()))).unwrap();
+        let plan = plan(&found, Some(&places), &mut |_| Ok(Judgement::Taken(Vec::new()))).unwrap();
         assert_eq!(fate(&plan, "-Xmx$HEAP").fate, Fate::Ignored);
         assert_eq!(fate(&plan, "-Dfoo").fate, Fate::Ignored);
         let size = fate(&plan, "-Djute.maxbuffer");
-        assert_eq!((size.fate, size.value.as_str()), (Fate::Unsupported, "$SIZE"));
+        assert_eq!((size.fate, size.value.as_str()), (Fate::Unknown, "$SIZE"));
         assert!(size.remark.starts_with("java.env:1: $SIZE: "), "{size:?}");
-        assert_eq!(fate(&plan, "$MORE").fate, Fate::Unsupported);
+        assert_eq!(fate(&plan, "$MORE").fate, Fate::Unknown);
         assert_eq!(fate(&plan, "dynamicConfigFile").fate, Fate::Unsupported);
-        assert_eq!(plan.text(), "dataDir=/new\n");
+        assert_eq!(text(&plan), "dataDir=/new\n");
     }
 
     #[test]
@@ -487,16 +467,14 @@ mod tests {
     }
 
     #[test]
-    fn client_ports_of_members() {
-        let mut found =
-            Found::parse("server.2=b:1:2;0.0.0.0:2182\nclientPort=5\n", scripts(""), None).unwrap();
-        assert_eq!(found.client_port(Some(2)), Some(2182));
-        assert_eq!(found.address(Some(2)), ("127.0.0.1:2182".to_owned(), false));
-        let secure = "secureClientPort=2281\nsecureClientPortAddress=127.0.0.2\n";
-        let secure = Found::parse(secure, scripts(""), None).unwrap();
-        assert_eq!(secure.address(None), ("127.0.0.2:2281".to_owned(), true));
-        found.keys.clear();
-        found.dynamic = Some("server.3=c:1:2:participant;2183".to_owned());
-        assert_eq!(found.client_port(Some(3)), Some(2183));
+    fn only_what_apaches_server_reads_is_carried_over() {
+        let options = "-Dzookeeper.portUnification=true -Dzookeeper.dataLogDir=/x -Djute.maxbuffer=99 \
+                       -Dcom.sun.net.ssl.checkRevocation=true -Dznode.container.maxPerMinute=5";
+        let found = found("dataDir=d\njute.maxbuffer=77\nsasl.users=/u\n", options);
+        let plan = plan(&found, None, &mut |_| Ok(Judgement::Taken(Vec::new()))).unwrap();
+        let wanted = "dataDir=/srv/d\njute.maxbuffer=99\nznode.container.maxPerMinute=5\n";
+        assert_eq!(text(&plan), wanted);
+        let stopping = plan.rows.iter().filter(|row| row.stops()).map(|row| row.key.as_str());
+        assert_eq!(Vec::from_iter(stopping), ["sasl.users", "-Dcom.sun.net.ssl.checkRevocation"]);
     }
 }

@@ -10,14 +10,30 @@ use std::iter::Peekable;
 use std::str::Chars;
 
 /// The variables with JVM options; later ones take precedence. `zkServer.sh` puts SERVER_JVMFLAGS
-/// before JVMFLAGS; the others are read by the JVM itself and by Debian's wrapper.
+/// before JVMFLAGS; the others are read by the JVM itself, and by Debian's and Kafka's wrappers.
 const OPTIONS: &[&str] = &[
     "JAVA_TOOL_OPTIONS",
     "JDK_JAVA_OPTIONS",
     "JAVA_OPTS",
     "SERVER_JVMFLAGS",
     "JVMFLAGS",
+    "KAFKA_OPTS",
+    "EXTRA_ARGS",
+    COMMAND,
     "_JAVA_OPTIONS",
+];
+
+/// Holds the options on the command line of a unit.
+const COMMAND: &str = "ExecStart";
+
+/// Prefixes of the Java options that configure Apache's server.
+const SERVER_OPTIONS: [&str; 6] = [
+    "-Dzookeeper.",
+    "-Djute.",
+    "-Dreadonlymode.",
+    "-Dznode.",
+    "-Djava.security.auth.",
+    "-Djava.security.krb5.",
 ];
 
 /// Delimiters around the index of a doubt in a value. No script contains these characters.
@@ -45,6 +61,8 @@ impl std::fmt::Display for Doubt {
 pub struct Scripts {
     variables: BTreeMap<String, String>,
     doubts: Vec<Doubt>,
+    /// `FILE:LINE` and value of each assignment.
+    assigned: Vec<(String, String)>,
 }
 
 /// What ends a command.
@@ -106,7 +124,7 @@ impl Scripts {
     /// Starts without any script. `folder` is the settings' directory, ZOOCFGDIR in the scripts.
     pub fn new(folder: &str) -> Scripts {
         let variables = BTreeMap::from([("ZOOCFGDIR".to_owned(), folder.to_owned())]);
-        Scripts { variables, doubts: Vec::new() }
+        Scripts { variables, ..Scripts::default() }
     }
 
     /// Reads a script, which sees the variables of the earlier ones.
@@ -122,10 +140,59 @@ impl Scripts {
         }
     }
 
-    /// The JVM options in order; of duplicates the last one takes effect.
-    pub fn options(&self) -> Vec<String> {
-        let texts = OPTIONS.iter().filter_map(|name| self.variables.get(*name));
-        texts.flat_map(|text| text.split_whitespace()).map(str::to_owned).collect()
+    /// Sets a variable as a unit does, which replaces its own specifiers, such as `%d`.
+    pub fn set(&mut self, place: &str, name: &str, value: &str) {
+        const SPECIFIER: &str = "systemd replaces it at each start; migrate while the server runs";
+        let mut parts = value.split('%');
+        let mut text = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            text = text + &self.doubtful(place, "%".to_owned(), SPECIFIER) + part;
+        }
+        self.assigned.push((place.to_owned(), text.clone()));
+        self.variables.insert(name.to_owned(), text);
+    }
+
+    /// Takes the options and the variables among the words of a unit's command.
+    pub fn set_command(&mut self, place: &str, words: &[String]) {
+        let words = words.iter().flat_map(|word| word.split_whitespace());
+        let words: Vec<&str> =
+            words.filter(|it| it.starts_with(['$', '@']) || it.starts_with("-D")).collect();
+        let file = place.rsplit_once(':').map_or(place, |(file, _)| file);
+        let line = place[file.len()..].trim_start_matches(':').parse().unwrap_or(1);
+        let text = words.join(" ");
+        let value = self.quoted(&mut Lexer { file, line, left: text.chars().peekable() });
+        self.set(place, COMMAND, &value);
+    }
+
+    /// The JVM options in order; of duplicates the last one takes effect. A file of options, and a server's
+    /// option in a variable that no known start script reads, are doubts.
+    pub fn options(&mut self) -> Vec<String> {
+        const UNSEEN: &str =
+            "its options cannot be told from the files; migrate while the server runs";
+        let words = |text: &String| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
+        let known = OPTIONS.iter().filter_map(|name| self.variables.get(*name));
+        let is_file =
+            |word: &String| word.starts_with('@') || word.starts_with("-XX:VMOptionsFile=");
+        let (mut unseen, mut options): (Vec<_>, Vec<_>) = known.flat_map(words).partition(is_file);
+        let others = self.variables.iter().filter(|(name, _)| *name != "CLIENT_JVMFLAGS");
+        let is_of_server = |word: &String| SERVER_OPTIONS.iter().any(|it| word.starts_with(it));
+        let others = others.flat_map(|(_, text)| words(text)).filter(is_of_server);
+        unseen.extend(others.filter(|word| !options.contains(word)));
+        for word in unseen {
+            let name = word.split_inclusive('=').next().unwrap_or_default();
+            let place = self.place(name).unwrap_or_default().to_owned();
+            let what = self.shown(name.trim_end_matches('='));
+            options.push(self.doubtful(&place, what, UNSEEN));
+        }
+        options
+    }
+
+    /// `FILE:LINE` of the first assignment whose value contains this text.
+    pub fn place(&self, text: &str) -> Option<&str> {
+        self.assigned
+            .iter()
+            .find(|(_, value)| value.contains(text))
+            .map(|(place, _)| place.as_str())
     }
 
     /// The first unresolved part of a value, if any.
@@ -278,10 +345,15 @@ impl Scripts {
             return;
         }
         for assigned in words.into_iter().flatten() {
+            self.assigned.push((place.to_owned(), assigned.2.to_owned()));
             match assigned {
-                (name, _, _) if condition || *depth > 0 => {
+                (name, _, value) if condition || *depth > 0 => {
                     let doubt = self.doubtful(place, name.to_owned(), CONDITION);
-                    self.add(name, &doubt);
+                    let is_of_server = SERVER_OPTIONS.iter().any(|it| value.contains(it));
+                    self.add(
+                        if is_of_server && name != "CLIENT_JVMFLAGS" { "JVMFLAGS" } else { name },
+                        &doubt,
+                    );
                 }
                 (name, true, value) => {
                     let before = self.variables.entry(name.to_owned()).or_default();
@@ -313,7 +385,7 @@ mod tests {
 
     #[test]
     fn options_are_read_as_a_shell_would() {
-        let scripts = read(
+        let mut scripts = read(
             "#!/bin/sh\n# JVMFLAGS=-Dno=1\nHEAP=1g; export ZOO_LOG_DIR=/var/log\n\
              export JVMFLAGS=\"-Xmx$HEAP -Da=8 $JVMFLAGS\"   # -Dno=2\n\
              export SERVER_JVMFLAGS=\"$SERVER_JVMFLAGS -Db=yes\n-Dc=super:xQJm/s=\"\n\
@@ -341,9 +413,11 @@ mod tests {
             ("if [ -f /x ]; then\n  JVMFLAGS=-Da=1\nfi", "java.env:2", "JVMFLAGS"),
             ("[ -f /x ] && JVMFLAGS=-Da=1", "java.env:1", "JVMFLAGS"),
             ("for a in 1 2; do JVMFLAGS=\"$JVMFLAGS -Da=$a\"; done", "java.env:1", "JVMFLAGS"),
+            ("A=-Xmx1g\nOWN=\"-Dfoo=1 -Dzookeeper.b=2\"", "java.env:2", "-Dzookeeper.b"),
+            ("JVMFLAGS=@/etc/options", "java.env:1", "@/etc/options"),
             ("X=1\n. /etc/more.env\n", "java.env:2", ". /etc/more.env"),
         ] {
-            let scripts = read(text);
+            let mut scripts = read(text);
             let options = scripts.options();
             let doubts: Vec<_> = options.iter().filter_map(|word| scripts.doubt(word)).collect();
             assert_eq!(doubts.len(), 1, "{text}: {options:?}");
@@ -353,13 +427,14 @@ mod tests {
                 "{text}"
             );
         }
-        let scripts = read("JVMFLAGS=-Da=${A}b$C.\n");
-        assert_eq!(scripts.shown(&scripts.options()[0]), "-Da=$Ab$C.");
+        let mut scripts = read("JVMFLAGS=-Da=${A}b$C.\n");
+        let options = scripts.options();
+        assert_eq!(scripts.shown(&options[0]), "-Da=$Ab$C.");
     }
 
     #[test]
     fn conditions_that_set_no_option_are_no_doubt() {
-        let scripts = read(
+        let mut scripts = read(
             "if [ -z \"$JAVA_HOME\" ]; then\n  JAVA_HOME=/usr/lib/jvm\nfi\n\
              case $(uname) in\nLinux) ulimit -n 8192 ;;\nesac\nJVMFLAGS=-Da=1\n",
         );

@@ -1,29 +1,58 @@
-//! Apache's server on this host: its settings, its directories and its address. Changes nothing.
+//! A server on this host: its settings, its directories and its address. Changes nothing.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
+use zk_wire::properties::Document;
+
+use super::admission::{Admission, Anonymous, Wanted};
 use super::files;
+use super::found::Found;
 use super::newest::Program;
-use super::plan::Found;
-use super::running::Running;
+use super::plan::{self, Destination, Fate, Judgement, Plan, Row, judgement};
+use super::running::{AGENT_VARIABLES, Running};
 use super::scripts::Scripts;
+use super::units::Unit;
+use crate::conn::Target;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
-use crate::fourletter::{Answer, ask, ask_plain, fields, zxid};
+use crate::fourletter::{Answer, ask, ask_plain, connect, fields, zxid};
 use crate::host::{self, of_file};
+use crate::tls;
+use crate::zoo_cfg::{self, DYNAMIC};
 
 /// What Debian's init script reads besides the folder of settings.
 const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
 
 /// The scripts beside zoo.cfg that set JVM options, in the order in which they run: Debian's, then
 /// those of Apache's bin/zkEnv.sh.
-pub const SCRIPTS: [&str; 3] = ["environment", "zookeeper-env.sh", "java.env"];
+const SCRIPTS: [&str; 3] = ["environment", "zookeeper-env.sh", "java.env"];
 
 /// Time limit for one answer.
 pub const ANSWER: Duration = Duration::from_secs(3);
 
-/// Apache's server as it was found.
+/// How to find a server.
+pub struct Search<'a> {
+    /// Its zoo.cfg, or the directory that contains it.
+    pub conf: &'a Path,
+    pub program: Program,
+    /// Its plain client address, if that is not to be taken from the settings.
+    pub address: Option<&'a str>,
+    /// The command that stops it, which may name its unit.
+    pub stop: &'a str,
+}
+
+/// What the operator answers for.
+#[derive(Clone, Copy)]
+pub struct Waived {
+    /// Java options that cannot be read or carried over.
+    pub options: bool,
+    /// Certificates that zk-agent refuses.
+    pub certificates: bool,
+}
+
+/// A server as it was found.
 pub struct Source {
     pub found: Found,
     pub data: PathBuf,
@@ -35,11 +64,15 @@ pub struct Source {
     tls_alone: bool,
     /// The process, when it runs.
     pid: Option<u32>,
+    /// Why the settings of the running server are unknown, with the remedy.
+    pub unknown: Option<String>,
 }
 
-/// Reads the scripts in a settings directory.
-fn scripts_of(folder: &Path) -> Result<Scripts> {
+/// The settings of a stopped server, with the options of its unit and of the scripts beside zoo.cfg.
+fn of_files(conf: &Path, file: Document, stop: &str) -> Result<Found> {
+    let (folder, unit) = (host::parent(conf), Unit::find(conf, stop));
     let mut scripts = Scripts::new(&folder.display().to_string());
+    unit.iter().try_for_each(|unit| unit.give(&mut scripts))?;
     let mut files: Vec<PathBuf> = SCRIPTS.iter().map(|name| folder.join(name)).collect();
     if folder.starts_with("/etc/zookeeper") {
         // Read after Debian's other file, so that it wins.
@@ -55,7 +88,32 @@ fn scripts_of(folder: &Path) -> Result<Scripts> {
             Err(error) => return Err(of_file(&file, &error)),
         }
     }
-    Ok(scripts)
+    Ok(Found { folder: unit.and_then(|unit| unit.folder()), ..Found::of_scripts(file, scripts) })
+}
+
+/// Reads the dynamic file and `myid`. Returns the data directory, the dynamic file's path and the id.
+fn locate(conf: &Path, found: &mut Found) -> Result<(PathBuf, Option<PathBuf>, Option<i64>)> {
+    let Some(data) = found.directory("dataDir") else {
+        let what = format!("{} has no dataDir; give the server's zoo.cfg", conf.display());
+        return Err(Failure::new(exit::FAILED, what));
+    };
+    let dynamic = match found.file.path(DYNAMIC) {
+        Some(path) => {
+            host::dynamic_file(Path::new(&found.completed(DYNAMIC, &path)), host::parent(conf))?
+        }
+        None => None,
+    };
+    found.dynamic = dynamic.as_deref().map(zoo_cfg::read).transpose()?;
+    let id = zoo_cfg::my_id(&data);
+    Ok((data, dynamic, id))
+}
+
+/// `zk-agent check-config`, with no other options than these.
+pub fn check_config(agent: &Path, file: &Path, options: &[String]) -> Command {
+    let mut command = Command::new(agent);
+    command.arg("check-config").arg(file);
+    command.env(AGENT_VARIABLES[0], options.join(" ")).env_remove(AGENT_VARIABLES[1]);
+    command
 }
 
 /// The fields of `srvr` that a migration uses.
@@ -106,56 +164,113 @@ impl Srvr {
 }
 
 impl Source {
-    /// Reads what is at `--conf`.
-    pub fn read(conf: &Path) -> Result<Source> {
-        let (file, folder) = match conf.is_dir() {
-            true => (conf.join("zoo.cfg"), conf.to_owned()),
-            false => (conf.to_owned(), conf.parent().unwrap_or(Path::new(".")).to_owned()),
+    /// Reads the settings, and the options of the process or else of the files that start it.
+    pub fn read(search: &Search<'_>) -> Result<Source> {
+        let conf =
+            &if search.conf.is_dir() { search.conf.join("zoo.cfg") } else { search.conf.into() };
+        let file = zoo_cfg::read(conf)?;
+        let mut bare = Found { file: file.clone(), ..Found::default() };
+        let (_, _, id) = locate(conf, &mut bare)?;
+        let expected = search.address.map_or_else(|| bare.address(id).0, str::to_owned);
+        let running = Running::find(conf, &expected);
+        let process = running.as_ref().ok().and_then(Option::as_ref);
+        let process = process.filter(|it| it.program == search.program);
+        let mut found = match process {
+            Some(process) => Found::of_process(file, &process.options, &process.folder),
+            None if search.program == Program::Apache => of_files(conf, file, search.stop)?,
+            None => bare,
         };
-        let config = host::read(&file)?;
-        let running = Running::find(&file);
-        let mut found = match &running {
-            Some(running) => Found::parse(&config, Scripts::default(), Some(&running.options))?,
-            None => Found::parse(&config, scripts_of(&folder)?, None)?,
-        };
-        if let Some(started_in) = running.as_ref().and_then(|running| running.folder.as_ref()) {
-            files::complete(&mut found, started_in);
-        }
-        let Some(data) = found.value("dataDir").map(PathBuf::from) else {
-            let what = format!("{} has no dataDir; give the server's zoo.cfg", file.display());
-            return Err(Failure::new(exit::FAILED, what));
-        };
-        let log = found.value("dataLogDir").map_or_else(|| data.clone(), PathBuf::from);
-        let dynamic = match found.value("dynamicConfigFile") {
-            Some(path) => {
-                let started_in = running.as_ref().and_then(|running| running.folder.as_ref());
-                let there = started_in.map(|started_in| started_in.join(path));
-                match there.filter(|path| path.is_file()) {
-                    Some(path) => Some(path),
-                    None => host::dynamic_file(Path::new(path), &folder)?,
-                }
-            }
-            None => None,
-        };
-        if let Some(path) = &dynamic {
-            found.dynamic = Some(host::read(path)?);
+        let (data, dynamic, id) = locate(conf, &mut found)?;
+        let log = found.directory("dataLogDir").unwrap_or_else(|| data.clone());
+        if let Some(dir) = [&data, &log].into_iter().find(|dir| dir.is_relative() && !dir.is_dir())
+        {
+            let what =
+                format!("dataDir {} is not a directory here; write the whole path", dir.display());
+            return Err(Failure::new(
+                exit::NO,
+                if *dir == data { what } else { what.replacen("Dir", "LogDir", 1) },
+            ));
         }
         // In Debian's package myid is a link into /etc, and contains instructions instead of a
         // number.
-        let id = std::fs::read_to_string(data.join("myid")).unwrap_or_default();
-        let id = id.trim_start_matches('\u{feff}').lines().next();
-        let id = id.and_then(|line| line.trim().parse().ok());
-        if id.is_none() && found.is_member() {
-            let file = data.join("myid");
-            let what = format!(
-                "migrate: {}: holds no number; write this server's id (N of server.N) into it",
-                file.display()
-            );
+        if id.is_none() && found.members().is_some_and(|list| list.servers.len() > 1) {
+            let remedy = "write this server's id (N of server.N) into it";
+            let what = format!("{}: holds no number; {remedy}", data.join("myid").display());
             return Err(Failure::new(exit::NO, what));
         }
-        let (address, tls_alone) = found.address(id);
-        let pid = running.map(|running| running.pid);
-        Ok(Source { found, data, log, id, dynamic, address, tls_alone, pid })
+        let (address, tls_alone) =
+            search.address.map_or_else(|| found.address(id), |it| (it.into(), false));
+        let remedy = "or write its Java options into zoo.cfg and add --options-taken";
+        let unknown = match (&running, process.and_then(|it| it.other_conf(conf))) {
+            (Err(failure), _) => Some(format!("the running server's options: {failure}, {remedy}")),
+            (_, Some(other)) => {
+                Some(format!("the server runs with {}; give that file", other.display()))
+            }
+            (Ok(None), _) if connect(&address, ANSWER).is_ok() => Some(format!(
+                "the process at {address} is not found; run this as root on its host or in its container, {remedy}"
+            )),
+            _ => None,
+        };
+        let pid = process.map(|process| process.pid);
+        Ok(Source { found, data, log, id, dynamic, address, tls_alone, pid, unknown })
+    }
+
+    /// Plans the settings of zk-agent, and lets its `check-config` judge them.
+    pub fn plan(&self, agent: &Path, places: Option<&Destination>, waived: Waived) -> Result<Plan> {
+        // Mode 700: it may hold passwords.
+        let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+        let work =
+            tempfile::Builder::new().prefix("zkctl-migrate-").permissions(private).tempdir()?;
+        let mut plan =
+            plan::plan(&self.found, places, &mut |file| self.judged(agent, file, work.path()))?;
+        files::check_super_user(&mut plan, &self.found);
+        let (fate, or) = if waived.certificates {
+            (Fate::Changed, "")
+        } else {
+            (Fate::Unsupported, ", or add --force")
+        };
+        for (key, why) in tls::refused_in(&plan.file) {
+            plan.mark(&key, fate, &format!("{why}{or}"));
+        }
+        plan.rows.extend(
+            self.unknown.iter().map(|why| Row::new("Java options", "", Fate::Unknown, why)),
+        );
+        for row in plan.rows.iter_mut().filter(|row| waived.options && row.fate == Fate::Unknown) {
+            (row.fate, row.remark) = (Fate::Ignored, "left to you by --options-taken".to_owned());
+        }
+        Ok(plan)
+    }
+
+    /// Runs `check-config` on a file, with a temporary directory as its dataDir.
+    fn judged(&self, agent: &Path, file: &Document, work: &Path) -> Result<Judgement> {
+        let (mut file, path) = (file.clone(), work.join("zoo.cfg"));
+        // New values come last, so that the other keys keep their line numbers.
+        let mut last = Document::default();
+        last.set("dataDir", &work.display().to_string());
+        if let Some(members) = &self.found.dynamic {
+            let copy = work.join("zoo.cfg.dynamic.0");
+            host::write_like(&copy, &members.bytes(), &copy)?;
+            last.set(DYNAMIC, &copy.display().to_string());
+        }
+        file.add_comment("#");
+        host::write_like(&path, &[file.bytes(), last.bytes()].concat(), &path)?;
+        self.id.iter().try_for_each(|id| host::write(&work.join("myid"), &format!("{id}\n")))?;
+        let ran = host::run(&mut check_config(agent, &path, &[]))?;
+        Ok(match judgement(&path, ran.code, &ran.out, &ran.error) {
+            Judgement::Taken(mut warnings) => {
+                warnings.retain(|(key, _)| last.value(key).is_none());
+                Judgement::Taken(warnings)
+            }
+            refused => refused,
+        })
+    }
+
+    /// Whom the server admits now. The next one reads `conf`, and must have the `wanted` settings.
+    pub fn admission(&self, ctx: &Context<'_>, conf: &Path, wanted: Option<Wanted>) -> Admission {
+        let tls = ctx.target.tls.clone().filter(|_| self.tls_alone);
+        let target = Target { servers: self.address.clone(), tls, ..ctx.target.clone() };
+        let anonymous = self.srvr().map(|_| Anonymous::of(&target)).unwrap_or_default();
+        Admission { target, anonymous, conf: conf.to_owned(), wanted }
     }
 
     /// Asks the server at this address, Apache's or zk-agent.
@@ -188,9 +303,12 @@ impl Source {
                 break;
             }
         }
-        if let Some(pid) = self.pid {
-            remarks.push(format!("the Java options are taken from the running process {pid}"));
-        }
+        remarks.push(match self.pid {
+            Some(pid) => format!("the Java options are taken from the running process {pid}"),
+            None => {
+                "the Java options are taken from the unit and the scripts beside zoo.cfg".to_owned()
+            }
+        });
         if let Some(path) = &self.dynamic {
             remarks.push(format!("the members come from {}", path.display()));
         }

@@ -5,35 +5,33 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::args::{Back, Common};
+use super::admission::Admission;
+use super::args::{Back, Common, From};
 use super::files;
+use super::found::Found;
 use super::newest::{Both, Program};
-use super::plan::{Found, Plan};
-use super::scripts::Scripts;
+use super::plan::Plan;
 use super::source::{Source, Srvr};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::connect;
-use crate::host::{self, agent, must, of_file, wait_for};
+use crate::host::{self, agent, must, of_file, wait_for, with_suffix};
+use crate::zoo_cfg;
 
 /// How long a server may take to stop, and the other one to serve.
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// The defaults of `--stop` and `--start`. They also disable or enable the unit for the next boot.
 /// Debian's unit is an init script, for which `--now` does nothing.
-const STOP_APACHE: &str = "systemctl stop zookeeper && systemctl disable --quiet zookeeper";
+pub const STOP_APACHE: &str = "systemctl stop zookeeper && systemctl disable --quiet zookeeper";
 const START_APACHE: &str = "systemctl start zookeeper && systemctl enable --quiet zookeeper";
 const STOP_OURS: &str = "systemctl disable --now --quiet zk-agent.service; systemctl stop zk-agent.socket 2> /dev/null; true";
 const START_OURS: &str = "systemctl enable --now --quiet zk-agent.service";
 
 /// A private directory that is removed on drop.
-pub struct TempDir(pub PathBuf);
+struct TempDir(PathBuf);
 
 impl TempDir {
-    pub fn new() -> Result<TempDir> {
-        TempDir::at(std::env::temp_dir().join(format!("zkctl-migrate-{}", std::process::id())))
-    }
-
     fn at(path: PathBuf) -> Result<TempDir> {
         // Fails if another user has created it. Mode 700: it may hold passwords.
         std::fs::DirBuilder::new()
@@ -65,12 +63,6 @@ pub fn origin(to: &Path) -> Result<PathBuf> {
         return Err(Failure::new(exit::FAILED, what));
     }
     Ok(PathBuf::from(host::read(&file)?.trim_end()))
-}
-
-fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    PathBuf::from(name)
 }
 
 fn shell(command: &str) -> Result<()> {
@@ -164,10 +156,9 @@ fn zxid_after(label: &str, text: &str) -> Option<i64> {
 
 /// The files of both programs. Those of zk-agent may have been moved since the migration.
 pub fn both(source: &Source, ours: &Common) -> Result<Both> {
-    let text = host::read_settings(&ours.to).unwrap_or_default();
-    let found = Found::parse(&text, Scripts::default(), None).unwrap_or_default();
-    let data = found.value("dataDir").map_or(ours.data_dir.as_path(), Path::new);
-    let log = found.value("dataLogDir").map_or(data, Path::new);
+    let found = Found { file: zoo_cfg::read(&ours.to).unwrap_or_default(), ..Found::default() };
+    let data = &found.directory("dataDir").unwrap_or_else(|| ours.data_dir.clone());
+    let log = &found.directory("dataLogDir").unwrap_or_else(|| data.clone());
     Ok(Both::new(&agent()?, [data, log], [&source.data, &source.log]))
 }
 
@@ -192,25 +183,36 @@ pub fn check_program(target: Program, address: &str, told: Srvr) -> Result<Srvr>
     Err(Failure::new(exit::FAILED, what))
 }
 
-/// Starts the other program. A failure is undone only if that has not written and cannot any more.
-fn start(
+/// The data is ready for the other program.
+pub struct Handed {
+    target: Program,
+    /// The newest zxid in that data.
+    zxid: Option<i64>,
+    undo: Undo,
+}
+
+/// Starts the other program, and checks it. A failure is undone only if that program has not written and
+/// cannot any more.
+pub fn finish(
     ctx: &Context<'_>,
     source: &Source,
     ours: &Common,
-    target: Program,
-    undo: Undo,
-) -> Result<Srvr> {
+    Handed { target, zxid, undo }: Handed,
+    admission: &Admission,
+    before: Option<&Srvr>,
+) -> Result<()> {
     let (start, stop) = match target {
         Program::ZkAgent => (START_OURS, STOP_OURS),
         Program::Apache => (START_APACHE, STOP_APACHE),
     };
     say(ctx, &format!("starting {}", target.name()));
     let told = shell(ours.start.as_deref().unwrap_or(start)).and_then(|()| wait_serving(source));
-    let failure = match told.and_then(|told| check_program(target, &source.address, told)) {
+    let told = told.and_then(|told| check_program(target, &source.address, told));
+    let failure = match told.and_then(|told| admission.check(target).map(|()| told)) {
         Ok(after) => {
             let znodes = after.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
             say(ctx, &format!("{} serves ({}{znodes})", source.address, after.mode));
-            return Ok(after);
+            return compare(before, zxid, &after);
         }
         Err(failure) => failure,
     };
@@ -253,22 +255,12 @@ impl Undo {
 }
 
 /// From Apache's server to ours.
-pub fn forth(
-    ctx: &mut Context<'_>,
-    source: &Source,
-    plan: &Plan,
-    ours: &Common,
-    conf: &Path,
-    before: Option<&Srvr>,
-) -> Result<()> {
+pub fn forth(ctx: &Context<'_>, source: &Source, plan: &Plan, args: &From) -> Result<Handed> {
     let mut undo = Undo::default();
-    let copied = match prepare(ctx, source, plan, ours, conf, &mut undo) {
-        Ok(copied) => copied,
-        Err(failure) => return Err(undo.because(failure, Program::Apache)),
-    };
-    compare(before, copied, &start(ctx, source, ours, Program::ZkAgent, undo)?)?;
-    say(ctx, "the way back: zkctl migrate back-to-zookeeper");
-    Ok(())
+    match prepare(ctx, source, plan, &args.ours, &args.conf, &mut undo) {
+        Ok(zxid) => Ok(Handed { target: Program::ZkAgent, zxid, undo }),
+        Err(failure) => Err(undo.because(failure, Program::Apache)),
+    }
 }
 
 /// Stops the old server, and copies its data and settings. Returns the newest zxid of the copy.
@@ -301,10 +293,10 @@ fn prepare(
     }
     move_aside(ctx, to, &stamp, undo)?;
     if let (Some(path), Some(members)) = (source.dynamic_to(to), &source.found.dynamic) {
-        host::write(&path, members)?;
+        host::write_like(&path, &members.bytes(), &path)?;
     }
     let reader = files::Reader::find(data, ours.start.is_none(), &source.data);
-    files::write_settings(to, &plan.text(), reader.as_ref())?;
+    files::write_settings(to, &plan.file, reader.as_ref())?;
     let conf = std::path::absolute(conf).map_err(|error| of_file(conf, &error))?;
     host::write(&origin_file(to), &format!("{}\n", conf.display())).map(|()| copied)
 }
@@ -368,19 +360,12 @@ fn copy_into(from: &Path, to: &Path) -> Result<()> {
 }
 
 /// From ours to Apache's.
-pub fn back(
-    ctx: &mut Context<'_>,
-    source: &Source,
-    args: &Back,
-    before: Option<&Srvr>,
-) -> Result<()> {
-    let ours = &args.ours;
+pub fn back(ctx: &Context<'_>, source: &Source, args: &Back) -> Result<Handed> {
     let mut undo = Undo::default();
-    let exported = match give_back(ctx, source, args, &mut undo) {
-        Ok(exported) => exported,
-        Err(failure) => return Err(undo.because(failure, Program::ZkAgent)),
-    };
-    compare(before, exported, &start(ctx, source, ours, Program::Apache, undo)?)
+    match give_back(ctx, source, args, &mut undo) {
+        Ok(zxid) => Ok(Handed { target: Program::Apache, zxid, undo }),
+        Err(failure) => Err(undo.because(failure, Program::ZkAgent)),
+    }
 }
 
 fn give_back(

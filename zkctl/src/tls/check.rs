@@ -4,10 +4,11 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use zk_secure::certificate::{self, Facts};
+use zk_secure::store;
 use zk_secure::tls::{Client, Settings};
 
-use super::configured;
 use super::probe::{self, Found, judged};
+use super::{configured, refused};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 
@@ -72,22 +73,24 @@ fn check(args: &Check, what: &str) -> Vec<(String, Found)> {
 }
 
 fn check_file(args: &Check, path: &Path) -> Found {
-    let settings = settings(args, Some(path))?;
-    let facts = probe::leaf(&settings.chain)?;
-    let mut trusted = settings.trusted.iter().filter_map(|ca| certificate::read(ca).ok());
-    let known =
-        trusted.any(|ca| [&facts.issuer_der, &facts.subject_der].contains(&&ca.subject_der));
-    let foreign = (!known && settings.chain.len() < 2).then(|| {
-        let issuer = certificate::printable(&facts.issuer);
-        format!("it was issued by {issuer}, and not by the CA of {}", args.ca.display())
-    });
-    judged(facts, Client::new(&settings).err().map(|refusal| refusal.to_string()).or(foreign))
+    let settings = settings(args, Some(path)).map_err(|failure| {
+        // A file without a key may be a trust store.
+        let password = password(args).unwrap_or_default();
+        let store = probe::read(path, |bytes| store::trusted(bytes, &password));
+        let faults = store.map(|store| refused::of_trusted(&store)).unwrap_or_default();
+        if faults.is_empty() { failure } else { Failure::new(exit::NO, faults.join("; ")) }
+    })?;
+    let unusable = Client::new(&settings).err().map(|refusal| refusal.to_string());
+    judged(probe::leaf(&settings.chain)?, unusable.or_else(|| refused::of_chain(&settings, false)))
+}
+
+fn password(args: &Check) -> Result<String> {
+    let password = args.password_file.as_deref().map(probe::password).transpose()?;
+    Ok(password.unwrap_or_default().trim_end().to_owned())
 }
 
 fn settings(args: &Check, own: Option<&Path>) -> Result<Settings> {
-    let password =
-        args.password_file.as_deref().map(probe::password).transpose()?.unwrap_or_default();
-    let password = password.trim_end().to_owned();
+    let password = password(args)?;
     let open = |of_ca: &str| {
         probe::open(Some((&args.ca, of_ca.to_owned())), own.map(|path| (path, password.clone())))
     };

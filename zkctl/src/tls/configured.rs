@@ -9,6 +9,7 @@ use zk_wire::properties::Document;
 use zkclient::Tls;
 
 use super::probe::{self, Found, Store, judged};
+use super::refused;
 use super::rows::{Row, State};
 use crate::failure::{Failure, Result, exit};
 use crate::zoo_cfg;
@@ -33,12 +34,44 @@ pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
             Err(failure) => found.push((format!("{SERVERS}keyStore"), Err(failure))),
         }
     }
+    let refused =
+        refused_in(&file.0).into_iter().map(|(key, why)| (key.replace(".location", ""), why));
+    for (store, why) in refused {
+        match found.iter_mut().find(|(own, _)| *own == store) {
+            Some((_, Ok((_, fault)))) => *fault = Some(why),
+            Some(_) => {}
+            None => found.push((store, Err(Failure::new(exit::NO, why)))),
+        }
+    }
     match found.is_empty() {
         true => {
             Err(Failure::new(exit::NO, "it has no settings for TLS; see zkctl tls init".to_owned()))
         }
         false => Ok(found),
     }
+}
+
+/// The stores in use with certificates that Java accepts and zk-agent refuses: key, cause and remedy. A
+/// store that cannot be opened is left to the checks of the start.
+pub fn refused_in(settings: &Document) -> Vec<(String, String)> {
+    let (file, state) = (Configured(settings.clone()), State::of(settings));
+    let clients = state.clients || settings.is_on("client.portUnification");
+    let families = [(CLIENTS, clients), (SERVERS, state.row != Row::Plain)];
+    let mut all = Vec::new();
+    for (family, _) in families.into_iter().filter(|(_, is_used)| *is_used) {
+        let own = file.open(family).ok().and_then(|settings| refused::of_chain(&settings, true));
+        all.extend(own.map(|why| (format!("{family}keyStore.location"), why)));
+        let is_asked = family == SERVERS || !file.is(family, "clientAuth", "none");
+        if let Ok(Some((path, password))) = file.store(family, "trustStore")
+            && let Ok(store) = probe::read(path, |bytes| store::trusted(bytes, &password))
+            && let faults = refused::of_trusted(&store)
+            && is_asked
+            && !faults.is_empty()
+        {
+            all.push((format!("{family}trustStore.location"), faults.join("; ")));
+        }
+    }
+    all
 }
 
 /// The server's own stores, for asking the client ports of other members; `None` if the settings

@@ -8,6 +8,7 @@ mod args;
 mod authority;
 mod rows;
 mod probe;
+mod refused;
 mod configured;
 mod check;
 mod remote;
@@ -26,7 +27,7 @@ use crate::failure::{Failure, Result};
 use args::{Client, Enable, Init, Renew};
 use authority::{Authority, Subject};
 
-pub use configured::as_client;
+pub use configured::{as_client, refused_in};
 pub use remote::{Remote, quoted};
 
 /// Certificates for TLS.

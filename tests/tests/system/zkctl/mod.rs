@@ -6,6 +6,7 @@
 //! znode.
 
 mod admin;
+mod admission;
 mod bench;
 mod bundle;
 mod certificates;

@@ -1,0 +1,126 @@
+//! The systemd unit of a stopped Apache server, for the Java options in it.
+//!
+//! The files are read, because systemd does not list a unit that is disabled and stopped.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::running::split;
+use super::scripts::Scripts;
+use crate::failure::Result;
+use crate::host::of_file;
+
+/// Where units are; the first one wins. systemd's own variable `SYSTEMD_UNIT_PATH` comes before these.
+const FOLDERS: [&str; 5] = [
+    "/etc/systemd/system",
+    "/run/systemd/system",
+    "/usr/local/lib/systemd/system",
+    "/usr/lib/systemd/system",
+    "/lib/systemd/system",
+];
+
+/// The file, the key and the value of each line of a unit and of its drop-ins, in order.
+pub struct Unit(Vec<(String, String, String)>);
+
+impl Unit {
+    /// The unit that the command `stop` names, or else one that starts a server with `conf`.
+    pub fn find(conf: &Path, stop: &str) -> Option<Unit> {
+        let own = std::env::var_os("SYSTEMD_UNIT_PATH").unwrap_or_default();
+        let own = std::env::split_paths(&own).filter(|folder| folder.is_absolute());
+        let folders: Vec<PathBuf> = own.chain(FOLDERS.map(PathBuf::from)).collect();
+        let files = by_name(folders.iter().cloned(), ".service");
+        let words = split(&stop.replace(';', " "), false);
+        let after_stop = words.windows(2).filter(|pair| pair[0] == "stop" || pair[0] == "--now");
+        let named =
+            after_stop.map(|pair| format!("{}.service", pair[1].trim_end_matches(".service")));
+        let unit = |name: &String| Unit::read(&folders, &files, name);
+        let conf = std::path::absolute(conf).ok()?.display().to_string();
+        let starts = |unit: &Unit| {
+            unit.values("ExecStart").any(|(_, it)| it.contains(&conf) && !it.contains("zk-agent"))
+        };
+        let named = named.map(|name| unit(&name)).find(|unit| !unit.0.is_empty());
+        named.or_else(|| files.keys().map(unit).find(starts))
+    }
+
+    fn read(folders: &[PathBuf], files: &BTreeMap<String, PathBuf>, name: &str) -> Unit {
+        let template = name.split_once('@').map(|(stem, _)| format!("{stem}@.service"));
+        let names: Vec<&str> = [name].into_iter().chain(template.as_deref()).collect();
+        let places =
+            names.iter().flat_map(|it| folders.iter().map(move |at| at.join(format!("{it}.d"))));
+        let drop_ins = by_name(places, ".conf");
+        let mut lines = Vec::new();
+        for file in names.iter().find_map(|it| files.get(*it)).into_iter().chain(drop_ins.values())
+        {
+            // A masked unit, or a link that leads nowhere, sets nothing.
+            lines.extend(assignments(file, &std::fs::read(file).unwrap_or_default()));
+        }
+        Unit(lines)
+    }
+
+    /// Place and value of a key's lines. An empty one undoes those before it.
+    fn values(&self, key: &str) -> impl Iterator<Item = (&str, &str)> {
+        let all = self.0.iter().filter(|(_, own, _)| own == key);
+        let all: Vec<_> = all.map(|(place, _, value)| (place.as_str(), value.as_str())).collect();
+        let first = all.iter().rposition(|(_, value)| value.is_empty()).map_or(0, |at| at + 1);
+        all.into_iter().skip(first)
+    }
+
+    /// The server's working directory.
+    pub fn folder(&self) -> Option<PathBuf> {
+        let (_, folder) = self.values("WorkingDirectory").last()?;
+        Some(PathBuf::from(folder.trim_start_matches('-'))).filter(|it| it.is_absolute())
+    }
+
+    /// Sets the variables that the start script inherits, and the options on the command line.
+    pub fn give(&self, scripts: &mut Scripts) -> Result<()> {
+        for (place, line) in self.values("Environment") {
+            for (name, value) in split(line, false).iter().filter_map(|it| it.split_once('=')) {
+                scripts.set(place, name, value);
+            }
+        }
+        for (_, path) in self.values("EnvironmentFile") {
+            let file = Path::new(path.trim_start_matches('-'));
+            let bytes = match std::fs::read(file) {
+                Err(_) if path.starts_with('-') && !file.exists() => continue,
+                read => read.map_err(|error| of_file(file, &error))?,
+            };
+            for (place, name, value) in assignments(file, &bytes) {
+                scripts.set(&place, &name, &split(&value, false).join(" "));
+            }
+        }
+        for (place, line) in self.values("ExecStart") {
+            scripts.set_command(place, &split(line, false));
+        }
+        Ok(())
+    }
+}
+
+/// The files with this ending, each name from the first folder that has it.
+fn by_name(folders: impl Iterator<Item = PathBuf>, ending: &str) -> BTreeMap<String, PathBuf> {
+    let mut files = BTreeMap::new();
+    for entry in folders.flat_map(std::fs::read_dir).flatten().flatten() {
+        if let Some(name) = entry.file_name().to_str().filter(|name| name.ends_with(ending)) {
+            files.entry(name.to_owned()).or_insert_with(|| entry.path());
+        }
+    }
+    files
+}
+
+/// `FILE:LINE`, key and value of each line that is no comment. A backslash continues a line.
+fn assignments(file: &Path, bytes: &[u8]) -> Vec<(String, String, String)> {
+    let text = String::from_utf8_lossy(bytes);
+    let lines = text.lines().map(str::trim).zip(1..);
+    let mut lines = lines.filter(|(line, _)| !line.starts_with(['#', ';']));
+    let mut all = Vec::new();
+    while let Some((first, number)) = lines.next() {
+        let mut line = first.to_owned();
+        while let Some(begun) = line.strip_suffix('\\') {
+            line = format!("{begun} {}", lines.next().map_or("", |(more, _)| more));
+        }
+        if let Some((key, value)) = line.split_once('=') {
+            let place = format!("{}:{number}", file.display());
+            all.push((place, key.trim().to_owned(), value.trim().to_owned()));
+        }
+    }
+    all
+}

@@ -1,0 +1,61 @@
+//! Certificates in a store that Java accepts and zk-agent refuses. The check of zk-secure decides.
+
+use zk_secure::certificate::{self, Facts, printable};
+use zk_secure::store::Loaded;
+use zk_secure::tls::Settings;
+use zk_secure::trust::{Kind, Role, Trust};
+
+use super::authority::now_s;
+
+/// The certificates of a trust store whose holders would be refused, each with cause and remedy.
+pub fn of_trusted(store: &Loaded<Vec<impl AsRef<[u8]>>>) -> Vec<String> {
+    let trust = trust(&store.value);
+    let refused = store.value.iter().filter_map(|der| {
+        let fault = trust.check(der.as_ref(), &[], Role::Client, now_s()).err()?;
+        // The dates of a trusted issuer do not count, but a self-signed one may be a client's own.
+        let only_issues = |it: Facts| it.is_authority && it.issuer_der != it.subject_der;
+        let is_harmless =
+            fault.kind == Kind::Dates && certificate::read(der.as_ref()).is_ok_and(only_issues);
+        (!is_harmless).then(|| fault.to_string())
+    });
+    let skipped = store.warnings.iter().filter(|text| text.contains("is not trusted")).cloned();
+    refused
+        .chain(skipped)
+        .map(|why| format!("{why}, or remove it from the store if nobody uses it"))
+        .collect()
+}
+
+/// Why a side that trusts these issuers would refuse a chain. With `whoever` the chain's last issuer is
+/// trusted too. Its dates and usages are left to the caller: Java refuses for them as well.
+pub fn of_chain(settings: &Settings, whoever: bool) -> Option<String> {
+    let (leaf, others) = settings.chain.split_first()?;
+    let issuers: Vec<_> =
+        settings.trusted.iter().chain(others.last().filter(|_| whoever)).collect();
+    let facts = certificate::read(leaf).ok()?;
+    let is_issuer = |der| certificate::read(der).is_ok_and(|it| it.subject_der == facts.issuer_der);
+    let trusted_here = chain_top(settings).filter(|_| whoever);
+    // The check does not look at the signature of a certificate that it trusts.
+    if let Some(Facts { subject, problem: Some(problem), .. }) = trusted_here {
+        return Some(format!("{}: {problem}", printable(&subject)));
+    }
+    if whoever && others.is_empty() && !issuers.iter().any(|der| is_issuer(der)) {
+        return None;
+    }
+    let fault = trust(&issuers).check(leaf, others, Role::Server, now_s()).err()?;
+    (fault.kind == Kind::Untrusted).then(|| fault.to_string())
+}
+
+/// The last certificate of a chain, unless it is a root or in the trust store.
+fn chain_top(settings: &Settings) -> Option<Facts> {
+    let top = settings.chain.last().filter(|top| !settings.trusted.contains(top))?;
+    certificate::read(top).ok().filter(|it| it.issuer_der != it.subject_der)
+}
+
+fn trust(certificates: &[impl AsRef<[u8]>]) -> Trust {
+    let mut trust = Trust::default();
+    for der in certificates {
+        // The reader of the store has named what cannot be added.
+        let _ = trust.add(der.as_ref());
+    }
+    trust
+}
