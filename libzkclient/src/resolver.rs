@@ -42,6 +42,11 @@ pub fn addresses(servers: &[Server]) -> Vec<SocketAddr> {
     servers.iter().flat_map(|server| server.addresses.iter().copied()).collect()
 }
 
+/// The addresses of the hosts, unless one of them is a name that needs a look-up.
+pub fn without_look_up(hosts: &[HostPort]) -> Option<Vec<SocketAddr>> {
+    hosts.iter().map(HostPort::address).collect()
+}
+
 /// Whether any server is given by a name.
 pub fn has_names(servers: &[Server]) -> bool {
     servers.iter().any(|server| server.host.address().is_none())

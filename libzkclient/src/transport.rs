@@ -35,14 +35,19 @@ impl Transport {
         registry.register(&mut self.stream, token, Interest::READABLE | Interest::WRITABLE)
     }
 
+    /// Takes the socket out of the registry, and leaves it open.
+    pub fn deregister(&mut self, registry: &Registry) {
+        // This fails only if the socket was never registered.
+        let _ = registry.deregister(&mut self.stream);
+    }
+
     /// Closes the connection, and sends TLS's close_notify if the socket accepts it at once.
     pub fn hang_up(mut self, registry: &Registry) {
         if let Some(sealed) = &mut self.sealed {
             sealed.end();
             let _ = sealed.flush(&mut self.stream);
         }
-        // This fails only if the socket was never registered.
-        let _ = registry.deregister(&mut self.stream);
+        self.deregister(registry);
     }
 
     /// Whether the connection is established, including the TLS handshake: `Ok(false)` while in

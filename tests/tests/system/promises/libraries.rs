@@ -1,11 +1,18 @@
 //! The names of the C, C++ and Rust libraries.
 
+use zkclient::hosts::HostPort;
+use zkclient::resolver;
+use zkclient::transport::Transport;
+
 use super::offers::{Names, check, check_with, parse, read, record, released, sources};
 
 /// The compiler checks the paths of zkclient's items.
 #[allow(unused_imports)]
 #[path = "../../../fixtures/offers/2b9fb30/zkclient.rs"]
 mod of_2b9fb30;
+#[allow(unused_imports)]
+#[path = "../../../fixtures/offers/6a5aeec/zkclient.rs"]
+mod of_6a5aeec;
 
 #[test]
 fn functions_stay() {
@@ -138,4 +145,19 @@ fn public_members_of_rust_types_stay() {
     let exported: String = released("zkclient.rs").iter().map(read).collect();
     today.retain(|entry| identifiers(&exported).any(|name| entry.split(':').next() == Some(name)));
     check("rust.txt", &today);
+}
+
+/// Goal: the functions of 6a5aeec that today's library does not need, or needs in another way, work.
+#[test]
+fn a_program_of_6a5aeec_resolves_and_deregisters() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let host = |host: &str| HostPort { host: host.to_owned(), port: address.port() };
+    assert_eq!(resolver::without_look_up(&[host("127.0.0.1")]), Some(vec![address]));
+    assert_eq!(resolver::without_look_up(&[host("127.0.0.1"), host("localhost")]), None);
+    let (poll, mut transport) =
+        (mio::Poll::new().unwrap(), Transport::connect(address, None).unwrap());
+    transport.register(poll.registry(), mio::Token(0)).unwrap();
+    transport.deregister(poll.registry());
+    transport.register(poll.registry(), mio::Token(1)).expect("it is open, and not registered");
 }
