@@ -1,7 +1,7 @@
 //! Limits log lines about refused clients and servers, which reconnect several times a second: the
 //! same line about a host is logged once a minute.
 
-use std::collections::HashMap;
+use std::collections::{HashSet, VecDeque};
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 
@@ -12,17 +12,22 @@ const PAUSE_MS: i64 = 60_000;
 /// Client addresses that are logged in a minute at most.
 const CLIENTS_MAX: usize = 1024;
 
-/// When each line was last logged.
+/// A host, and a text about it.
+type Line = (IpAddr, String);
+
+/// The lines of the last minute.
 #[derive(Debug)]
 pub struct LogLimit {
-    logged_ms: HashMap<(IpAddr, String), i64>,
+    recent: HashSet<Line>,
+    /// The same lines with their times, oldest first, so that a flood of refusals causes no search.
+    logged_ms: VecDeque<(Line, i64)>,
     lines_max: usize,
 }
 
 impl LogLimit {
     /// Allows `lines_max` different lines a minute, so that strangers cannot fill the log.
     pub fn new(lines_max: usize) -> LogLimit {
-        LogLimit { logged_ms: HashMap::new(), lines_max }
+        LogLimit { recent: HashSet::new(), logged_ms: VecDeque::new(), lines_max }
     }
 
     /// The limit for lines about clients.
@@ -32,15 +37,19 @@ impl LogLimit {
 
     /// Whether a line with this text about this host may be logged now.
     pub fn is_due(&mut self, host: IpAddr, text: &str, now_ms: i64) -> bool {
-        let is_recent = |at_ms: &i64| now_ms - *at_ms < PAUSE_MS;
-        if self.logged_ms.len() >= self.lines_max {
-            self.logged_ms.retain(|_, at_ms| is_recent(at_ms));
+        while let Some((line, at_ms)) = self.logged_ms.front()
+            && now_ms - at_ms >= PAUSE_MS
+        {
+            self.recent.remove(line);
+            self.logged_ms.pop_front();
         }
-        let key = (host.to_canonical(), text.to_owned());
-        let is_due = self.logged_ms.len() < self.lines_max
-            && !self.logged_ms.get(&key).is_some_and(is_recent);
+        if self.recent.len() >= self.lines_max {
+            return false;
+        }
+        let line = (host.to_canonical(), text.to_owned());
+        let is_due = self.recent.insert(line.clone());
         if is_due {
-            self.logged_ms.insert(key, now_ms);
+            self.logged_ms.push_back((line, now_ms));
         }
         is_due
     }
@@ -69,5 +78,7 @@ mod tests {
         assert!(lines.is_due(host, "b", 60_000), "another reason is logged at once");
         let more = (0..1000).filter(|at| lines.is_due(host, &at.to_string(), 60_001)).count();
         assert_eq!(more, 62);
+        let later = (0..1000).filter(|at| lines.is_due(host, &at.to_string(), 120_000)).count();
+        assert_eq!(later, 2, "only the lines that are a minute old make room");
     }
 }
