@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 
 use zk_wire::{Op, Zxid};
 
+use crate::hash::Rng;
 use crate::histogram::Histogram;
 use crate::ids::ConnId;
 use crate::members::Sid;
 
 /// Namespaces that are counted by name. Clients choose the names; all further ones are "other".
 pub const NAMESPACES_MAX: usize = 100;
+/// Operations of a sampled multi that are counted.
+pub const MULTI_PATHS_MAX: usize = 16;
 /// Learners whose acknowledgements and queues are measured; one more empties the table.
 const LEARNERS_MAX: usize = 64;
 /// Bytes of a path that are kept for operators.
@@ -123,6 +126,57 @@ pub struct Queue {
     pub wait_ms: Histogram,
 }
 
+/// Samples of the writes of this server's clients that have changed the tree.
+#[derive(Debug)]
+pub struct Written {
+    /// The mean distance of samples, in txns; 0 takes none.
+    distance: u64,
+    /// Txns until the next sample.
+    countdown: u64,
+    rng: Rng,
+    /// Each has a path, the bytes of path and data, and the writes that it stands for. Whoever sets
+    /// a distance takes them after each turn.
+    pub samples: Vec<(String, usize, u64)>,
+}
+
+impl Default for Written {
+    fn default() -> Written {
+        Written { distance: 0, countdown: 0, rng: Rng::new(1), samples: Vec::new() }
+    }
+}
+
+impl Written {
+    /// Sets the mean distance of samples, at least 1.
+    #[inline]
+    pub fn set_distance(&mut self, distance: u64) {
+        if distance != self.distance {
+            self.distance = distance;
+            self.draw();
+        }
+    }
+
+    /// Counts a txn, and returns whether it is a sample.
+    #[inline]
+    pub fn is_due(&mut self) -> bool {
+        let is_due = self.countdown == 1;
+        self.countdown = self.countdown.saturating_sub(1);
+        if is_due {
+            self.draw();
+        }
+        is_due
+    }
+
+    /// Keeps one change of a sample.
+    pub fn add(&mut self, path: &str, data_bytes: usize) {
+        self.samples.push((shortened(path).to_owned(), path.len() + data_bytes, self.distance));
+    }
+
+    /// A fixed distance could always meet the same write of a client's cycle.
+    fn draw(&mut self) {
+        self.countdown = 1 + self.rng.below(2 * self.distance - 1);
+    }
+}
+
 /// Everything that the core counts.
 #[derive(Debug, Default)]
 pub struct Measures {
@@ -142,6 +196,8 @@ pub struct Measures {
     pub watchers: [Histogram; 4],
     /// Writes that a hard quota has refused, by namespace.
     pub quota_refusals: BTreeMap<String, u64>,
+    /// For the bytes written by namespace.
+    pub written: Written,
     /// The number of slow writes.
     pub slow_writes: u64,
     /// The slowest write since the shell has last taken it.

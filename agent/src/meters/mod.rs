@@ -115,6 +115,7 @@ impl Meters {
             self.commits.on_applied(core.tree().last_zxid(), ended_us);
         }
         self.traffic.pass_time(now.mono_ms);
+        self.traffic.take_written(&mut core.measures().written);
     }
 
     #[cold]

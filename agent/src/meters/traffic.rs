@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 
 use zk_core::hash::{Rng, hash};
 use zk_core::histogram::Histogram;
-use zk_core::measures::{by_namespace, shortened};
+use zk_core::measures::{MULTI_PATHS_MAX, Written, by_namespace, shortened};
 use zk_core::replica::is_write;
 use zk_core::tree::DataTree;
 use zk_wire::header::RequestHeader;
@@ -25,8 +25,6 @@ const BUSY_SAMPLES: u64 = 500;
 const SAMPLES_PER_DOUBLING: u64 = 100;
 /// The length of a period of the hot tables, in ms.
 const PERIOD_MS: i64 = 10_000;
-/// Operations of a sampled multi that are counted.
-const MULTI_PATHS_MAX: usize = 16;
 /// What Apache's server adds to the bytes of a read for its stat.
 const STAT_BYTES: usize = 68;
 
@@ -53,7 +51,7 @@ pub struct Traffic {
     pub clients: Hot<Client>,
     /// Bytes of each read, by namespace.
     pub read_bytes: BTreeMap<String, Histogram>,
-    /// Bytes of each write, by namespace.
+    /// Bytes of each write that has succeeded, by namespace.
     pub write_bytes: BTreeMap<String, Histogram>,
 }
 
@@ -116,50 +114,44 @@ impl Traffic {
             return 0;
         }
         self.clients.add(client.0 as u64, is_write(op), weight, |key| *key = client);
-        let mut add = |path: Option<&str>, written: Option<&[u8]>| {
+        let mut add = |path: Option<&str>| {
             if let Some(path) = path.filter(|path| path::check(shortened(path)).is_ok()) {
-                self.add_path(
-                    path,
-                    is_write(op).then(|| written.map_or(0, <[u8]>::len)),
-                    weight,
-                    tree,
-                );
+                self.add_path(path, is_write(op), weight, tree);
             }
         };
         if !matches!(op, Op::MULTI | Op::MULTI_READ) {
-            let path = path_of(op, &mut body);
-            let has_data = !matches!(op, Op::DELETE | Op::SET_ACL);
-            add(path, body.buffer("data").ok().flatten().filter(|_| has_data));
+            add(path_of(op, &mut body));
             return 1;
         }
-        let (mut requests, mut count) = (SubRequests::new(body), 0);
-        for request in std::iter::from_fn(|| requests.read_next().ok()?).take(MULTI_PATHS_MAX) {
-            let data = match &request {
-                SubRequest::Check(_) => continue,
-                SubRequest::Create(_, create) => create.data,
-                SubRequest::SetData(set) => set.data,
-                _ => None,
-            };
-            add(request.path(), data);
-            count += 1;
-        }
-        count
+        let mut requests = SubRequests::new(body);
+        let counted = std::iter::from_fn(|| requests.read_next().ok()?)
+            .take(MULTI_PATHS_MAX)
+            .filter(|request| !matches!(request, SubRequest::Check(_)));
+        counted.map(|request| add(request.path())).count() as u64
     }
 
-    /// `written`: the bytes of a write's data; `None` for a read.
-    fn add_path(&mut self, path: &str, written: Option<usize>, weight: u64, tree: &DataTree) {
+    fn add_path(&mut self, path: &str, is_write: bool, weight: u64, tree: &DataTree) {
         let kept = shortened(path);
         let store = |key: &mut String| kept.clone_into(key);
-        self.paths.add(hash(0, kept.as_bytes()), written.is_some(), weight, store);
-        let (namespaces, bytes) = match written {
-            Some(bytes) => (&mut self.write_bytes, bytes),
-            None => {
-                let Some(found) = tree.find(path) else { return };
-                (&mut self.read_bytes, tree.node(found).data_bytes() + STAT_BYTES)
+        self.paths.add(hash(0, kept.as_bytes()), is_write, weight, store);
+        if !is_write
+            && let Some(found) = tree.find(path)
+            && let Some(sizes) = by_namespace(&mut self.read_bytes, path)
+        {
+            let bytes = path.len() + tree.node(found).data_bytes() + STAT_BYTES;
+            sizes.add_times(bytes as i64, weight);
+        }
+    }
+
+    /// Takes the core's samples of writes, and sets the distance of the next ones. A request does
+    /// not show whether it will succeed, and one that fails must not use up a namespace.
+    #[inline]
+    pub fn take_written(&mut self, written: &mut Written) {
+        written.set_distance(self.distance);
+        while let Some((path, bytes, weight)) = written.samples.pop() {
+            if let Some(sizes) = by_namespace(&mut self.write_bytes, &path) {
+                sizes.add_times(bytes as i64, weight);
             }
-        };
-        if let Some(sizes) = by_namespace(namespaces, path) {
-            sizes.add_times((path.len() + bytes) as i64, weight);
         }
     }
 
@@ -237,14 +229,19 @@ mod tests {
         RequestHeader { xid: 1, op: Op::SET_DATA }.encode(&mut frame);
         zk_wire::request::encode_set_data(&mut frame, "/a", None, -1);
         let (mut traffic, mut before) = (Traffic::default(), 0);
-        let mut second = 0;
+        let (mut second, mut written) = (0, Written::default());
         let counted = [2000, 100_000, 100_000, 1000, 2000].map(|requests| {
             second += 1;
             traffic.pass_time(second * 1000);
+            traffic.take_written(&mut written);
             for _ in 0..requests {
                 if traffic.count(&frame) {
                     traffic.sample(&frame, (7, None), &tree);
                 }
+                if written.is_due() {
+                    written.add("/a", 0);
+                }
+                traffic.take_written(&mut written);
             }
             let count = traffic.write_bytes["a"].distribution().count;
             count - std::mem::replace(&mut before, count)

@@ -7,7 +7,7 @@ use super::Clients;
 use super::upstream::Upstream;
 use crate::conn::{Phase, Waiting, letters};
 use crate::ids::Client;
-use crate::measures::SlowWrite;
+use crate::measures::{MULTI_PATHS_MAX, SlowWrite, Written};
 use crate::pending::Request;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
@@ -180,9 +180,26 @@ fn measure(cx: &mut Cx, duty: Duty, txn: &Txn<'_>, request: &Request) {
     let Some(client) = request.client else { return };
     let &Request { op, arrived_ms, .. } = request;
     cx.measures.write_ms.add(cx.now.mono_ms - arrived_ms);
+    if cx.measures.written.is_due() {
+        add_changes(&mut cx.measures.written, &txn.body);
+    }
     if cx.config.slow_request_ms.is_some_and(|ms| cx.now.mono_ms - arrived_ms >= ms) {
         let write = SlowWrite { conn: client.conn, op, zxid: txn.header.zxid, arrived_ms };
         cx.measures.add_slow(write, first_path(&txn.body).unwrap_or(""));
+    }
+}
+
+/// As in Apache's server, a new ACL does not count.
+#[cold]
+fn add_changes(written: &mut Written, body: &Body<'_>) {
+    match body {
+        Body::Create(txn) => written.add(&txn.path, txn.data.map_or(0, <[u8]>::len)),
+        Body::SetData(path, data, _) => written.add(path, data.map_or(0, <[u8]>::len)),
+        Body::Delete(path) => written.add(path, 0),
+        Body::Multi(list) if !list.iter().any(|(_, body)| matches!(body, Body::Error(_))) => {
+            list.iter().take(MULTI_PATHS_MAX).for_each(|(_, body)| add_changes(written, body));
+        }
+        _ => {}
     }
 }
 
