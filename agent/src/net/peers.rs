@@ -263,6 +263,11 @@ impl Peers {
         self.links.get(&peer).map(|link| (link.address, link.queued_bytes(), link.sends))
     }
 
+    /// The address of the connection that log lines call `name`.
+    pub fn address_of(&self, name: &str) -> Option<SocketAddr> {
+        self.links.iter().find(|(peer, _)| peer.to_string() == name)?.1.address
+    }
+
     /// Closes a connection once its output is sent, or after [`FLUSH_MS`].
     pub fn close(&mut self, peer: PeerId, now_ms: i64) {
         if self.close_after_proof(peer) {
@@ -272,15 +277,6 @@ impl Peers {
         match link.phase {
             Phase::Closing => {}
             Phase::Open => {
-                // A server whose certificate is refused reconnects at once.
-                let has_tls = link.stream.as_ref().is_some_and(|stream| stream.sealed().is_some());
-                let is_due = |address: &SocketAddr| {
-                    !has_tls || self.lines.is_due(address.ip(), "closing", now_ms)
-                };
-                if let Some(address) = link.address.filter(|_| link.accepted).filter(is_due) {
-                    // The core logs the reason; only this layer knows the address.
-                    log::info!("peers: closing peer={peer} address={address}");
-                }
                 link.phase = Phase::Closing;
                 link.early.clear();
                 link.due_ms = now_ms + FLUSH_MS;

@@ -7,6 +7,7 @@ use super::members;
 use super::peers::Ensemble;
 use crate::admin::Facts;
 use crate::disk::Disk;
+use crate::net::Peers;
 use crate::server::{End, Parts, Server};
 
 /// Memory of effects that is kept for the next turn.
@@ -69,7 +70,9 @@ impl Server {
                         members.activate(&next, kept, facts, peers.as_deref_mut());
                     }
                 }
-                Effect::Log { level, line } => log_line(level, &line),
+                Effect::Log { level, line } => {
+                    log_line(level, &with_address(line, peers.as_deref()))
+                }
                 Effect::Refused { conn, cause, reason } => {
                     clients.note_refusal(conn.0, cause, reason)
                 }
@@ -110,6 +113,17 @@ fn on_repaired(facts: &mut Facts, disk: &Disk) {
     // An earlier process may have moved the files.
     let folder = disk.aside.clone().unwrap_or_else(|| disk.dir().data().join("damaged-*"));
     log::warn!("repair: done folder={}", folder.display());
+}
+
+/// The core knows a connection only by its number. Adds the address to a line whose first field
+/// is `peer`.
+fn with_address(line: String, peers: Option<&Peers>) -> String {
+    if let [module, event, field, rest] = line.splitn(4, ' ').collect::<Vec<_>>()[..]
+        && let Some(address) = field.strip_prefix("peer=").and_then(|name| peers?.address_of(name))
+    {
+        return format!("{module} {event} {field} address={address} {rest}");
+    }
+    line
 }
 
 fn log_line(level: Level, line: &str) {

@@ -11,6 +11,7 @@ mod history;
 mod identity;
 mod liveness;
 mod local_sessions;
+mod logs;
 mod namespaces;
 mod quorum_sasl;
 mod quorum_tls;

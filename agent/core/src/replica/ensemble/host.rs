@@ -63,15 +63,24 @@ impl Host<'_> {
     }
 }
 
-/// The server leaves its role and looks for a leader, for this reason.
+/// The server leaves its role and looks for a leader.
 #[derive(Debug)]
-pub struct Leave(pub String);
+pub struct Leave {
+    pub why: String,
+    /// This also happens in a healthy ensemble, so it is logged without a warning.
+    pub is_routine: bool,
+}
 
 /// The result of anything that may end the role.
 pub type RoleResult = Result<(), Leave>;
 
 pub fn leave(why: impl Into<String>) -> RoleResult {
-    Err(Leave(why.into()))
+    Err(Leave { why: why.into(), is_routine: false })
+}
+
+/// As [`leave`], for what a start, a planned stop or an operator's order causes.
+pub fn leave_routinely(why: &str) -> RoleResult {
+    Err(Leave { why: why.to_owned(), is_routine: true })
 }
 
 /// Why no further packet of a connection is handled.

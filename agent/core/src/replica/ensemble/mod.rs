@@ -89,6 +89,7 @@ impl Ensemble {
         if host.clients.are_served() {
             host.peers.custody.on_served(host.peers.history.last());
         }
+        role::warn_if_change_lasts(host);
         self.role.leave_if_asked(host, result);
         host.peers.custody.save_floor_if_due(&mut host.cx, has_stopped);
         if matches!(self.role, Role::Looking) {

@@ -27,6 +27,8 @@ use crate::zab::notification::{self, Trailer};
 const WAITING_PEERS_MAX: usize = 64;
 /// Bytes that one of them may send meanwhile.
 const WAITING_BYTES_MAX: usize = 64 << 10;
+/// How long a server may be without a role after a routine change before it warns, in ms.
+const CHANGE_MS_MAX: i64 = 5_000;
 /// The first and the longest pause, in ms, before a database that could not be written is requested again.
 const NO_ROOM_PAUSES_MS: (i64, i64) = (1_000, 60_000);
 
@@ -150,8 +152,11 @@ impl Role {
 
     /// Leaves the role if `result` asks for it, and looks for a leader as soon as all is on disk.
     pub fn leave_if_asked(&mut self, host: &mut Host, mut result: RoleResult) {
-        while let Err(Leave(why)) = result {
-            let level = if host.peers.stopping { Level::Info } else { Level::Warn };
+        while let Err(Leave { why, is_routine }) = result {
+            let level = if is_routine || host.peers.stopping { Level::Info } else { Level::Warn };
+            if is_routine {
+                host.peers.attempts.left_ms.get_or_insert(host.cx.now.mono_ms);
+            }
             host.cx.log(level, format!("ensemble: looking for a leader reason={why:?}"));
             if let Role::Leading(leader) = std::mem::replace(self, Role::Flushing) {
                 leader.abandon_rollover(host.pipeline);
@@ -347,6 +352,21 @@ impl Role {
             let result = self.on_notification(host, from, &payload);
             self.leave_if_asked(host, result);
         }
+    }
+}
+
+/// A learner cannot see whether its leader has stopped or crashed. So the warning comes only if no
+/// other leader follows soon: once, with the first event after that time.
+pub fn warn_if_change_lasts(host: &mut Host) {
+    let Some(left_ms) = host.peers.attempts.left_ms else { return };
+    let for_ms = host.now_ms() - left_ms;
+    if host.clients.are_served() || host.peers.stopping {
+        host.peers.attempts.left_ms = None;
+    } else if for_ms >= CHANGE_MS_MAX {
+        host.peers.attempts.left_ms = None;
+        let why = "it has not joined a new leader yet; check that a quorum of the members runs";
+        let line = format!("ensemble: not_serving for_s={} reason={why:?}", for_ms / 1000);
+        host.cx.log(Level::Warn, line);
     }
 }
 

@@ -8,7 +8,7 @@ use super::{Leader, Leading};
 use crate::effect::Level;
 use crate::members::{LENIENT, Members, Sid};
 use crate::order::{Answer, Order};
-use crate::replica::ensemble::host::{Host, RoleResult, leave};
+use crate::replica::ensemble::host::{Host, RoleResult, leave_routinely};
 use crate::zab::extension;
 use crate::zab::message::Message;
 
@@ -149,6 +149,6 @@ impl Leader {
         }
         host.cx.log(Level::Info, format!("ensemble: handing over to={next}"));
         host.peers.voting.designated = Some(next);
-        leave("it has handed over")
+        leave_routinely("it has handed over")
     }
 }

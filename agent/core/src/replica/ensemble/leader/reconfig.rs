@@ -10,7 +10,7 @@ use super::Leader;
 use super::follower::Follower;
 use crate::config::Config;
 use crate::members::{Known, Members, Sid};
-use crate::replica::ensemble::host::{Host, RoleResult, leave};
+use crate::replica::ensemble::host::{Host, RoleResult, leave_routinely};
 use crate::request::reconfig;
 
 impl Leader {
@@ -66,7 +66,7 @@ impl Leader {
             return Ok(());
         }
         host.peers.voting.designated = Some(leader);
-        leave("the configuration has another leader")
+        leave_routinely("the configuration has another leader")
     }
 
     /// The voter of `next` that has most txns on disk, and at least the reconfig.

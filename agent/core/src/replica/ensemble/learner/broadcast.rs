@@ -5,7 +5,7 @@ use zk_wire::{Op, Writer, Zxid};
 use super::Learner;
 use super::proposal::{Proposal, next_leader};
 use crate::members::Sid;
-use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
+use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave_routinely, refuse};
 use crate::replica::ensemble::membership;
 use crate::txn::Body;
 use crate::zab::extension;
@@ -136,7 +136,7 @@ impl Learner {
         let next = proposed.filter(|next| leader.is_some() && next.version == zxid.0).cloned();
         if next.is_some_and(|next| host.activate(next, leader)) {
             host.peers.voting.designated = leader;
-            return leave("the configuration changed");
+            return leave_routinely("the configuration changed");
         }
         Ok(())
     }

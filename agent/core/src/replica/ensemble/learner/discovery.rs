@@ -11,7 +11,9 @@ use crate::effect::Effect;
 use crate::ids::Port;
 use crate::members::Sid;
 use crate::provenance::{Claim, Verdict};
-use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, duplicate_id, leave, refuse};
+use crate::replica::ensemble::host::{
+    Host, PacketResult, RoleResult, duplicate_id, leave, leave_routinely, refuse,
+};
 use crate::replica::ensemble::peers::Peers;
 use crate::zab::epoch::first_zxid;
 use crate::zab::extension;
@@ -138,7 +140,13 @@ impl Learner {
         // the same leader at once, so the next attempt waits.
         let hangups = &mut host.peers.attempts.hangups;
         *hangups = hangups.saturating_add(u32::from(hung_up));
-        leave("the leader is gone")
+        // While members start, the elected one may find a better vote and hang up once.
+        let is_routine = self.serves() || (hung_up && *hangups == 1);
+        match self.phase {
+            _ if is_routine => leave_routinely("the leader has closed the connection"),
+            Phase::Dialing => leave("the leader cannot be reached"),
+            _ => leave(format!("the leader has closed the connection in {}", self.phase.name())),
+        }
     }
 
     /// LEADERINFO.

@@ -3,7 +3,7 @@
 use zk_wire::Zxid;
 
 use super::Learner;
-use crate::replica::ensemble::host::{Host, PacketResult, leave, refuse};
+use crate::replica::ensemble::host::{Host, PacketResult, leave, leave_routinely, refuse};
 use crate::zab::message::Message;
 
 impl Learner {
@@ -43,7 +43,7 @@ impl Learner {
                     host.pipeline.set_difference(0);
                 }
                 host.peers.voting.designated = Some(next);
-                leave("the leader has handed over")?;
+                leave_routinely("the leader has handed over")?;
             }
             Message::File(..) | Message::Order(..) | Message::Compared(..) => {
                 return refuse("the leader sends a message of learners");

@@ -1,0 +1,82 @@
+//! What the logs of an ensemble warn of.
+
+use std::fs;
+use std::io::Write;
+use std::net::TcpStream;
+
+use zk_tests::ensemble::{Ensemble, Member};
+use zk_tests::process::Process;
+use zk_tests::scratch::Scratch;
+use zk_tests::server::{Kind, Options};
+use zk_tests::{wait, words};
+
+const VOTERS: [(Kind, &str); 3] = [(Kind::Ours, "participant"); 3];
+
+/// Starts a member with nothing but the list in its settings.
+fn start(scratch: &Scratch, members: &[Member], at: usize) -> Process {
+    let (Member { id, client, .. }, home) = (members[at], scratch.path().join(at.to_string()));
+    let list: String = members.iter().map(|member| member.line() + "\n").collect();
+    let (data, ip, port) = (home.display(), client.ip(), client.port());
+    let own = format!("dataDir={data}\nclientPortAddress={ip}\nclientPort={port}\n");
+    fs::create_dir_all(&home).unwrap();
+    fs::write(home.join("myid"), id.to_string()).unwrap();
+    fs::write(home.join("zoo.cfg"), own + "initLimit=10\nsyncLimit=5\n" + &list).unwrap();
+    Options::new(Kind::Ours).run_in(&home)
+}
+
+/// Waits until `count` members serve, and returns the place of the leader.
+fn leader_of(members: &[Member], count: usize) -> usize {
+    let mut leader = None;
+    wait::until("the members to serve", || {
+        let modes: Vec<_> = members.iter().map(|member| words::mode(member.client)).collect();
+        leader = modes.iter().position(|mode| mode.as_deref() == Some("leader"));
+        leader.is_some() && modes.iter().flatten().count() == count
+    });
+    leader.unwrap()
+}
+
+/// Goal: a healthy start and a planned stop cause no false warning. Method: each member is stopped
+/// and started, the leader first. That a member is not reached meanwhile is true.
+#[test]
+fn starts_and_planned_stops_warn_only_of_an_absent_member() {
+    let (scratch, members) = (Scratch::new("logs"), Member::all(&VOTERS));
+    let mut servers = [0, 1, 2].map(|at| start(&scratch, &members, at));
+    let first = leader_of(&members, 3);
+    for at in (first..first + 3).map(|at| at % 3) {
+        servers[at].signal("TERM");
+        assert!(servers[at].wait_exit().success());
+        leader_of(&members, 2);
+        servers[at] = start(&scratch, &members, at);
+        leader_of(&members, 3);
+    }
+    let output: String = servers.iter().map(Process::output).collect();
+    assert!(output.contains("Z info core: ensemble: looking for a leader reason=\"the leader has"));
+    assert!(!output.contains("peers: closing"), "{output}");
+    let is_false = |line: &&str| !line.contains("Z info ") && !line.contains("peers: not_reached");
+    assert_eq!(output.lines().filter(is_false).collect::<Vec<_>>(), [""; 0]);
+}
+
+#[test]
+fn a_follower_warns_when_no_new_leader_comes() {
+    let mut ensemble = Ensemble::start(&VOTERS, &[]);
+    let leader = ensemble.wait_serving(3);
+    ensemble.servers[(leader + 1) % 3].kill();
+    ensemble.servers[leader].kill();
+    let line = ensemble.servers[(leader + 2) % 3].wait_line("ensemble: not_serving for_s=");
+    assert!(line.contains("Z warn "), "{line}");
+}
+
+#[test]
+fn the_line_about_a_closed_connection_has_its_address_and_the_reason() {
+    let members = Member::all(&VOTERS);
+    let server = members[0].spawn(&members, |options| options);
+    let mut stranger = None;
+    wait::until("the election port", || {
+        stranger = TcpStream::connect(members[0].election).ok();
+        stranger.is_some()
+    });
+    let mut stranger = stranger.unwrap();
+    stranger.write_all(&[0xf0; 32]).unwrap();
+    let line = server.wait_line("election: closed peer=in");
+    assert!(line.contains(&format!(" address={} ", stranger.local_addr().unwrap())), "{line}");
+}
