@@ -297,6 +297,66 @@ leader_of_three() {
     done
 }
 
+# denied_calls NAME COMMAND..: runs the command, and leaves in $work/denied the system calls of our programs on that
+# host that were denied meanwhile. strace watches from outside, so the units stay as they are.
+denied_calls() {
+    local init tracer
+    init=$(docker inspect -f '{{.State.Pid}}' "$1")
+    strace -f -qq --failed-only --decode-pids=comm -e signal=none -o "$work/calls" -p "$init" &
+    tracer=$!
+    wait_for grep -q "^TracerPid:.$tracer$" "/proc/$init/status"
+    "${@:2}"
+    kill $tracer
+    wait $tracer || true
+    # Left out: systemd and its helpers, and clone3, for which RestrictNamespaces= makes the C library use clone.
+    grep -E ' = -1 (EPERM|EACCES|EROFS|EAFNOSUPPORT|ENOSYS) ' "$work/calls" |
+        grep -vE '^[0-9]+<(systemd|\()|> clone3\(' > "$work/denied" || true
+}
+
+a_day_with_credentials() {
+    local tls=(-s localhost:2281 --ca /srv/keys/zk-tls/ca.pem --cert /srv/keys/zk-tls/client.pem) pid
+    check "the server starts with credentials" on safe systemctl start zk-agent
+    check "... and serves by TLS" on safe zkctl "${tls[@]}" create /secret here
+    on safe zkctl "${tls[@]}" acl set /secret ip:127.0.0.2:r
+    refuses "... and an ACL holds" on safe zkctl "${tls[@]}" get /secret
+    check "... but not for the super user" is here on safe zkctl "${tls[@]}" --auth digest:super:test get /secret
+    check "... and gives its database to root" on safe zkctl backup --admin 127.0.0.1:8080 /tmp/backup
+    pid=$(property safe MainPID)
+    check "... at a low priority" says '^[1-9][0-9]* 3$' sh_on safe \
+        "grep -h '(zk-admin)' /proc/$pid/task/*/stat | cut -d ' ' -f 19,41"
+    sh_on safe 'echo maxClientCnxns=7 >> /etc/zk-agent/zoo.cfg'
+    on safe systemctl kill --kill-whom=main --signal=HUP zk-agent
+    check "... and reloads" wait_for says 'settings: reloaded maxClientCnxns=7' journal safe
+    check "the backup needs no credentials" on safe systemctl start zk-agent-backup
+    check "nor does the verification" on safe systemctl start zk-agent-verify
+    check "the server restarts" on safe systemctl restart zk-agent
+    check "... and stops" on safe systemctl stop zk-agent
+}
+
+# As docs/SECURITY.md and docs/SYSTEMD.md advise: only root can read the secrets.
+the_sandbox_denies_nothing() {
+    local drop_ins=/etc/systemd/system/zk-agent.service.d
+    need strace
+    host_start safe
+    install_on safe
+    # As on a real host. In a container /run is private, and systemd then leaves the folder of credentials empty.
+    on safe mount --make-shared /run
+    printf '%s\n' dataDir=/var/lib/zk-agent clientPort=2181 secureClientPort=2281 admin.serverPort=8080 snapCount=2 |
+        settings safe
+    # The digest is Apache's documented example, for super:test.
+    sh_on safe "mkdir -m 700 /srv/keys && cd /srv/keys && zkctl tls init localhost > /dev/null &&
+        mkdir $drop_ins && echo super:D/InIHSb7yEEbrWz8b9l71RjZJU= > superdigest"
+    printf '%s\n' '[Service]' LoadCredential={superdigest:/srv/keys/superdigest,tls-truststore:/srv/keys/zk-tls/ca.pem} \
+        LoadCredential=tls-keystore:/srv/keys/zk-tls/localhost.pem | sh_on safe "cat > $drop_ins/secrets.conf"
+    on safe systemctl daemon-reload
+    denied_calls safe a_day_with_credentials
+    check "no system call was denied" diff /dev/null "$work/denied"
+    sh_on safe "printf '[Service]\nSystemCallFilter=~setpriority\n' > $drop_ins/less.conf && systemctl daemon-reload"
+    denied_calls safe sh_on safe 'systemctl start zk-agent && zkctl health --admin 127.0.0.1:8080 > /dev/null'
+    check "... and a denied one would be seen" grep -q setpriority "$work/denied"
+    host_stop safe
+}
+
 # On a host of its own, which has Debian's nginx.
 only_administrators_get_the_data() {
     hosts_add bookworm nginx-light curl
@@ -350,6 +410,7 @@ backs_up
 instances
 ensemble "$net"
 disks_hang
+the_sandbox_denies_nothing
 only_administrators_get_the_data
 echo "boot: $((SECONDS - began)) s, $failures failures"
 [ "$failures" = 0 ]
