@@ -1,10 +1,8 @@
-"""A plugin of pytest with what kazoo's tests need: a KDC, and an order for their races."""
+"""A plugin of pytest with the KDC that kazoo's tests expect. It changes nothing in kazoo."""
 import os
 import subprocess
 
 import pytest
-from kazoo.client import KazooClient
-from kazoo.protocol.connection import ConnectionHandler
 from zk import free_ports, wait
 
 REALM = """
@@ -47,38 +45,3 @@ def realm(tmp_path_factory):
     yield
     kdc.kill()
     kdc.wait()
-
-
-@pytest.fixture(autouse=True)
-def refusal_after_start(request, monkeypatch):
-    """kazoo reports a connection before SASL begins, and start() raises a timeout if the login fails before it wakes
-    up. The tests of refused logins expect the error of start()'s first request, so their login waits for it."""
-    login = ConnectionHandler._authenticate_with_sasl
-
-    def late_login(connection, *arguments):
-        wait("the first request", lambda: connection.client._queue)
-        login(connection, *arguments)
-
-    if request.node.name in ("test_invalid_sasl_auth", "test_invalid_gssapi_auth"):
-        monkeypatch.setattr(ConnectionHandler, "_authenticate_with_sasl", late_login)
-
-
-@pytest.fixture(autouse=True)
-def sync_before_reads(request, monkeypatch):
-    """Some tests write at one server and at once read at another, which ZooKeeper orders only after a sync."""
-    clients, start = set(), KazooClient.start_async
-    monkeypatch.setattr(KazooClient, "start_async", lambda client: clients.add(id(client)) or start(client))
-
-    def synced(read):
-        def sync_and_read(client, *arguments, **options):
-            # A single client must see its own writes without one.
-            if len(clients) > 1:
-                client.sync_async("/")
-            return read(client, *arguments, **options)
-
-        return sync_and_read
-
-    # test_connection.py tampers with the next reply, which must be that of its own request.
-    if os.environ["ZOOKEEPER_CLUSTER_SIZE"] != "1" and request.path.name != "test_connection.py":
-        for name in "exists", "get", "get_acls", "get_children":
-            monkeypatch.setattr(KazooClient, name, synced(getattr(KazooClient, name)))
