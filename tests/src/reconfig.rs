@@ -16,6 +16,10 @@ use crate::raw::Reply;
 use crate::server::{Kind, Server};
 use crate::{record, wait, words};
 
+/// The line of zoo.cfg with Apache's documented example, for `super:test`.
+pub const SUPER_DIGEST: &str =
+    "DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=";
+
 /// Servers by their ids.
 #[derive(Debug)]
 pub struct Changing {
@@ -27,11 +31,11 @@ pub struct Changing {
 }
 
 impl Changing {
-    /// Three voters of these kinds, with `reconfigEnabled` and without permissions.
+    /// Three voters of these kinds, with `reconfigEnabled` and a super user.
     pub fn start(kinds: [Kind; 3], lines: &[&'static str]) -> Changing {
         let member = |sid| (sid, Member::new(sid as usize, Kind::Ours).listing_client());
         let members = (1..=9).map(member).collect();
-        let lines = [&["reconfigEnabled=true", "skipACL=yes"], lines].concat();
+        let lines = [&["reconfigEnabled=true", SUPER_DIGEST], lines].concat();
         let mut ensemble = Changing { servers: BTreeMap::new(), members, lines };
         for (sid, kind) in (1..).zip(kinds) {
             ensemble.spawn(kind, sid, "participant");
@@ -96,9 +100,9 @@ impl Changing {
         wait::until(what, || done(self));
     }
 
-    /// Asks a server for another configuration.
+    /// Asks a server for another configuration, as the super user.
     pub fn ask(&self, sid: i64, record: &[u8]) -> Option<Reply> {
-        let mut conn = Conn::try_open(self.address(sid))?;
+        let mut conn = open_as_super(self.address(sid))?;
         conn.send(Op::RECONFIG, record);
         conn.receive_or_end()
     }
@@ -128,6 +132,13 @@ impl Changing {
         }
         text
     }
+}
+
+/// Opens a session of the user of [`SUPER_DIGEST`]; `None` when the server doesn't serve.
+pub fn open_as_super(address: SocketAddr) -> Option<Conn> {
+    let mut conn = Conn::try_open(address)?;
+    conn.send(Op::AUTH, &record::auth("digest", b"super:test"));
+    conn.receive_or_end().map(|_| conn)
 }
 
 /// Background writes, through any server that serves.

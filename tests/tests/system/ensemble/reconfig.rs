@@ -2,7 +2,7 @@
 
 use zk_tests::fixture::Conn;
 use zk_tests::ports::free_address;
-use zk_tests::reconfig::{Changing, Load};
+use zk_tests::reconfig::{Changing, Load, SUPER_DIGEST, open_as_super};
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::Release;
 use zk_tests::{record, words};
@@ -161,22 +161,21 @@ fn faults_have_the_errors_of_apaches_servers() {
 
 #[test]
 fn reconfig_needs_its_switch_and_permission() {
-    let lines = ["skipACL=no"];
-    let ensemble = Changing::start([Kind::Ours; 3], &lines);
+    let ensemble = Changing::start([Kind::Ours; 3], &[]);
     let asked = record::reconfigure(None, None, None, -1);
     let code = |ensemble: &Changing, sid, body: &[u8]| {
-        ensemble.ask(sid, body).map(|reply| reply.header.code)
+        Conn::open(ensemble.address(sid)).code(Op::RECONFIG, body)
     };
     for sid in 1..=3 {
-        assert_eq!(code(&ensemble, sid, &asked), Some(Code::NO_AUTH));
+        assert_eq!(code(&ensemble, sid, &asked), Code::NO_AUTH);
         // Permission is looked at last.
         let old = record::reconfigure(None, None, None, 7);
-        assert_eq!(code(&ensemble, sid, &old), Some(Code::BAD_VERSION));
+        assert_eq!(code(&ensemble, sid, &old), Code::BAD_VERSION);
     }
     drop(ensemble);
     let lines = ["reconfigEnabled=false"];
     let ensemble = Changing::start([Kind::Ours; 3], &lines);
-    assert_eq!(code(&ensemble, 1, &asked), Some(Code::RECONFIG_DISABLED));
+    assert_eq!(code(&ensemble, 1, &asked), Code::RECONFIG_DISABLED);
     let text = ensemble.config(1).expect("it serves");
     assert!(text.ends_with("\nversion=0") && text.starts_with("server.1="), "{text}");
 }
@@ -190,7 +189,7 @@ fn a_whole_list_is_seen_by_watchers_and_in_the_files() {
     let other = if leader == 1 { 2 } else { 1 };
     let mut watcher = Conn::open(ensemble.address(other));
     watcher.ok(Op::GET_DATA, &record::path_watch(CONFIG, true));
-    let mut conn = Conn::open(ensemble.address(leader));
+    let mut conn = open_as_super(ensemble.address(leader)).expect("it serves");
     let list = [1, 2, 3].map(|sid| {
         let observer = sid != leader && sid != other;
         ensemble.line(sid, if observer { "observer" } else { "participant" })
@@ -226,12 +225,12 @@ fn a_whole_list_is_seen_by_watchers_and_in_the_files() {
 #[test]
 fn one_server_may_be_an_ensemble() {
     let options = Options::new(Kind::Ours).line("standaloneEnabled=false").line("initLimit=5");
-    let options = options.line("syncLimit=5").line("reconfigEnabled=true").line("skipACL=yes");
+    let options = options.line("syncLimit=5").line("reconfigEnabled=true").line(SUPER_DIGEST);
     let places = [free_address(), free_address()];
     let line = format!("127.0.0.1:{}:{}", places[0].port(), places[1].port());
     let options = options.line(&format!("server.1={line}")).file("myid", b"1".to_vec());
     let server = Server::start(options);
-    let mut conn = Conn::open(server.address());
+    let mut conn = open_as_super(server.address()).expect("it serves");
     let (data, _) = conn.data(CONFIG);
     let text = format!("server.1={line}:participant\nversion=100000000");
     assert_eq!(data, Some(text.into_bytes()));
