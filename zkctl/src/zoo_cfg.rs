@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use zk_wire::ensemble::{ConfigError, Ensemble, Rules};
+use zk_wire::keys::is_server_list_key;
 use zk_wire::properties::{Document, without_mark};
 
 use crate::failure::{Failure, Result, exit};
@@ -28,11 +29,6 @@ pub fn read(path: &Path) -> Result<Document> {
     Document::parse(&bytes).map_err(|why| wrong(path, why))
 }
 
-/// Whether a key belongs to the list of members.
-pub fn is_of_list(key: &str) -> bool {
-    ["server.", "group", "weight"].iter().any(|start| key.starts_with(start))
-}
-
 /// Parses the `server.N` lines; `None` if there are none.
 pub fn parse_members(text: &str) -> std::result::Result<Option<Ensemble>, ConfigError> {
     text.contains("server.").then(|| Ensemble::parse(text, &RULES)).transpose()
@@ -40,7 +36,7 @@ pub fn parse_members(text: &str) -> std::result::Result<Option<Ensemble>, Config
 
 /// The members that stand in the settings themselves.
 pub fn listed(settings: &Document) -> std::result::Result<Option<Ensemble>, ConfigError> {
-    let entries = settings.entries().filter(|(key, _)| is_of_list(key));
+    let entries = settings.entries().filter(|(key, _)| is_server_list_key(key));
     parse_members(&entries.map(|(key, value)| format!("{key}={value}\n")).collect::<String>())
 }
 

@@ -49,7 +49,7 @@ pub const DATA: &[Key] = &[
 pub const CLIENTS: &[Key] = &[
     int("tickTime", 1..=INT_MAX / 20).default("3000").usual().does(
         "ms; sessions expire in steps of it"),
-    int("clientPort", PORTS).derived("required in a file; else 2181").does(
+    int("clientPort", PORTS).derived("required in a file; else 2181").decides(Access).does(
         "0 lets the kernel choose, and the chosen port is logged"),
     text("clientPortAddress").derived("all; without a file 127.0.0.1").decides(Access).strict()
         .does("address or name of this machine"),

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use zk_wire::keys::Decides::{Access, Data};
+use zk_wire::keys::{self, Key};
 use zk_wire::properties::is_secret;
 
 use super::found::{Found, InForce};
@@ -21,14 +23,6 @@ use crate::fourletter::connect;
 use crate::host;
 use crate::zoo_cfg::{self, DYNAMIC};
 
-/// Parts of the names of the keys that decide who is let in, and to which data.
-const DECIDING: &str = "ssl. sslQuorum clientPort ClientPort portUnification quorum.auth authProvider \
-    AuthenticationProvider. sessionRequireClientSASLAuth allowSaslFailedClients enforce.auth skipACL \
-    superUser letAnySaslUserDoX ensembleAuthName sasl.serverconfig sasl.users kerberos.remove \
-    auth_to_local java.security.auth.login.config java.security.krb5.conf 4lw.commands reconfigEnabled \
-    admin.forceHttps admin.needClientAuth admin.serverAddress admin.snapshot admin.restore dataDir \
-    dataLogDir";
-
 /// zk-agent has its admin port on if any other key of that port is set.
 const ADMIN: &str = "admin.enableServer";
 
@@ -38,9 +32,15 @@ const SESSION_MS: i32 = 6000;
 /// How long a server may take to close its port after SIGTERM.
 const STOP: Duration = Duration::from_secs(10);
 
-/// Whether a key decides who is let in, or to which data.
-pub fn decides(key: &str) -> bool {
-    DECIDING.split(' ').any(|part| key.contains(part))
+/// Whether a key decides who is let in, or to which data. An unknown one does in a family of such keys.
+pub fn decides(name: &str) -> bool {
+    // Of the keys for members, a server rewrites most itself.
+    let counts = |key: Key| matches!(key.decides, Some(Access | Data)) || name == "reconfigEnabled";
+    let is_kin = |key: Key| {
+        let family = key.name.rfind('.').map(|dot| &key.name[..=dot]);
+        family.is_some_and(|family| name.starts_with(family)) && counts(key)
+    };
+    keys::find(name).map_or_else(|| keys::all().any(is_kin), counts)
 }
 
 /// `key=value` for people.
@@ -222,6 +222,18 @@ impl Admission {
 mod tests {
     use super::*;
     use crate::migrate::found::tests::found;
+
+    #[test]
+    fn the_table_of_keys_says_what_decides() {
+        let deciding =
+            "skipACL clientPort superUser.1 ssl.crlFile dataDir reconfigEnabled ssl.ofAFork";
+        for key in deciding.split(' ') {
+            assert!(decides(key), "{key}");
+        }
+        for key in "snapCount server.1 ssl.sslProvider java.io.tmpdir ofAFork".split(' ') {
+            assert!(!decides(key), "{key}");
+        }
+    }
 
     #[test]
     fn lost_and_gained_keys_are_differences() {

@@ -40,11 +40,6 @@ pub fn of(old: &InForce) -> Vec<(&'static str, &'static str)> {
         ),
         (clients_tls && !has("ssl.enabledProtocols"), "ssl.enabledProtocols", versions),
         (
-            servers_tls && !has("ssl.quorum.enabledProtocols"),
-            "ssl.quorum.enabledProtocols",
-            versions,
-        ),
-        (
             servers_tls
                 && !has("ssl.quorum.members")
                 && !is("ssl.quorum.hostnameVerification", "false"),

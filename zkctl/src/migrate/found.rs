@@ -13,10 +13,17 @@ use crate::zoo_cfg::{self, DYNAMIC};
 
 /// The property of Java that names the JAAS file.
 pub const JAAS: &str = "java.security.auth.login.config";
+const KRB5_CONF: &str = "java.security.krb5.conf";
 
 /// Keys that Apache's server takes only from an option, which has no prefix `zookeeper.`.
-const OPTIONS_ONLY: [&str; 5] =
-    [JAAS, "java.security.krb5.conf", "jute.maxbuffer", "readonlymode.enabled", "znode.container."];
+const OPTIONS_ONLY: [&str; 6] = [
+    JAAS,
+    KRB5_CONF,
+    "java.security.krb5.realm",
+    "jute.maxbuffer",
+    "readonlymode.enabled",
+    "znode.container.",
+];
 
 /// Keys that Apache's server takes only from zoo.cfg. One that ends with a dot stands for a family.
 const FILE_ONLY: &str = "dataDir dataLogDir dynamicConfigFile server. group. weight. clientPort \
@@ -53,7 +60,7 @@ pub fn key_of_option(name: &str) -> Option<&str> {
 /// Whether the value of a key is the path of a file that the server reads.
 pub fn names_a_file(key: &str) -> bool {
     let of_tls = [".location", ".passwordPath", ".crlFile"].iter().any(|end| key.ends_with(end));
-    OPTIONS_ONLY[..2].contains(&key) || OURS_ONLY.contains(&key) || key.contains("ssl.") && of_tls
+    [JAAS, KRB5_CONF].contains(&key) || OURS_ONLY.contains(&key) || key.contains("ssl.") && of_tls
 }
 
 fn is_path(key: &str) -> bool {

@@ -25,7 +25,6 @@ const STOPS_HERE: &str = "; on the host itself: ";
 /// Prefixes of the properties by which Java itself refuses clients, and for which there is no key.
 const JAVA_REFUSES: &[&str] = &[
     "java.security.properties",
-    "java.security.krb5.realm",
     "jdk.tls.server.protocols",
     "jdk.tls.server.cipherSuites",
     "com.sun.net.ssl.checkRevocation",

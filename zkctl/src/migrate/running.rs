@@ -19,7 +19,7 @@ const SERVER: &str = "org.apache.zookeeper.server.";
 const WITH_VALUE: &str = "-cp -classpath --class-path -p --module-path --add-opens --add-exports \
     --add-modules --add-reads --limit-modules --patch-module --upgrade-module-path";
 
-/// The variables in which zk-agent looks for options; it takes the first value of a key.
+/// The variables in which zk-agent looks for options, in its order.
 pub const AGENT_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
 
 /// A process of either server.
@@ -162,11 +162,9 @@ impl Process {
         };
         let (options, conf) = match self.program {
             Program::ZkAgent => {
-                let (mut options, conf) = agent_line(&self.words);
+                let (options, conf) = agent_line(&self.words);
                 let flags = AGENT_VARIABLES.iter().flat_map(|it| variable(it).split_whitespace());
-                options.extend(flags.map(str::to_owned));
-                options.reverse();
-                (options, conf)
+                (flags.map(str::to_owned).chain(options).collect(), conf)
             }
             Program::Apache => {
                 let of = |name| self.expanded(&split(variable(name), false));

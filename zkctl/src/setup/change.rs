@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use zk_wire::ensemble::{Ensemble, HostPort, Server};
+use zk_wire::keys::is_server_list_key;
 use zk_wire::properties::Document;
 
 use super::args::{START, STOP};
@@ -67,8 +68,7 @@ pub fn shell(command: &str) -> Result<()> {
 
 fn without_list(local: &Local<'_>) -> Document {
     let mut settings = local.settings.clone();
-    settings
-        .remove(|key| zoo_cfg::is_of_list(key) || [zoo_cfg::DYNAMIC, "peerType"].contains(&key));
+    settings.remove(|key| is_server_list_key(key) || [zoo_cfg::DYNAMIC, "peerType"].contains(&key));
     if settings.value("dataDir").is_none() {
         settings.set("dataDir", &local.data.to_string_lossy());
     }
@@ -77,7 +77,7 @@ fn without_list(local: &Local<'_>) -> Document {
 
 fn add_list(settings: &mut Document, list: &Ensemble) {
     for (key, value) in list.to_string().lines().filter_map(|line| line.split_once('=')) {
-        if zoo_cfg::is_of_list(key) {
+        if is_server_list_key(key) {
             settings.set(key, &value.replace(";0.0.0.0:", ";"));
         }
     }
