@@ -10,6 +10,7 @@ use super::offline::Job;
 use super::recover;
 use super::tools::run::{Arguments, Tool};
 use crate::admin::four_letter::version;
+use crate::reload_result;
 use crate::settings::given::Scope;
 use crate::settings::keys::distance;
 use crate::settings::{self, Source, own_id};
@@ -303,8 +304,13 @@ fn state_dir() -> Option<PathBuf> {
 
 /// `reload`: returns what the server has changed, or why the settings are refused.
 pub fn reload(file: PathBuf, pid: i32) -> Result<String, String> {
-    // Invalid settings are refused here, without disturbing the running server.
-    settings::load(&source(Some(file), Vec::new())).map_err(|refusal| refusal.to_string())?;
+    let source = source(Some(file), Vec::new());
+    // The server may have credentials that this process lacks, so its own verdict counts if it reports one.
+    let checked = match reload_result::file() {
+        Some(_) => settings::offline::load(&source, false).map(drop),
+        None => settings::load(&source).map(drop),
+    };
+    checked.map_err(|refusal| refusal.to_string())?;
     super::reload::ask(pid)
 }
 

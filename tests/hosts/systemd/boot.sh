@@ -325,8 +325,8 @@ a_day_with_credentials() {
     check "... at a low priority" says '^[1-9][0-9]* 3$' sh_on safe \
         "grep -h '(zk-admin)' /proc/$pid/task/*/stat | cut -d ' ' -f 19,41"
     sh_on safe 'echo maxClientCnxns=7 >> /etc/zk-agent/zoo.cfg'
-    on safe systemctl kill --kill-whom=main --signal=HUP zk-agent
-    check "... and reloads" wait_for says 'settings: reloaded maxClientCnxns=7' journal safe
+    check "... and reloads" on safe systemctl reload zk-agent
+    check "... its settings" says 'settings: reloaded maxClientCnxns=7' journal safe
     check "the backup needs no credentials" on safe systemctl start zk-agent-backup
     check "nor does the verification" on safe systemctl start zk-agent-verify
     check "the server restarts" on safe systemctl restart zk-agent

@@ -213,6 +213,9 @@ fn a_reload_is_waited_for() {
     let (code, text) = reload(&format!("{local}\ntickTime=soon"));
     assert_eq!(code, Some(78), "{text}");
     assert!(text.contains("tickTime=soon"), "{text}");
+    let (code, text) = reload(&format!("{local}\nsasl.users=/none"));
+    assert!(code == Some(78) && text.contains("sasl.users=/none"), "{text}");
+    assert!(daemon.output().contains("reload_refused"), "the server judges the files");
     let (code, text) = reload(&format!("{local}\nmaxClientCnxns=8"));
     assert_eq!((code, text.contains("maxClientCnxns=8")), (Some(0), true), "{text}");
     let config = home.join("zoo.cfg").display().to_string();
