@@ -152,7 +152,7 @@ impl<'a> Search<'a> {
         if let Some(problem) = issuer.facts.problem.filter(|problem| problem.is_of_key()) {
             return refuse(&longer, &format_args!("is refused: {problem}"));
         }
-        if let Some(name) = top.signed.unsupported() {
+        if let Some(name) = top.signed.unsupported(&issuer.facts.key) {
             let remedy = "issue it again with SHA-256 (openssl x509 -req -sha256)";
             return refuse(
                 path,

@@ -4,6 +4,7 @@ use std::process::Command;
 
 use zk_secure::certificate::subject;
 use zk_secure::store::{self, KeyError, StoreError};
+use zk_secure::trust::{Role, Trust};
 use zk_tests::scratch::Scratch;
 use zk_tests::tools::tool;
 
@@ -143,6 +144,31 @@ fn keys_that_cannot_be_used_are_named() {
     assert!(identity("").is_ok(), "version 1 is no reason");
     let error = identity("-sha1 -extfile leaf.cnf").unwrap_err().to_string();
     assert!(error.contains("SHA-1") && error.contains("CN=zk1"), "{error}");
+}
+
+#[test]
+fn ecdsa_with_sha512_is_checked_on_p256_and_named_on_p384() {
+    let folder = Folder::new("sha512");
+    folder.issue("-algorithm EC -pkeyopt ec_paramgen_curve:P-384");
+    let read = |name| store::trusted(&folder.read(name), "").unwrap().value.remove(0);
+    let check = |ca, leaf: &[u8]| {
+        let (mut trust, now_s) = (Trust::default(), std::time::UNIX_EPOCH.elapsed().unwrap());
+        trust.add(&read(ca)).unwrap();
+        trust.check(leaf, &[], Role::Client, now_s.as_secs() as i64).map(drop)
+    };
+    let sign = "openssl x509 -req -in leaf.csr -sha512 -out signed.pem";
+    folder.run(&format!("{sign} -CA ca.pem -CAkey ca.key"));
+    let leaf = read("signed.pem");
+    assert_eq!(check("ca.pem", &leaf), Ok(()));
+    for at in (0..leaf.len()).step_by(9) {
+        let mut changed = leaf.to_vec();
+        changed[at] ^= 1 << (at % 8);
+        assert!(check("ca.pem", &changed).is_err(), "byte {at}");
+    }
+    folder.run("openssl req -x509 -key key.pem -subj /CN=Large -out large.pem");
+    folder.run(&format!("{sign} -CA large.pem -CAkey key.pem"));
+    let refusal = check("large.pem", &read("signed.pem")).unwrap_err().to_string();
+    assert!(refusal.contains("ECDSA on P-384 with SHA-512"), "{refusal}");
 }
 
 #[test]
