@@ -5,10 +5,10 @@
 //! certificate that does not fit the rule gives no id; there is no fallback.
 
 use crate::certificate::{self, printable};
-use crate::pattern::Pattern;
+use crate::pattern::{Pattern, is_one_line};
 
 /// Longer alternative names are not used as ids: the work of a pattern grows with the text.
-const NAME_CHARS_MAX: usize = 1024;
+const NAME_BYTES_MAX: usize = 1024;
 
 /// The kinds of alternative names, by their number in a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl Alternative {
     /// A rule. `group` 0 is the whole match.
     ///
     /// # Errors
-    /// When `extract` has no such group.
+    /// When `extract` has no such group, or does not keep its text.
     pub fn new(
         kind: Kind,
         wanted: Pattern,
@@ -50,7 +50,7 @@ impl Alternative {
     ) -> Result<Alternative, String> {
         match extract.groups() {
             groups if group > groups => Err(format!("the pattern has {groups} groups")),
-            _ => Ok(Alternative { kind, wanted, extract, group }),
+            _ => extract.check_group(group).map(|()| Alternative { kind, wanted, extract, group }),
         }
     }
 
@@ -62,9 +62,8 @@ impl Alternative {
             Kind::Uri => facts.uris,
             Kind::Address => facts.addresses.iter().map(|address| address.to_string()).collect(),
         };
-        let texts = names.iter().map(|name| name.chars().collect::<Vec<char>>());
-        let mut fitting = texts
-            .filter(|text| text.len() <= NAME_CHARS_MAX && self.wanted.find(text, 0).is_some());
+        let usable = names.iter().filter(|name| name.len() <= NAME_BYTES_MAX && is_one_line(name));
+        let mut fitting = usable.filter(|name| self.wanted.find(name, 0).is_some());
         let subject = printable(&facts.subject);
         let (Some(name), None) = (fitting.next(), fitting.next()) else {
             let kind = self.kind;
@@ -74,9 +73,9 @@ impl Alternative {
                 kind as i64
             ));
         };
-        let found = self.extract.find(&name, 0).and_then(|found| found.group(self.group));
-        match found.filter(|range| !range.is_empty()) {
-            Some(range) => Ok(name[range].iter().collect()),
+        let found = self.extract.find(name, 0).and_then(|found| found.get(self.group));
+        match found.filter(|id| !id.is_empty()) {
+            Some(id) => Ok(id.as_str().to_owned()),
             None => {
                 Err(format!("no id can be taken from the names of the certificate of {subject}"))
             }
@@ -143,8 +142,9 @@ mod tests {
             let reason = id.of(&one).unwrap_err();
             assert!(reason.contains("certificate of CN="), "{reason}");
         }
-        let long = certificate(&[&format!("spiffe://{}", "a".repeat(NAME_CHARS_MAX))]);
+        let long = certificate(&[&format!("spiffe://{}", "a".repeat(NAME_BYTES_MAX))]);
         assert!(rule(6, "^spiffe:", ".*", 0).of(&long).is_err());
+        assert!(rule(6, "^spiffe:", ".*", 0).of(&certificate(&["spiffe://a\rb"])).is_err());
         assert!(rule(6, "", ".*", 0).of(b"no certificate").is_err());
     }
 

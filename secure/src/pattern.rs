@@ -1,343 +1,392 @@
-//! Small regular expressions, for the rules that derive ids from principals and from names in
-//! certificates.
+//! Java's regular expressions, for the rules that derive ids from principals and from names in
+//! certificates. They are translated for regex-lite, whose work is bounded by pattern times text.
 //!
-//! A subset of Java's syntax, with the same meaning: literals, `.`, `*`, `+`, `?`, `[…]`, `(…)`,
-//! `|`, `^`, `$`, `\d`, `\w`, `\s`, and a backslash before punctuation. Anything else is refused
-//! when the pattern is read. A search visits each pair of an instruction and a position in the text
-//! at most once, so its work is bounded by their product, whatever the pattern is.
+//! Syntax that regex-lite lacks or reads differently is refused, so a pattern never gives another
+//! result than in Java. `docs/SECURITY.md` lists it, and `tests/tests/interop/rules` compares the two.
 
-use std::ops::{Range, RangeInclusive};
+use regex_lite::{Captures, Regex, RegexBuilder};
 
-/// Longer patterns are refused.
-const PATTERN_CHARS_MAX: usize = 256;
-/// Deepest nesting of groups; each level uses the parser's stack.
+/// Most memory for a compiled pattern, in which counted repetitions are written out.
+const COMPILED_BYTES_MAX: usize = 256 << 10;
+/// Deepest nesting of groups; each level uses the stack.
 const DEPTH_MAX: usize = 16;
-
-const DIGIT: &[RangeInclusive<char>] = &['0'..='9'];
-const WORD: &[RangeInclusive<char>] = &['0'..='9', 'A'..='Z', '_'..='_', 'a'..='z'];
-const SPACE: &[RangeInclusive<char>] = &['\t'..='\r', ' '..=' '];
-/// What the dot does not match.
-const LINE_ENDS: &[RangeInclusive<char>] =
-    &['\n'..='\n', '\r'..='\r', '\u{85}'..='\u{85}', '\u{2028}'..='\u{2029}'];
-
-type Ranges = Vec<RangeInclusive<char>>;
-
-/// One step of a search. Targets are relative to the instruction, so that pieces can be put
-/// together.
-#[derive(Clone, Debug)]
-enum Instruction {
-    /// A character in one of the ranges, or in none of them.
-    Char {
-        ranges: Ranges,
-        negated: bool,
-    },
-    Start,
-    End,
-    /// Stores the position in this slot: two for the whole match, then two for each group.
-    Save(usize),
-    /// Continues at the first target, and at the second if that fails.
-    Split(isize, isize),
-    Jump(isize),
-    Match,
-}
+/// The classes of `\p{…}` that regex-lite has, in lower case.
+const POSIX: [&str; 13] = [
+    "Lower", "Upper", "ASCII", "Alpha", "Digit", "Alnum", "Punct", "Graph", "Print", "Blank",
+    "Cntrl", "XDigit", "Space",
+];
 
 /// A pattern, ready for searches.
 #[derive(Clone, Debug)]
 pub struct Pattern {
-    program: Vec<Instruction>,
-    groups: usize,
+    anywhere: Regex,
+    whole: Regex,
+    groups: Groups,
 }
 
-/// A match: where the whole and each group begin and end.
-pub struct Found {
-    slots: Vec<Option<usize>>,
+#[derive(Clone, Debug, Default)]
+struct Groups {
+    /// From group 1 on; empty for one without a name.
+    names: Vec<String>,
+    /// Groups inside a repeated group. Java may keep their text from a round that it has undone.
+    nested: Vec<usize>,
 }
 
-impl Found {
-    /// The range of a group, or `None` if it took no part in the match; 0 is the whole match.
-    pub fn group(&self, number: usize) -> Option<Range<usize>> {
-        Some(self.slots[2 * number]?..self.slots[2 * number + 1]?)
-    }
+/// Whether patterns may be applied to a text. They may not if it has a line end, at which Java's `.`
+/// and `$` differ from those of regex-lite.
+pub fn is_one_line(text: &str) -> bool {
+    !text.contains(['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'])
 }
 
 impl Pattern {
     /// The error names what is refused.
     pub fn parse(text: &str) -> Result<Pattern, String> {
-        let chars: Vec<char> = text.chars().collect();
-        if chars.len() > PATTERN_CHARS_MAX {
-            return Err(format!("it is longer than {PATTERN_CHARS_MAX} characters"));
-        }
-        let mut parser = Parser { rest: &chars, groups: 0 };
-        let mut program = vec![Instruction::Save(0)];
-        program.extend(parser.alternatives(0)?);
-        if !parser.rest.is_empty() {
+        let plain = without_quotes(text);
+        let mut reader = Reader { rest: &plain, groups: Groups::default(), ignores_case: false };
+        let translated = reader.alternatives(0)?.text;
+        if !reader.rest.is_empty() {
             return Err("a ) has no (".to_string());
         }
-        program.extend([Instruction::Save(1), Instruction::Match]);
-        Ok(Pattern { program, groups: parser.groups })
+        let build = |text: &str| {
+            let built = RegexBuilder::new(text).size_limit(COMPILED_BYTES_MAX).build();
+            built.map_err(|error| error.to_string())
+        };
+        let (anywhere, whole) = (build(&translated)?, build(&format!("^(?:{translated})$"))?);
+        Ok(Pattern { anywhere, whole, groups: reader.groups })
     }
 
     /// How many groups the pattern has.
     pub fn groups(&self) -> usize {
-        self.groups
+        self.groups.names.len()
+    }
+
+    /// The number of the group `(?<name>…)`.
+    pub(crate) fn group_named(&self, name: &str) -> Option<usize> {
+        Some(1 + self.groups.names.iter().position(|it| it == name && !name.is_empty())?)
+    }
+
+    /// Refuses a group whose text could differ from Java's.
+    pub(crate) fn check_group(&self, number: usize) -> Result<(), String> {
+        if self.groups.nested.contains(&number) {
+            return Err(format!(
+                "the text of group {number}, inside a repeated group, is not kept"
+            ));
+        }
+        Ok(())
     }
 
     /// True if the pattern matches the whole text.
-    pub fn matches(&self, text: &[char]) -> bool {
-        self.search(text, 0..=0, true).is_some()
+    pub(crate) fn matches(&self, text: &str) -> bool {
+        self.whole.is_match(text)
     }
 
-    /// The first match that begins at `from` or later.
-    pub fn find(&self, text: &[char], from: usize) -> Option<Found> {
-        self.search(text, from..=text.len(), false)
-    }
-
-    fn search(&self, text: &[char], starts: RangeInclusive<usize>, whole: bool) -> Option<Found> {
-        let seen = vec![false; self.program.len() * (text.len() + 1)];
-        let slots = vec![None; 2 * (self.groups + 1)];
-        let mut search = Search { program: &self.program, text, whole, seen, slots };
-        for start in starts {
-            if search.begin(start) {
-                return Some(Found { slots: search.slots });
-            }
-        }
-        None
+    /// The first match that begins at the byte `from` or later.
+    pub(crate) fn find<'a>(&self, text: &'a str, from: usize) -> Option<Captures<'a>> {
+        self.anywhere.captures_at(text, from)
     }
 }
 
-struct Search<'a> {
-    program: &'a [Instruction],
-    text: &'a [char],
-    /// The match must reach the end of the text.
-    whole: bool,
-    /// For each instruction and position: whether it was tried and has failed. It would fail again,
-    /// because the result does not depend on the path that led there.
-    seen: Vec<bool>,
-    slots: Vec<Option<usize>>,
+/// An escape that means this character everywhere, for Java and for regex-lite.
+fn literal(char: char) -> String {
+    format!("\\x{{{:x}}}", u32::from(char))
 }
 
-/// A backtracking step.
-enum Job {
-    Try { instruction: usize, at: usize },
-    Restore { slot: usize, old: Option<usize> },
-}
-
-impl Search<'_> {
-    fn begin(&mut self, start: usize) -> bool {
-        let mut jobs = vec![Job::Try { instruction: 0, at: start }];
-        while let Some(job) = jobs.pop() {
-            match job {
-                Job::Restore { slot, old } => self.slots[slot] = old,
-                Job::Try { instruction, at } => {
-                    if self.follow(&mut jobs, instruction, at) {
-                        return true;
-                    }
-                }
-            }
-        }
-        false
-    }
-
-    /// Follows one path until it fails or matches.
-    fn follow(&mut self, jobs: &mut Vec<Job>, mut instruction: usize, mut at: usize) -> bool {
-        loop {
-            let place = instruction * (self.text.len() + 1) + at;
-            if std::mem::replace(&mut self.seen[place], true) {
-                return false;
-            }
-            let target = |offset| instruction.checked_add_signed(offset).expect("in the program");
-            match &self.program[instruction] {
-                Instruction::Char { ranges, negated } => {
-                    let Some(char) = self.text.get(at) else { return false };
-                    if ranges.iter().any(|range| range.contains(char)) == *negated {
-                        return false;
-                    }
-                    at += 1;
-                }
-                Instruction::Start if at != 0 => return false,
-                Instruction::End if at != self.text.len() => return false,
-                Instruction::Start | Instruction::End => {}
-                Instruction::Save(slot) => {
-                    let old = self.slots[*slot].replace(at);
-                    jobs.push(Job::Restore { slot: *slot, old });
-                }
-                Instruction::Split(first, second) => {
-                    jobs.push(Job::Try { instruction: target(*second), at });
-                    instruction = target(*first);
-                    continue;
-                }
-                Instruction::Jump(offset) => {
-                    instruction = target(*offset);
-                    continue;
-                }
-                Instruction::Match => return !self.whole || at == self.text.len(),
-            }
-            instruction += 1;
+/// Replaces `\Q…\E` by escapes. Without `\E` the rest of the pattern is quoted.
+fn without_quotes(mut rest: &str) -> String {
+    let mut plain = String::new();
+    while let Some((before, after)) = rest.split_once('\\') {
+        plain += before;
+        if let Some(after) = after.strip_prefix('Q') {
+            let (quoted, after) = after.split_once("\\E").unwrap_or((after, ""));
+            plain.extend(quoted.chars().map(literal));
+            rest = after;
+        } else {
+            let mut chars = after.chars();
+            plain.extend(std::iter::once('\\').chain(chars.next()));
+            rest = chars.as_str();
         }
     }
+    plain + rest
 }
 
-struct Parser<'a> {
-    rest: &'a [char],
-    groups: usize,
+/// Whether a part of a pattern matches the empty text.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Empty {
+    Never,
+    /// Early, or only in some places.
+    Sometimes,
+    /// Everywhere, and only after every longer match has been tried.
+    Last,
 }
 
-impl Parser<'_> {
+/// A translated part of a pattern.
+struct Part {
+    text: String,
+    empty: Empty,
+}
+
+/// What is written as one character or escape.
+enum Member {
+    Char(char),
+    /// A class, as regex-lite has it inside `[…]`.
+    Class(String),
+}
+
+struct Reader<'a> {
+    rest: &'a str,
+    groups: Groups,
+    /// Whether `(?i)` is in force. That of regex-lite misses letters of some ranges.
+    ignores_case: bool,
+}
+
+impl<'a> Reader<'a> {
     fn take(&mut self) -> Option<char> {
-        let (first, rest) = self.rest.split_first()?;
+        let mut chars = self.rest.chars();
+        let first = chars.next()?;
+        self.rest = chars.as_str();
+        Some(first)
+    }
+
+    /// Consumes `prefix` if it comes next.
+    fn skip(&mut self, prefix: &str) -> bool {
+        self.rest.strip_prefix(prefix).map(|rest| self.rest = rest).is_some()
+    }
+
+    /// Returns the text before `end`, and consumes both.
+    fn until(&mut self, end: char) -> Result<&'a str, String> {
+        let (before, rest) = self.rest.split_once(end).ok_or(format!("a {end} is missing"))?;
         self.rest = rest;
-        Some(*first)
+        Ok(before)
     }
 
     /// Reads up to the end, or to a `)` that it does not consume.
-    fn alternatives(&mut self, depth: usize) -> Result<Vec<Instruction>, String> {
+    fn alternatives(&mut self, depth: usize) -> Result<Part, String> {
         if depth > DEPTH_MAX {
             return Err(format!("it has more than {DEPTH_MAX} nested groups"));
         }
-        let mut choices = vec![self.sequence(depth)?];
-        while self.rest.first() == Some(&'|') {
-            self.take();
-            choices.push(self.sequence(depth)?);
+        let mut all = self.sequence(depth)?;
+        while self.skip("|") {
+            let next = self.sequence(depth)?;
+            all.text.extend(["|", &next.text]);
+            all.empty = if all.empty == Empty::Never { next.empty } else { Empty::Sometimes };
         }
-        // From the last to the first, so that each alternative is preferred to all later ones.
-        let mut program = choices.pop().expect("there is a first one");
-        for choice in choices.into_iter().rev() {
-            let (first, second) = (offset(&choice), offset(&program));
-            let mut joined = vec![Instruction::Split(1, first + 2)];
-            joined.extend(choice);
-            joined.push(Instruction::Jump(second + 1));
-            joined.extend(program);
-            program = joined;
-        }
-        Ok(program)
+        Ok(all)
     }
 
-    fn sequence(&mut self, depth: usize) -> Result<Vec<Instruction>, String> {
-        let mut program = Vec::new();
-        while !matches!(self.rest, [] | ['|' | ')', ..]) {
-            let mut piece = self.piece(depth)?;
-            let length = offset(&piece);
-            match self.rest.first() {
-                Some('*') => {
-                    piece.insert(0, Instruction::Split(1, length + 2));
-                    piece.push(Instruction::Jump(-length - 1));
-                }
-                Some('+') => piece.push(Instruction::Split(-length, 1)),
-                Some('?') => piece.insert(0, Instruction::Split(1, length + 1)),
-                _ => {
-                    program.extend(piece);
-                    continue;
-                }
+    fn sequence(&mut self, depth: usize) -> Result<Part, String> {
+        let mut all = Part { text: String::new(), empty: Empty::Last };
+        while !self.rest.is_empty() && !self.rest.starts_with(['|', ')']) {
+            if let Some(flag) = ["(?i)", "(?-i)", "(?s)"].into_iter().find(|it| self.skip(it)) {
+                self.set_flag(flag);
+                continue;
             }
-            self.take();
-            if let Some(second @ ('*' | '+' | '?')) = self.rest.first() {
-                return Err(format!("{second} after a repetition is not supported"));
-            }
-            program.extend(piece);
+            let next = self.repeated(depth)?;
+            all.text += &next.text;
+            all.empty = all.empty.min(next.empty);
         }
-        Ok(program)
+        Ok(all)
     }
 
-    fn piece(&mut self, depth: usize) -> Result<Vec<Instruction>, String> {
-        let ranges = match self.take().expect("looked at by the caller") {
-            '(' => return self.group(depth),
-            '^' => return Ok(vec![Instruction::Start]),
-            '$' => return Ok(vec![Instruction::End]),
-            '.' => {
-                return Ok(vec![Instruction::Char { ranges: LINE_ENDS.to_vec(), negated: true }]);
-            }
-            '[' => return self.set(),
-            '\\' => self.escaped()?,
-            char @ ('*' | '+' | '?') => return Err(format!("{char} has nothing to repeat")),
-            '{' => return Err("{ is not supported; write \\{ for the character".to_string()),
-            char => vec![char..=char],
+    /// A character, class, anchor or group, with its repetition.
+    fn repeated(&mut self, depth: usize) -> Result<Part, String> {
+        let outside = self.ignores_case;
+        let (opening, before) = (self.opening()?, self.groups.names.len());
+        let inner = if opening.is_empty() { self.single()? } else { self.alternatives(depth + 1)? };
+        if !opening.is_empty() && !self.skip(")") {
+            return Err("a ( has no )".to_string());
+        }
+        self.ignores_case = outside;
+        let opening = if opening.is_empty() { "(?:" } else { opening };
+        let text = format!("{opening}{})", inner.text);
+        let Some((least, most)) = self.count()? else { return Ok(Part { text, ..inner }) };
+        let lazy = if self.skip("?") { "?" } else { "" };
+        if self.rest.starts_with('+') {
+            return Err("a possessive repetition is not supported; remove its +".to_string());
+        }
+        let count =
+            format!("{{{least},{}}}{lazy}", most.map_or(String::new(), |it| it.to_string()));
+        let empty = match inner.empty {
+            Empty::Never if least > 0 => Empty::Never,
+            Empty::Never | Empty::Last if lazy.is_empty() => Empty::Last,
+            _ => Empty::Sometimes,
         };
-        Ok(vec![Instruction::Char { ranges, negated: false }])
+        if (least, most) == (0, Some(1)) {
+            return Ok(Part { text: text + &count, empty });
+        }
+        let nested = before + 1..=self.groups.names.len();
+        self.groups.nested.extend(nested.clone());
+        if inner.empty == Empty::Never {
+            return Ok(Part { text: text + &count, empty });
+        }
+        if empty != Empty::Last || most.is_some() || least > 1 || !nested.is_empty() {
+            return Err("this repetition of something that can be empty is not supported; make \
+                        it match at least one character"
+                .to_string());
+        }
+        // Java ends such a repetition with an empty round, whose text the group keeps.
+        Ok(Part { text: format!("(?:{})*{opening})", inner.text), empty })
     }
 
-    fn group(&mut self, depth: usize) -> Result<Vec<Instruction>, String> {
-        if self.rest.first() == Some(&'?') {
-            return Err("(? is not supported".to_string());
+    /// `s` concerns only line ends.
+    fn set_flag(&mut self, flag: &str) {
+        if flag.contains('i') {
+            self.ignores_case = !flag.contains('-');
         }
-        self.groups += 1;
-        let slot = 2 * self.groups;
-        let mut program = vec![Instruction::Save(slot)];
-        program.extend(self.alternatives(depth + 1)?);
-        program.push(Instruction::Save(slot + 1));
-        self.take().ok_or("a ( has no )")?;
-        Ok(program)
     }
 
-    /// The character class between `[` and `]`.
-    fn set(&mut self) -> Result<Vec<Instruction>, String> {
-        let negated = self.rest.first() == Some(&'^');
-        if negated {
-            self.take();
+    /// A range inside `[…]`. As in Java, only ASCII letters have another case.
+    fn range(&self, first: char, last: char) -> String {
+        let mut text = format!("{}-{}", literal(first), literal(last));
+        if self.ignores_case {
+            let letters = (first..=last.min('z')).filter(char::is_ascii_alphabetic);
+            text.extend(letters.flat_map(|it| [it.to_ascii_lowercase(), it.to_ascii_uppercase()]));
         }
-        let mut ranges = Vec::new();
+        text
+    }
+
+    /// The beginning of a group; empty if none comes next.
+    fn opening(&mut self) -> Result<&'static str, String> {
+        if let Some(plain) = ["(?:", "(?i:", "(?-i:"].into_iter().find(|it| self.skip(it)) {
+            self.set_flag(plain);
+            return Ok("(?:");
+        }
+        if !self.skip("(") {
+            return Ok("");
+        }
+        let mut name = "";
+        if self.rest.starts_with('?') {
+            let after = self.rest.strip_prefix("?<").unwrap_or_default();
+            if !after.starts_with(|char: char| char.is_ascii_alphabetic()) {
+                let shown: String = self.rest.chars().take(2).collect();
+                return Err(format!(
+                    "({shown} is not supported; there are (?:…), (?<name>…), (?i), (?-i) and (?s)"
+                ));
+            }
+            name = &self.until('>')?[2..];
+            if self.groups.names.iter().any(|known| known == name) {
+                return Err("two groups have the same name".to_string());
+            }
+        }
+        self.groups.names.push(name.to_string());
+        Ok("(")
+    }
+
+    /// The least and the most rounds of a repetition, if one comes next.
+    fn count(&mut self) -> Result<Option<(u32, Option<u32>)>, String> {
+        let signs = [("*", (0, None)), ("+", (1, None)), ("?", (0, Some(1)))];
+        if !self.skip("{") {
+            return Ok(signs.into_iter().find(|(sign, _)| self.skip(sign)).map(|it| it.1));
+        }
+        let text = self.until('}')?;
+        let (least, most) = text.split_once(',').unwrap_or((text, text));
+        match (least.parse(), Some(most).filter(|it| !it.is_empty()).map(str::parse).transpose()) {
+            (Ok(least), Ok(most)) if !text.contains('+') => Ok(Some((least, most))),
+            _ => Err("{ begins no count; write \\{ for the character".to_string()),
+        }
+    }
+
+    fn single(&mut self) -> Result<Part, String> {
+        let anchors = [("^", "^"), ("\\A", "^"), ("$", "$"), ("\\z", "$"), ("\\Z", "$")];
+        if let Some((_, anchor)) = anchors.into_iter().find(|(java, _)| self.skip(java)) {
+            return Ok(Part { text: anchor.to_string(), empty: Empty::Sometimes });
+        }
+        if let Some(sign) = self.rest.chars().next().filter(|it| "*+?{".contains(*it)) {
+            return Err(format!("{sign} has nothing to repeat; write \\{sign} for the character"));
+        }
+        let text = match () {
+            () if self.skip(".") => ".".to_string(),
+            () if self.skip("[") => self.set()?,
+            () => match self.member()? {
+                Member::Char(char) => format!("[{}]", self.range(char, char)),
+                Member::Class(class) => format!("[{class}]"),
+            },
+        };
+        Ok(Part { text, empty: Empty::Never })
+    }
+
+    /// The class after its `[`. A `]` in the first place is a member.
+    fn set(&mut self) -> Result<String, String> {
+        let mut text = if self.skip("^") { "[^" } else { "[" }.to_string();
         loop {
-            let first = match self.take().ok_or("a [ has no ]")? {
-                ']' if ranges.is_empty() => return Err("[] is not supported".to_string()),
-                ']' => return Ok(vec![Instruction::Char { ranges, negated }]),
-                '[' => return Err("[ in […] is not supported; write \\[".to_string()),
-                '&' if self.rest.first() == Some(&'&') => {
-                    return Err("&& in […] is not supported".to_string());
+            if self.rest.starts_with('[') || self.rest.starts_with("&&") {
+                return Err("[ and && in […] are not supported; list the characters".to_string());
+            }
+            match self.member()? {
+                Member::Class(class) => text += &class,
+                Member::Char(first) => {
+                    let is_range = !self.rest.starts_with("-]")
+                        && !self.rest.starts_with("-[")
+                        && self.skip("-");
+                    let last = if is_range { self.member()? } else { Member::Char(first) };
+                    let Member::Char(last) = last else {
+                        return Err("a range ends with a class; write \\-".to_string());
+                    };
+                    text += &self.range(first, last);
                 }
-                '\\' => match &self.escaped()?[..] {
-                    [one] if one.start() == one.end() => *one.start(),
-                    class => {
-                        ranges.extend_from_slice(class);
-                        continue;
-                    }
-                },
-                char => char,
-            };
-            let last = match *self.rest {
-                ['-', last, ..] if last != ']' => {
-                    if matches!(last, '[' | '\\') || last < first {
-                        return Err(format!("the range {first}-{last} is not supported"));
-                    }
-                    self.take();
-                    self.take();
-                    last
-                }
-                _ => first,
-            };
-            ranges.push(first..=last);
+            }
+            if self.skip("]") {
+                return Ok(text + "]");
+            }
         }
     }
 
-    /// The characters that a backslash escape matches.
-    fn escaped(&mut self) -> Result<Ranges, String> {
-        match self.take().ok_or("it ends with a backslash")? {
-            'd' => Ok(DIGIT.to_vec()),
-            'w' => Ok(WORD.to_vec()),
-            's' => Ok(SPACE.to_vec()),
-            char if char.is_ascii_alphanumeric() => Err(format!("\\{char} is not supported")),
-            char => Ok(vec![char..=char]),
+    fn member(&mut self) -> Result<Member, String> {
+        if !self.skip("\\") {
+            return self.take().map(Member::Char).ok_or("a [ has no ]".to_string());
         }
+        let char = match self.take().ok_or("it ends with a backslash")? {
+            class @ ('d' | 'D' | 'w' | 'W' | 's' | 'S') => {
+                return Ok(Member::Class(format!("\\{class}")));
+            }
+            'p' if self.skip("{") => {
+                let name = self.until('}')?;
+                if !POSIX.contains(&name) {
+                    return Err("\\p is supported only with a POSIX class, such as Alpha".into());
+                }
+                let is_folded = self.ignores_case && matches!(name, "Lower" | "Upper");
+                let name = if is_folded { "Alpha" } else { name };
+                return Ok(Member::Class(format!("[:{}:]", name.to_lowercase())));
+            }
+            'x' if self.skip("{") => coded(self.until('}')?)?,
+            'x' => self.coded(2)?,
+            'u' => self.coded(4)?,
+            't' => '\t',
+            'n' => '\n',
+            'r' => '\r',
+            'f' => '\x0c',
+            'a' => '\x07',
+            'e' => '\x1b',
+            char if char.is_ascii_alphanumeric() => {
+                return Err(format!("\\{char} is not supported"));
+            }
+            char => char,
+        };
+        Ok(Member::Char(char))
+    }
+
+    fn coded(&mut self, digits: usize) -> Result<char, String> {
+        let (code, rest) = self.rest.split_at_checked(digits).unwrap_or_default();
+        self.rest = rest;
+        coded(code)
     }
 }
 
-/// The length of a piece as a distance. A pattern is short.
-fn offset(piece: &[Instruction]) -> isize {
-    piece.len().try_into().expect("a pattern is short")
+/// The character with this hexadecimal code.
+fn coded(code: &str) -> Result<char, String> {
+    let number = u32::from_str_radix(code, 16).ok().filter(|_| !code.starts_with('+'));
+    number.and_then(char::from_u32).ok_or("\\x or \\u is not followed by a character's code".into())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The ranges of the whole match and its groups, as Java gives them.
+    /// The texts of the whole match and its groups, as Java gives them.
     fn found(pattern: &str, text: &str) -> String {
-        let text: Vec<char> = text.chars().collect();
-        let pattern = Pattern::parse(pattern).unwrap();
-        let Some(found) = pattern.find(&text, 0) else { return "none".to_string() };
-        let groups = (0..=pattern.groups()).map(|group| match found.group(group) {
-            Some(range) => text[range].iter().collect(),
-            None => "null".to_string(),
-        });
-        groups.collect::<Vec<String>>().join("|")
+        let Some(found) = Pattern::parse(pattern).unwrap().find(text, 0) else {
+            return "none".to_string();
+        };
+        found.iter().map(|it| it.map_or("null", |it| it.as_str())).collect::<Vec<_>>().join("|")
     }
 
     #[test]
@@ -353,7 +402,6 @@ mod tests {
             ("\\d+\\.\\w*", "a12.b_3 ", "12.b_3"),
             ("(x)?y", "y", "y|null"),
             ("(x)?y", "xy", "xy|x"),
-            ("a.c", "a\nc abc", "abc"),
             ("[\\d\\-x]+", "-1x9", "-1x9"),
             ("()", "ab", "|"),
             ("(a|)b", "cb", "b|"),
@@ -369,6 +417,15 @@ mod tests {
             ("[a-]", "-", "-"),
             ("(a|b|c)d", "bcd", "cd|c"),
             ("\\s", "a\tb", "\t"),
+            (r"@\QA.B\E$", "@AxB@A.B", "@A.B"),
+            (r"\\Q\Q(a", r"\Q(a", r"\Q(a"),
+            ("zk[0-9]{2}", "zk1zk012", "zk01"),
+            (".*?-", "a-b-c", "a-"),
+            ("(?i)[a-c]+", "xaB", "aB"),
+            ("(?i)[Y-b]+", "xyA", "yA"),
+            ("(?i)ADMIN", "admin", "admin"),
+            ("([a-z]*)+-", "web-1", "web-|"),
+            (r"\<[]~~]+\p{Upper}\x41\u0042", "<]~CAB", "<]~CAB"),
         ] {
             assert_eq!(found(pattern, text), expected, "{pattern} in {text}");
         }
@@ -376,9 +433,7 @@ mod tests {
 
     #[test]
     fn a_whole_match_tries_every_way() {
-        let matches = |pattern, text: &str| {
-            Pattern::parse(pattern).unwrap().matches(&text.chars().collect::<Vec<char>>())
-        };
+        let matches = |pattern, text| Pattern::parse(pattern).unwrap().matches(text);
         assert!(matches("a|ab", "ab"));
         assert!(matches("", ""));
         assert!(!matches("a|ab", "abc"));
@@ -388,34 +443,36 @@ mod tests {
     #[test]
     fn other_syntax_is_refused_by_name() {
         for (pattern, reason) in [
-            ("a{2}", "{ is not supported; write \\{ for the character"),
-            ("a*?", "? after a repetition is not supported"),
-            ("a++", "+ after a repetition is not supported"),
+            ("a{x}", "{ begins no count"),
+            ("a++", "possessive"),
             ("*a", "* has nothing to repeat"),
-            ("(?:a)", "(? is not supported"),
+            ("a{2}{3}", "{ has nothing to repeat"),
+            ("(?=a)", "(?= is not supported"),
+            ("(|a)*", "can be empty"),
             ("(a", "a ( has no )"),
             ("a)b", "a ) has no ("),
-            ("[a", "a [ has no ]"),
-            ("[]", "[] is not supported"),
-            ("[a[b]]", "[ in […] is not supported; write \\["),
-            ("[a&&b]", "&& in […] is not supported"),
-            ("[b-a]", "the range b-a is not supported"),
+            ("[]", "a [ has no ]"),
+            ("[a[b]]", "[ and && in […]"),
+            ("[a&&b]", "[ and && in […]"),
+            ("[b-a]", "range"),
             ("\\bx", "\\b is not supported"),
+            ("\\p{L}", "POSIX"),
             ("(a)\\1", "\\1 is not supported"),
             ("a\\", "it ends with a backslash"),
+            ("(a{1000}){1000}", "size limit"),
+            (&"(".repeat(100_000), "nested groups"),
         ] {
-            assert_eq!(Pattern::parse(pattern).map(|_| ()), Err(reason.to_string()), "{pattern}");
+            let refusal = Pattern::parse(pattern).unwrap_err();
+            assert!(refusal.contains(reason), "{pattern}: {refusal}");
         }
-        assert!(Pattern::parse(&"a".repeat(PATTERN_CHARS_MAX + 1)).is_err());
-        assert!(Pattern::parse(&"(".repeat(PATTERN_CHARS_MAX)).is_err());
     }
 
     /// Goal: patterns that backtrack exponentially in other engines end at once. Method: each would
     /// try 2^200 ways.
     #[test]
     fn work_is_bounded_by_pattern_and_text() {
-        let text: Vec<char> = "a".repeat(200).chars().collect();
-        for pattern in ["(a*)*b", "(a|a)*b", "(a+)+b", "((a*)*)*$b"] {
+        let text = "a".repeat(200);
+        for pattern in ["(a*)*b", "(a|a)*b", "(a+)+b", "(?:(?:a*)*)*$b"] {
             assert!(Pattern::parse(pattern).unwrap().find(&text, 0).is_none());
         }
     }

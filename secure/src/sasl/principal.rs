@@ -18,7 +18,7 @@
 //! principal has.
 
 use super::shown;
-use crate::pattern::Pattern;
+use crate::pattern::{Pattern, is_one_line};
 
 /// Longer names keep their full text: rules cost time, and no realm has such names.
 const PRINCIPAL_CHARS_MAX: usize = 256;
@@ -34,8 +34,8 @@ pub struct Principal<'a> {
 
 impl<'a> Principal<'a> {
     /// Parses a principal. Text without `@` is a name as a whole. `None` for more than two parts
-    /// before the realm, an empty name, and escaped characters, which could be taken for
-    /// separators.
+    /// before the realm, an empty name, a line end, and escaped characters, which could be taken
+    /// for separators.
     pub fn parse(text: &'a str) -> Option<Principal<'a>> {
         let Some((name, realm)) = text.split_once('@') else {
             return Some(Principal { name: text, host: None, realm: None });
@@ -46,6 +46,7 @@ impl<'a> Principal<'a> {
         };
         let is_odd = name.is_empty()
             || text.contains('\\')
+            || !is_one_line(text)
             || realm.contains(['/', '@'])
             || host.is_some_and(|host| host.contains('/'));
         (!is_odd).then_some(Principal { name, host, realm: Some(realm) })
@@ -68,7 +69,7 @@ enum Rule {
         /// Literal text and numbers of parts.
         format: Vec<Piece>,
         only: Option<Pattern>,
-        replace: Option<Replace>,
+        replace: Option<Box<Replace>>,
     },
 }
 
@@ -127,12 +128,11 @@ impl Rules {
                     return None;
                 }
                 let values = [realm, principal.name, host];
-                let name = fill(format, |number, name| name.extend(values[number].chars()));
+                let name = fill(format, |number| values[number]);
                 if only.as_ref().is_some_and(|only| !only.matches(&name)) {
                     return None;
                 }
-                let name = replace.as_ref().map_or(name.clone(), |replace| replace.apply(&name));
-                Some(name.into_iter().collect())
+                Some(replace.as_ref().map_or(name.clone(), |replace| replace.apply(&name)))
             }
         })?;
         let is_plain = !short.is_empty() && !short.contains(['/', '@']);
@@ -148,7 +148,7 @@ impl Rule {
         let (parts, after) = after.split_once(':').ok_or(wanted)?;
         let (format, after) = after.split_once(']').ok_or(wanted)?;
         let parts = parts.parse().map_err(|_| "the number of parts must follow the [")?;
-        let format = pieces(format, false, parts)
+        let format = pieces(format, None, parts)
             .map_err(|what| format!("{what}; $0 is the realm, $1 the name, $2 the host"))?;
         *rest = after;
         let mut only = None;
@@ -165,10 +165,14 @@ impl Rule {
                 return Err("s/from/to/ needs three slashes".to_string());
             };
             let from = Pattern::parse(from).map_err(|what| format!("in s/…/: {what}"))?;
-            let to = pieces(to, true, from.groups())
+            let to = pieces(to, Some(&from), from.groups())
                 .map_err(|what| format!("{what} in s/from/to/; write \\$ for the character"))?;
+            for piece in &to {
+                let Piece::Number(group) = piece else { continue };
+                from.check_group(*group).map_err(|what| format!("{what}; use the outer group"))?;
+            }
             let every = after.starts_with('g');
-            replace = Some(Replace { from, to, every });
+            replace = Some(Box::new(Replace { from, to, every }));
             *rest = after.strip_prefix('g').unwrap_or(after);
         }
         // Rules need no blank between them: lines that a backslash joins have none.
@@ -181,41 +185,43 @@ impl Rule {
 }
 
 impl Replace {
-    fn apply(&self, text: &[char]) -> Vec<char> {
-        let mut replaced = Vec::new();
+    fn apply(&self, text: &str) -> String {
+        let mut replaced = String::new();
         let (mut copied, mut from) = (0, 0);
         while let Some(found) = self.from.find(text, from) {
-            let whole = found.group(0).expect("a match has a place");
-            replaced.extend_from_slice(&text[copied..whole.start]);
-            replaced.extend(fill(&self.to, |number, to| {
-                to.extend_from_slice(&text[found.group(number).unwrap_or_default()]);
-            }));
-            copied = whole.end;
+            let whole = found.get(0).expect("a match has a place");
+            replaced += &text[copied..whole.start()];
+            replaced += &fill(&self.to, |number| found.get(number).map_or("", |it| it.as_str()));
+            (copied, from) = (whole.end(), whole.end());
             // After an empty match the search continues one character later, or it would not end.
-            from = whole.end + usize::from(whole.is_empty());
+            // Unlike regex-lite's own iterator, Java takes an empty match right after another match.
+            if whole.is_empty() {
+                from += text[from..].chars().next().map_or(1, char::len_utf8);
+            }
             if !self.every || from > text.len() {
                 break;
             }
         }
-        replaced.extend_from_slice(&text[copied..]);
-        replaced
+        replaced + &text[copied..]
     }
 }
 
-fn fill(pieces: &[Piece], add: impl Fn(usize, &mut Vec<char>)) -> Vec<char> {
-    let mut filled = Vec::new();
+fn fill<'a>(pieces: &[Piece], value: impl Fn(usize) -> &'a str) -> String {
+    let mut filled = String::new();
     for piece in pieces {
         match piece {
             Piece::Char(char) => filled.push(*char),
-            Piece::Number(number) => add(*number, &mut filled),
+            Piece::Number(number) => filled += value(*number),
         }
     }
     filled
 }
 
-/// Parses text with references such as `$1`. In the text of a replacement a backslash makes the
-/// next character plain, and a number ends before the digit that would make it too large.
-fn pieces(text: &str, replacement: bool, number_max: usize) -> Result<Vec<Piece>, String> {
+/// Parses text with references such as `$1`. In the replacement for a pattern a backslash makes the
+/// next character plain, a number ends before the digit that would make it too large, and `${name}`
+/// is a named group.
+fn pieces(text: &str, of: Option<&Pattern>, number_max: usize) -> Result<Vec<Piece>, String> {
+    let replacement = of.is_some();
     let mut pieces = Vec::new();
     let mut chars = text.chars().peekable();
     while let Some(char) = chars.next() {
@@ -225,6 +231,12 @@ fn pieces(text: &str, replacement: bool, number_max: usize) -> Result<Vec<Piece>
         }
         if char != '$' {
             pieces.push(Piece::Char(char));
+            continue;
+        }
+        if let Some(pattern) = of.filter(|_| chars.next_if_eq(&'{').is_some()) {
+            let name: String = std::iter::from_fn(|| chars.next_if(|it| *it != '}')).collect();
+            let number = chars.next().and(pattern.group_named(&name));
+            pieces.push(Piece::Number(number.ok_or("${…} names no group")?));
             continue;
         }
         let digit = chars.next().and_then(|char| char.to_digit(10)).ok_or("$ without a number")?;
@@ -324,6 +336,11 @@ mod tests {
             ("RULE:[1:$1]s/z*/-/g", "bob@R", "-b-o-b-"),
             (r"RULE:[1:$1@$0](^.*@R$)s/^(.*)@(R)$/$1_$2/g", "bob@R", "bob_R"),
             (r"RULE:[1:$1]s/(o)(x)?/$12\$\\$2/", "bob@R", r"bo2$\b"),
+            (r"RULE:[2:$1@$0](.*@\QB.R\E$)s/@\QB.R\E$//DEFAULT", "bob/h@B.R", "bob"),
+            ("RULE:[1:$1](zk[0-9]{2})s/[0-9]+//", "zk01@R", "zk"),
+            ("RULE:[1:$1]s/([a-z]*)+-/$1x/", "web-1@R", "x1"),
+            ("RULE:[1:$1]s/(?<first>.).*/${first}/", "bob@R", "b"),
+            ("RULE:[1:$1]", "bob\r@R", "bob\r@R"),
             // The result is no plain name: with a slash or @, or empty.
             ("RULE:[1:$1@$0] RULE:[1:$1]", "bob@R", "bob@R"),
             ("RULE:[2:$1/$2]", "bob/h@R", "bob/h@R"),
@@ -354,9 +371,13 @@ mod tests {
             ("RULE:[1:$2]", &format!("$2 does not exist; {names}")),
             ("RULE:[1:$]", &format!("$ without a number; {names}")),
             ("RULE:[1:$1](a", "the ( after ] has no )"),
-            ("RULE:[1:$1](a{2})", "in (…): { is not supported; write \\{ for the character"),
+            (r"RULE:[1:$1](a\b)", r"in (…): \b is not supported"),
             ("RULE:[1:$1]s/a/b", "s/from/to/ needs three slashes"),
-            ("RULE:[1:$1]s/a*?/b/", "in s/…/: ? after a repetition is not supported"),
+            ("RULE:[1:$1]s/(a/b/", "in s/…/: a ( has no )"),
+            (
+                "RULE:[1:$1]s/((a)b)*/$2/",
+                "the text of group 2, inside a repeated group, is not kept; use the outer group",
+            ),
             ("RULE:[1:$1]s/a/$1/", "$1 does not exist in s/from/to/; write \\$ for the character"),
             ("RULE:[1:$1]s/a/b/L", "what follows its last / or bracket is not understood"),
         ] {

@@ -1,5 +1,6 @@
 //! Tests that need other software: Apache's servers and C client, Kerberos, valgrind, btrfs.
 
+mod beside;
 mod capi;
 mod chains;
 mod client_cpp;
@@ -15,4 +16,5 @@ mod mixed;
 mod mixed_workload;
 mod races;
 mod releases;
+mod rules;
 mod secrets;
