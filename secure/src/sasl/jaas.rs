@@ -118,7 +118,24 @@ impl std::error::Error for Fault {}
 /// properties.
 pub fn parse(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<File, Fault> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    read(text, property, Reading::Java).or_else(|_| read(text, property, Reading::Intended))
+}
+
+/// Some slips have a meaning for Java that their author did not intend. It counts if the whole file can be
+/// read that way.
+#[derive(Clone, Copy, PartialEq)]
+enum Reading {
+    Java,
+    Intended,
+}
+
+fn read(
+    text: &str,
+    property: &dyn Fn(&str) -> Option<String>,
+    reading: Reading,
+) -> Result<File, Fault> {
     let mut parser = Parser {
+        reading,
         rest: text,
         at: Position { line: 1, column: 1 },
         token: Token::End,
@@ -170,6 +187,7 @@ enum Wanted {
 }
 
 struct Parser<'a> {
+    reading: Reading,
     rest: &'a str,
     at: Position,
     /// The current token, not yet consumed.
@@ -181,6 +199,10 @@ struct Parser<'a> {
 
 impl Parser<'_> {
     fn section(&mut self) -> Result<Section, Fault> {
+        if let (Token::Mark(mark), Reading::Java) = (&self.token, self.reading) {
+            self.token = Token::Word(mark.to_string());
+            self.warn(self.token_at, "this section has no name; give it one");
+        }
         let name = self.word("the name of a section")?;
         self.mark('{', "after the name of a section")?;
         let mut modules = Vec::new();
@@ -195,6 +217,9 @@ impl Parser<'_> {
     fn module(&mut self) -> Result<Module, Fault> {
         let class = self.word("the class of a module, or }")?;
         let at = self.token_at;
+        if class.is_empty() {
+            self.warn(at, "Java needs the class of a module before this; add it");
+        }
         let flag = self.word("required, requisite, sufficient or optional")?.to_ascii_lowercase();
         if !matches!(&*flag, "required" | "requisite" | "sufficient" | "optional") {
             let what = "after its class a module needs required, requisite, sufficient or optional";
@@ -236,11 +261,14 @@ impl Parser<'_> {
                         quotes, and a module ends with ;";
             return Err(self.token_at.fault(what));
         }
-        self.next(Wanted::Value)?;
+        self.next(if self.reading == Reading::Java { Wanted::Any } else { Wanted::Value })?;
         let at = self.token_at;
         let value = self.word("the value of an option, in double quotes")?;
-        let value = self.expand(&key, &value).map_err(|what| at.fault(what))?;
-        Ok((key, value))
+        let expanded = self.expand(&key, &value).map_err(|what| at.fault(what))?;
+        if expanded.is_empty() && !value.is_empty() {
+            self.warn(at, "Java refuses a ${…} that leaves the value empty; set the property");
+        }
+        Ok((key, expanded))
     }
 
     /// Replaces `${name}` in a value. As in Java, `${{…}}` and an unclosed `${` stay unchanged.
@@ -300,7 +328,7 @@ impl Parser<'_> {
         if self.token == Token::Mark(';') {
             return self.next(Wanted::Any);
         }
-        if self.token != Token::End && !goes_on(&self.token) {
+        if self.reading == Reading::Java || (self.token != Token::End && !goes_on(&self.token)) {
             return Err(self.unexpected(&format!("; {place}")));
         }
         self.warn(self.token_at, format!("Java needs ; {place}; add it"));
@@ -350,15 +378,26 @@ impl Parser<'_> {
         loop {
             let start = self.at;
             if self.rest.starts_with("/*") {
-                let end = self.rest[2..].find("*/").map(|end| end + 2);
-                let end = end.ok_or_else(|| start.fault("this comment has no end; add */"))?;
-                self.bump_to(end + 2);
+                let end = self.rest[2..].find("*/").map(|end| end + 4);
+                if end.is_none() {
+                    let what = "this comment has no end; add */";
+                    if self.reading == Reading::Intended {
+                        return Err(start.fault(what));
+                    }
+                    self.warn(start, what);
+                }
+                self.bump_to(end.unwrap_or(self.rest.len()));
             } else if self.rest.starts_with("//") {
                 self.skip_line();
             } else if self.rest.starts_with('/') && wanted != Wanted::Value {
                 self.warn(start, "a slash outside double quotes begins a comment, as in Java");
+                if self.reading == Reading::Java {
+                    // Java passes over the next character, even if that ends the line.
+                    self.bump();
+                    self.bump();
+                }
                 self.skip_line();
-            } else if self.rest.starts_with('#') && wanted != Wanted::Value {
+            } else if self.rest.starts_with('#') && self.token != Token::Mark('=') {
                 self.warn(start, "Java allows no comment with #; write //");
                 self.skip_line();
             } else if self.rest.starts_with(|char| char <= ' ') {
@@ -373,7 +412,7 @@ impl Parser<'_> {
         self.bump_to(self.rest.find(['\n', '\r']).unwrap_or(self.rest.len()));
     }
 
-    /// A word without quotes. Java allows only letters, digits and `. _ - $` in it.
+    /// A word without quotes. Java allows only letters, digits and `. _ - $ *` in it.
     fn bare(&mut self, wanted: Wanted) -> Result<String, Fault> {
         let start = self.at;
         let is_path = wanted == Wanted::Value && self.rest.starts_with('/');
@@ -386,7 +425,7 @@ impl Parser<'_> {
             return Err(self.at.fault("a word with # or a single quote needs double quotes"));
         }
         let is_java =
-            |char: char| !char.is_ascii() || char.is_alphanumeric() || "._-$".contains(char);
+            |char: char| char >= '\u{a0}' || char.is_alphanumeric() || "._-$*".contains(char);
         if word.contains(['“', '”', '„', '‘', '’', '«', '»']) {
             self.warn(start, "typographic quotes are a part of the word, as in Java; type \"");
         } else if !word.chars().all(is_java) {
@@ -409,7 +448,9 @@ impl Parser<'_> {
                     Some(char) => word.push(self.escaped(char)),
                     None => return Err(start.fault(UNCLOSED)),
                 },
-                Some('\n' | '\r') if !word.trim_end().ends_with([';', '}']) => {
+                Some('\n' | '\r')
+                    if self.reading == Reading::Java || !word.trim_end().ends_with([';', '}']) =>
+                {
                     self.warn(start, "this quote has no end; it is closed at the end of its line");
                     return Ok(word);
                 }

@@ -10,6 +10,7 @@ mod disk_full;
 mod dropin;
 mod foreign_tls;
 mod gssapi;
+mod jaas;
 mod kerberos;
 mod key_stores;
 mod mixed;

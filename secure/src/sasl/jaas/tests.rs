@@ -1,4 +1,4 @@
-//! The results for input without warnings were compared with Java 17.
+//! Examples of each rule. `tests/tests/interop/jaas` compares random files with what Java reads.
 
 use super::*;
 
@@ -69,7 +69,7 @@ fn a_file_has_sections_modules_and_options() {
 fn values_are_what_java_makes_of_them() {
     for (text, expected) in [
         (r#"k="v"b="w";"#, "k=v b=w"),
-        ("k=a-b.c$d_e;", "k=a-b.c$d_e"),
+        ("k=a-b.c$d_e*;", "k=a-b.c$d_e*"),
         ("k=üx m=é;", "k=üx m=é"),
         (r#"k="";"#, "k="),
         (r#""user_a@b"=c;"#, "user_a@b=c"),
@@ -97,6 +97,7 @@ fn what_is_clear_is_taken_with_a_warning() {
         ("k=/etc/zk/a.keytab m=n;", "k=/etc/zk/a.keytab m=n", quotes),
         ("# k=x\nm=n;", "m=n", "Java allows no comment with #; write //"),
         ("k=a/b\nm=n;", "k=a m=n", "a slash outside double quotes begins a comment, as in Java"),
+        ("k=/ a\nb;", "k=b", "a slash outside double quotes begins a comment, as in Java"),
         ("k=a, m=n;", "k=a m=n", "Java allows no comma between options; remove it"),
         ("k=a", "k=a", "Java needs ; after the last option of a module; add it"),
         ("k=a m=b k=c;", "k=c m=b", "k appears twice; the later one counts"),
@@ -114,6 +115,8 @@ fn what_is_clear_is_taken_with_a_warning() {
         file.warnings,
         [format!("line 2, column 1: {expected}"), format!("line 2, column 20: {expected}")]
     );
+    let file = parse("A { }; /* B { };", &property).unwrap();
+    assert_eq!(file.warnings, ["line 1, column 8: this comment has no end; add */"]);
     let many = "1=2 ".repeat(1000);
     assert_eq!(options(&many).unwrap().1.len(), WARNINGS_MAX);
 }
