@@ -5,11 +5,11 @@ import subprocess
 import pytest
 from zk import free_ports, wait
 
+# `rdns` is set as in kazoo's own init_krb5.sh: its client asks for a ticket for 127.0.0.1.
 REALM = """
 [libdefaults]
  default_realm = KAZOOTEST.ORG
  dns_lookup_kdc = false
- dns_canonicalize_hostname = false
  rdns = false
  udp_preference_limit = 1
 [kdcdefaults]

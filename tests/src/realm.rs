@@ -31,6 +31,7 @@ impl Realm {
         for (principal, keytab) in [
             ("zookeeper/localhost", "server"),
             ("other/localhost", "other"),
+            ("zookeeper/127.0.0.1", "numeric"),
             ("alice", "alice"),
             ("bob/host1", "bob"),
         ] {
@@ -58,8 +59,8 @@ impl Realm {
         let folder = self.folder().display();
         let text = format!(
             "[libdefaults]\n default_realm = EXAMPLE.TEST\n dns_lookup_kdc = false\n \
-             dns_lookup_realm = false\n dns_canonicalize_hostname = false\n rdns = false\n \
-             qualify_shortname = \"\"\n udp_preference_limit = 1\n\
+             dns_lookup_realm = false\n udp_preference_limit = 1\n\
+             [domain_realm]\n .elsewhere.test = ELSEWHERE.TEST\n\
              [realms]\n EXAMPLE.TEST = {{\n  kdc = 127.0.0.1:{port}\n }}\n"
         );
         fs::write(self.folder().join("krb5.conf"), text).unwrap();
@@ -79,7 +80,8 @@ impl Realm {
             ("KRB5_CONFIG", format!("{folder}/krb5.conf")),
             ("KRB5_KDC_PROFILE", format!("{folder}/kdc.conf")),
             ("KRB5CCNAME", format!("{folder}/tickets")),
-            ("KRB5RCACHENAME", format!("file2:{folder}/replays")),
+            // As under a read-only root, the library cannot write its own replay cache.
+            ("KRB5RCACHEDIR", "/proc".to_owned()),
             (FOLDER, folder.to_string()),
         ]
     }

@@ -183,9 +183,10 @@ pub struct Initiator {
 }
 
 impl Initiator {
-    /// `service` is `zookeeper/host`, and with `@REALM` exactly this principal. With a keytab the
-    /// library gets tickets when it needs them; without one they come from the user's ticket cache
-    /// (`kinit`). Without `principal` the client is the first one of its keytab or cache.
+    /// `service` is `zookeeper/host`, whose host is taken in lower case and never looked up, and with
+    /// `@REALM` exactly this principal. With a keytab the library gets tickets when it needs them;
+    /// without one they come from the user's ticket cache (`kinit`).
+    /// Without `principal` the client is the first one of its keytab or cache.
     pub fn new(
         library: Library,
         service: &str,
@@ -225,7 +226,12 @@ impl Initiator {
     fn target(&self) -> Result<Name, String> {
         let gss = self.library.gss;
         let name = match self.service.split_once('/') {
-            Some((service, host)) if !host.contains('@') => gss.service(service, host),
+            Some((service, host)) if !host.contains('@') => {
+                let host = host.trim_end_matches('.').to_ascii_lowercase();
+                // With an empty realm the library asks the KDC of the client's own.
+                gss.realm_of(&host)
+                    .and_then(|realm| gss.principal(&format!("{service}/{host}@{realm}")))
+            }
             _ => gss.principal(&self.service),
         };
         name.map_err(|text| format!("service {}: {text}", shown(&self.service)))

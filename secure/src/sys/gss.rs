@@ -10,12 +10,12 @@ use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
 use std::sync::OnceLock;
 
+use super::realms::Realms;
+
 const LIBRARY: &CStr = c"libgssapi_krb5.so.2";
 
 /// Kerberos 5, the only mechanism that is used: 1.2.840.113554.1.2.2.
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
-/// A name `service@host`: 1.2.840.113554.1.2.1.4.
-const HOST_BASED: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x01\x04";
 /// A name `service/host@REALM`: 1.2.840.113554.1.2.2.1.
 const PRINCIPAL: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01";
 
@@ -142,6 +142,7 @@ struct Functions {
     release_name: unsafe extern "C" fn(*mut u32, *mut Handle) -> u32,
     release_credential: unsafe extern "C" fn(*mut u32, *mut Handle) -> u32,
     delete_context: unsafe extern "C" fn(*mut u32, *mut Handle, *mut Buffer) -> u32,
+    realms: Realms,
 }
 
 /// The open library.
@@ -163,29 +164,35 @@ impl Library {
 
     /// A name of the form `service/host@REALM`, or without a realm for the default one.
     pub fn principal(self, text: &str) -> Result<Name, String> {
-        self.name(text, PRINCIPAL)
-    }
-
-    /// The name of a service on a host, for which the library chooses the realm.
-    pub fn service(self, service: &str, host: &str) -> Result<Name, String> {
-        self.name(&format!("{service}@{host}"), HOST_BASED)
-    }
-
-    fn name(self, text: &str, kind: &[u8]) -> Result<Name, String> {
         let mut name = Name { library: self, raw: null_mut() };
         let mut minor = 0;
         // SAFETY: the text and the kind are only read during the call, and the name is ours to
         // release.
         let major = unsafe {
-            (self.functions.import)(&mut minor, &input(text.as_bytes()), &oid(kind), &mut name.raw)
+            (self.functions.import)(
+                &mut minor,
+                &input(text.as_bytes()),
+                &oid(PRINCIPAL),
+                &mut name.raw,
+            )
         };
         self.check(major, minor).map(|()| name)
     }
 
+    /// The realm that `[domain_realm]` of `krb5.conf` gives to a host; empty if it gives none.
+    pub fn realm_of(self, host: &str) -> Result<String, String> {
+        self.functions.realms.of(host)
+    }
+
     /// A credential that accepts clients with the keys of this name in a keytab, or with all of
-    /// them.
+    /// them. Replays are detected in memory. MIT's library can do that from version 1.18 on; an
+    /// older one writes its own file.
     pub fn acceptor(self, name: Option<&Name>, keytab: &str) -> Result<Credential, String> {
-        self.credential(name, ACCEPT, &[(c"keytab", keytab)])
+        let keytab = (c"keytab", keytab);
+        let with = |cache| self.credential(name, ACCEPT, &[keytab, (c"rcache", cache)]).ok();
+        super::replays::cache()
+            .and_then(with)
+            .map_or_else(|| self.credential(name, ACCEPT, &[keytab]), Ok)
     }
 
     /// A credential from the user's ticket cache, or from a keytab. Tickets from a keytab are kept
@@ -324,6 +331,12 @@ impl Functions {
                 release_name: symbol(library, c"gss_release_name")?,
                 release_credential: symbol(library, c"gss_release_cred")?,
                 delete_context: symbol(library, c"gss_delete_sec_context")?,
+                realms: Realms {
+                    open: symbol(library, c"krb5_init_context")?,
+                    close: symbol(library, c"krb5_free_context")?,
+                    find: symbol(library, c"krb5_get_host_realm")?,
+                    release: symbol(library, c"krb5_free_host_realm")?,
+                },
             })
         }
     }

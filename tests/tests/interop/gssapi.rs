@@ -76,6 +76,16 @@ fn with_a_realm() {
     // With the tickets of kinit, and a service that is named in full.
     let cached = Initiator::new(library, "zookeeper/localhost@EXAMPLE.TEST", None, None);
     assert_eq!(exchange(&cached, &server), done("alice@EXAMPLE.TEST"));
+    // DNS maps this address back to `localhost`.
+    let numeric = Acceptor::new(library, &keytab("numeric"), "zookeeper/127.0.0.1");
+    let to = |service| Initiator::new(library, service, Some(&keytab("alice")), None);
+    assert_eq!(exchange(&to("zookeeper/127.0.0.1"), &numeric), done("alice@EXAMPLE.TEST"));
+    assert_eq!(exchange(&to("zookeeper/LocalHost."), &server), done("alice@EXAMPLE.TEST"));
+    let step = to("zookeeper/zk1.elsewhere.test").open().step(b"");
+    assert!(
+        matches!(&step, ClientStep::Refused(why) if why.contains("ELSEWHERE.TEST")),
+        "{step:?}"
+    );
 
     let ClientStep::Continue(ticket) = alice.open().step(b"") else { panic!("no ticket") };
     let mut first = server.open();
