@@ -1,4 +1,4 @@
-//! The encryption of keys and stores: the schemes of PKCS#5 and PKCS#12.
+//! The encryption of keys and stores: the schemes of PKCS#5 and PKCS#12, and OpenSSL's older one.
 //!
 //! A password becomes a key by many rounds of hashing, and the file sets their number. So each
 //! store has one budget of rounds, whatever the number of its entries.
@@ -7,6 +7,7 @@ use std::num::NonZeroU32;
 
 use aes::cipher::generic_array::GenericArray;
 use aes::cipher::{BlockDecrypt, KeyInit};
+use md5::{Digest, Md5};
 use ring::{digest, hmac, pbkdf2};
 
 use super::{KeyError, StoreError, ber};
@@ -16,6 +17,7 @@ use crate::certificate::der::{self, Reader};
 const FIELD: &str = "encryption's description";
 
 /// PKCS#5: 1.2.840.113549.1.5.
+const PBES1: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5];
 const PBES2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 13];
 const PBKDF2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 12];
 const PBMAC1: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 14];
@@ -72,6 +74,11 @@ pub fn decrypt(
         let plain = pbes2(algorithm.inside(der::SEQUENCE, FIELD)?, data, password, budget)?;
         return plain.filter(|plain| is_sequence(plain)).ok_or(StoreError::WrongPassword);
     }
+    if let Some([scheme @ (3 | 6 | 10 | 11)]) = oid.strip_prefix(PBES1) {
+        let plain =
+            pbes1(*scheme, algorithm.inside(der::SEQUENCE, FIELD)?, data, password, budget)?;
+        return plain.filter(|plain| is_sequence(plain)).ok_or(StoreError::WrongPassword);
+    }
     let Some([cipher]) = oid.strip_prefix(PKCS12) else { return Err(unsupported(oid)) };
     let (key_bytes, iv_bytes) = match cipher {
         3 => (24, 8),
@@ -88,8 +95,7 @@ pub fn decrypt(
         let key = pkcs12_key(hash, KeyUse::Key, &password, salt, rounds, key_bytes);
         let iv = pkcs12_key(hash, KeyUse::Iv, &password, salt, rounds, iv_bytes);
         let plain = match cipher {
-            3 => cbc(&des::TdesEde3::new(GenericArray::from_slice(&key)), &iv, data),
-            4 => cbc(&des::TdesEde2::new(GenericArray::from_slice(&key)), &iv, data),
+            3 | 4 => block_cipher(Family::Des, &key, &iv, data),
             _ => cbc(&rc2::Rc2::new_with_eff_key_len(&key, key.len() * 8), &iv, data),
         };
         if let Some(plain) = plain.filter(|plain| is_sequence(plain)) {
@@ -101,6 +107,70 @@ pub fn decrypt(
 
 fn is_sequence(plain: &[u8]) -> bool {
     plain.first() == Some(&der::SEQUENCE) && ber::definite(plain).is_ok()
+}
+
+/// RFC 8018, section 6.1. The schemes 3 and 6 hash with MD5, 10 and 11 with SHA-1; 3 and 10 encrypt
+/// with DES, 6 and 11 with RC2.
+fn pbes1(
+    scheme: u8,
+    mut parameters: Reader<'_>,
+    data: &[u8],
+    password: &str,
+    budget: &mut Budget,
+) -> Result<Option<Vec<u8>>, StoreError> {
+    let mut sum = [password.as_bytes(), parameters.body(der::OCTETS, FIELD)?].concat();
+    for _ in 0..budget.spend(parameters.number(FIELD)?)?.get() {
+        sum = match scheme {
+            3 | 6 => Md5::digest(&sum).to_vec(),
+            _ => sha1::Sha1::digest(&sum).to_vec(),
+        };
+    }
+    let (key, iv) = (&sum[..8], &sum[8..16]);
+    Ok(match scheme {
+        3 | 10 => block_cipher(Family::Des, key, iv, data),
+        _ => cbc(&rc2::Rc2::new_with_eff_key_len(key, 64), iv, data),
+    })
+}
+
+/// Decrypts a PEM key by its header `DEK-Info`: the cipher, a comma, and the IV in hexadecimal. The key
+/// is a chain of MD5 sums, each of the one before, the password and the IV's first eight bytes.
+pub fn decrypt_pem(info: &str, data: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
+    let (name, iv) = info.split_once(',').ok_or(Malformed { field: FIELD })?;
+    let (family, key_bytes) = match &*name.to_ascii_uppercase() {
+        "DES-CBC" => (Family::Des, 8),
+        "DES-EDE3-CBC" => (Family::Des, 24),
+        "AES-128-CBC" => (Family::Aes, 16),
+        "AES-192-CBC" => (Family::Aes, 24),
+        "AES-256-CBC" => (Family::Aes, 32),
+        _ => return Err(KeyError::Encryption(name.to_owned()).into()),
+    };
+    let byte = |at| u8::from_str_radix(iv.get(at..at + 2)?, 16).ok();
+    let iv: Option<Vec<u8>> = (0..iv.len()).step_by(2).map(byte).collect();
+    let iv = iv.filter(|iv| iv.len() >= 8).ok_or(Malformed { field: FIELD })?;
+    let sum = |before: &[u8]| Md5::digest([before, password.as_bytes(), &iv[..8]].concat());
+    let first = sum(&[]);
+    let key = [first, sum(&first)].concat();
+    let plain = block_cipher(family, &key[..key_bytes], &iv, data);
+    plain.filter(|plain| is_sequence(plain)).ok_or(StoreError::WrongPassword)
+}
+
+/// Ciphers that differ in the length of their keys.
+#[derive(Clone, Copy)]
+enum Family {
+    Des,
+    Aes,
+}
+
+/// Decrypts with the cipher of the family that takes a key of this length.
+fn block_cipher(family: Family, key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
+    match (family, key.len()) {
+        (Family::Des, 8) => cbc(&des::Des::new(key.into()), iv, data),
+        (Family::Des, 16) => cbc(&des::TdesEde2::new(key.into()), iv, data),
+        (Family::Des, _) => cbc(&des::TdesEde3::new(key.into()), iv, data),
+        (Family::Aes, 16) => cbc(&aes::Aes128::new(key.into()), iv, data),
+        (Family::Aes, 24) => cbc(&aes::Aes192::new(key.into()), iv, data),
+        (Family::Aes, _) => cbc(&aes::Aes256::new(key.into()), iv, data),
+    }
 }
 
 fn pbes2(
@@ -120,13 +190,8 @@ fn pbes2(
     };
     let iv = cipher.body(der::OCTETS, FIELD)?;
     let (key, _) = pbkdf2_key(hashing, Some(key_bytes), password, budget)?;
-    let key = key.as_slice();
-    Ok(match (oid, key_bytes) {
-        (DES_EDE3_CBC, _) => cbc(&des::TdesEde3::new(GenericArray::from_slice(key)), iv, data),
-        (_, 16) => cbc(&aes::Aes128::new(GenericArray::from_slice(key)), iv, data),
-        (_, 24) => cbc(&aes::Aes192::new(GenericArray::from_slice(key)), iv, data),
-        _ => cbc(&aes::Aes256::new(GenericArray::from_slice(key)), iv, data),
-    })
+    let family = if oid == DES_EDE3_CBC { Family::Des } else { Family::Aes };
+    Ok(block_cipher(family, &key, iv, data))
 }
 
 /// Derives a key from a password by PBKDF2; returns the key and the hash algorithm. Without

@@ -45,8 +45,6 @@ pub enum KeyError {
     NoPassword,
     /// The password opens the store, but not the key in it.
     PasswordOfItsOwn,
-    /// A PEM key with `Proc-Type: 4,ENCRYPTED`.
-    OldEncryption,
     /// An encryption that is not supported, by its name or object identifier.
     Encryption(String),
     /// More rounds of password hashing than the limit.
@@ -146,10 +144,6 @@ impl fmt::Display for KeyError {
             KeyError::PasswordOfItsOwn => out.write_str(
                 "the password opens the store but not the private key in it; give both the same \
                  password: keytool -keypasswd, or keytool -importkeystore into a new store",
-            ),
-            KeyError::OldEncryption => out.write_str(
-                "the private key is encrypted in the old way of openssl (Proc-Type: 4,ENCRYPTED); \
-                 convert it: openssl pkcs8 -topk8 -in OLD -out NEW.pem",
             ),
             KeyError::Encryption(name) => write!(
                 out,

@@ -215,10 +215,14 @@ fn pem_key(
 ) -> Result<(PrivateKeyDer<'static>, Vec<String>), StoreError> {
     let block = blocks.iter().find(|block| block.kind.ends_with("PRIVATE KEY"));
     let block = block.ok_or(StoreError::NoKey)?;
-    if block.has_old_encryption() {
-        return Err(KeyError::OldEncryption.into());
+    let is_encrypted = block.cipher().is_some() || block.kind == "ENCRYPTED PRIVATE KEY";
+    let mut der = block.decode()?;
+    if is_encrypted && password.is_empty() {
+        return Err(KeyError::NoPassword.into());
     }
-    let der = block.decode()?;
+    if let Some(info) = block.cipher() {
+        der = cipher::decrypt_pem(info, &der, password)?;
+    }
     let key = match block.kind {
         "PRIVATE KEY" => PrivatePkcs8KeyDer::from(der).into(),
         "RSA PRIVATE KEY" => PrivatePkcs1KeyDer::from(der).into(),
@@ -231,8 +235,7 @@ fn pem_key(
         kind => return Err(KeyError::Unsupported(format!("is of the kind {kind}")).into()),
     };
     let needless = "the key store has a password, but its private key is not encrypted";
-    let warnings = if password.is_empty() { Vec::new() } else { vec![needless.to_owned()] };
-    Ok((key, warnings))
+    Ok((key, Vec::from_iter((!is_encrypted && !password.is_empty()).then(|| needless.to_owned()))))
 }
 
 fn pem_certificates(blocks: &[pem::Block<'_>]) -> Result<Vec<Vec<u8>>, StoreError> {

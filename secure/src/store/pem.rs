@@ -11,6 +11,7 @@ use super::StoreError;
 
 const BEGIN: &[u8] = b"-----BEGIN ";
 const DASHES: &[u8] = b"-----";
+const ENCRYPTION: &[u8] = b"DEK-Info:";
 /// Longest label of a block; a begin line with a longer one is ignored.
 const KIND_BYTES_MAX: usize = 64;
 
@@ -32,16 +33,25 @@ pub struct Block<'a> {
 }
 
 impl Block<'_> {
-    /// True when the content is encrypted in the way that openssl had before PKCS#8.
-    pub fn has_old_encryption(&self) -> bool {
-        find(self.body, b"Proc-Type:").is_some() && find(self.body, b"ENCRYPTED").is_some()
+    /// The value of the header `DEK-Info`, which a key has that is encrypted in OpenSSL's older form,
+    /// and what follows that line.
+    fn encryption(&self) -> Option<(&str, &[u8])> {
+        let rest = self.body[find(self.body, ENCRYPTION)? + ENCRYPTION.len()..].trim_ascii_start();
+        let (value, rest) = rest.split_at(rest.iter().position(u8::is_ascii_whitespace)?);
+        Some((std::str::from_utf8(value).ok()?, rest))
+    }
+
+    /// How the bytes are encrypted, if a header has that.
+    pub fn cipher(&self) -> Option<&str> {
+        self.encryption().map(|(value, _)| value)
     }
 
     /// The bytes that the block holds.
     pub fn decode(&self) -> Result<Vec<u8>, StoreError> {
         let damaged = || StoreError::DamagedBlock { kind: self.kind.to_owned(), line: self.line };
+        let body = self.encryption().map_or(self.body, |(_, rest)| rest);
         let text: Vec<u8> =
-            self.body.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
+            body.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
         if !self.ends || text.is_empty() {
             return Err(damaged());
         }

@@ -126,7 +126,8 @@ fn a_key_that_does_not_belong_to_its_certificate_is_refused() {
 #[test]
 fn what_cannot_be_used_is_named() {
     let Pems { root, leaf, key, .. } = pems();
-    let old_key = key.replacen("KEY-----\n", "KEY-----\nProc-Type: 4,ENCRYPTED\n\n", 1);
+    let headers = "KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: IDEA-CBC,0011223344556677\n\n";
+    let old_key = key.replacen("KEY-----\n", headers, 1);
     let cut = &leaf[..leaf.len() / 2];
     let line = key.lines().count() + 1;
     let damaged = format!("the block CERTIFICATE that begins in line {line} is damaged");
@@ -139,7 +140,7 @@ fn what_cannot_be_used_is_named() {
         (&certificate, "openssl x509 -inform der"),
         (leaf.as_bytes(), "no private key found"),
         (key.as_bytes(), "no certificate for the private key"),
-        (format!("{leaf}{old_key}").as_bytes(), "openssl pkcs8 -topk8"),
+        (format!("{leaf}{old_key}").as_bytes(), "set the password"),
         (format!("{key}{cut}").as_bytes(), &damaged),
         (&vec![b' '; BYTES_MAX + 1], "more than a store may have"),
     ] {
@@ -147,6 +148,8 @@ fn what_cannot_be_used_is_named() {
         assert!(found.contains(error), "{found}");
         assert!(!found.contains('\n') && !found.ends_with('.'), "{found}");
     }
+    let unknown = identity((leaf + &old_key).as_bytes(), "secret").unwrap_err();
+    assert_eq!(unknown, KeyError::Encryption("IDEA-CBC".to_owned()).into());
     assert_eq!(trusted(key.as_bytes(), "").unwrap_err(), StoreError::NothingTrusted);
     assert_eq!(revoked(key.as_bytes()).unwrap_err(), StoreError::NothingRevoked);
 }

@@ -75,8 +75,10 @@ fn encrypted_keys_of_openssl_are_read() {
     let folder = Folder::new("encrypted-keys");
     folder.issue("-algorithm EC -pkeyopt ec_paramgen_curve:P-384");
     let check = |options: &str| {
+        let command = if options.starts_with("-trad") { "pkey" } else { "pkcs8 -topk8" };
         folder.run(&format!(
-            "openssl pkcs8 -topk8 -in key.pem -passout pass:secret -out enc.pem {options}"
+            "openssl {command} -provider legacy -provider default -in key.pem -passout pass:secret \
+             -out enc.pem {options}"
         ));
         let file = [folder.read("leaf.pem"), folder.read("enc.pem")].concat();
         let wrong = store::identity(&file, "Secret").unwrap_err();
@@ -90,7 +92,13 @@ fn encrypted_keys_of_openssl_are_read() {
             assert_eq!(wrong, StoreError::WrongPassword, "{cipher} {hash}");
         }
     }
-    assert_eq!(check("-v1 PBE-SHA1-3DES").0.unwrap(), ["CN=zk1"]);
+    let schemes = ["SHA1-3DES", "MD5-DES", "SHA1-DES", "MD5-RC2-64", "SHA1-RC2-64"];
+    let ciphers = ["des", "des3", "aes128", "aes192", "aes256"];
+    let schemes = schemes.map(|scheme| format!("-v1 PBE-{scheme}"));
+    for options in schemes.iter().chain(&ciphers.map(|cipher| format!("-traditional -{cipher}"))) {
+        let expected = (Ok(vec!["CN=zk1".to_owned()]), StoreError::WrongPassword);
+        assert_eq!(check(options), expected, "{options}");
+    }
     let scrypt = check("-scrypt").0.unwrap_err();
     assert_eq!(scrypt, KeyError::Encryption("scrypt".to_owned()).into());
 }
