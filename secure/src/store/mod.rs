@@ -227,10 +227,8 @@ fn pem_key(
         "PRIVATE KEY" => PrivatePkcs8KeyDer::from(der).into(),
         "RSA PRIVATE KEY" => PrivatePkcs1KeyDer::from(der).into(),
         "EC PRIVATE KEY" => PrivateSec1KeyDer::from(der).into(),
-        "ENCRYPTED PRIVATE KEY" if password.is_empty() => return Err(KeyError::NoPassword.into()),
         "ENCRYPTED PRIVATE KEY" => {
-            let key = pkcs12::decrypt_key(&der, password, budget)?;
-            return Ok((PrivatePkcs8KeyDer::from(key).into(), Vec::new()));
+            PrivatePkcs8KeyDer::from(pkcs12::decrypt_key(&der, password, budget)?).into()
         }
         kind => return Err(KeyError::Unsupported(format!("is of the kind {kind}")).into()),
     };
@@ -317,19 +315,18 @@ fn trusted_within(
             continue;
         }
         let certificate = CertificateDer::from(der);
-        let facts = certificate::read(&certificate);
-        let added = Trust::default().add(&certificate);
-        match (facts, added) {
-            (Ok(facts), Ok(())) => {
-                if let Some(problem) = authority_problem(&facts) {
+        match Trust::default().add(&certificate) {
+            Ok(facts) => {
+                if let Some(problem) = authority_problem(facts) {
                     warnings.push(format!("{}: {problem}", printable(&facts.subject)));
                 }
                 value.push(certificate);
             }
-            (Ok(Facts { subject, .. }), Err(error)) => {
-                warnings.push(format!("{} is not trusted: {error}", printable(&subject)));
+            Err(error) => {
+                let name = certificate::subject(&certificate);
+                let name = name.map_or("a certificate".to_owned(), |name| printable(&name));
+                warnings.push(format!("{name} is not trusted: {error}"));
             }
-            (Err(error), _) => warnings.push(format!("a certificate is not trusted: {error}")),
         }
     }
     if value.is_empty() {

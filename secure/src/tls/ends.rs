@@ -92,6 +92,7 @@ impl std::error::Error for Refusal {}
 #[derive(Clone, Debug)]
 pub struct Server {
     config: Arc<ServerConfig>,
+    verifier: Option<Arc<Verifier>>,
     tally: Arc<Tally>,
 }
 
@@ -105,9 +106,11 @@ impl Server {
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions(settings)?)
             .map_err(other)?;
-        let builder = match settings.clients {
-            ClientCertificates::None => builder.with_no_client_auth(),
-            _ => builder.with_client_cert_verifier(verifier(settings, &provider)?),
+        let asks = settings.clients != ClientCertificates::None;
+        let verifier = asks.then(|| verifier(settings, &provider)).transpose()?;
+        let builder = match verifier.clone() {
+            None => builder.with_no_client_auth(),
+            Some(verifier) => builder.with_client_cert_verifier(verifier),
         };
         let mut config = builder.with_cert_resolver(own(&settings.chain, key, &provider)?);
         config.ticketer = Ticketer::new().map_err(other)?;
@@ -120,12 +123,16 @@ impl Server {
         tally.set_authorities_expire_s([&settings.chain[1..], &settings.trusted[..]].map(|all| {
             all.iter().filter_map(|one| Some(certificate::read(one).ok()?.not_after)).min()
         }));
-        Ok(Server { config: Arc::new(config), tally: Arc::new(tally) })
+        Ok(Server { config: Arc::new(config), verifier, tally: Arc::new(tally) })
     }
 
     /// A connection that a client has opened.
     pub fn open(&self) -> Sealed {
-        Sealed::new(Engine::server(self.config.clone()), Handshake::new(&self.tally, false))
+        Sealed::new(
+            Engine::server(self.config.clone()),
+            self.verifier.clone(),
+            Handshake::new(&self.tally, false),
+        )
     }
 
     /// As [`Server::open`], for a caller that checks the client further: a complete handshake is
@@ -133,7 +140,7 @@ impl Server {
     pub fn open_on_probation(&self) -> Sealed {
         let mut handshake = Handshake::new(&self.tally, false);
         handshake.is_on_probation = true;
-        Sealed::new(Engine::server(self.config.clone()), handshake)
+        Sealed::new(Engine::server(self.config.clone()), self.verifier.clone(), handshake)
     }
 
     /// Where its handshakes are counted.
@@ -151,7 +158,7 @@ impl Server {
 #[derive(Clone, Debug)]
 pub struct Client {
     config: Arc<ClientConfig>,
-    names: Names,
+    verifier: Arc<Verifier>,
     tally: Arc<Tally>,
 }
 
@@ -159,11 +166,12 @@ impl Client {
     /// Checks the settings and prepares connections.
     pub fn new(settings: &Settings) -> Result<Client, Refusal> {
         let provider = provider(settings, true);
+        let verifier = verifier(settings, &provider)?;
         let builder = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions(settings)?)
             .map_err(other)?
             .dangerous()
-            .with_custom_certificate_verifier(verifier(settings, &provider)?);
+            .with_custom_certificate_verifier(verifier.clone());
         let mut config = match &settings.key {
             Some(key) if !settings.chain.is_empty() => {
                 builder.with_client_cert_resolver(own(&settings.chain, key, &provider)?)
@@ -171,7 +179,7 @@ impl Client {
             _ => builder.with_no_client_auth(),
         };
         config.resumption = Resumption::in_memory_sessions(SESSIONS_MAX);
-        Ok(Client { config: Arc::new(config), names: settings.names, tally: Arc::default() })
+        Ok(Client { config: Arc::new(config), verifier, tally: Arc::default() })
     }
 
     /// A connection to a server, by its host name or its address as text. Its first bytes wait for
@@ -180,13 +188,13 @@ impl Client {
         let server = match ServerName::try_from(name) {
             Ok(server) => server.to_owned(),
             // Nothing is compared with this address, and no name is sent for an address.
-            Err(_) if self.names == Names::Unchecked => {
+            Err(_) if self.verifier.names == Names::Unchecked => {
                 ServerName::from(std::net::IpAddr::from([0, 0, 0, 0]))
             }
             Err(_) => return Err(Refusal::Name(name.to_owned())),
         };
         let engine = Engine::client(self.config.clone(), server).map_err(other)?;
-        Ok(Sealed::new(engine, Handshake::new(&self.tally, true)))
+        Ok(Sealed::new(engine, Some(self.verifier.clone()), Handshake::new(&self.tally, true)))
     }
 
     /// Counts handshakes in `tally` from now on.
@@ -230,11 +238,11 @@ fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifi
     }
     let (mut trust, mut hints) = (Trust::default(), Vec::new());
     for trusted in &settings.trusted {
-        let facts = trust.add(trusted).and_then(|()| certificate::read(trusted));
+        let facts = trust.add(trusted);
         let cause = |it: certificate::Malformed| format!("the {} is damaged", it.field);
         let facts =
             facts.map_err(|it| Refusal::Trusted { subject: subject(trusted), cause: cause(it) })?;
-        hints.push(facts.subject_der);
+        hints.push(facts.subject_der.clone());
     }
     for list in &settings.revoked {
         trust.revoke(List::read(list).map_err(|cause| Refusal::Revoked { cause })?);

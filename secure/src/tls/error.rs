@@ -2,13 +2,16 @@
 
 use std::{fmt, io};
 
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, PeerIncompatible};
 
-use crate::certificate::{self, Facts, day, printable};
+use crate::certificate::{Facts, printable};
 use crate::trust::{Fault, Kind};
 
 use super::outcome::Outcome;
+
+const KEYS_USED_UP: &str = "the keys of this connection have encrypted as many records as TLSv1.2 \
+    allows; connect again, or enable TLSv1.3, which renews them";
 
 /// Why a connection failed. `Display` is one line with the cause and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +25,11 @@ impl Error {
     /// off.
     pub fn is_plain_text(&self) -> bool {
         self.outcome == Outcome::PlainText
+    }
+
+    /// Whether this side has ended a healthy connection, because it may encrypt no more.
+    pub fn has_used_up_keys(&self) -> bool {
+        self.text == KEYS_USED_UP
     }
 
     pub(super) fn new(text: impl Into<String>) -> Error {
@@ -62,9 +70,7 @@ impl Error {
             Cause::DecryptError => "a record was damaged on its way; check the proxies between \
                 the two sides"
                 .to_owned(),
-            Cause::EncryptError => "the keys of this connection have encrypted as many records as \
-                TLSv1.2 allows; connect again, or enable TLSv1.3, which renews them"
-                .to_owned(),
+            Cause::EncryptError => KEYS_USED_UP.to_owned(),
             Cause::FailedToGetCurrentTime => "the system's date is before 1970; set it".to_owned(),
             error => format!("tls failed: {error}; see the log of the other side"),
         };
@@ -77,19 +83,6 @@ impl Error {
             (quoted(&facts.subject), quoted(dialled), names_text(facts));
         let text = format!("the certificate of {subject} does not fit {dialled}: it {names}");
         Error { text, outcome: Outcome::Name }
-    }
-
-    /// An error if the certificate has expired since the first handshake. Resumption does not check
-    /// the certificate and issues a new ticket each time, so a session could otherwise last for
-    /// ever.
-    pub(super) fn if_expired(leaf: &CertificateDer<'_>) -> Option<Error> {
-        let facts = certificate::read(leaf).ok()?;
-        if facts.not_after >= seconds(UnixTime::now()) {
-            return None;
-        }
-        let (subject, day) = (quoted(&facts.subject), day(facts.not_after));
-        let text = format!("the certificate of {subject} expired on {day}; replace it");
-        Some(Error { text, outcome: Outcome::Expired })
     }
 }
 

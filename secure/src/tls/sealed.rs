@@ -8,6 +8,7 @@
 
 use std::cell::Cell;
 use std::io::{self, ErrorKind, Read, Write};
+use std::sync::Arc;
 use std::{fmt, mem};
 
 use rustls::pki_types::CertificateDer;
@@ -19,6 +20,8 @@ use super::outcome::Outcome;
 use super::queue::Queue;
 use super::settings::suite_name;
 use super::tally::Handshake;
+use super::verify::Verifier;
+use crate::trust::Role;
 
 /// Alert 70, protocol_version, as a record. rustls answers 40 to a ClientHello of TLS 1.1 and older
 /// when it lacks an extension that came with 1.2, and clients would report a failed handshake
@@ -68,6 +71,8 @@ enum ReadState {
 /// After each, [`Sealed::owed`] shows whether [`Sealed::flush`] has work.
 pub struct Sealed {
     engine: Engine,
+    /// `None` on a server that asks for no certificates.
+    verifier: Option<Arc<Verifier>>,
     /// Received ciphertext that is not consumed yet.
     kept: Queue,
     /// Nothing in `kept` can be used before more comes.
@@ -85,9 +90,14 @@ pub struct Sealed {
 }
 
 impl Sealed {
-    pub(super) fn new(engine: Engine, handshake: Handshake) -> Sealed {
+    pub(super) fn new(
+        engine: Engine,
+        verifier: Option<Arc<Verifier>>,
+        handshake: Handshake,
+    ) -> Sealed {
         let mut sealed = Sealed {
             engine,
+            verifier,
             kept: Queue::default(),
             is_settled: true,
             plain: Queue::default(),
@@ -452,11 +462,15 @@ impl Sealed {
         }
     }
 
-    /// Ends a resumed connection when the certificate of the other side has expired meanwhile, and
+    /// Ends a resumed connection when a certificate of the other side has expired meanwhile, and
     /// discards its data. `settled` is what the engine left over, if it had settled.
     fn has_expired(&mut self, settled: &mut [u8]) -> bool {
-        let leaf = self.certificates().and_then(|chain| chain.first());
-        let Some(error) = leaf.filter(|_| self.was_resumed()).and_then(Error::if_expired) else {
+        let role =
+            if matches!(self.engine, Engine::Server(_)) { Role::Client } else { Role::Server };
+        let resumed =
+            self.verifier.as_ref().zip(self.certificates()).filter(|_| self.was_resumed());
+        let Some(Err(error)) = resumed.map(|(verifier, chain)| verifier.check_again(chain, role))
+        else {
             return false;
         };
         let mut record = Vec::new();

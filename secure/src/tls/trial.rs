@@ -171,4 +171,57 @@ mod tests {
             assert_eq!(counted(server.tally()), expected);
         }
     }
+
+    /// Goal: neither side resumes a session after an issuer of the other has expired. An expired certificate that
+    /// is sent beside the path does no harm.
+    #[test]
+    fn an_expired_issuer_ends_resumption() {
+        use std::time::{Duration, Instant, UNIX_EPOCH};
+        let issue = |name: &str, life: Duration, by: Option<&rcgen::Issuer<'_, rcgen::KeyPair>>| {
+            let (mut params, key) =
+                (rcgen::CertificateParams::default(), rcgen::KeyPair::generate().unwrap());
+            params.distinguished_name.push(rcgen::DnType::CommonName, name);
+            params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+            params.not_after = rcgen::date_time_ymd(1970, 1, 1) + life;
+            let made = by.map_or_else(|| params.self_signed(&key), |by| params.signed_by(&key, by));
+            (made.unwrap().der().clone(), rcgen::Issuer::new(params, key))
+        };
+        let now = UNIX_EPOCH.elapsed().unwrap();
+        let (root, old) = (issue("root", now * 2, None), issue("old", now / 2, None));
+        let [brief, lasting] = [now + Duration::from_secs(4), now * 2].map(|life| {
+            let middle = issue("middle", life, Some(&root.1));
+            let leaf = issue("leaf", now * 2, Some(&middle.1));
+            Settings {
+                chain: vec![leaf.0, middle.0, old.0.clone()],
+                key: Some(leaf.1.key().serialize_der().try_into().unwrap()),
+                trusted: vec![root.0.clone()],
+                ..Settings::default()
+            }
+        });
+        let ends = |client, server| (Client::new(client).unwrap(), Server::new(server).unwrap());
+        let meet = |(client, server): &(Client, Server)| {
+            let (mut client, mut server) = (client.open("leaf").unwrap(), server.open());
+            let result = pass(&mut client, &mut server)
+                .and_then(|()| pass(&mut server, &mut client))
+                .and_then(|()| pass(&mut client, &mut server));
+            let mut ticket = Vec::new();
+            server.flush(&mut ticket).unwrap();
+            assert!(client.read(&mut &ticket[..], &mut [0]).is_ok() || result.is_err());
+            (client.was_resumed(), result)
+        };
+        let pairs = [ends(&brief, &lasting), ends(&lasting, &brief)];
+        for is_resumed in [false, true] {
+            pairs.iter().for_each(|pair| assert_eq!(meet(pair), (is_resumed, Ok(()))));
+        }
+        let begun = Instant::now();
+        for pair in &pairs {
+            let (is_resumed, refusal) = loop {
+                match meet(pair) {
+                    (is_resumed, Err(refusal)) => break (is_resumed, refusal),
+                    _ => assert!(begun.elapsed() < Duration::from_secs(60), "still resumed"),
+                }
+            };
+            assert!(is_resumed && refusal.contains("\"CN=middle\", expired on"), "{refusal}");
+        }
+    }
 }

@@ -40,6 +40,19 @@ fn key_of(leaf: &CertificateDer<'_>) -> Result<Vec<u8>, Cause> {
 }
 
 impl Verifier {
+    /// Checks the chain of a resumed session, for which rustls checks nothing. Each resumption brings a new
+    /// ticket, so a session could otherwise outlive its certificates for ever.
+    pub fn check_again(&self, chain: &[CertificateDer<'_>], role: Role) -> Result<(), Error> {
+        let now_s = seconds(UnixTime::now());
+        let has_expired =
+            |it: &CertificateDer<'_>| certificate::read(it).is_ok_and(|it| it.not_after < now_s);
+        // Signatures take time, and only the date has changed. An expired certificate may be off the path.
+        if chain.iter().any(has_expired) {
+            self.trust.check(&chain[0], &chain[1..], role, now_s)?;
+        }
+        Ok(())
+    }
+
     fn check(
         &self,
         leaf: &CertificateDer<'_>,

@@ -42,14 +42,15 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// Trusts a certificate itself, and as an issuer if it is a CA's.
+    /// Trusts a certificate itself, and as an issuer if it is a CA's. Returns its content.
     ///
     /// # Errors
     /// When it cannot be read.
-    pub fn add(&mut self, certificate: &[u8]) -> Result<(), Malformed> {
+    pub fn add(&mut self, certificate: &[u8]) -> Result<&Facts, Malformed> {
         let parsed = Parsed::read(certificate)?;
-        self.by_subject.entry(parsed.subject.clone()).or_default().push(parsed);
-        Ok(())
+        let namesakes = self.by_subject.entry(parsed.subject.clone()).or_default();
+        namesakes.push(parsed);
+        Ok(&namesakes[namesakes.len() - 1].facts)
     }
 
     /// Refuses the certificates of a list from now on.

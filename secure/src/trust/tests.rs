@@ -41,7 +41,7 @@ fn list(by: &Made, serial: u64) -> List {
 
 fn check(trusted: &[&Made], lists: Vec<List>, chain: &[&Made]) -> Result<(), String> {
     let mut trust = Trust { lists, ..Trust::default() };
-    trusted.iter().for_each(|it| trust.add(&it.der).unwrap());
+    trusted.iter().for_each(|it| _ = trust.add(&it.der).unwrap());
     let others: Vec<_> = chain[1..].iter().map(|it| it.der.clone()).collect();
     let verdict = trust.check(&chain[0].der, &others, Role::Client, NOW_S);
     verdict.map(drop).map_err(|fault| fault.to_string())
