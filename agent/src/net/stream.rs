@@ -158,7 +158,18 @@ impl Stream {
     pub fn write_frames(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.sealed {
             None => self.write(bytes),
-            Some(sealed) => sealed.write_frames(&mut self.socket, bytes),
+            Some(sealed) => sealed
+                .write_frames(&mut self.socket, bytes)
+                .inspect_err(|error| self.explain(error)),
+        }
+    }
+
+    /// Logs the one failure of a write that is not the other side's or the network's.
+    fn explain(&self, error: &io::Error) {
+        let cause = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
+        if let Some(cause) = cause.filter(|cause| cause.has_used_up_keys()) {
+            let peer = self.socket.peer_addr().map_or("unknown".to_owned(), |it| it.to_string());
+            log::warn!("net: tls_limit_reached peer={peer} reason=\"{cause}\"");
         }
     }
 
@@ -203,7 +214,7 @@ impl Write for Stream {
             };
             match written {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                written => return written,
+                written => return written.inspect_err(|error| self.explain(error)),
             }
         }
     }

@@ -1,8 +1,13 @@
-//! Our TLS beside that of others: the JDK's text for a subject, and openssl's handshake.
+//! Our TLS beside that of others: the JDK's text for a subject, openssl's handshake, and the limit of TLS 1.2.
 
+use std::io::{self, Read};
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use zk_secure::certificate::{self, der};
+use zk_secure::store;
+use zk_secure::tls::{Client, Sealed, Settings};
 use zk_tests::rng::Rng;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
@@ -86,5 +91,53 @@ fn openssl_needs_one_greeting() {
         let printed = String::from_utf8_lossy(&ran.stdout);
         assert!(ran.status.success(), "{version}: {ran:?}");
         assert_eq!(printed.matches("ClientHello").count(), 1, "{printed}");
+    }
+}
+
+/// Goal: the log has the reason when a connection with TLS 1.2 has used up its keys.
+/// Method: 2^24 pings, whose replies are one record each. They are only counted, by their encrypted size.
+#[test]
+fn the_end_of_the_keys_of_tls_1_2_is_logged() {
+    const PINGS: usize = 10_000;
+    const RECORD_BYTES: usize = 49;
+    let files = Files::new();
+    let (options, address) = files.secure(Options::new(Kind::Ours));
+    let suite = "ssl.ciphersuites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
+    let server = Server::start(options.lines(&[
+        "ssl.enabledProtocols=TLSv1.2",
+        "ssl.clientAuth=none",
+        suite,
+    ]));
+    let trusted = store::trusted(&std::fs::read(&files.ca).unwrap(), "").unwrap().value;
+    let (mut sealed, mut socket) =
+        session(&Settings { trusted, ..Settings::default() }, address).unwrap();
+    let pings = [8, -2, 11].map(i32::to_be_bytes).concat().repeat(PINGS);
+    let (mut replies, mut count) = (vec![0; PINGS * RECORD_BYTES], 0);
+    let mut round = || {
+        let taken = sealed.write(&mut socket, &pings)?;
+        sealed.write(&mut socket, &pings[taken..])?;
+        socket.read_exact(&mut replies)
+    };
+    while count <= 1 << 24 && round().is_ok() {
+        count += PINGS;
+    }
+    assert_eq!(count, (1 << 24) / PINGS * PINGS);
+    let line = server.wait_line("net: tls_limit_reached peer=");
+    assert!(line.contains("127.0.0.1:") && line.contains("enable TLSv1.3"), "{line}");
+}
+
+/// Opens a session over TLS. The error is that of a refusal.
+pub fn session(settings: &Settings, address: SocketAddr) -> io::Result<(Sealed, TcpStream)> {
+    let mut sealed = Client::new(settings).unwrap().open("localhost").unwrap();
+    let mut socket = TcpStream::connect(address).unwrap();
+    socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    socket.set_nodelay(true).unwrap();
+    assert!(sealed.shake_hands(&mut socket)?, "the server does not answer");
+    // The length, the version, the last zxid, the timeout, no session, and a password of zeros.
+    let request = [44, 0, 0, 0, 60_000, 0, 0, 16, 0, 0, 0, 0].map(i32::to_be_bytes).concat();
+    sealed.write(&mut socket, &request)?;
+    match sealed.read(&mut socket, &mut [0; 64])? {
+        0 => Err(io::ErrorKind::UnexpectedEof.into()),
+        _ => Ok((sealed, socket)),
     }
 }
