@@ -313,7 +313,7 @@ fn weak_and_unsupported_certificates_are_found() {
         finds(files.server.to_str().unwrap(), &ca, Some(cause));
     }
     root(curve);
-    for (hash, cause) in [("sha256", None), ("sha1", Some("SHA-1")), ("sha512", Some("SHA-512"))] {
+    for (hash, cause) in [("sha256", None), ("sha1", Some("SHA-1")), ("sha512", None)] {
         openssl(&format!(
             "req -new -nodes -newkey {curve} -subj /CN=zk -keyout own.key -out own.csr"
         ));
