@@ -302,15 +302,16 @@ leader_of_three() {
 denied_calls() {
     local init tracer
     init=$(docker inspect -f '{{.State.Pid}}' "$1")
-    strace -f -qq --failed-only --decode-pids=comm -e signal=none -o "$work/calls" -p "$init" &
+    # RestrictNamespaces= refuses clone3 so that the C library uses clone. --failed-only would tear lines apart.
+    strace -f -qq --decode-pids=comm -e 'trace=!clone3' -e signal=none -o "$work/calls" -p "$init" &
     tracer=$!
     wait_for grep -q "^TracerPid:.$tracer$" "/proc/$init/status"
     "${@:2}"
     kill $tracer
     wait $tracer || true
-    # Left out: systemd and its helpers, and clone3, for which RestrictNamespaces= makes the C library use clone.
+    # systemd's helpers have names in parentheses.
     grep -E ' = -1 (EPERM|EACCES|EROFS|EAFNOSUPPORT|ENOSYS) ' "$work/calls" |
-        grep -vE '^[0-9]+<(systemd|\()|> clone3\(' > "$work/denied" || true
+        grep -vE '^[0-9]+<(systemd|\()' > "$work/denied" || true
 }
 
 a_day_with_credentials() {
