@@ -6,6 +6,7 @@
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
+use log::Level;
 use mio::Interest;
 use mio::net::TcpStream;
 use zk_core::{PeerId, Port};
@@ -18,6 +19,8 @@ use crate::sys::clock;
 
 /// Addresses that are tried at the same time; the others when one of these has failed.
 const TRIES_MAX: usize = 8;
+/// A server that is away for less than this may only be starting or restarting, in ms.
+const ABSENCE_MS_USUAL: i64 = 5_000;
 
 impl Dialing {
     fn add(&mut self, addresses: Vec<SocketAddr>) {
@@ -65,7 +68,9 @@ impl Peers {
         for place in &link.dialing.names {
             if let Some(for_ms) = self.unreachable.note(place, why, now_ms) {
                 let ((host, number), port) = (place, socket_activation::name_of(link.port));
-                log::warn!(
+                let level = if for_ms < ABSENCE_MS_USUAL { Level::Info } else { Level::Warn };
+                log::log!(
+                    level,
                     "peers: not_reached port={port} address={host}:{number} reason=\"{why}\" \
                      for_s={}",
                     for_ms / 1000

@@ -36,9 +36,9 @@ fn leader_of(members: &[Member], count: usize) -> usize {
 }
 
 /// Goal: a healthy start and a planned stop cause no false warning. Method: each member is stopped
-/// and started, the leader first. That a member is not reached meanwhile is true.
+/// and started, the leader first. On a busy machine one may be away long enough for a true one.
 #[test]
-fn starts_and_planned_stops_warn_only_of_an_absent_member() {
+fn starts_and_planned_stops_warn_of_nothing() {
     let (scratch, members) = (Scratch::new("logs"), Member::all(&VOTERS));
     let mut servers = [0, 1, 2].map(|at| start(&scratch, &members, at));
     let first = leader_of(&members, 3);
@@ -52,7 +52,10 @@ fn starts_and_planned_stops_warn_only_of_an_absent_member() {
     let output: String = servers.iter().map(Process::output).collect();
     assert!(output.contains("Z info core: ensemble: looking for a leader reason=\"the leader has"));
     assert!(!output.contains("peers: closing"), "{output}");
-    let is_false = |line: &&str| !line.contains("Z info ") && !line.contains("peers: not_reached");
+    let is_false = |line: &&str| {
+        let is_long_absent = line.contains("peers: not_reached") && !line.ends_with("for_s=0");
+        !line.contains("Z info ") && !is_long_absent
+    };
     assert_eq!(output.lines().filter(is_false).collect::<Vec<_>>(), [""; 0]);
 }
 
