@@ -1,5 +1,6 @@
-//! Makes a trust store and a chain from a seed. Most parts are usual, and each may be odd.
+//! Makes a trust store, a chain and lists of revoked certificates from a seed. Most parts are usual, and each may be odd.
 
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use rcgen::{KeyPair, PublicKeyData, SigningKey};
@@ -55,35 +56,65 @@ impl Keys {
         all.extend((0..7).map(|_| (made(&rcgen::PKCS_ECDSA_P256_SHA256), ecdsa(2))));
         Keys(all)
     }
+
+    /// A certificate or a list. `content` is given the algorithm.
+    fn sign(&self, key: usize, content: impl Fn(Vec<u8>) -> Vec<u8>) -> Vec<u8> {
+        let (signer, algorithm) = &self.0[key % self.0.len()];
+        let algorithm = write(SEQUENCE, &[algorithm]);
+        let content = content(algorithm.clone());
+        let signature = write(der::BITS, &[&[0], &signer.sign(&content).unwrap()]);
+        sequence(&[content, algorithm, signature])
+    }
 }
 
 /// What one side trusts, and what the other sends.
 pub struct Case {
+    pub seed: u64,
     pub role: Role,
     pub trusted: Vec<Vec<u8>>,
     pub chain: Vec<Vec<u8>>,
+    /// The private key of the chain's first certificate.
+    pub key: Vec<u8>,
+    pub lists: Vec<Revocations>,
     /// Words of the refusals that SECURITY.md lists, as far as the case has their causes.
     pub stricter: Vec<&'static str>,
+    /// Words of the faults that `openssl verify` may find although Java does not.
+    pub openssl_alone: Vec<&'static str>,
     /// What was drawn, for a failure's message.
     pub story: String,
+}
+
+/// A CA's list of revoked certificates.
+pub struct Revocations {
+    /// The distribution point in the CA's certificates, where Java fetches it.
+    pub file: PathBuf,
+    pub der: Vec<u8>,
+    /// The same list without its entries.
+    pub emptied: Vec<u8>,
+    /// Whether it has the serial number of a certificate of the case.
+    pub names_one: bool,
 }
 
 /// A certificate, and what those below it and the case need to know of it.
 #[derive(Clone, Default)]
 struct Made {
     der: Vec<u8>,
-    name: [String; 2],
+    name: [String; 3],
     key: usize,
     serial: u8,
     issuer: Vec<u8>,
     is_old: bool,
     is_valid: bool,
     has_constraints: bool,
+    story: String,
 }
 
 struct Maker<'a> {
+    seed: u64,
     rng: Rng,
     keys: &'a Keys,
+    /// Where lists are, if the case has some.
+    folder: Option<&'a Path>,
     next_key: usize,
     story: String,
     requires_policy: bool,
@@ -93,19 +124,29 @@ fn sequence(parts: &[Vec<u8>]) -> Vec<u8> {
     write(SEQUENCE, &[&parts.concat()])
 }
 
+fn new_year(year: &str) -> Vec<u8> {
+    write(0x18, &[year.as_bytes(), b"0101000000Z"])
+}
+
+/// An extension of X.509 by the last number of its identifier.
+fn uncritical(id: u8, value: &[u8]) -> Vec<u8> {
+    sequence(&[write(der::OID, &[&[85, 29, id]]), write(der::OCTETS, &[value])])
+}
+
 fn distinguished(parts: &[String], tag: u8) -> Vec<u8> {
     let part = |(kind, text): (u8, &String)| {
         let pair = [write(der::OID, &[&[85, 4, kind]]), write(tag, &[text.as_bytes()])];
         write(der::SET, &[&sequence(&pair)])
     };
-    sequence(&[10, 3].into_iter().zip(parts).map(part).collect::<Vec<_>>())
+    sequence(&[10, 11, 3].into_iter().zip(parts).map(part).collect::<Vec<_>>())
 }
 
 impl Case {
-    pub fn new(seed: u64, keys: &Keys) -> Case {
+    pub fn new(seed: u64, keys: &Keys, folder: &Path) -> Case {
         let mut rng = Rng::new(seed);
         let (next_key, story) = (rng.below(10), String::new());
-        let mut maker = Maker { rng, keys, next_key, story, requires_policy: false };
+        let folder = rng.one_in(3).then_some(folder);
+        let mut maker = Maker { seed, rng, keys, folder, next_key, story, requires_policy: false };
         let (mut path, issuers) =
             (Vec::<Made>::new(), *maker.rng.pick(&[0, 1, 1, 2, 2, 2, 3, 3, 4]));
         for at in 0..=issuers {
@@ -113,6 +154,10 @@ impl Case {
         }
         let anchor = if maker.rng.one_in(4) { maker.rng.below(issuers + 1) } else { 0 };
         let stranger = maker.issue(anchor, true, None);
+        let mut lists: Vec<_> = path.windows(2).map(|it| maker.list(&it[0], &it[1])).collect();
+        let names_trusted = lists[..anchor].iter().flatten().any(|it| it.names_one);
+        lists.push(maker.list(&stranger, &path[issuers.min(anchor + 1)]));
+        let stranger_names = lists[issuers].as_ref().is_some_and(|it| it.names_one);
         let Maker { mut rng, mut story, requires_policy, .. } = maker;
         let mut trusted: Vec<&Made> = Vec::from_iter((!rng.one_in(20)).then_some(&path[anchor]));
         if trusted.is_empty() || rng.one_in(5) {
@@ -140,17 +185,55 @@ impl Case {
             (path[..issuers].iter().any(|it| it.is_old), "may not sign others"),
             (root.has_constraints || constrained > 1, "name constraints"),
             (story.contains("[qualifier]"), "critical extension 2.5.29.32"),
+            (story.contains("its issuer's name"), "send the chain in order"),
             (requires_policy, "lacks the policy"),
+            (names_trusted || stranger_names, "was revoked"),
+            (
+                lists.iter().flatten().any(|it| it.names_one) && story.contains("in capitals"),
+                "was revoked",
+            ),
         ];
+        let has_stranger = trusted.iter().chain(&chain).any(|it| it.serial == stranger.serial);
+        let has_other_path = is_pinned || has_stranger || story.contains("its issuer's name");
+        let openssl_alone = if has_other_path { vec![""] } else { openssl_alone(root, &story) };
         let ders = |all: Vec<&Made>| all.iter().map(|it| it.der.clone()).collect();
         Case {
+            seed,
             role: *rng.pick(&[Role::Client, Role::Server]),
             trusted: ders(trusted),
             chain: ders(chain),
+            key: keys.0[path[issuers].key].0.serialize_der(),
+            lists: lists.into_iter().flatten().collect(),
             stricter: stricter.iter().filter(|it| it.0).map(|it| it.1).collect(),
+            openssl_alone,
             story,
         }
     }
+}
+
+/// For a case with only one possible path: openssl takes the first issuer with the right name, and also looks
+/// above a trusted certificate that was sent.
+fn openssl_alone(root: &Made, story: &str) -> Vec<&'static str> {
+    let all = [
+        // It wants a current and genuine list for each certificate, the root's own too.
+        (story.contains("list of"), "CRL"),
+        // It holds issuers to their purposes, and does not know "any purpose".
+        (
+            story.contains("[purposes") || story.contains("[usage") || story.contains("[Netscape"),
+            "purpose",
+        ),
+        // It compares the identifiers of every issuer, and takes a common name with dots for a DNS name.
+        (story.contains("[wrong "), "unable to get local issuer"),
+        (story.contains("\"10.1.0.1\"]") && story.contains("82:"), "subtree violation"),
+        // Java uses little more of a root than its name and key.
+        (!root.is_valid, "certificate has expired"),
+        (!root.is_valid, "certificate is not yet valid"),
+        (root.is_old, "invalid CA certificate"),
+        (root.is_old, "purpose"),
+        (root.story.contains("[length"), "path length"),
+        (root.story.contains("[critical"), "unhandled critical extension"),
+    ];
+    all.iter().filter(|it| it.0).map(|it| it.1).collect()
 }
 
 impl Maker<'_> {
@@ -164,9 +247,12 @@ impl Maker<'_> {
     fn issue(&mut self, depth: usize, is_ca: bool, by: Option<&Made>) -> Made {
         let common = *self.rng.pick(&["app", "b.a.test", "10.1.0.1", "An App"]);
         let common = if is_ca { format!("The CA {depth}") } else { common.to_owned() };
-        let mut name = [(*self.rng.pick(&["One", "One", "One", "Two"])).to_owned(), common];
+        // With the seed in all names, one server can hold the stores of many cases.
+        let company = *self.rng.pick(&["One", "One", "One", "Two"]);
+        let mut name = [company.to_owned(), self.seed.to_string(), common];
         self.next_key += 1;
         let (key, serial) = (self.next_key % self.keys.0.len(), self.next_key as u8);
+        let story_from = self.story.len();
         self.story += &format!("  {serial} {name:?}");
         if let Some(by) = by.filter(|_| self.rarely(30, "its issuer's name")) {
             name = by.name.clone();
@@ -190,22 +276,65 @@ impl Maker<'_> {
         };
         made.is_valid = years == ["2001", "2099"];
         let extensions = if is_old { Vec::new() } else { self.extensions(is_ca, &mut made, &by) };
-        let (signer, algorithm) =
-            &self.keys.0[(by.key + usize::from(self.rarely(60, "forged")) * 7) % 10];
-        let algorithm = write(SEQUENCE, &[algorithm]);
-        let content = sequence(&[
-            if is_old { Vec::new() } else { write(der::context(0), &[&[der::INTEGER, 1, 2]]) },
-            vec![der::INTEGER, 1, serial],
-            algorithm.clone(),
-            made.issuer.clone(),
-            sequence(&years.map(|year| write(0x18, &[year.as_bytes(), b"0101000000Z"]))),
-            distinguished(&made.name, 0x0c),
-            self.keys.0[key].0.subject_public_key_info(),
-            extensions,
-        ]);
-        let signature = write(der::BITS, &[&[0], &signer.sign(&content).unwrap()]);
+        let signer = by.key + usize::from(self.rarely(60, "forged")) * 7;
+        let version = write(der::context(0), &[&[der::INTEGER, 1, 2]]);
+        let der = self.keys.sign(signer, |algorithm| {
+            sequence(&[
+                if is_old { Vec::new() } else { version.clone() },
+                vec![der::INTEGER, 1, serial],
+                algorithm,
+                made.issuer.clone(),
+                sequence(&years.map(new_year)),
+                distinguished(&made.name, 0x0c),
+                self.keys.0[key].0.subject_public_key_info(),
+                extensions.clone(),
+            ])
+        });
         self.story.push('\n');
-        Made { der: sequence(&[content, algorithm, signature]), ..made }
+        Made { der, story: self.story[story_from..].to_owned(), ..made }
+    }
+
+    fn list_file(&self, of: &Made) -> Option<PathBuf> {
+        Some(self.folder?.join(format!("{}-{}.crl", self.seed, of.serial)))
+    }
+
+    /// A list of a CA, which may name `below`.
+    fn list(&mut self, by: &Made, below: &Made) -> Option<Revocations> {
+        let file = self.list_file(by).filter(|_| !self.rng.one_in(15))?;
+        self.story += &format!("  list of {}", by.serial);
+        let names_one = self.rarely(4, &format!("names {}", below.serial));
+        let is_old = self.rarely(5, "version 1");
+        let reason = *self.rng.pick(&[0, 1, 2, 4, 6]);
+        let has_reason = !is_old && self.rarely(2, &format!("reason {reason}"));
+        let entry = |serial| {
+            let why = has_reason.then(|| sequence(&[uncritical(21, &[0x0a, 1, reason])]));
+            sequence(&[vec![der::INTEGER, 1, serial], new_year("2002"), why.unwrap_or_default()])
+        };
+        let entries = sequence(&[entry(100), entry(if names_one { below.serial } else { 101 })]);
+        let issuer =
+            distinguished(&by.name, if self.rarely(10, "printable") { 0x13 } else { 0x0c });
+        let until = if self.rarely(15, "out of date") { "2004" } else { "2099" };
+        let signer = by.key + usize::from(self.rarely(20, "forged")) * 7;
+        let mut own = vec![uncritical(20, &[der::INTEGER, 1, 1])];
+        if self.rarely(2, "key id") {
+            own.push(uncritical(35, &sequence(&[vec![0x80, 1, by.key as u8]])));
+        }
+        let newer = |bytes| if is_old { Vec::new() } else { bytes };
+        let [der, emptied] = [entries, Vec::new()].map(|entries| {
+            self.keys.sign(signer, |algorithm| {
+                sequence(&[
+                    newer(vec![der::INTEGER, 1, 1]),
+                    algorithm,
+                    issuer.clone(),
+                    new_year("2003"),
+                    new_year(until),
+                    entries.clone(),
+                    newer(write(der::context(0), &[&sequence(&own)])),
+                ])
+            })
+        });
+        self.story.push('\n');
+        Some(Revocations { file, der, emptied, names_one })
     }
 
     fn extensions(&mut self, is_ca: bool, made: &mut Made, by: &Made) -> Vec<u8> {
@@ -256,7 +385,13 @@ impl Maker<'_> {
             let flag = if is_critical { TRUE.to_vec() } else { Vec::new() };
             sequence(&[write(der::OID, &[&oid]), flag, write(der::OCTETS, &[&value])])
         };
-        write(der::context(3), &[&sequence(&all.into_iter().map(encode).collect::<Vec<_>>())])
+        let mut all: Vec<_> = all.into_iter().map(encode).collect();
+        all.extend(self.list_file(by).map(|file| {
+            let uri = write(0x86, &[format!("file:{}", file.display()).as_bytes()]);
+            let point = write(der::context(0), &[&write(der::context(0), &[&uri])]);
+            uncritical(31, &sequence(&[sequence(&[point])]))
+        }));
+        write(der::context(3), &[&sequence(&all)])
     }
 
     /// Extensions by the last number of their identifier.

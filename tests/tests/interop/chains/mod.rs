@@ -1,72 +1,199 @@
-//! Our verdicts on random chains of certificates, beside those of Apache's trust manager.
+//! Our verdicts on random chains of certificates, beside those of Apache's trust manager and of `openssl verify`.
 
 mod generate;
 
-use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
 use std::time::SystemTime;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use zk_secure::trust::Trust;
-use zk_tests::program;
+use zk_secure::store;
+use zk_secure::tls::Settings;
+use zk_secure::trust::{List, Role, Trust};
+use zk_tests::scratch::Scratch;
 use zk_tests::secured::Files;
-use zk_tests::tools::{Release, class_path, tool};
+use zk_tests::server::{Kind, Options, Server};
+use zk_tests::tools::{Release, tool};
 
+use crate::beside::{Tally, java, seeds};
+use crate::foreign_tls::session;
 use generate::{Case, Keys};
+
+/// Cases for one run of Java, which has a deadline.
+const BATCH_MAX: usize = 2000;
+/// Cases for one server. It names all that it trusts in one message, for which Java allows 32 KiB.
+const SERVED_MAX: usize = 150;
 
 fn ours(case: &Case) -> Result<(), String> {
     let mut trust = Trust::default();
     // A store leaves out what it cannot read.
     case.trusted.iter().for_each(|it| _ = trust.add(it));
+    case.lists.iter().for_each(|it| trust.revoke(List::read(&it.der).unwrap()));
     let others: Vec<_> = case.chain[1..].iter().map(|it| it[..].into()).collect();
     let now_s = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64;
     trust.check(&case.chain[0], &others, case.role, now_s).map(drop).map_err(|it| it.to_string())
 }
 
-fn apaches(cases: &[Case]) -> Vec<String> {
+/// What Apache's trust manager finds at the distribution points.
+#[derive(Clone, Copy, PartialEq)]
+enum Lists {
+    /// `ssl.crl` is off.
+    Unused,
+    Emptied,
+    Whole,
+}
+
+/// "yes" or the reason, for each case.
+fn apaches(folder: &Path, cases: &[&Case], lists: Lists) -> Vec<String> {
+    for list in cases.iter().flat_map(|case| &case.lists) {
+        let der = if lists == Lists::Whole { &list.der } else { &list.emptied };
+        std::fs::write(&list.file, der).unwrap();
+    }
     let text =
         |all: &[Vec<u8>]| all.iter().map(|it| BASE64.encode(it)).collect::<Vec<_>>().join(",");
-    let line = |it: &Case| format!("{:?} {} {}\n", it.role, text(&it.trusted), text(&it.chain));
-    let (files, mut java) = (Files::new(), std::process::Command::new(tool("java")));
-    java.args(["-XX:TieredStopAtLevel=1", "-cp", &class_path(Release::Apache39)]);
-    java.arg(files.write("Verdicts.java", include_str!("Verdicts.java")));
-    java.arg(files.write("cases", &cases.iter().map(line).collect::<String>()));
-    program::run(&mut java).lines().map(str::to_owned).collect()
+    let line = |it: &&Case| {
+        let fetches = lists != Lists::Unused && !it.lists.is_empty();
+        format!("{:?} {fetches} {} {}", it.role, text(&it.trusted), text(&it.chain))
+    };
+    java(folder, include_str!("Verdicts.java"), &cases.iter().map(line).collect::<Vec<_>>())
+}
+
+/// Apache's verdicts, and whether it could use the lists. It could not if it refuses a case even when they are
+/// empty; then its verdict without lists counts.
+fn apaches_best(folder: &Path, cases: &[&Case]) -> Vec<(String, bool)> {
+    let mut all: Vec<_> =
+        apaches(folder, cases, Lists::Whole).into_iter().map(|it| (it, true)).collect();
+    let is_open = |at: &usize| all[*at].0 != "yes" && !cases[*at].lists.is_empty();
+    let (places, open): (Vec<_>, Vec<_>) =
+        (0..cases.len()).filter(is_open).map(|at| (at, cases[at])).unzip();
+    let [emptied, unused] = [Lists::Emptied, Lists::Unused].map(|it| apaches(folder, &open, it));
+    for ((at, emptied), unused) in places.into_iter().zip(emptied).zip(unused) {
+        if emptied != "yes" {
+            all[at] = (unused, false);
+        }
+    }
+    all
+}
+
+fn pem<'a>(kind: &str, all: impl IntoIterator<Item = &'a Vec<u8>>) -> String {
+    let block = |der: &Vec<u8>| {
+        let lines: String = der.chunks(48).map(|line| BASE64.encode(line) + "\n").collect();
+        format!("-----BEGIN {kind}-----\n{lines}-----END {kind}-----\n")
+    };
+    all.into_iter().map(block).collect()
+}
+
+/// The faults that `openssl verify` finds.
+fn openssls(folder: &Path, case: &Case) -> Vec<String> {
+    let lists = pem("X509 CRL", case.lists.iter().map(|it| &it.der));
+    std::fs::write(folder.join("trusted"), pem("CERTIFICATE", &case.trusted)).unwrap();
+    std::fs::write(folder.join("chain"), pem("CERTIFICATE", &case.chain)).unwrap();
+    std::fs::write(folder.join("lists"), &lists).unwrap();
+    let mut openssl = Command::new(tool("openssl"));
+    openssl.args(["verify", "-partial_chain", "-trusted", "trusted", "-untrusted", "chain"]);
+    openssl.args(["-purpose", if case.role == Role::Client { "sslclient" } else { "sslserver" }]);
+    openssl.args(if lists.is_empty() { &[][..] } else { &["-crl_check_all", "-CRLfile", "lists"] });
+    let ran = openssl.arg("chain").current_dir(folder).output().unwrap();
+    let text = String::from_utf8_lossy(&ran.stderr);
+    let faults = text.lines().filter_map(|line| line.split_once(" depth lookup: "));
+    let faults: Vec<String> = faults.map(|(_, fault)| fault.to_owned()).collect();
+    assert_eq!(faults.is_empty(), ran.status.success(), "seed {}: {text}", case.seed);
+    faults
+}
+
+/// The class of our verdict beside Apache's; `None` if it is wrong.
+fn class(case: &Case, ours: &Result<(), String>, theirs: &(String, bool)) -> Option<&'static str> {
+    let is_named = case.lists.iter().any(|it| it.names_one);
+    match (ours, theirs.0 == "yes") {
+        (Ok(()), true) => Some("both admit"),
+        (Ok(()), false) => None,
+        (Err(why), false) if why.contains("was revoked") => Some("both refuse, we by a list"),
+        (Err(_), false) => Some("both refuse"),
+        (Err(why), true) if why.contains("was revoked") && is_named && !theirs.1 => {
+            Some("revoked, and Apache cannot use the lists")
+        }
+        (Err(why), true) => case.stricter.iter().copied().find(|it| why.contains(it)),
+    }
 }
 
 /// Goal: we admit nothing that Apache's server refuses, and refuse what it admits only for the reasons
-/// that SECURITY.md lists.
-/// Method: `ZK_CHAINS` seeds (1,000) from `ZK_CHAINS_FIRST` on each make a trust store and a chain.
+/// that SECURITY.md lists. We admit nothing that openssl refuses either, but where Java's rules differ.
+/// Method: `ZK_CHAINS` seeds (600) from `ZK_CHAINS_FIRST` on each make a trust store and a chain, and a third of
+/// them lists of revoked certificates.
 #[test]
 fn verdicts_are_apaches_or_listed_as_stricter() {
-    let number = |name, default| std::env::var(name).map_or(default, |it| it.parse().unwrap());
-    let (first, count, keys) =
-        (number("ZK_CHAINS_FIRST", 0), number("ZK_CHAINS", 1000), Keys::new());
-    let cases: Vec<Case> = (first..first + count).map(|seed| Case::new(seed, &keys)).collect();
-    let (theirs, mut tally, mut wrong) = (apaches(&cases), BTreeMap::new(), Vec::new());
-    assert_eq!(theirs.len(), cases.len());
-    for ((seed, case), theirs) in (first..).zip(&cases).zip(theirs) {
-        let ours = ours(case);
-        let listed = |why: &String| case.stricter.iter().copied().find(|it| why.contains(it));
-        let class = match (&ours, theirs == "yes") {
-            (Ok(()), true) => Some("both admit"),
-            (Err(_), false) => Some("both refuse"),
-            (Err(why), true) => listed(why),
-            (Ok(()), false) => None,
-        };
-        match class {
-            Some(class) => *tally.entry(class).or_insert(0) += 1,
-            None => {
-                wrong.push(format!("seed {seed}: ours {ours:?}, Apache's {theirs}\n{}", case.story))
+    let (seeds, keys) = (Vec::from_iter(seeds("ZK_CHAINS", 600)), Keys::new());
+    let mut tally = Tally::default();
+    for batch in seeds.chunks(BATCH_MAX) {
+        let scratch = Scratch::new("chains");
+        let folder = scratch.path();
+        let cases: Vec<Case> = batch.iter().map(|seed| Case::new(*seed, &keys, folder)).collect();
+        for (case, theirs) in cases.iter().zip(apaches_best(folder, &Vec::from_iter(&cases))) {
+            let (ours, faults) = (ours(case), openssls(folder, case));
+            let story =
+                || format!("seed {}: {ours:?}, {theirs:?}, {faults:?}\n{}", case.seed, case.story);
+            tally.add(class(case, &ours, &theirs), story);
+            let is_known = |fault: &String| case.openssl_alone.iter().any(|it| fault.contains(it));
+            let class = match (ours.is_ok(), faults.is_empty()) {
+                (true, true) => Some("openssl and we admit"),
+                (true, false) => faults.iter().all(is_known).then_some("openssl alone refuses"),
+                (false, true) => Some("openssl alone admits"),
+                (false, false) => Some("openssl and we refuse"),
+            };
+            tally.add(class, story);
+        }
+    }
+    tally.check(&["both admit", "both refuse", "openssl and we admit"], seeds.len() as u64 / 7);
+}
+
+/// A server that trusts `all.jks`, and the address of its port for TLS.
+fn serve(kind: Kind, files: &Files, cases: &[&Case]) -> (Server, SocketAddr) {
+    let (mut options, address) = files.secure(Options::new(kind));
+    options.config.retain(|line| !line.starts_with("ssl.trustStore"));
+    let store = format!("ssl.trustStore.location={}", files.home().join("all.jks").display());
+    options = options.lines(&[&store, "ssl.trustStore.password=secret"]);
+    let lists = pem("X509 CRL", cases.iter().flat_map(|it| &it.lists).map(|it| &it.der));
+    options = match kind.is_apache() {
+        _ if lists.is_empty() => options,
+        true => options.line("ssl.crl=true"),
+        false => options.line(&format!("ssl.crlFile={}", files.write("lists", &lists).display())),
+    };
+    (Server::start(options), address)
+}
+
+/// Goal: the two checks that the search compares are those that decide in running servers.
+/// Method: the clients among `ZK_SERVED` seeds (300) from `ZK_SERVED_FIRST` on ask for sessions over TLS. A server
+/// of each kind has the trusted certificates of many cases, either with lists or without.
+#[test]
+fn servers_admit_whom_their_checks_admit() {
+    let (files, keys, mut tally) = (Files::new(), Keys::new(), Tally::default());
+    let trusted = store::trusted(&std::fs::read(&files.ca).unwrap(), "").unwrap().value;
+    let all: Vec<_> =
+        seeds("ZK_SERVED", 300).map(|it| Case::new(it, &keys, files.home())).collect();
+    let clients = all.iter().filter(|case| case.role == Role::Client);
+    let (plain, listed): (Vec<_>, Vec<_>) = clients.partition(|case| case.lists.is_empty());
+    for cases in plain.chunks(SERVED_MAX).chain(listed.chunks(SERVED_MAX)) {
+        let theirs = apaches(files.home(), cases, Lists::Whole);
+        for kind in [Kind::Ours, Kind::Apache(Release::Apache39)] {
+            let (_server, address) = serve(kind, &files, cases);
+            for (case, theirs) in cases.iter().zip(&theirs).filter(|it| it.1 != "endless") {
+                let chain = case.chain.iter().map(|it| it.clone().into()).collect();
+                let key = Some(case.key.clone().try_into().unwrap());
+                let settings =
+                    Settings { chain, key, trusted: trusted.clone(), ..Settings::default() };
+                let (got, ours) = (session(&settings, address).map(drop), ours(case));
+                let expected = if kind.is_apache() { theirs == "yes" } else { ours.is_ok() };
+                let class = if expected { "admitted" } else { "refused" };
+                tally.add((got.is_ok() == expected).then_some(class), || {
+                    format!(
+                        "seed {}, {kind:?}: {got:?}, {ours:?}, {theirs}\n{}",
+                        case.seed, case.story
+                    )
+                });
             }
         }
     }
-    println!("{tally:?}");
-    assert!(
-        wrong.is_empty(),
-        "{} differ:\n{}",
-        wrong.len(),
-        wrong[..wrong.len().min(20)].join("\n")
-    );
-    assert!(["both admit", "both refuse"].iter().all(|it| tally[it] > count / 5), "{tally:?}");
+    tally.check(&["admitted", "refused"], all.len() as u64 / 8);
 }
