@@ -38,7 +38,7 @@ impl<'a> Search<'a> {
             return Err(fault(&[leaf], Kind::Untrusted, format_args!("is refused: {problem}")));
         }
         self.check_dates(&[leaf])?;
-        if self.trust.named(&leaf.subject).iter().any(|it| it.signed == leaf.signed) {
+        if self.is_trusted(leaf) {
             return self.check_lists(&[leaf], None);
         }
         match self.in_order(leaf) {
@@ -72,21 +72,48 @@ impl<'a> Search<'a> {
 
     /// Tries the trust store, and then each other certificate, as the issuer of the path's last one.
     fn extend(&mut self, path: &mut Vec<&'a Parsed>) -> Verdict {
+        self.check_rivals(path)?;
         let (top, mut verdict) = (last(path), self.end(path, false));
-        let has_trusted_name = !self.trust.named(&top.issuer).is_empty();
+        let namesakes = self.trust.named(&top.issuer);
+        let mut has_reason = !namesakes.is_empty();
         for next in self.others {
             let is_new = path.iter().all(|it| it.facts.key != next.facts.key);
             let fits = next.subject == top.issuer;
             if verdict.is_err() && is_new && fits && path.len() <= SEARCHED_MAX {
-                let longer = self.check_link(path, next).and_then(|()| {
+                let link = self.check_link(path, next);
+                // The best reason is about the issuer that has signed, and a trusted one's comes first.
+                let is_better =
+                    link.is_ok() && namesakes.iter().all(|it| it.facts.key != next.facts.key);
+                let longer = link.and_then(|()| {
                     path.push(next);
                     (self.extend(path), path.pop()).0
                 });
-                // Why a trusted issuer does not do is the better reason.
-                verdict = if has_trusted_name { longer.or(verdict) } else { longer };
+                verdict = if has_reason && !is_better { longer.or(verdict) } else { longer };
+                has_reason |= is_better;
             }
         }
         verdict
+    }
+
+    /// Java's search gives up at two certificates in a row that have their issuer's name, even if the trusted
+    /// issuer would have been its next candidate.
+    fn check_rivals(&self, path: &[&Parsed]) -> Verdict {
+        let top = last(path);
+        let is_rival = |it: &Parsed| {
+            it.subject == top.subject
+                && it.is_self_issued()
+                && it.signed != top.signed
+                && !self.is_trusted(it)
+        };
+        if top.is_self_issued() && self.others.iter().any(is_rival) {
+            let text = "has several possible issuers of its own name; send the chain in order";
+            return Err(fault(path, Kind::Untrusted, text));
+        }
+        Ok(())
+    }
+
+    fn is_trusted(&self, certificate: &Parsed) -> bool {
+        self.trust.named(&certificate.subject).iter().any(|it| it.signed == certificate.signed)
     }
 
     /// Tries each trusted certificate as the issuer of the path's last one. Java compares key identifiers

@@ -94,6 +94,16 @@ fn each_of_two_cas_with_one_name_revokes_only_its_own() {
 }
 
 #[test]
+fn two_certificates_with_their_issuers_name_must_come_in_order() {
+    let root = issue("root", 1, true, None);
+    let upper = issue("same", 2, true, Some(&root));
+    let lower = issue("same", 3, true, Some(&upper));
+    let leaf = issue("same", 4, false, Some(&lower));
+    assert_eq!(check(&[&root], vec![], &[&leaf, &lower, &upper]), Ok(()));
+    assert!(check(&[&root], vec![], &[&leaf, &root, &lower, &upper]).is_err());
+}
+
+#[test]
 fn no_changed_byte_passes() {
     let ca = issue("ca", 1, true, None);
     let (mut trust, leaf) = (Trust::default(), issue("leaf", 2, false, Some(&ca)).der);
