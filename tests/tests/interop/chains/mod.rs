@@ -2,7 +2,7 @@
 
 mod generate;
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::Command;
 use std::time::SystemTime;
@@ -16,6 +16,7 @@ use zk_tests::scratch::Scratch;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::{Release, tool};
+use zk_tests::wait;
 
 use crate::beside::{Tally, java, seeds};
 use crate::foreign_tls::session;
@@ -160,7 +161,10 @@ fn serve(kind: Kind, files: &Files, cases: &[&Case]) -> (Server, SocketAddr) {
         true => options.line("ssl.crl=true"),
         false => options.line(&format!("ssl.crlFile={}", files.write("lists", &lists).display())),
     };
-    (Server::start(options), address)
+    let server = Server::start(options);
+    // Apache's server opens this port after it has begun to answer on the other.
+    wait::until("the port for TLS is open", || TcpStream::connect(address).is_ok());
+    (server, address)
 }
 
 /// Goal: the two checks that the search compares are those that decide in running servers.
