@@ -26,8 +26,8 @@ fn main() -> ExitCode {
     match command {
         Command::Help => print(line::HELP),
         Command::Version => print(&line::version_line()),
-        Command::CheckConfig(file, scope) => {
-            let checked = check::run(&line::source(Some(file), Vec::new()), scope);
+        Command::CheckConfig(file, scope, overrides) => {
+            let checked = check::run(&line::source(Some(file), overrides), scope);
             checked.map_or_else(|why| refuse(&why), |text| print(&text))
         }
         Command::Reload(file, pid) => match line::reload(file, pid) {

@@ -12,7 +12,7 @@ use super::tools::run::{Arguments, Tool};
 use crate::admin::four_letter::version;
 use crate::reload_result;
 use crate::settings::given::Scope;
-use crate::settings::keys::distance;
+use crate::settings::keys::{self, distance};
 use crate::settings::{self, Source, own_id};
 
 /// What `--help` prints.
@@ -20,7 +20,7 @@ pub const HELP: &str = "\
 zk-agent, a ZooKeeper-compatible coordination server
 
 usage: zk-agent [--config FILE] [--port PORT] [-Dname=value ...]
-       zk-agent check-config [--here | --elsewhere] FILE
+       zk-agent check-config [--here | --elsewhere] FILE [-Dname=value ...]
        zk-agent container [await-list [LEAVING-HOST]]
        zk-agent reload --config FILE PID
        zk-agent backup --config FILE --to DIR|- [--keep N]
@@ -70,8 +70,8 @@ pub enum Command {
         /// `-D`.
         overrides: Vec<(String, String)>,
     },
-    /// Check a settings file; with a scope, exactly the faults of that count.
-    CheckConfig(PathBuf, Option<Scope>),
+    /// Check a settings file: the file, the faults that count, and the options `-D`.
+    CheckConfig(PathBuf, Option<Scope>, Vec<(String, String)>),
     /// Have a server read its settings again: the file, and the server's process id.
     Reload(PathBuf, i32),
     /// Serve with settings from the environment.
@@ -135,12 +135,7 @@ fn server(parser: &mut Parser) -> Result<Command, Error> {
     while let Some(argument) = parser.next()? {
         match argument {
             Arg::Long("config") | Arg::Short('c') => config = Some(parser.value()?.into()),
-            Arg::Short('D') => {
-                // The text is not shown: it may be a password.
-                let text = parser.value()?.into_string().map_err(|_| "-D needs UTF-8")?;
-                let (name, value) = text.split_once('=').ok_or("-D needs name=value")?;
-                overrides.push((name.trim().to_owned(), value.to_owned()));
-            }
+            Arg::Short('D') => overrides.push(defined(parser)?),
             Arg::Long("port") => overrides.push(("clientPort".into(), parser.value()?.string()?)),
             Arg::Long("version") | Arg::Short('V') => return Ok(Command::Version),
             Arg::Value(name) if config.is_none() && overrides.is_empty() => {
@@ -151,6 +146,14 @@ fn server(parser: &mut Parser) -> Result<Command, Error> {
         }
     }
     Ok(Command::Run { config, overrides })
+}
+
+/// The name and the value after `-D`.
+fn defined(parser: &mut Parser) -> Result<(String, String), Error> {
+    // The text is not shown: it may be a password.
+    let text = parser.value()?.into_string().map_err(|_| "-D needs UTF-8")?;
+    let (name, value) = text.split_once('=').ok_or("-D needs name=value")?;
+    Ok((name.trim().to_owned(), value.to_owned()))
 }
 
 fn command(name: &str, parser: &mut Parser) -> Result<Command, Error> {
@@ -183,16 +186,17 @@ fn command(name: &str, parser: &mut Parser) -> Result<Command, Error> {
 }
 
 fn check_command(parser: &mut Parser) -> Result<Command, Error> {
-    let (mut file, mut scope) = (None, None);
+    let (mut file, mut scope, mut overrides) = (None, None, Vec::new());
     while let Some(argument) = parser.next()? {
         match argument {
+            Arg::Short('D') => overrides.push(defined(parser)?),
             Arg::Long("here") => scope = Some(Scope::Process),
             Arg::Long("elsewhere") => scope = Some(Scope::Anywhere),
             Arg::Value(path) if file.is_none() => file = Some(path.into()),
             other => return Err(other.unexpected()),
         }
     }
-    Ok(Command::CheckConfig(file.ok_or("check-config needs a file")?, scope))
+    Ok(Command::CheckConfig(file.ok_or("check-config needs a file")?, scope, overrides))
 }
 
 fn reload_command(parser: &mut Parser) -> Result<Command, Error> {
@@ -275,14 +279,7 @@ fn zxid(text: &str) -> Result<Zxid, &'static str> {
 
 /// Everything that settings come from: the file, `-D`, and Java's flags in the environment.
 pub fn source(config: Option<PathBuf>, given: Vec<(String, String)>) -> Source {
-    let mut overrides = Vec::new();
-    // In the order in which zkServer.sh passes them to Java.
-    for name in ["SERVER_JVMFLAGS", "JVMFLAGS"] {
-        let flags = std::env::var(name).unwrap_or_default();
-        let defined = flags.split_whitespace().filter_map(|flag| flag.strip_prefix("-D"));
-        let pairs = defined.filter_map(|text| text.split_once('='));
-        overrides.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    }
+    let mut overrides = keys::options(|name| std::env::var(name).unwrap_or_default());
     overrides.extend(given);
     let credentials = std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from);
     let own_addresses = Some(own_id::own_addresses as fn() -> _);
@@ -338,7 +335,9 @@ mod tests {
         assert_eq!(parsed("--config=a -Dx=1 -Dy=2=3"), {
             Ok(run(Some("a"), &[("x", "1"), ("y", "2=3")]))
         });
-        assert_eq!(parsed("check-config a"), Ok(Command::CheckConfig("a".into(), None)));
+        assert_eq!(parsed("check-config a"), Ok(Command::CheckConfig("a".into(), None, vec![])));
+        let with = Command::CheckConfig("a".into(), None, vec![("b".into(), "c".into())]);
+        assert_eq!(parsed("check-config a -Db=c"), Ok(with));
         let backup = Command::Offline(None, Job::Backup("/b".into(), Some(3)));
         assert_eq!(parsed("backup --keep 3 --to /b"), Ok(backup));
         let rest = Arguments { json: true, path: Some("dir".into()), ..Arguments::default() };

@@ -38,8 +38,8 @@ fn run(overrides: &[(&str, &str)]) -> Running {
         ("nio.sessionlessCnxnTimeout", "120000"),
         ("dataDir", dir.path().to_str().unwrap()),
     ];
-    // The first value of a key counts.
-    let overrides = overrides.iter().chain(&all).map(|&(k, v)| (k.into(), v.into())).collect();
+    // The last value of a key counts.
+    let overrides = all.iter().chain(overrides).map(|&(k, v)| (k.into(), v.into())).collect();
     let source = Source { overrides, ..Source::default() };
     let ((visits, visitors), (bell, rung)) = (channel::<Visit>(), UnixStream::pair().unwrap());
     let thread = std::thread::spawn(move || {

@@ -9,8 +9,10 @@ mod unused;
 mod server;
 mod access;
 mod http;
+mod options;
 
 pub use key::{Decides, Key, Part, Preset, Support, ValueType};
+pub use options::{OPTION_VARIABLES, options};
 
 /// The keys with an effect, by their headings in the manual.
 pub const SECTIONS: &[(&str, Part, &[Key])] = &[

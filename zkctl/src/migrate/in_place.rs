@@ -14,7 +14,7 @@ use super::admission::{Admission, Wanted, line};
 use super::found::{Found, apache_passes_over};
 use super::newest::{Both, Program};
 use super::plan::Fate;
-use super::running::{AGENT_VARIABLES, split};
+use super::running::{agent_options, split};
 use super::source::{ANSWER, Search, Source, Srvr, Waived, check_config};
 use super::steps::{self, Undo, say};
 use crate::conn::{Conn, Target, addresses};
@@ -223,7 +223,7 @@ fn for_apache(args: &InPlace, old: &Source) -> Result<Wanted> {
 fn start_options(start: &str) -> Vec<String> {
     let inherited = match start.contains("systemctl") {
         true => std::fs::read_to_string(UNIT_VARIABLES).unwrap_or_default(),
-        false => AGENT_VARIABLES.map(|name| std::env::var(name).unwrap_or_default()).join(" "),
+        false => agent_options(|name| std::env::var(name).unwrap_or_default()).join(" "),
     };
     let lines = inherited.lines().filter(|line| !line.starts_with('#')).chain([start]);
     let words: Vec<String> = lines.flat_map(|line| split(line, false)).collect();

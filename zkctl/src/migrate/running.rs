@@ -8,6 +8,8 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use zk_wire::keys;
+
 use super::newest::Program;
 use crate::failure::Result;
 use crate::host::of_file;
@@ -18,9 +20,6 @@ const SERVER: &str = "org.apache.zookeeper.server.";
 /// Options of Java whose value is the next word.
 const WITH_VALUE: &str = "-cp -classpath --class-path -p --module-path --add-opens --add-exports \
     --add-modules --add-reads --limit-modules --patch-module --upgrade-module-path";
-
-/// The variables in which zk-agent looks for options, in its order.
-pub const AGENT_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
 
 /// A process of either server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -163,8 +162,7 @@ impl Process {
         let (options, conf) = match self.program {
             Program::ZkAgent => {
                 let (options, conf) = agent_line(&self.words);
-                let flags = AGENT_VARIABLES.iter().flat_map(|it| variable(it).split_whitespace());
-                (flags.map(str::to_owned).chain(options).collect(), conf)
+                ([agent_options(|name| variable(name).to_owned()), options].concat(), conf)
             }
             Program::Apache => {
                 let of = |name| self.expanded(&split(variable(name), false));
@@ -202,7 +200,12 @@ fn java_line(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
     (options, class.and_then(|at| words.get(at + 1)).map(PathBuf::from))
 }
 
-/// The same for zk-agent.
+/// The options that zk-agent takes from its environment.
+pub fn agent_options(variable: impl Fn(&str) -> String) -> Vec<String> {
+    keys::options(variable).iter().map(|(name, value)| format!("-D{name}={value}")).collect()
+}
+
+/// The options and the zoo.cfg on the command line of zk-agent.
 fn agent_line(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
     let (mut options, mut conf, mut given) = (Vec::new(), None, words.iter());
     while let Some(word) = given.next() {

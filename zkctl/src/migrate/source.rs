@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use zk_wire::keys::OPTION_VARIABLES;
 use zk_wire::properties::Document;
 
 use super::admission::{Admission, Anonymous, Wanted};
@@ -11,7 +12,7 @@ use super::files;
 use super::found::Found;
 use super::newest::Program;
 use super::plan::{self, Destination, Fate, Judgement, Plan, Row, judgement};
-use super::running::{AGENT_VARIABLES, Running};
+use super::running::Running;
 use super::scripts::Scripts;
 use super::units::Unit;
 use crate::conn::Target;
@@ -112,7 +113,8 @@ fn locate(conf: &Path, found: &mut Found) -> Result<(PathBuf, Option<PathBuf>, O
 pub fn check_config(agent: &Path, file: &Path, options: &[String]) -> Command {
     let mut command = Command::new(agent);
     command.arg("check-config").arg(file);
-    command.env(AGENT_VARIABLES[0], options.join(" ")).env_remove(AGENT_VARIABLES[1]);
+    OPTION_VARIABLES.iter().for_each(|(name, _)| _ = command.env_remove(name));
+    command.env("JVMFLAGS", options.join(" "));
     command
 }
 

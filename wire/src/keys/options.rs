@@ -1,0 +1,52 @@
+//! The Java options in the environment that set keys.
+
+/// The variables, in the order in which Java gets them from `zkServer.sh`. Those that Java itself
+/// reads are marked: they are often set for all programs of a host.
+pub const OPTION_VARIABLES: [(&str, bool); 5] = [
+    ("JAVA_TOOL_OPTIONS", true),
+    ("JDK_JAVA_OPTIONS", true),
+    ("SERVER_JVMFLAGS", false),
+    ("JVMFLAGS", false),
+    ("_JAVA_OPTIONS", true),
+];
+
+/// The beginnings of the properties that Apache's server reads.
+const OF_THE_SERVER: [&str; 6] = [
+    "zookeeper.",
+    "java.security.auth.",
+    "java.security.krb5.",
+    "jute.",
+    "znode.",
+    "readonlymode.",
+];
+
+/// Name and value of each `-Dname=value`, in order. `variable` returns the value of a variable.
+pub fn options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
+    let mut all = Vec::new();
+    for (name, is_shared) in OPTION_VARIABLES {
+        let flags = variable(name);
+        let defined =
+            flags.split_whitespace().filter_map(|it| it.strip_prefix("-D")?.split_once('='));
+        let is_ours =
+            |name: &str| !is_shared || OF_THE_SERVER.iter().any(|it| name.starts_with(it));
+        let ours = defined.filter(|(name, _)| is_ours(name));
+        all.extend(ours.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_javas_own_variables_only_the_servers_options_count() {
+        let all = options(|name| match name {
+            "JAVA_TOOL_OPTIONS" => "-Xmx1g -DdataDir=/a -Dzookeeper.skipACL=yes".to_owned(),
+            "JVMFLAGS" => "-DskipACL=no".to_owned(),
+            _ => String::new(),
+        });
+        let all: Vec<_> = all.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        assert_eq!(all, ["zookeeper.skipACL=yes", "skipACL=no"]);
+    }
+}
