@@ -183,8 +183,8 @@ impl Certificates {
         in_use.count_by(self.in_use.server.tally());
         in_use.server.tally().count_reload(true);
         let stamps = in_use.stores.stamps();
-        if stamps != self.stamps {
-            log::info!("certificates: renewed file={}", in_use.stores.shown());
+        if let Some((file, _)) = stamps.iter().find(|stamp| !self.stamps.contains(stamp)) {
+            log::info!("certificates: renewed file={}", file.display());
         }
         self.stamps = stamps;
         self.in_use = in_use;

@@ -120,8 +120,10 @@ impl Values {
 
     /// Sets a value unless there is one.
     pub fn set_default(&mut self, key: &str, value: &str, origin: Origin) {
-        if !self.given.contains_key(key) {
-            self.set(key, value, origin);
+        let Some(given) = self.given.get(key) else { return self.set(key, value, origin) };
+        let decides = keys::find(key).is_some_and(|key| key.decides.is_some());
+        if decides && given.origin != origin && given.value != value {
+            self.warn(key, "overrides an option -D with another value");
         }
     }
 
@@ -314,6 +316,10 @@ impl Values {
         self.check_repeated()?;
         for (name, given) in &self.given {
             match keys::find(name) {
+                // Every key of a provider of metrics has a row, also a misspelt one of ours.
+                Some(key) if key.name != name && is_in_another_case(name) => {
+                    self.check_unknown(name, &given.value)?;
+                }
                 Some(key) => self.check_known(name, &given.value, key)?,
                 None => self.check_unknown(name, &given.value)?,
             }
@@ -391,9 +397,21 @@ impl Values {
             let remedy = format!("did you mean {meant}?");
             return Err(self.refuse(name, "no such key", remedy));
         }
-        self.warn(name, "has no effect: unknown key");
+        let text = match (name, self.origin(name)) {
+            ("requireClientAuthScheme", _) => {
+                "has no effect: unknown key, also to Apache's server; sessionRequireClientSASLAuth=true \
+                 requires a login"
+            }
+            (_, Origin::CommandLine) => "has no effect, unless a JAAS file names it: unknown key",
+            _ => "has no effect: unknown key",
+        };
+        self.warn(name, text);
         Ok(())
     }
+}
+
+fn is_in_another_case(name: &str) -> bool {
+    keys::all().any(|key| key.name != name && key.name.eq_ignore_ascii_case(name))
 }
 
 /// Reads decimal digits, or hexadecimal ones after `0x` or `#` as in Java's properties.

@@ -100,10 +100,7 @@ fn assemble(source: &Source, values: &Values) -> Result<Settings, Refusal> {
         // As in Apache's server, the scheme exists only if there is a TLS port.
         x509: secure.is_some(),
         x509_any: secure.as_ref().is_some_and(|s| matches!(s.ids, ClientId::Alternative(_))),
-        x509_super: values
-            .text("X509AuthenticationProvider.superUser")
-            .filter(|subject| !subject.is_empty())
-            .map(str::to_owned),
+        x509_super: x509_super(values),
         ..core(values, source, ensemble.as_ref())?
     };
     let (core, sasl) = sasl::read(values, source, core, client.kind)?;
@@ -403,6 +400,10 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
     let enabled = values.flag(&format!("{DIGEST}.enabled"));
     let key = format!("{DIGEST}.superDigest");
     let super_digest = values.text(&key).filter(|id| !id.is_empty()).map(str::to_owned);
+    let hash_bytes = super_digest.as_ref().map(|id| id.split_once(':').map_or(0, |it| it.1.len()));
+    if hash_bytes.is_some_and(|bytes| bytes != digest(b"").len()) {
+        values.warn(&key, "fits no login: give the name, a colon, and the hash of name:password");
+    }
     let credential = credentials::read(credentials, "superdigest")?;
     if credential.is_some() && super_digest.is_some() {
         values.warn(&key, "has no effect: the credential superdigest is used");
@@ -414,6 +415,15 @@ fn access(values: &Values, credentials: Option<&Path>) -> Result<Config, Refusal
         ensemble_names: ensemble_names(values),
         ..Config::default()
     })
+}
+
+fn x509_super(values: &Values) -> Option<String> {
+    const KEY: &str = "X509AuthenticationProvider.superUser";
+    let subject = values.text(KEY).filter(|subject| !subject.is_empty())?;
+    if subject.replace("\\,", "").contains(", ") {
+        values.warn(KEY, "fits no subject: leave out the space after each comma");
+    }
+    Some(subject.to_owned())
 }
 
 /// The warning, if any, for an `authProvider` class other than the ensemble provider.

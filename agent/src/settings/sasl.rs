@@ -353,7 +353,11 @@ fn check_digest(values: &Values, clients: PortKind, forbidden: bool) -> Result<(
     if clients != PortKind::Secure {
         let key = if values.has(USERS) { USERS } else { JAAS };
         let text = "passwords are not sent, but without TLS an eavesdropper can guess them offline";
-        values.warn(key, format!("{text}; give clients a port with TLS, secureClientPort=2281"));
+        let remedy = match values.has("secureClientPort") {
+            true => "close clientPort once all clients use TLS",
+            false => "give clients a port with TLS, secureClientPort=2281",
+        };
+        values.warn(key, format!("{text}; {remedy}"));
     }
     Ok(())
 }
@@ -387,6 +391,9 @@ fn enforced_schemes(values: &Values, core: &Config, sasl: bool) -> Result<Vec<St
         return Ok(vec!["sasl".to_owned()]);
     }
     if !enforced {
+        if !schemes.is_empty() && !values.has(ENFORCED) {
+            values.warn(SCHEMES, format!("has no effect without {ENFORCED}=true"));
+        }
         return Ok(Vec::new());
     }
     if schemes.is_empty() {

@@ -240,7 +240,11 @@ impl Stores {
                 error,
                 StoreError::WrongPassword | StoreError::Key(store::KeyError::NoPassword)
             );
-            let fault = self.fault(&format!("{name}.location"), &file.path, error.to_string());
+            let text = match is_locked && password.is_empty() {
+                true => format!("it needs a password; set {}{name}.password", self.family),
+                false => error.to_string(),
+            };
+            let fault = self.fault(&format!("{name}.location"), &file.path, text);
             match is_locked && password.is_empty() {
                 true if Path::new(SYSTEMD).exists() => Fault { scope: Scope::Process, ..fault },
                 true => Fault { scope: Scope::Host, ..fault },

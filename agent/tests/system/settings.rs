@@ -261,6 +261,26 @@ fn a_credential_wins_over_the_file() {
 }
 
 #[test]
+fn protection_that_cannot_work_is_named() {
+    for (line, warned) in [
+        ("enforce.auth.schemes=digest", "without enforce.auth.enabled=true"),
+        ("DigestAuthenticationProvider.superDigest=super:plain", "fits no login"),
+        ("X509AuthenticationProvider.superUser=CN=a, O=b", "fits no subject"),
+        ("requireClientAuthScheme=sasl", "sessionRequireClientSASLAuth=true requires"),
+        ("com.sun.net.ssl.checkRevocation=true", "set ssl.crlFile"),
+    ] {
+        assert!(warnings(&of(line).unwrap()).concat().contains(warned), "{line}");
+    }
+    let refusal = of("metricsProvider.httpsport=1").unwrap_err();
+    assert!(refusal.ends_with("did you mean metricsProvider.httpsPort?"), "{refusal}");
+    let dir = ConfigDir::new();
+    let file = Some(dir.file(format!("{BASE}enforce.auth.enabled=false\n").as_bytes()));
+    let overrides = vec![("zookeeper.enforce.auth.enabled".to_owned(), "true".to_owned())];
+    let settings = load(&Source { file, overrides, ..Source::default() }).unwrap();
+    assert!(warnings(&settings).concat().contains("overrides an option"));
+}
+
+#[test]
 fn the_file_wins_over_the_last_of_the_command_line() {
     let dir = ConfigDir::new();
     let file = dir.file(format!("{BASE}snapCount=10\n").as_bytes());

@@ -65,8 +65,7 @@ pub fn is_server_list_key(name: &str) -> bool {
 
 /// The known key of which the unknown `name` is probably a misspelling.
 pub fn nearest(name: &str) -> Option<String> {
-    // Any key of a provider of metrics is known.
-    let known = all().filter(|key| key.prefix().is_none() && key.part != Part::MetricsStores);
+    let known = all().filter(|key| key.prefix().is_none());
     let wanted = name.to_ascii_lowercase();
     let near = known.map(|key| (distance(&wanted, &key.name.to_ascii_lowercase()), key.name));
     let (distance, key) = near.min()?;

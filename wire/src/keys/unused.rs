@@ -86,6 +86,10 @@ pub const UNUSED: &[(Support, &[Key])] = &[
     (NoEffect("a section with Kerberos is always tried at the start"), &[
         switch("requireKerberosConfig")]),
     (NoEffect("records on disk are bounded by their segment"), &[long("jute.maxbuffer.extrasize")]),
+    (NoEffect("revoked certificates are refused only by a file; set ssl.crlFile"), &[
+        switch("com.sun.net.ssl.checkRevocation")]),
+    (NoEffect("set ssl.enabledProtocols and ssl.ciphersuites instead"), &[
+        text("jdk.tls.server.protocols"), text("jdk.tls.server.cipherSuites")]),
     (NoEffect("the admin port speaks HTTP/1.1"), &[long("admin.httpVersion")]),
     (NoEffect("changed files are always reloaded"), &[
         flag("sslQuorumReloadCertFiles"), switch("client.certReload")]),
