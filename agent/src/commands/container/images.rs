@@ -13,7 +13,7 @@ use crate::settings::keys::{self, Decides};
 const CONFLUENT: &str = "ZOOKEEPER_";
 const BITNAMI: &str = "ZOO_CFG_";
 /// Java's options in Confluent's image.
-const OPTIONS: &str = "KAFKA_OPTS";
+const OPTIONS: [&str; 2] = ["KAFKA_OPTS", "EXTRA_ARGS"];
 
 /// Variables with the value of a key: the official image's, then Bitnami's.
 const NAMED: [(&str, &str); 20] = [
@@ -114,8 +114,14 @@ impl Asked {
         for (name, value) in variables.iter().filter(|(name, _)| is_ours(name) && !is_named(name)) {
             asked.take(name, value.trim())?;
         }
-        if asked.is_confluent {
-            asked.take_options(variables.get(OPTIONS).map_or("", String::as_str));
+        // Of two options with one name, Java takes the last.
+        for (name, options) in
+            OPTIONS.iter().rev().filter_map(|name| variables.get_key_value(*name))
+        {
+            match asked.is_confluent {
+                true => asked.take_options(name, options),
+                false => asked.remarks.push(format!("${name} has no effect without ${CONFLUENT}*")),
+            }
         }
         Ok(asked)
     }
@@ -184,16 +190,15 @@ impl Asked {
     }
 
     /// Takes `-Dname=value`. As in Apache's server, the file wins.
-    fn take_options(&mut self, options: &str) {
+    fn take_options(&mut self, variable: &str, options: &str) {
         let defined = options.split_whitespace().filter_map(|it| it.strip_prefix("-D"));
-        // Of two options with one name, Java takes the last.
         for (name, value) in defined.filter_map(|text| text.split_once('=')).rev() {
             let key = name.strip_prefix("zookeeper.").unwrap_or(name);
             if keys::find(key).is_none() {
                 self.remarks
-                    .push(format!("${OPTIONS}: -D{name} has no effect: there is no such key"));
+                    .push(format!("${variable}: -D{name} has no effect: there is no such key"));
             } else if self.value_of(key).is_none() {
-                self.settings.push(Setting::new(key, value, OPTIONS));
+                self.settings.push(Setting::new(key, value, variable));
             }
         }
     }
@@ -238,7 +243,9 @@ pub fn beside_a_file(given: &Variables, file: &Path) -> Vec<String> {
     const COUNT: [&str; 4] = ["ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID", "ZOO_MY_ID", "ZOO_CONF_DIR"];
     let is_lost = |(name, value): &(&String, &String)| {
         let is_given = !value.trim().is_empty() && !is_service_link(name, value);
-        is_given && (is_ours(name) || *name == OPTIONS) && !COUNT.contains(&name.as_str())
+        is_given
+            && (is_ours(name) || OPTIONS.contains(&name.as_str()))
+            && !COUNT.contains(&name.as_str())
     };
     let remark = |(name, _)| format!("${name} has no effect: {} is used instead", file.display());
     given.iter().filter(is_lost).map(remark).collect()

@@ -37,7 +37,8 @@ pub fn execute_again(config: &Path, names: &[&str]) -> Error {
 /// The variables of the container that hold a password, by their name or as a line of the settings.
 fn secrets(variables: &Variables) -> Vec<&str> {
     // The path of a list may well have the word "secret" in it.
-    let is_ours = |name: &str| name.starts_with("ZOO") || name == "KAFKA_OPTS";
+    let is_ours =
+        |name: &str| name.starts_with("ZOO") || ["KAFKA_OPTS", "EXTRA_ARGS"].contains(&name);
     let ours = variables.iter().filter(|(name, _)| is_ours(name) && *name != "ZOO_SERVERS");
     let found = ours.filter(|(name, value)| is_secret(&name.replace('_', "")) || is_secret(value));
     found.map(|(name, _)| name.as_str()).collect()

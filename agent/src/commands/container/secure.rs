@@ -29,6 +29,7 @@ const PEER_STORES: [&str; 4] = [
     "ZOO_TLS_QUORUM_TRUSTSTORE_PASSWORD",
 ];
 const SASL: &str = "ZOO_ENABLE_AUTH";
+const ANONYMOUS: &str = "ALLOW_ANONYMOUS_LOGIN";
 const USERS: &str = "ZOO_SERVER_USERS";
 const PASSWORDS: &str = "ZOO_SERVER_PASSWORDS";
 const QUORUM: &str = "ZOO_ENABLE_QUORUM_AUTH";
@@ -96,6 +97,11 @@ pub struct Secure {
 /// A line for the operator when something is missing or contradicts itself. It shows no password.
 pub fn from(variables: &Variables, conf: &Path) -> Result<Secure, String> {
     let mut secure = Secure::default();
+    let forbids_strangers = value(variables, ANONYMOUS)?.is_some() && !is_on(variables, ANONYMOUS)?;
+    if forbids_strangers && !is_on(variables, SASL)? {
+        let remedy = format!("set ${SASL}=yes with its users, or leave it out");
+        return Err(refused(ANONYMOUS, "", "it is off, and no login is required", &remedy));
+    }
     for (switch, details) in DETAILS {
         let is_on = is_on(variables, switch)?;
         match switch {
@@ -111,6 +117,25 @@ pub fn from(variables: &Variables, conf: &Path) -> Result<Secure, String> {
         }
     }
     Ok(secure)
+}
+
+/// Refuses a switch whose protection a mounted file lacks. `sets`: whether a key is set, and not false.
+///
+/// # Errors
+/// A line for the operator.
+pub fn check_file(variables: &Variables, sets: impl Fn(&str) -> bool) -> Result<(), String> {
+    for (switch, keys) in [
+        (TLS, &["secureClientPort", "client.portUnification"][..]),
+        (PEER_TLS, &["sslQuorum", "portUnification"]),
+        (SASL, &["sasl.users", "java.security.auth.login.config"]),
+        (QUORUM, &["quorum.auth.enableSasl"]),
+    ] {
+        if is_on(variables, switch)? && !keys.iter().any(|key| sets(key)) {
+            let reason = format!("a mounted zoo.cfg is used instead, and it has no {}", keys[0]);
+            return Err(refused(switch, "", &reason, "set that up in the file, or leave this out"));
+        }
+    }
+    Ok(())
 }
 
 impl Secure {
@@ -385,6 +410,7 @@ mod tests {
             (vec![(TLS, "yes")], "$ZOO_TLS_CLIENT_KEYSTORE_FILE: not given, and TLS needs it; "),
             (vec![(TLS, "yes"), (KEY_STORE, "/k")], "$ZOO_TLS_CLIENT_TRUSTSTORE_FILE: not given"),
             (vec![(TLS, "ture")], "$ZOO_TLS_CLIENT_ENABLE=ture: neither yes nor no; "),
+            (vec![(ANONYMOUS, "no")], "$ALLOW_ANONYMOUS_LOGIN: it is off, "),
             (vec![on], "$ZOO_SERVER_USERS: not given, "),
             (vec![on, users, (PASSWORDS, "hidden")], "$ZOO_SERVER_PASSWORDS: 1 passwords for 2 "),
             (vec![on, (USERS, "a:b"), (PASSWORDS, "hidden")], "$ZOO_SERVER_USERS: a:b cannot be"),

@@ -151,6 +151,9 @@ fn a_file_goes_before_variables() {
     assert_eq!(prepared.config, volume.0.path().join("c/zoo.cfg"));
     assert!(!volume.0.path().join("d").exists());
     assert!(prepared.remarks.iter().any(|it| it.starts_with("$ZOO_TICK_TIME has no effect")));
+    let login = [("ZOO_ENABLE_AUTH", "yes"), ("JVMFLAGS", "-Djava.security.auth.login.config=/j")];
+    assert!(volume.prepare(&login[..1], "box").unwrap_err().starts_with("$ZOO_ENABLE_AUTH: "));
+    volume.prepare(&login, "box").unwrap();
 }
 
 #[test]

@@ -8,7 +8,7 @@ const DECISIVE: [&str; 5] =
 /// Words in a name that concern protection, members or the data.
 const DECISIVE_WORDS: &str = "SSL TLS SECURE AUTH SASL KERBEROS KRB5 JAAS SUPER SUPERUSER PASSWORD \
     PASSWORDS ACL KEYSTORE TRUSTSTORE QUORUM PEER PEERS SERVERS MEMBERS ENSEMBLE OBSERVER RECONFIG \
-    DATADIR DATALOGDIR";
+    DATADIR DATALOGDIR AUTHENTICATION AUTHORIZATION SECURITY CERT CERTIFICATE ENCRYPTION";
 
 /// Kubernetes makes such variables for each Service, also for one named zoo or zookeeper.
 pub fn is_service_link(name: &str, value: &str) -> bool {
