@@ -12,6 +12,7 @@ use mio::net::TcpStream;
 use zk_core::{PeerId, Port};
 
 use super::link::{Dialing, Link, Phase};
+use super::unreachable::REFUSED;
 use super::{Lookup, Peers, token_of};
 use crate::net::stream::Stream;
 use crate::net::{resolver, socket_activation};
@@ -114,7 +115,7 @@ impl Peers {
         if dialing.tries.is_empty() && dialing.lookups == 0 {
             let why = match dialing.failed {
                 None => "no such host",
-                Some(ErrorKind::ConnectionRefused) => "refused",
+                Some(ErrorKind::ConnectionRefused) => REFUSED,
                 Some(ErrorKind::TimedOut) => "timeout",
                 Some(_) => "unreachable",
             };

@@ -13,6 +13,11 @@ const PAUSE_MS: i64 = 5_000;
 /// The longest of these pauses, in ms.
 const PAUSE_MS_MAX: i64 = 600_000;
 
+/// A server that is needed is dialed more often than this, in ms.
+const DIALS_GAP_MS: i64 = 5_000;
+/// The reason for a host that answers, and has no server.
+pub const REFUSED: &str = "refused";
+
 /// The addresses whose last dial failed.
 #[derive(Debug, Default)]
 pub struct Unreachable {
@@ -23,6 +28,7 @@ pub struct Unreachable {
 struct Failure {
     why: String,
     since_ms: i64,
+    last_ms: i64,
     next_line_ms: i64,
     pause_ms: i64,
 }
@@ -42,9 +48,15 @@ impl Unreachable {
         let failure = self.places.entry(place.clone()).or_insert_with(|| Failure {
             why: why.to_owned(),
             since_ms: now_ms,
+            last_ms: now_ms,
             next_line_ms: now_ms,
             pause_ms: PAUSE_MS,
         });
+        // Nobody has dialed for a while, so the server may have been there meanwhile.
+        if now_ms - std::mem::replace(&mut failure.last_ms, now_ms) > DIALS_GAP_MS && why == REFUSED
+        {
+            failure.since_ms = now_ms;
+        }
         if failure.why != why {
             why.clone_into(&mut failure.why);
             (failure.next_line_ms, failure.pause_ms) = (now_ms, PAUSE_MS);
@@ -81,5 +93,6 @@ mod tests {
         assert_eq!(away.why(&place), Some("no such host"));
         away.forget(std::slice::from_ref(&place));
         assert_eq!(away.why(&place), None);
+        assert_eq!([0, 13_000].map(|now_ms| away.note(&place, REFUSED, now_ms)), [Some(0); 2]);
     }
 }

@@ -12,6 +12,9 @@ use crate::zab::election::{Election, ElectionAction, State, Vote};
 use crate::zab::links::{LinkAction, Links};
 use crate::zab::notification::{self, Trailer};
 
+/// The members of a new ensemble may start this far apart without a warning, in ms.
+const START_MS_USUAL: i64 = 5_000;
+
 #[derive(Debug)]
 pub struct Voting {
     me: Sid,
@@ -24,6 +27,8 @@ pub struct Voting {
     pub trailer: Trailer,
     /// Servers whose votes are ignored and that get no vote, and until when.
     ignored: BTreeMap<Sid, i64>,
+    /// When this server first waited for all voters with an empty disk.
+    waits_since_ms: Option<i64>,
 }
 
 /// A server's election address, as the initial message of that port names it.
@@ -39,7 +44,8 @@ impl Voting {
         let election = Election::new(me, config.settle_ms);
         let (cluster, recovery) = (config.cluster, config.provenance.lineage.recovery());
         let (list, trailer) = (String::new(), Trailer { cluster, recovery, ..Trailer::default() });
-        Voting { me, election, links, designated: None, list, trailer, ignored: BTreeMap::new() }
+        let (ignored, waits_since_ms) = (BTreeMap::new(), None);
+        Voting { me, election, links, designated: None, list, trailer, ignored, waits_since_ms }
     }
 
     pub fn ignore(&mut self, sid: Sid, until_ms: i64) {
@@ -78,14 +84,15 @@ impl Voting {
         elected
     }
 
-    fn log_missing(&self, cx: &mut Cx, known: &Known) {
+    fn log_missing(&mut self, cx: &mut Cx, known: &Known) {
         let missing: Vec<Sid> = self.election.unheard(&known.electorate()).collect();
         let line = format!(
             "ensemble: waiting missing={missing:?} reason=\"this disk is empty: it may be a replaced \
              one, so this server votes only when every voter has answered; start them, take \
              removed ones out of its settings, or create the file initialize in a new ensemble\""
         );
-        cx.log(Level::Warn, line);
+        let for_ms = cx.now.mono_ms - *self.waits_since_ms.get_or_insert(cx.now.mono_ms);
+        cx.log(if for_ms < START_MS_USUAL { Level::Info } else { Level::Warn }, line);
     }
 
     fn notify(&mut self, cx: &mut Cx, known: &Known, sid: Sid, state: State, vote: Vote) {
