@@ -14,9 +14,9 @@ use zk_core::tree::znode::ROOT;
 use zk_wire::{Id, perms};
 
 use super::origin::Origin;
-use super::rights::Rights;
+use super::rights::{Rights, missing_login};
 use super::shared::{Outcome, Shared};
-use crate::admin::desk::{Unanswered, lock};
+use crate::admin::desk::Unanswered;
 use crate::admin::http::{Request, Response};
 use crate::settings::admin::Console;
 
@@ -85,7 +85,11 @@ impl Caller {
         ids.extend(certified);
         ids.extend(stated.iter().flatten().filter(|_| login.is_some()).cloned());
         ids.extend(origin.is_socket.then(|| Id::new("super", "")));
-        let (rights, is_near) = (Rights::new(shared, ids), origin.is_socket || is_near);
+        let is_near = origin.is_socket || is_near;
+        let rights = match is_near && doubt.is_none() {
+            true => Rights::new(shared, ids),
+            false => Rights::of_stranger(shared, ids),
+        };
         let (login, has_proxys_address) =
             (login.map(str::to_owned), header.is_some() && doubt.is_some());
         Caller { origin, rights, stated, login, is_near, doubt, has_proxys_address }
@@ -207,17 +211,11 @@ impl Caller {
     pub fn check_tree(&self) -> Outcome<()> {
         self.check_console()?;
         self.check_user()?;
-        let (shared, holds) = (self.rights.shared(), |scheme: &str| self.rights.holds(scheme));
-        let enforced = &shared.config.enforced_schemes;
-        let reason = if !enforced.is_empty() && !enforced.iter().any(|scheme| holds(scheme)) {
-            format!("clients must authenticate by {}", enforced.join(" or "))
-        } else if lock(&shared.clients).need_certificates && !holds("x509") {
-            "clients must show a certificate".to_owned()
-        } else {
+        let Some(reason) = missing_login(self.rights.shared(), self.rights.ids()) else {
             return Ok(());
         };
         let refusal = format!("{reason}, and so must callers here; or log in as the super user");
-        if self.rights.is_super() { Ok(()) } else { Err(Response::error(403, refusal)) }
+        Err(Response::error(403, refusal))
     }
 }
 

@@ -11,6 +11,7 @@ use zk_core::tree::znode::ROOT;
 use zk_wire::{Id, path, perms};
 
 use super::shared::{Outcome, Shared};
+use crate::admin::desk::lock;
 use crate::admin::http::Response;
 
 /// An answer holds its text this many times: as a copy, and in a buffer that grows by doubling.
@@ -25,6 +26,8 @@ pub struct Rights(Arc<Inner>);
 struct Inner {
     shared: Arc<Shared>,
     ids: Vec<Id>,
+    /// The client port would not serve this caller, so it could list nothing.
+    is_kept_out: bool,
     /// This request's part of `Shared::building_bytes`.
     booked_bytes: AtomicUsize,
     /// Something was left out, so the answer must not be sent.
@@ -37,10 +40,35 @@ impl Drop for Inner {
     }
 }
 
+/// What the client port requires, and a caller with these identities lacks.
+pub fn missing_login(shared: &Shared, ids: &[Id]) -> Option<String> {
+    let holds = |scheme: &str| ids.iter().any(|id| id.scheme() == scheme);
+    let enforced = &shared.config.enforced_schemes;
+    if holds("super") {
+        None
+    } else if !enforced.is_empty() && !enforced.iter().any(|scheme| holds(scheme)) {
+        Some(format!("clients must authenticate by {}", enforced.join(" or ")))
+    } else {
+        let lacks = lock(&shared.clients).need_certificates && !holds("x509");
+        lacks.then(|| "clients must show a certificate".to_owned())
+    }
+}
+
 impl Rights {
     pub fn new(shared: &Arc<Shared>, ids: Vec<Id>) -> Rights {
+        Rights::of(shared, ids, false)
+    }
+
+    /// The same for a caller who may be a stranger. It sees no path unless it has the login that
+    /// clients need.
+    pub fn of_stranger(shared: &Arc<Shared>, ids: Vec<Id>) -> Rights {
+        let is_kept_out = missing_login(shared, &ids).is_some();
+        Rights::of(shared, ids, is_kept_out)
+    }
+
+    fn of(shared: &Arc<Shared>, ids: Vec<Id>, is_kept_out: bool) -> Rights {
         let (shared, (booked_bytes, is_too_large)) = (Arc::clone(shared), Default::default());
-        Rights(Arc::new(Inner { shared, ids, booked_bytes, is_too_large }))
+        Rights(Arc::new(Inner { shared, ids, is_kept_out, booked_bytes, is_too_large }))
     }
 
     pub fn shared(&self) -> &Arc<Shared> {
@@ -65,8 +93,9 @@ impl Rights {
 
     /// Whether the caller may list this znode and all above it.
     fn may_reach(&self, tree: &DataTree, number: u32) -> bool {
-        std::iter::successors(Some(number), |at| (*at != ROOT).then(|| tree.node(*at).parent))
-            .all(|at| self.permit(tree, at, perms::READ))
+        let mut path =
+            std::iter::successors(Some(number), |at| (*at != ROOT).then(|| tree.node(*at).parent));
+        !self.0.is_kept_out && path.all(|at| self.permit(tree, at, perms::READ))
     }
 
     /// Whether the caller may learn of a path, which need not exist.

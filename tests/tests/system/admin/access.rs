@@ -230,6 +230,16 @@ fn with_auth_required_everything_but_the_probes_needs_read_on_the_root() {
 }
 
 #[test]
+fn strangers_see_no_path_where_clients_need_a_login() {
+    let lines = ["enforce.auth.enabled=true", "enforce.auth.schemes=digest"];
+    let (_server, admin, mut conn) = standalone(&lines);
+    conn.ok(Op::AUTH, &record::auth("digest", b"alice:secret"));
+    conn.ok(Op::CREATE, &record::create("/payroll", b"", 1));
+    let shows = |headers| admin.call("GET /commands/dump", headers, b"").text().contains("payroll");
+    assert_eq!([&[][..], &[FROM_AFAR], &[FROM_AFAR, AS_ALICE]].map(shows), [true, false, true]);
+}
+
+#[test]
 fn a_proxy_does_not_lend_its_address_to_readers() {
     let (_server, admin, mut conn) = standalone(&["admin.authRequired=true"]);
     conn.ok(Op::SET_ACL, &record::set_acl("/", &[Acl::new(perms::READ, "ip", "127.0.0.1")], -1));
