@@ -30,6 +30,9 @@ pub use error::{KeyError, StoreError};
 
 /// The largest store that is read.
 pub const BYTES_MAX: usize = 4 << 20;
+/// The warning for a PKCS#12 trust store that openssl has written.
+pub const UNMARKED: &str = "Java would trust none of its certificates, and they are trusted here; \
+    add those that are meant by keytool -importcert, or use a PEM file";
 
 /// Most rounds of password hashing for one store: a few seconds of work.
 const ROUNDS_MAX: u64 = 10_000_000;
@@ -300,16 +303,19 @@ fn trusted_within(
     password: &str,
     rounds_max: u64,
 ) -> Result<Loaded<Vec<CertificateDer<'static>>>, StoreError> {
+    let mut warnings = Vec::new();
     let certificates = match kind(bytes)? {
         Kind::Jks => jks::read(bytes, password)?.trusted.into_iter().map(<[u8]>::to_vec).collect(),
         Kind::Pkcs12 => {
-            pkcs12_trusted(pkcs12::read(bytes, password, &mut Budget::new(rounds_max))?)
+            let store = pkcs12::read(bytes, password, &mut Budget::new(rounds_max))?;
+            let is_marked = store.certificates.iter().any(|(_, own)| own.is_trusted);
+            warnings.extend((!is_marked).then(|| UNMARKED.to_owned()));
+            pkcs12_trusted(store, is_marked)
         }
         Kind::Pem => pem_certificates(&pem::blocks(bytes))?,
     };
     let mut seen = HashSet::new();
     let mut value = Vec::new();
-    let mut warnings = Vec::new();
     for der in certificates {
         if !seen.insert(der.clone()) {
             continue;
@@ -337,8 +343,7 @@ fn trusted_within(
 
 /// The certificates with Java's mark of trust. A store that has none was written by openssl: there,
 /// those that belong to no key are trusted.
-fn pkcs12_trusted(store: pkcs12::Pkcs12) -> Vec<Vec<u8>> {
-    let is_marked = store.certificates.iter().any(|(_, own)| own.is_trusted);
+fn pkcs12_trusted(store: pkcs12::Pkcs12, is_marked: bool) -> Vec<Vec<u8>> {
     let ids: HashSet<_> = store.keys.iter().map(|key| key.attributes.key_id.clone()).collect();
     let is_trusted = |(der, own): &(Vec<u8>, pkcs12::Attributes)| {
         if is_marked {

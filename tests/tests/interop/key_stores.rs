@@ -122,6 +122,8 @@ fn pkcs12_stores_of_openssl_are_read() {
         ));
         assert_eq!(folder.chain("store.p12").unwrap(), ["CN=zk1", "CN=CA"], "{options}");
         assert_eq!(folder.trusted("store.p12"), ["CN=CA"], "{options}");
+        let warnings = store::trusted(&folder.read("store.p12"), PASSWORD).unwrap().warnings;
+        assert_eq!(warnings, [store::UNMARKED], "{options}");
     }
 }
 

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use zk_secure::store::UNMARKED;
 use zk_wire::properties::{Document, is_secret};
 
 use super::admission::{Wanted, decides};
@@ -208,12 +209,10 @@ impl Plan {
                     (Fate::Renamed, format!("{key} in zoo.cfg"))
                 }
             };
-            self.rows.push(Row::new(
-                &format!("-D{name}"),
-                &found.scripts.shown(value),
-                fate,
-                remark,
-            ));
+            // Any other property may be a password that a JAAS file names.
+            let is_known = key_of_option(name).is_some() || fate != Fate::Ignored;
+            let shown = if is_known { found.scripts.shown(value) } else { String::new() };
+            self.rows.push(Row::new(&format!("-D{name}"), &shown, fate, remark));
         }
         for option in &found.options {
             let shown = found.scripts.shown(option);
@@ -263,7 +262,10 @@ impl Plan {
     fn add_warning(&mut self, key: &str, text: &str) {
         let no_effect = ["no effect", "later", "is none of", "not known", "unknown"];
         let has = |words: &[&str]| words.iter().any(|words| text.contains(words));
-        if text.contains(STOPS_HERE) {
+        if text.ends_with(UNMARKED) {
+            // The warnings of both stores come under the key of the first.
+            self.mark(&key.replace("keyStore", "trustStore"), Fate::Unsupported, text);
+        } else if text.contains(STOPS_HERE) {
             self.mark(key, Fate::Unsupported, &text.replace(STOPS_HERE, "; "));
         } else if has(&no_effect) && has(LACKS) && decides(key) {
             self.mark(key, Fate::Unsupported, text);
@@ -316,7 +318,7 @@ pub fn judgement(file: &Path, code: i32, out: &str, error: &str) -> Judgement {
             (Some(_), Some(rest)) => {
                 rest.split_once(": ").map_or(rest.clone(), |(_, w)| w.to_owned())
             }
-            _ => said,
+            _ => said.replace(&place, "zoo.cfg:"),
         };
         return Judgement::Refused(number.unwrap_or(0), words);
     }
@@ -353,6 +355,16 @@ mod tests {
 
     fn fate<'a>(plan: &'a Plan, key: &str) -> &'a Row {
         plan.rows.iter().find(|row| row.key == key).unwrap_or_else(|| panic!("{key}: {plan:?}"))
+    }
+
+    #[test]
+    fn a_trust_store_in_which_java_trusts_nothing_stops_it() {
+        let found = found("ssl.trustStore.location=/t\n", "-Dbob.pw=hidden");
+        let warning = ("ssl.keyStore.location".to_owned(), format!("/t: {UNMARKED}"));
+        let plan =
+            plan(&found, None, &mut |_| Ok(Judgement::Taken(vec![warning.clone()]))).unwrap();
+        assert!(fate(&plan, "ssl.trustStore.location").stops());
+        assert_eq!(fate(&plan, "-Dbob.pw").value, "", "a JAAS file may take a password from it");
     }
 
     #[test]
