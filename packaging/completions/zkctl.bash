@@ -6123,7 +6123,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__tls__subcmd__check)
-            opts="-o -h --ca --cert --password-file --output --timeout --admin --help"
+            opts="-o -h --ca --cert --password-file --ca-password-file --output --timeout --admin --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6138,6 +6138,10 @@ _zkctl() {
                     return 0
                     ;;
                 --password-file)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --ca-password-file)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -729,6 +729,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l ca -d 'The CA\'s certificate' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l cert -d 'A client\'s certificate with its key, for servers that ask for one' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l password-file -d 'Read the password of the checked files from this file' -r -F
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l ca-password-file -d 'Read the password of the CA\'s file from this file' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"

@@ -27,6 +27,9 @@ pub struct Check {
     /// Read the password of the checked files from this file
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
+    /// Read the password of the CA's file from this file
+    #[arg(long, value_name = "FILE")]
+    pub ca_password_file: Option<PathBuf>,
 }
 
 /// Checks each argument, and fails if any has a problem.
@@ -94,13 +97,17 @@ fn settings(args: &Check, own: Option<&Path>) -> Result<Settings> {
     let open = |of_ca: &str| {
         probe::open(Some((&args.ca, of_ca.to_owned())), own.map(|path| (path, password.clone())))
     };
-    // The CA's file has no password, or the same one.
-    open("").or_else(|_| open(&password))
+    match &args.ca_password_file {
+        Some(file) => open(&probe::password(file)?),
+        // The CA's file has no password, or the same one.
+        None => open("").or_else(|_| open(&password)),
+    }
 }
 
 /// The problem of the certificate that a server presents to this client, if any.
 pub fn server(ca: PathBuf, cert: PathBuf, address: &str) -> Result<Option<String>> {
-    let args = Check { what: Vec::new(), ca, cert: Some(cert), password_file: None };
+    let (password_file, ca_password_file) = (None, None);
+    let args = Check { what: Vec::new(), ca, cert: Some(cert), password_file, ca_password_file };
     check_server(&args, address).map(|(_, fault)| fault)
 }
 
