@@ -60,7 +60,7 @@ pub const SASL: &[Key] = &[
     switch("kerberos.removeRealmFromPrincipal").usual().reloads().decides(Access).does(
         "`bob@REALM` becomes `bob`"),
     text("security.auth_to_local").default("DEFAULT").reloads().decides(Access).does(
-        "rules that map principals to names"),
+        "rules that map principals to names, with [Java's patterns](SECURITY.md#patterns)"),
     text("superUser.*").decides(Access).does("further users of SASL that may do everything"),
 ];
 
