@@ -25,7 +25,8 @@ fn krb5_conf(realm: &Realm) -> String {
 fn with_keytab(options: Options, realm: &Realm) -> Options {
     let text = jaas(realm, "Server", "server.keytab", "zookeeper/localhost");
     let mut options = options.file("jaas.conf", text.into_bytes()).line(PROVIDER);
-    let environment = realm.environment().into_iter();
+    // The property below names that file.
+    let environment = realm.environment().into_iter().filter(|(name, _)| *name != "KRB5_CONFIG");
     options.environment.extend(environment.map(|(name, value)| (name.to_owned(), value)));
     options
         .property("java.security.auth.login.config", "data/jaas.conf")
@@ -59,11 +60,12 @@ fn tickets_prove_principals() {
     assert_eq!(user("alice.keytab", "alice"), "alice@EXAMPLE.TEST");
     assert_eq!(user("bob.keytab", "bob/host1"), "bob/host1@EXAMPLE.TEST");
     let server = server_with(|options| {
-        let rule = "RULE:[2:$1-$2@$0](.*-host1@EXAMPLE.TEST)s/-host1@EXAMPLE.TEST/X/";
+        let rule = "RULE:[2:$1-$2@$0](.*-host1@EXAMPLE.TEST)s/-host1@EXAMPLE.TEST/X/DEFAULT";
         with_keytab(options, &realm)
             .property("zookeeper.kerberos.removeHostFromPrincipal", "true")
             .property("zookeeper.kerberos.removeRealmFromPrincipal", "true")
             .property("zookeeper.security.auth_to_local", rule)
     });
     assert_eq!(whoami(&realm, &server, "bob.keytab", "bob/host1"), "bobX");
+    assert_eq!(whoami(&realm, &server, "alice.keytab", "alice"), "alice", "of the default realm");
 }
