@@ -14,9 +14,8 @@ use crate::worker::{Pool, Wake};
 /// The new settings, or why they were refused.
 type Reloaded = Result<Box<Settings>, String>;
 
-/// Keys that follow the list of members, which a reconfig changes without a restart.
-const OF_THE_LIST: [&str; 5] =
-    ["peerType", "clientPort", "clientPortAddress", "secureClientPort", "secureClientPortAddress"];
+/// Keys that a reconfig takes out of the file; the last two only if the server's line has that address.
+const OF_THE_LIST: [&str; 3] = ["peerType", "clientPort", "clientPortAddress"];
 
 /// The state of reloads.
 pub struct Reloader {
@@ -145,8 +144,10 @@ impl InForce {
     fn reload(&mut self, new: &Settings) -> Vec<Change> {
         let stays_member = self.keys.has(Part::Ensemble) && new.peers.is_some();
         let is_dynamic = stays_member && new.core.reconfig_enabled;
+        let lists_client =
+            new.core.ensemble.iter().any(|it| it.members.clients.contains_key(&it.me));
         let passed_over: &[&str] = match (stays_member, is_dynamic) {
-            (_, true) if !new.lists_servers => &OF_THE_LIST,
+            (_, true) if !new.lists_servers => &OF_THE_LIST[..if lists_client { 3 } else { 1 }],
             // Without reconfigs a member has no use for it; the container sets it as its list grows.
             (true, false) => &["standaloneEnabled"],
             _ => &[],

@@ -122,3 +122,23 @@ fn only_the_own_line_of_the_list_needs_a_restart() {
     let applied: Vec<_> = changes.iter().map(|it| (&it.text[..8], it.is_applied)).collect();
     assert_eq!(applied, [("server.1", false), ("server.2", true)]);
 }
+
+#[test]
+fn beside_a_dynamic_file_only_ports_of_the_list_change_without_a_word() {
+    let host = Host::new();
+    let load = |client: &str, more: &str| {
+        let list = format!("server.1=127.0.0.1:3:4{client}\nserver.2=127.0.0.1:5:6\n");
+        fs::write(host.0.path().join("list"), list).unwrap();
+        let text = "dataDir=HERE\ninitLimit=5\nsyncLimit=5\nreconfigEnabled=true\n";
+        host.load(&format!("{text}dynamicConfigFile=HERE/list\n{more}")).unwrap()
+    };
+    let named = |old: Settings, new: Settings| -> Vec<String> {
+        InForce::of(&old).reload(&new).into_iter().map(logged).collect()
+    };
+    assert_eq!(named(load(";7", ""), load(";8", "")), [""; 0]);
+    let edited = named(load("", "clientPort=7"), load("", "clientPort=8"));
+    assert_eq!(edited, ["clientPort=8 (needs a restart)"]);
+    let tls = "secureClientPort=9\nssl.clientAuth=none\nssl.keyStore.location=HERE/k";
+    let added = named(load(";7", ""), load(";7", tls));
+    assert!(added.contains(&"secureClientPort=9 (needs a restart)".to_owned()), "{added:?}");
+}
