@@ -206,7 +206,11 @@ impl Source {
         let unknown = match (&running, process.and_then(|it| it.other_conf(conf))) {
             (Err(failure), _) => Some(format!("the running server's options: {failure}, {remedy}")),
             (_, Some(other)) => {
-                Some(format!("the server runs with {}; give that file", other.display()))
+                let or = search.address.map_or("", |_| ", or name the member with this myid first");
+                Some(format!(
+                    "the server at {address} runs with {}; give that file{or}",
+                    other.display()
+                ))
             }
             (Ok(None), _) if connect(&address, ANSWER).is_ok() => Some(format!(
                 "the process at {address} is not found; run this as root on its host or in its container, {remedy}"
