@@ -12,7 +12,7 @@ mod http;
 mod options;
 
 pub use key::{Decides, Key, Part, Preset, Support, ValueType};
-pub use options::{OPTION_VARIABLES, options};
+pub use options::{OPTION_VARIABLES, defined, options};
 
 /// The keys with an effect, by their headings in the manual.
 pub const SECTIONS: &[(&str, Part, &[Key])] = &[
@@ -110,7 +110,7 @@ mod tests {
         }
     }
 
-    /// Goal: zkctl, which has no table, hides the same values.
+    /// Goal: a file with unknown keys has the same values hidden as the table hides.
     #[test]
     fn secrets_are_known_by_their_names() {
         for key in all().filter(|key| !key.name.ends_with("passwordPath")) {

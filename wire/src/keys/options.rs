@@ -20,16 +20,19 @@ const OF_THE_SERVER: [&str; 6] = [
     "readonlymode.",
 ];
 
-/// Name and value of each `-Dname=value`, in order. `variable` returns the value of a variable.
+/// Name and value of each `-Dname=value` in a list of options, in order.
+pub fn defined(flags: &str) -> impl DoubleEndedIterator<Item = (&str, &str)> {
+    flags.split_whitespace().filter_map(|it| it.strip_prefix("-D")?.split_once('='))
+}
+
+/// The options of all variables, in order. `variable` returns the value of a variable.
 pub fn options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
     let mut all = Vec::new();
     for (name, is_shared) in OPTION_VARIABLES {
         let flags = variable(name);
-        let defined =
-            flags.split_whitespace().filter_map(|it| it.strip_prefix("-D")?.split_once('='));
         let is_ours =
             |name: &str| !is_shared || OF_THE_SERVER.iter().any(|it| name.starts_with(it));
-        let ours = defined.filter(|(name, _)| is_ours(name));
+        let ours = defined(&flags).filter(|(name, _)| is_ours(name));
         all.extend(ours.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
     all

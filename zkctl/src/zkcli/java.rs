@@ -5,6 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use zk_secure::sasl::jaas::{self, Mechanism};
+use zk_wire::keys;
 use zk_wire::properties::Document;
 use zkclient::{Sasl, Tls};
 
@@ -24,11 +25,7 @@ struct Properties(Document);
 pub fn security(file: Option<&Path>) -> Result<(Option<Tls>, Option<Sasl>)> {
     let flags = VARIABLES.map(|name| std::env::var(name).unwrap_or_default()).join(" ");
     let mut all = Document::default();
-    for (key, value) in
-        flags.split_whitespace().filter_map(|it| it.strip_prefix("-D")?.split_once('='))
-    {
-        all.set(key, value);
-    }
+    keys::defined(&flags).for_each(|(key, value)| all.set(key, value));
     if let Some(file) = file {
         let file = zoo_cfg::read(file)
             .map_err(|it| Failure::usage(format!("-client-configuration {it}")))?;
