@@ -14,6 +14,7 @@ mod servers;
 mod secure;
 mod images;
 mod list;
+mod lost;
 mod voters;
 
 use std::collections::BTreeMap;
@@ -192,7 +193,7 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     let folder = variables.get("ZOO_CONF_DIR").map(|it| it.trim()).filter(|it| !it.is_empty());
     let mounted = Path::new(folder.unwrap_or(CONF_DIR)).join("zoo.cfg");
     if mounted.is_file() {
-        check_mounted(&mounted, variables)?;
+        lost::check_mounted(&mounted, variables)?;
         write_id_beside(&mounted, variables)?;
         return Ok(Prepared {
             remarks: images::beside_a_file(variables, &mounted),
@@ -231,6 +232,7 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     let before = read(&config);
     let lines = lines(&asked, &servers, [&data, &log], id, before.as_deref());
     let text = lines.text();
+    lost::check_written(&text, &asked)?;
     // Loading the settings needs these files. They are removed again if the settings are refused.
     secure.write(&conf)?;
     let path = data.join("myid");
@@ -273,20 +275,6 @@ fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> {
         &reason,
         "name it, and the volume of the log in ZOO_DATA_LOG_DIR",
     ))
-}
-
-/// Refuses a mounted file that lacks a protection for which a variable asks.
-fn check_mounted(config: &Path, variables: &Variables) -> Result<(), String> {
-    // The start reports what is wrong with the file.
-    let Some(Ok(file)) = fs::read(config).ok().map(|it| Document::parse(&it)) else {
-        return Ok(());
-    };
-    let options = keys::options(|name| variables.get(name).cloned().unwrap_or_default());
-    secure::check_file(variables, |key| {
-        let option = options.iter().rfind(|it| it.0.trim_start_matches("zookeeper.") == key);
-        let value = file.value(key).or(option.map(|it| it.1.as_str()));
-        value.is_some_and(|value| !value.eq_ignore_ascii_case("false"))
-    })
 }
 
 /// Gives a new data directory of a mounted file its `myid`, as the official image does.

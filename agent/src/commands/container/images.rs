@@ -85,6 +85,8 @@ pub struct Asked {
     /// All variables, those of [`RENAMED`] under their first names.
     pub variables: Variables,
     pub settings: Vec<Setting>,
+    /// The options in Confluent's variables, where no other variable of that image is given.
+    pub unused: Vec<Setting>,
     /// Warnings for the operator.
     pub remarks: Vec<String>,
     /// A variable of Confluent's image counts.
@@ -120,7 +122,12 @@ impl Asked {
         {
             match asked.is_confluent {
                 true => asked.take_options(name, options),
-                false => asked.remarks.push(format!("${name} has no effect without ${CONFLUENT}*")),
+                false => {
+                    asked.remarks.push(format!("${name} has no effect without ${CONFLUENT}*"));
+                    asked.unused.extend(
+                        keys::defined(options).map(|it| Setting::new(key_in(it.0), it.1, name)),
+                    );
+                }
             }
         }
         Ok(asked)
@@ -191,9 +198,8 @@ impl Asked {
 
     /// Takes `-Dname=value`. As in Apache's server, the file wins.
     fn take_options(&mut self, variable: &str, options: &str) {
-        let defined = options.split_whitespace().filter_map(|it| it.strip_prefix("-D"));
-        for (name, value) in defined.filter_map(|text| text.split_once('=')).rev() {
-            let key = name.strip_prefix("zookeeper.").unwrap_or(name);
+        for (name, value) in keys::defined(options).rev() {
+            let key = key_in(name);
             if keys::find(key).is_none() {
                 self.remarks
                     .push(format!("${variable}: -D{name} has no effect: there is no such key"));
@@ -202,6 +208,11 @@ impl Asked {
             }
         }
     }
+}
+
+/// The key that a Java option sets.
+pub fn key_in(option: &str) -> &str {
+    option.strip_prefix("zookeeper.").unwrap_or(option)
 }
 
 fn is_ours(name: &str) -> bool {
@@ -218,7 +229,7 @@ fn is_named(name: &str) -> bool {
         || secure::knows(name)
 }
 
-/// The key that the end of a variable's name stands for.
+/// The key that a variable names after its prefix.
 fn key_of(rest: &str) -> Option<String> {
     let letters = |name: &str| name.replace(['_', '.', '-'], "").to_ascii_uppercase();
     // Confluent's image has the letters in this order.

@@ -46,6 +46,14 @@ const DETAILS: [(&str, &[&str]); 4] = [
     (QUORUM, &[OWN_USER, OWN_PASSWORD, QUORUM_USERS, QUORUM_PASSWORDS]),
 ];
 
+/// Each switch, with the keys of which a mounted file must set one.
+pub const SWITCHED_KEYS: [(&str, &[&str]); 4] = [
+    (TLS, &["secureClientPort", "client.portUnification"]),
+    (PEER_TLS, &["sslQuorum", "portUnification"]),
+    (SASL, &["sasl.users", "java.security.auth.login.config"]),
+    (QUORUM, &["quorum.auth.enableSasl"]),
+];
+
 /// Variables that are ignored: the type of a store is detected from its content, and the user
 /// belongs to the image's own client.
 const UNUSED: [&str; 6] = [
@@ -117,25 +125,6 @@ pub fn from(variables: &Variables, conf: &Path) -> Result<Secure, String> {
         }
     }
     Ok(secure)
-}
-
-/// Refuses a switch whose protection a mounted file lacks. `sets`: whether a key is set, and not false.
-///
-/// # Errors
-/// A line for the operator.
-pub fn check_file(variables: &Variables, sets: impl Fn(&str) -> bool) -> Result<(), String> {
-    for (switch, keys) in [
-        (TLS, &["secureClientPort", "client.portUnification"][..]),
-        (PEER_TLS, &["sslQuorum", "portUnification"]),
-        (SASL, &["sasl.users", "java.security.auth.login.config"]),
-        (QUORUM, &["quorum.auth.enableSasl"]),
-    ] {
-        if is_on(variables, switch)? && !keys.iter().any(|key| sets(key)) {
-            let reason = format!("a mounted zoo.cfg is used instead, and it has no {}", keys[0]);
-            return Err(refused(switch, "", &reason, "set that up in the file, or leave this out"));
-        }
-    }
-    Ok(())
 }
 
 impl Secure {

@@ -68,6 +68,45 @@ fn the_id_counts_beside_a_mounted_file_and_confluents_list_without_one() {
 }
 
 #[test]
+fn no_variable_for_members_or_protection_is_lost() {
+    const OPTION: &str = "-Xmx1g -Dzookeeper.sessionRequireClientSASLAuth=true";
+    let volume = Volume::new();
+    let refusal = volume.prepare(&[("KAFKA_OPTS", OPTION)], "box").unwrap_err();
+    assert!(refusal.starts_with("$KAFKA_OPTS: it sets sessionRequire"), "{refusal}");
+    volume.prepare(&[("KAFKA_OPTS", "-Dzookeeper.snapCount=9 -Da=b")], "box").unwrap();
+
+    let file = volume.0.path().join("c/zoo.cfg");
+    fs::create_dir(file.parent().unwrap()).unwrap();
+    let required = "sessionRequireClientSASLAuth=true";
+    for (name, value, line) in [
+        ("KAFKA_OPTS", OPTION, required),
+        ("EXTRA_ARGS", OPTION, required),
+        ("ZOO_CFG_EXTRA", required, required),
+        ("ZOO_CFG_enforce_auth_enabled", "true", "enforce.auth.enabled=true"),
+        ("ZOOKEEPER_SSL_QUORUM", "true", "sslQuorum=true"),
+        ("ZOO_TLS_CLIENT_ENABLE", "yes", "secureClientPort=2281"),
+        ("ZOO_SERVERS", THREE, "server.1=a:1:2"),
+        ("ZOOKEEPER_SERVERS", "a:1:2;b:1:2", "dynamicConfigFile=/a"),
+    ] {
+        fs::write(&file, "clientPort=2181\nsecureClientPort=\n").unwrap();
+        let refusal = volume.prepare(&[(name, value)], "box").unwrap_err();
+        assert!(refusal.starts_with(&format!("${name}: a mounted zoo.cfg")), "{refusal}");
+        fs::write(&file, line).unwrap();
+        volume.prepare(&[(name, value)], "box").unwrap();
+    }
+    fs::write(&file, "").unwrap();
+    let harmless = [
+        ("ZOO_PORT", "2181"),
+        ("ZOO_4LW_COMMANDS_WHITELIST", "*"),
+        ("ZOOKEEPER_SSL_QUORUM", "false"),
+        ("ZOO_SERVERS", "server.1=a:1:2"),
+    ];
+    let remarks = volume.prepare(&harmless, "box").unwrap().remarks.concat();
+    assert!(harmless.iter().all(|(name, _)| remarks.contains(name)), "{remarks}");
+    volume.prepare(&[("KAFKA_OPTS", OPTION), ("JVMFLAGS", OPTION)], "box").unwrap();
+}
+
+#[test]
 fn variables_become_settings_and_extra_ones_stand_last() {
     let volume = Volume::new();
     let given = [
