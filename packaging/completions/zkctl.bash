@@ -4951,7 +4951,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__migrate__subcmd__back__subcmd__to__subcmd__zookeeper)
-            opts="-n -y -o -h --to --data-dir --stop --start --dry-run --yes --force --extended-types --output --timeout --admin --help"
+            opts="-n -y -o -h --to --data-dir --stop --start --dry-run --yes --force --extended-types --options-taken --output --timeout --admin --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

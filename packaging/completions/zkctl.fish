@@ -643,6 +643,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s y -l yes -d 'Do not ask for confirmation'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l force -d 'Continue even if the ensemble loses its quorum meanwhile, or its release or a certificate is refused'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l extended-types -d 'Apache\'s server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL'
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l options-taken -d 'Do not compare the settings of the two servers; Apache\'s have been taken care of'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l members -d 'Client addresses (without TLS) of all members, this member first' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l stop -d 'The bash command that stops the running server' -r

@@ -13,7 +13,7 @@ use zk_wire::keys::Decides::{Access, Data};
 use zk_wire::keys::{self, Key};
 use zk_wire::properties::is_secret;
 
-use super::found::{Found, InForce};
+use super::found::{Found, InForce, names_a_file};
 use super::newest::Program;
 use super::running::Running;
 use crate::cluster::CONFIG;
@@ -62,9 +62,11 @@ pub struct Wanted {
 
 impl Wanted {
     /// The keys in which a program differs, each with whether that changes who is let in. Apache's
-    /// server may have more keys than zk-agent had, for zk-agent needs no keys without effect.
+    /// server may need more keys than zk-agent for the same effect; of those only privileges count.
     pub fn differences(&self, program: Program, has: &InForce) -> Vec<(String, bool)> {
-        let more = has.keys().filter(|key| program == Program::ZkAgent && decides(key));
+        let grants = |key: &str| key.contains("super") || key == "skipACL" && has[key] == "yes";
+        let more =
+            has.keys().filter(|key| decides(key) && (program == Program::ZkAgent || grants(key)));
         let keys: BTreeSet<&String> = self.settings.keys().chain(more).collect();
         let has_admin = has.get(ADMIN).map_or_else(
             || has.keys().any(|key| key.starts_with("admin.")),
@@ -72,12 +74,32 @@ impl Wanted {
         );
         let differs = |key: &String| match self.settings.get(key) {
             Some(value) if key == ADMIN => value.eq_ignore_ascii_case("true") != has_admin,
+            Some(path) if has.get(key).is_some_and(|other| is_copy(key, path, other)) => false,
             value => value != has.get(key) && !self.idle.contains(key),
         };
         let opens = |key: &str| key == ADMIN && has_admin && program == Program::ZkAgent;
         let keys = keys.into_iter().filter(|key| differs(key));
         keys.map(|key| (key.clone(), decides(key) || opens(key))).collect()
     }
+
+    /// The differences that change who is let in, for people.
+    pub fn other_admission(&self, program: Program, has: &InForce) -> Option<String> {
+        let keys = self.differences(program, has).into_iter().filter(|(_, decides)| *decides);
+        let pair = |(key, _): (String, bool)| {
+            format!(
+                "{} instead of {}",
+                line(&key, has.get(&key)),
+                line(&key, self.settings.get(&key))
+            )
+        };
+        Some(keys.map(pair).collect::<Vec<_>>().join(", ")).filter(|pairs| !pairs.is_empty())
+    }
+}
+
+/// Whether two values of a key name files with the same content.
+fn is_copy(key: &str, one: &str, other: &str) -> bool {
+    let read = |path: &str| std::fs::read(path).ok();
+    names_a_file(key) && read(one).is_some_and(|bytes| Some(bytes) == read(other))
 }
 
 /// What a client without a login may do; `None` where the server has not shown it.
@@ -204,17 +226,8 @@ impl Admission {
             let moved = wanted.settings.iter().filter(|(key, _)| key.starts_with("clientPort"));
             moved.for_each(|(key, value)| _ = has.entry(key.clone()).or_insert(value.clone()));
         }
-        let keys =
-            wanted.differences(running.program, &has).into_iter().filter(|(_, decides)| *decides);
-        let pairs = keys.map(|(key, _)| {
-            format!(
-                "{} instead of {}",
-                line(&key, has.get(&key)),
-                line(&key, wanted.settings.get(&key))
-            )
-        });
-        let pairs = pairs.collect::<Vec<_>>().join(", ");
-        Ok((!pairs.is_empty()).then(|| format!("with {} it has {pairs}", conf.display())))
+        let pairs = wanted.other_admission(running.program, &has);
+        Ok(pairs.map(|pairs| format!("with {} it has {pairs}", conf.display())))
     }
 }
 

@@ -49,4 +49,7 @@ pub struct Back {
     /// Apache's server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL
     #[arg(long)]
     pub extended_types: bool,
+    /// Do not compare the settings of the two servers; Apache's have been taken care of
+    #[arg(long)]
+    pub options_taken: bool,
 }

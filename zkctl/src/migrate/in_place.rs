@@ -17,14 +17,12 @@ use super::plan::Fate;
 use super::running::{agent_options, split};
 use super::source::{ANSWER, Search, Source, Srvr, Waived, check_config};
 use super::steps::{self, Undo, say};
+use super::units::Unit;
 use crate::conn::{Conn, Target, addresses};
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::fourletter::ask_plain;
 use crate::{host, safe};
-
-/// The variables of zk-agent's unit.
-const UNIT_VARIABLES: &str = "/etc/zk-agent/zoo.env";
 
 /// The program that the member runs afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -134,10 +132,10 @@ fn check(ctx: &Context<'_>, args: &InPlace) -> Result<Member> {
         Program::ZkAgent => for_zk_agent(args, &old, &agent)?,
         Program::Apache => for_apache(args, &old)?,
     };
-    let mut admission = old.admission(ctx, conf, None);
+    let mut admission = old.admission(ctx, conf);
     admission.anonymous.check_settings(&wanted.settings).or_else(|why| {
         // Options that cannot be read may be in --start.
-        if old.unknown.is_some() && !start_options(&args.start).is_empty() {
+        if old.unknown.is_some() && !start_options(&args.start)?.is_empty() {
             Ok(())
         } else {
             Err(failed(why))
@@ -171,7 +169,7 @@ fn for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Wanted> {
             _ => {}
         }
     }
-    let (wanted, options) = (plan.wanted(), start_options(&args.start));
+    let (wanted, options) = (plan.wanted(), start_options(&args.start)?);
     let has = Found::of_process(old.found.file.clone(), &options, &std::env::current_dir()?);
     let has = has.in_force(Program::ZkAgent);
     let mut keys = wanted.differences(Program::ZkAgent, &has);
@@ -220,17 +218,19 @@ fn for_apache(args: &InPlace, old: &Source) -> Result<Wanted> {
 }
 
 /// The options that a start command gives zk-agent, as far as they show beforehand.
-fn start_options(start: &str) -> Vec<String> {
-    let inherited = match start.contains("systemctl") {
-        true => std::fs::read_to_string(UNIT_VARIABLES).unwrap_or_default(),
-        false => agent_options(|name| std::env::var(name).unwrap_or_default()).join(" "),
+fn start_options(start: &str) -> Result<Vec<String>> {
+    let inherited = match Unit::named(start, &["start", "restart", "enable"]) {
+        Some(unit) => unit.agent_options()?,
+        None if start.contains("systemctl") => Vec::new(),
+        None => agent_options(|name| std::env::var(name).unwrap_or_default()),
     };
-    let lines = inherited.lines().filter(|line| !line.starts_with('#')).chain([start]);
-    let words: Vec<String> = lines.flat_map(|line| split(line, false)).collect();
-    let words = words.iter().flat_map(|word| word.split_whitespace());
-    let words = words.map(|word| word.split_once("JVMFLAGS=").map_or(word, |(_, value)| value));
-    let words = words.map(|word| word.trim_matches(['"', '\'', ';']));
-    words.filter(|word| word.starts_with("-D")).map(str::to_owned).collect()
+    let given =
+        split(start, false).into_iter().flat_map(|word| match word.split_once("JVMFLAGS=") {
+            None if word.starts_with("-D") => vec![word],
+            flags => split(flags.map_or(&word, |(_, value)| value), false),
+        });
+    let given = given.map(|word| word.trim_end_matches(';').to_owned());
+    Ok(inherited.into_iter().chain(given.filter(|word| word.starts_with("-D"))).collect())
 }
 
 /// Refuses unless all members serve, exactly one leads, and the first one may be stopped.

@@ -23,11 +23,13 @@ mod in_place;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use zk_wire::keys::{self, Decides};
 use zk_wire::properties::is_secret;
 
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
 use crate::host::{self, agent};
+use admission::{Admission, Wanted};
 use args::{Back, Common, From};
 use newest::Program;
 use plan::{Destination, Fate, Plan, Row};
@@ -104,7 +106,7 @@ fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     let ours = &args.ours;
     let source = apaches(&args.conf, ours.stop.as_deref())?;
     let mut plan = planned(&source, args)?;
-    let mut admission = source.admission(ctx, &ours.to, None);
+    let mut admission = source.admission(ctx, &ours.to);
     // Not if options are unknown: then that is the cause.
     if let (Err(why), false) =
         (admission.anonymous.check_settings(&plan.wanted().settings), plan.stops())
@@ -151,6 +153,35 @@ fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     Ok(())
 }
 
+/// The settings of zk-agent that Apache's server must have too: they may have changed since the migration.
+/// A start command may add options, so only without one is a difference known beforehand.
+fn wanted_back(apaches: &Source, ours: &Common) -> Result<Option<Wanted>> {
+    let search = Search { conf: &ours.to, program: Program::ZkAgent, address: None, stop: "" };
+    let agent = Source::read(&search).map_err(|failure| {
+        unchanged(Failure::new(failure.exit, format!("{failure}, or add --options-taken")))
+    })?;
+    let settings = agent.found.in_force(Program::ZkAgent);
+    // Each program has directories of its own, and Apache's admin port has other rules.
+    let is_own = |key: &&String| {
+        key.starts_with("admin.")
+            || keys::find(key).is_some_and(|it| it.decides == Some(Decides::Data))
+    };
+    let wanted = Wanted { idle: settings.keys().filter(is_own).cloned().collect(), settings };
+    let has = apaches.found.in_force(Program::Apache);
+    if let Some(pairs) = wanted.other_admission(Program::Apache, &has) {
+        let what = format!(
+            "Apache's server would admit other clients than zk-agent: its files have {pairs}; \
+             correct them, or add --options-taken"
+        );
+        match ours.start {
+            None => return Err(unchanged(Failure::new(exit::NO, what))),
+            Some(_) => eprintln!("zkctl: unless --start gives these options, {what}"),
+        }
+    }
+    // Without the rights to read the process of zk-agent, that of Apache's server will not show either.
+    Ok(agent.unknown.is_none().then_some(wanted))
+}
+
 fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
     let ours = &args.ours;
     let conf = steps::origin(&ours.to)?;
@@ -159,6 +190,7 @@ fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
     steps::both(&source, ours)?
         .check_is_behind(Program::Apache, before.as_ref().map(|told| told.program))
         .map_err(unchanged)?;
+    let wanted = if args.options_taken { None } else { wanted_back(&source, ours)? };
     let aside = source.data.join("version-2");
     let rows = vec![
         vec![json!("export"), json!(ours.data_dir), json!(aside)],
@@ -174,7 +206,7 @@ fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
     if before.is_some() {
         may_stop(ctx, &source.address, ours)?;
     }
-    let admission = source.admission(ctx, &conf, None);
+    let admission = Admission { wanted, ..source.admission(ctx, &conf) };
     let exported = steps::back(ctx, &source, args)?;
     steps::finish(ctx, &source, ours, exported, &admission, before.as_ref())
 }

@@ -206,7 +206,7 @@ pub fn agent_options(variable: impl Fn(&str) -> String) -> Vec<String> {
 }
 
 /// The options and the zoo.cfg on the command line of zk-agent.
-fn agent_line(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
+pub fn agent_line(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
     let (mut options, mut conf, mut given) = (Vec::new(), None, words.iter());
     while let Some(word) = given.next() {
         match word.as_str() {

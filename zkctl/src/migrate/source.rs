@@ -7,7 +7,7 @@ use std::time::Duration;
 use zk_wire::keys::OPTION_VARIABLES;
 use zk_wire::properties::Document;
 
-use super::admission::{Admission, Anonymous, Wanted};
+use super::admission::{Admission, Anonymous};
 use super::files;
 use super::found::Found;
 use super::newest::Program;
@@ -114,7 +114,10 @@ pub fn check_config(agent: &Path, file: &Path, options: &[String]) -> Command {
     let mut command = Command::new(agent);
     command.arg("check-config").arg(file);
     OPTION_VARIABLES.iter().for_each(|(name, _)| _ = command.env_remove(name));
-    command.env("JVMFLAGS", options.join(" "));
+    // Everybody can read a command line. An option with a blank has come from one, and needs one.
+    let (whole, words): (Vec<&str>, Vec<&str>) =
+        options.iter().map(String::as_str).partition(|it| it.contains(char::is_whitespace));
+    command.args(whole).env("JVMFLAGS", words.join(" "));
     command
 }
 
@@ -271,12 +274,12 @@ impl Source {
         })
     }
 
-    /// Whom the server admits now. The next one reads `conf`, and must have the `wanted` settings.
-    pub fn admission(&self, ctx: &Context<'_>, conf: &Path, wanted: Option<Wanted>) -> Admission {
+    /// Whom the server admits now. The next one reads `conf`.
+    pub fn admission(&self, ctx: &Context<'_>, conf: &Path) -> Admission {
         let tls = ctx.target.tls.clone().filter(|_| self.tls_alone);
         let target = Target { servers: self.address.clone(), tls, ..ctx.target.clone() };
         let anonymous = self.srvr().map(|_| Anonymous::of(&target)).unwrap_or_default();
-        Admission { target, anonymous, conf: conf.to_owned(), wanted }
+        Admission { target, anonymous, conf: conf.to_owned(), wanted: None }
     }
 
     /// Asks the server at this address, Apache's or zk-agent.

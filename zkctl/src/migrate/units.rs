@@ -1,11 +1,11 @@
-//! The systemd unit of a stopped Apache server, for the Java options in it.
+//! The systemd unit of a stopped server, for the Java options in it.
 //!
 //! The files are read, because systemd does not list a unit that is disabled and stopped.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::running::split;
+use super::running::{agent_line, agent_options, split};
 use super::scripts::Scripts;
 use crate::failure::Result;
 use crate::host::of_file;
@@ -23,23 +23,28 @@ const FOLDERS: [&str; 5] = [
 pub struct Unit(Vec<(String, String, String)>);
 
 impl Unit {
-    /// The unit that the command `stop` names, or else one that starts a server with `conf`.
-    pub fn find(conf: &Path, stop: &str) -> Option<Unit> {
-        let own = std::env::var_os("SYSTEMD_UNIT_PATH").unwrap_or_default();
-        let own = std::env::split_paths(&own).filter(|folder| folder.is_absolute());
-        let folders: Vec<PathBuf> = own.chain(FOLDERS.map(PathBuf::from)).collect();
+    /// The first unit to which a command applies one of the `verbs` of systemctl.
+    pub fn named(command: &str, verbs: &[&str]) -> Option<Unit> {
+        let folders = folders();
         let files = by_name(folders.iter().cloned(), ".service");
-        let words = split(&stop.replace(';', " "), false);
-        let after_stop = words.windows(2).filter(|pair| pair[0] == "stop" || pair[0] == "--now");
-        let named =
-            after_stop.map(|pair| format!("{}.service", pair[1].trim_end_matches(".service")));
-        let unit = |name: &String| Unit::read(&folders, &files, name);
+        let mut words = split(&command.replace(';', " "), false);
+        words.retain(|word| !word.starts_with('-'));
+        let names = words.windows(2).filter(|pair| verbs.contains(&pair[0].as_str()));
+        let names = names.map(|pair| format!("{}.service", pair[1].trim_end_matches(".service")));
+        names.map(|name| Unit::read(&folders, &files, &name)).find(|unit| !unit.0.is_empty())
+    }
+
+    /// The unit that the command `stop` names, or else one that starts Apache's server with `conf`.
+    pub fn find(conf: &Path, stop: &str) -> Option<Unit> {
         let conf = std::path::absolute(conf).ok()?.display().to_string();
         let starts = |unit: &Unit| {
             unit.values("ExecStart").any(|(_, it)| it.contains(&conf) && !it.contains("zk-agent"))
         };
-        let named = named.map(|name| unit(&name)).find(|unit| !unit.0.is_empty());
-        named.or_else(|| files.keys().map(unit).find(starts))
+        Unit::named(stop, &["stop", "disable"]).or_else(|| {
+            let folders = folders();
+            let files = by_name(folders.iter().cloned(), ".service");
+            files.keys().map(|name| Unit::read(&folders, &files, name)).find(starts)
+        })
     }
 
     fn read(folders: &[PathBuf], files: &BTreeMap<String, PathBuf>, name: &str) -> Unit {
@@ -71,11 +76,12 @@ impl Unit {
         Some(PathBuf::from(folder.trim_start_matches('-'))).filter(|it| it.is_absolute())
     }
 
-    /// Sets the variables that the start script inherits, and the options on the command line.
-    pub fn give(&self, scripts: &mut Scripts) -> Result<()> {
+    /// Place, name and value of each variable. Of two with one name the later one counts.
+    fn variables(&self) -> Result<Vec<(String, String, String)>> {
+        let mut all = Vec::new();
         for (place, line) in self.values("Environment") {
             for (name, value) in split(line, false).iter().filter_map(|it| it.split_once('=')) {
-                scripts.set(place, name, value);
+                all.push((place.to_owned(), name.to_owned(), value.to_owned()));
             }
         }
         for (_, path) in self.values("EnvironmentFile") {
@@ -85,14 +91,44 @@ impl Unit {
                 read => read.map_err(|error| of_file(file, &error))?,
             };
             for (place, name, value) in assignments(file, &bytes) {
-                scripts.set(&place, &name, &split(&value, false).join(" "));
+                all.push((place, name, split(&value, false).join(" ")));
             }
+        }
+        Ok(all)
+    }
+
+    /// Sets the variables that the start script inherits, and the options on the command line.
+    pub fn give(&self, scripts: &mut Scripts) -> Result<()> {
+        for (place, name, value) in self.variables()? {
+            scripts.set(&place, &name, &value);
         }
         for (place, line) in self.values("ExecStart") {
             scripts.set_command(place, &split(line, false));
         }
         Ok(())
     }
+
+    /// The options that zk-agent gets from this unit.
+    pub fn agent_options(&self) -> Result<Vec<String>> {
+        let variables = self.variables()?;
+        let value = |name: &str| {
+            variables.iter().rfind(|it| it.1 == name).map(|it| it.2.clone()).unwrap_or_default()
+        };
+        let words = self.values("ExecStart").flat_map(|(_, line)| split(line, false));
+        let words = words.flat_map(|word| match word.strip_prefix('$') {
+            Some(name) if name.starts_with('{') => vec![value(name.trim_matches(['{', '}']))],
+            Some(name) => split(&value(name), false),
+            None => vec![word],
+        });
+        let (options, _) = agent_line(&words.collect::<Vec<_>>());
+        Ok([agent_options(value), options].concat())
+    }
+}
+
+fn folders() -> Vec<PathBuf> {
+    let own = std::env::var_os("SYSTEMD_UNIT_PATH").unwrap_or_default();
+    let own = std::env::split_paths(&own).filter(|folder| folder.is_absolute());
+    own.chain(FOLDERS.map(PathBuf::from)).collect()
 }
 
 /// The files with this ending, each name from the first folder that has it.

@@ -192,6 +192,47 @@ fn options_of_a_stopped_server_are_found_in_its_unit() {
 }
 
 #[test]
+fn options_of_our_unit_are_found_before_the_stop() {
+    let host = Host::new("");
+    let _java = host.java(&["-Dzookeeper.superUser=a b", MAIN, "zoo.cfg"], &[]);
+    let checked =
+        || host.in_place("to-zk-agent", "false", "systemctl enable --now -q ours", &["-n"]);
+    host.write(
+        "units/ours.service",
+        "[Service]\nExecStart=/usr/bin/zk-agent \"-DsuperUser=a b\"\n",
+    );
+    says(&checked(), 0, &["superUser=a b"]);
+    host.write("units/ours.service.d/a.conf", "Environment=JVMFLAGS=-Dzookeeper.skipACL=yes\n");
+    says(&checked(), 2, &["zk-agent would have skipACL=yes"]);
+}
+
+#[test]
+fn the_way_back_keeps_what_has_changed_since_the_migration() {
+    let host = Host::new("");
+    let (to, data) = (host.path("new.cfg"), host.path("new"));
+    let port = host.address.rsplit(':').next().unwrap();
+    host.write("new.cfg.migrated-from", host.conf.to_str().unwrap());
+    fs::create_dir(&data).unwrap();
+    let back = |lines: &str, more: &[&str]| {
+        host.write("new.cfg", &format!("dataDir={data}\nclientPort={port}\n{lines}"));
+        let words = ["migrate", "back-to-zookeeper", "-n", "--to", &to, "--data-dir", &data];
+        host.call(&[&words, more].concat())
+    };
+    says(&back("snapCount=7\nadmin.trustedUsers=root\n", &[]), 0, &[]);
+    says(&back("sslQuorum=true\n", &[]), 10, &["no sslQuorum instead of sslQuorum=true"]);
+    says(&back("sslQuorum=true\n", &["--start", "false"]), 0, &["unless --start"]);
+    says(&back("sslQuorum=true\n", &["--options-taken"]), 0, &[]);
+    for name in ["old.pem", "copy.pem"] {
+        host.write(name, "the same");
+    }
+    host.add(&format!("ssl.trustStore.location={}\n", host.path("old.pem")));
+    let copy = format!("ssl.trustStore.location={}\n", host.path("copy.pem"));
+    says(&back(&copy, &[]), 0, &[]);
+    host.add("superUser=gone\n");
+    says(&back(&copy, &[]), 10, &["superUser=gone instead of no superUser"]);
+}
+
+#[test]
 fn a_listener_whose_process_is_unknown_is_refused() {
     let host = Host::new("");
     let listener = std::net::TcpListener::bind(&host.address).unwrap();
