@@ -14,6 +14,9 @@ use crate::settings::keys::{self, Decides, Preset};
 /// Keys that decide about access, and whose loss admits nobody more. Files name the port in other ways too.
 const HARMLESS: [&str; 3] = ["clientPort", "4lw.commands.whitelist", "skipACL"];
 
+/// Keys by which a login is required.
+const LOGIN_KEYS: [&str; 2] = ["sessionRequireClientSASLAuth", "enforce.auth.enabled"];
+
 /// The settings that the server will have: a file, and the options that the server itself reads.
 struct InForce {
     file: Document,
@@ -75,6 +78,12 @@ pub fn check_mounted(config: &Path, variables: &Variables) -> Result<(), String>
     for (switch, keys) in secure::SWITCHED_KEYS {
         if secure::is_on(variables, switch)? && !keys.iter().any(is_on) {
             return refusal(switch, keys[0]);
+        }
+    }
+    if let Some((variable, may_be_off)) = secure::requires_login(variables)? {
+        let is_decided = |key: &&str| is_on(key) || may_be_off && has.value(key).is_some();
+        if !LOGIN_KEYS.iter().any(is_decided) {
+            return refusal(variable, LOGIN_KEYS[0]);
         }
     }
     let asked = Asked::by(variables)?;

@@ -85,10 +85,12 @@ fn no_variable_for_members_or_protection_is_lost() {
         ("ZOO_CFG_enforce_auth_enabled", "true", "enforce.auth.enabled=true"),
         ("ZOOKEEPER_SSL_QUORUM", "true", "sslQuorum=true"),
         ("ZOO_TLS_CLIENT_ENABLE", "yes", "secureClientPort=2281"),
+        ("ZOO_ENABLE_AUTH", "yes", "sasl.users=/u\nsessionRequireClientSASLAuth=false"),
+        ("ALLOW_ANONYMOUS_LOGIN", "no", required),
         ("ZOO_SERVERS", THREE, "server.1=a:1:2"),
         ("ZOOKEEPER_SERVERS", "a:1:2;b:1:2", "dynamicConfigFile=/a"),
     ] {
-        fs::write(&file, "clientPort=2181\nsecureClientPort=\n").unwrap();
+        fs::write(&file, "clientPort=2181\nsecureClientPort=\nsasl.users=/u\n").unwrap();
         let refusal = volume.prepare(&[(name, value)], "box").unwrap_err();
         assert!(refusal.starts_with(&format!("${name}: a mounted zoo.cfg")), "{refusal}");
         fs::write(&file, line).unwrap();
@@ -190,7 +192,8 @@ fn a_file_goes_before_variables() {
     assert_eq!(prepared.config, volume.0.path().join("c/zoo.cfg"));
     assert!(!volume.0.path().join("d").exists());
     assert!(prepared.remarks.iter().any(|it| it.starts_with("$ZOO_TICK_TIME has no effect")));
-    let login = [("ZOO_ENABLE_AUTH", "yes"), ("JVMFLAGS", "-Djava.security.auth.login.config=/j")];
+    let options = "-Djava.security.auth.login.config=/j -Dzookeeper.enforce.auth.enabled=true";
+    let login = [("ZOO_ENABLE_AUTH", "yes"), ("JVMFLAGS", options)];
     assert!(volume.prepare(&login[..1], "box").unwrap_err().starts_with("$ZOO_ENABLE_AUTH: "));
     volume.prepare(&login, "box").unwrap();
 }

@@ -1,9 +1,17 @@
 //! Variables of other images, and misspelt ones, that must not be ignored: they name this server,
 //! the other members, the data directory, or the server's protection.
 
+use crate::settings::keys::distance;
+
 /// A name that is nearly one of these is taken for a typo.
-const DECISIVE: [&str; 5] =
-    ["ZOO_MY_ID", "ZOO_SERVERS", "ZOO_DATA_DIR", "ZOO_DATA_LOG_DIR", "ZOO_CONF_DIR"];
+const DECISIVE: [&str; 6] = [
+    "ZOO_ENABLE_AUTH",
+    "ZOO_MY_ID",
+    "ZOO_SERVERS",
+    "ZOO_DATA_DIR",
+    "ZOO_DATA_LOG_DIR",
+    "ZOO_CONF_DIR",
+];
 
 /// Words in a name that concern protection, members or the data.
 const DECISIVE_WORDS: &str = "SSL TLS SECURE AUTH SASL KERBEROS KRB5 JAAS SUPER SUPERUSER PASSWORD \
@@ -29,24 +37,14 @@ pub fn must_refuse(name: &str, value: &str) -> Option<(String, &'static str)> {
     let is_decisive = capitals.starts_with("ZOO_CFG_SERVER_")
         || capitals.split('_').any(|word| DECISIVE_WORDS.split(' ').any(|it| it == word));
     let letters = |name: &str| name.replace('_', "");
-    let meant = DECISIVE.iter().find(|known| {
-        let (name, known) = (letters(name), letters(known));
-        // One letter more or less, or other underscores. A Kubernetes service link has whole words more.
-        name == known || (name.len().abs_diff(known.len()) == 1 && is_one_off(&name, &known))
-    });
+    // One slip, or other underscores. A Kubernetes service link has whole words more.
+    let meant = DECISIVE.iter().find(|known| distance(&letters(name), &letters(known)) <= 1);
     let reason = match meant {
         Some(meant) => format!("did you mean ${meant}?"),
         None if is_decisive && !is_off => "it seems to concern members or protection".to_owned(),
         None => return None,
     };
     Some((format!("there is no such variable; {reason}"), "correct the name, or leave it out"))
-}
-
-/// Whether one of the words is the other one and a letter more.
-fn is_one_off(a: &str, b: &str) -> bool {
-    let (short, long) = if a.len() < b.len() { (a, b) } else { (b, a) };
-    let same = short.bytes().zip(long.bytes()).take_while(|(a, b)| a == b).count();
-    short.as_bytes()[same..] == long.as_bytes()[same + 1..]
 }
 
 /// This server's number, by the official image's variable or that of others.
@@ -81,6 +79,7 @@ mod tests {
         for (name, value) in [
             ("ZOO_SERVER", "zk1"),
             ("ZOO_MYID", "1"),
+            ("ZOO_ENABLE_AUHT", "yes"),
             ("ZOO_DATADIR", "/d"),
             ("ZOO_TLS_QUORUM_ENABLED", "TRUE"),
         ] {
