@@ -45,7 +45,8 @@ commands:
   check-config     print the settings of FILE, and the lines that have no effect, or fail as
                    the start would; --elsewhere: missing files and addresses are only warnings;
                    --here: they are errors also without dataDir, and so are unreadable files
-  reload           check FILE, and have the server PID read it again; waits until it has
+  reload           check FILE, and have the server PID read it again; with the
+                   server's $RUNTIME_DIRECTORY it waits for the result
   backup           write and check a copy of the data of a running or stopped server
   recover          begin a new history from a backup, or from a stopped server's own data
   set-aside        move all data of a stopped server into a folder, so that it starts empty

@@ -95,7 +95,7 @@ impl InUse {
             (server, None, opened)
         };
         let expires_s = opened.own.map(|own| own.not_after);
-        for text in opened.warnings {
+        for (_, text) in opened.warnings {
             log::warn!("certificates: {text}");
         }
         Ok(InUse { stores: stores.clone(), server, client, expires_s })

@@ -94,8 +94,8 @@ pub fn read(
         values.warn("ssl.quorum.keyStore.location", text);
     }
     check_own(values, &opened, members, ensemble);
-    for text in opened.warnings {
-        values.warn("ssl.quorum.keyStore.location", text);
+    for (key, text) in opened.warnings {
+        values.warn(&key, text);
     }
     tls.opened = Some((ends, opened.own.map(|own| own.not_after)));
     Ok(Some(tls))

@@ -66,9 +66,8 @@ pub fn read(
     };
     match open(&settings.stores) {
         Ok((server, opened)) => {
-            const KEY: &str = "ssl.keyStore.location";
-            for text in opened.warnings {
-                values.warn_at(values.origin(KEY), KEY, text);
+            for (key, text) in opened.warnings {
+                values.warn_at(values.origin(&key), &key, text);
             }
             settings.opened = Some((server, opened.own.map(|own| own.not_after)));
         }

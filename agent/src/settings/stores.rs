@@ -77,7 +77,8 @@ pub struct Opened {
     pub tls: Tls,
     /// Our own certificate.
     pub own: Option<Facts>,
-    pub warnings: Vec<String>,
+    /// Each with the key that it concerns.
+    pub warnings: Vec<(String, String)>,
 }
 
 /// A file, and the metadata that shows whether it has changed.
@@ -209,9 +210,10 @@ impl Stores {
         &self,
         name: &str,
         file: &StoreFile,
-        warnings: &mut Vec<String>,
+        warnings: &mut Vec<(String, String)>,
         open: impl FnOnce(&[u8], &str) -> Result<Loaded<T>, StoreError>,
     ) -> Result<T, Fault> {
+        let key = |suffix: &str| format!("{}{name}.{suffix}", self.family);
         let unread = |path: &Path, error: io::Error| Fault {
             may_pass: files::may_pass(&error),
             scope: files::scope(path, &error),
@@ -222,10 +224,8 @@ impl Stores {
             Password::File(path) => {
                 let bytes = read(path, PASSWORD_BYTES_MAX).map_err(|error| unread(path, error))?;
                 if std::fs::metadata(path).is_ok_and(|meta| meta.mode() & 0o004 != 0) {
-                    warnings.push(format!(
-                        "{}: every user can read this password; run chmod o-r on it",
-                        path.display()
-                    ));
+                    let text = "every user can read this password; run chmod o-r on it";
+                    warnings.push((key("passwordPath"), format!("{}: {text}", path.display())));
                 }
                 let text = String::from_utf8_lossy(&bytes).into_owned();
                 let text = text.trim_start_matches('\u{feff}');
@@ -239,13 +239,13 @@ impl Stores {
             let is_locked = matches!(
                 error,
                 StoreError::WrongPassword | StoreError::Key(store::KeyError::NoPassword)
-            );
-            let text = match is_locked && password.is_empty() {
+            ) && password.is_empty();
+            let text = match is_locked {
                 true => format!("it needs a password; set {}{name}.password", self.family),
                 false => error.to_string(),
             };
             let fault = self.fault(&format!("{name}.location"), &file.path, text);
-            match is_locked && password.is_empty() {
+            match is_locked {
                 true if Path::new(SYSTEMD).exists() => Fault { scope: Scope::Process, ..fault },
                 true => Fault { scope: Scope::Host, ..fault },
                 false => fault,
@@ -253,7 +253,8 @@ impl Stores {
         };
         let loaded = open(&bytes, &password).map_err(fault)?;
         let told = loaded.warnings.into_iter();
-        warnings.extend(told.map(|text| format!("{}: {text}", file.path.display())));
+        warnings
+            .extend(told.map(|text| (key("location"), format!("{}: {text}", file.path.display()))));
         Ok(loaded.value)
     }
 

@@ -44,8 +44,8 @@ pub const SASL: &[Key] = &[
     text("sasl.serverconfig").default("Server").reloads().decides(Access).does(
         "the section of the JAAS file"),
     text("sasl.users").reloads().decides(Access).ours().does(
-        "a file with lines `name:password`, beside the JAAS file or without one. A changed file \
-         is loaded within 5 s"),
+        "a file with lines `name:password`, beside the JAAS file or without one; blanks \
+         belong to the password. A changed file is loaded within 5 s, unless a line is invalid"),
     guard("sessionRequireClientSASLAuth").decides(Access).strict().does(
         "a client must authenticate by SASL before anything else"),
     switch("allowSaslFailedClients").usual().decides(Access).does(

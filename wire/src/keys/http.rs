@@ -30,7 +30,8 @@ pub const ADMIN: &[Key] = &[
         "`allow` makes every caller an administrator while the ACL of `/` is open, as in \
          Apache's server"),
     flag("admin.authRequired").usual().decides(Access).ours().does(
-        "every request needs READ on `/`, but for the probes and the console's files and login"),
+        "every request needs READ on `/`, but for the probes and the console's files and login; \
+         while `/` is open to all, that is no protection"),
     text("admin.trustedProxies").usual().decides(Access).ours().does(
         "addresses or networks, with commas between, whose `X-Forwarded-For` is believed"),
     text("admin.trustedUsers").usual().decides(Access).ours().does(

@@ -160,7 +160,8 @@ fn to_console() -> Response {
 }
 
 fn refuse((status, reason): Refusal) -> Outcome<()> {
-    let remedy = "; log in as a user who has the permissions on /, or use the unix socket";
+    let remedy = "; log in as a user who has the permissions on / (the header Authorization: digest USER:PASSWORD, \
+        or Authorization: ip), or use the unix socket";
     Err(Response::error(status, if reason.contains(';') { reason } else { reason + remedy }))
 }
 
