@@ -91,7 +91,11 @@ impl Secure {
         let (tls, sasl) = self.of_java.clone();
         let (tls, sasl) = (self.tls()?.or(tls), self.sasl()?.or(sasl));
         let opened = Security::open(tls.as_ref(), sasl.as_ref());
-        let opened = opened.map_err(|error| Failure::usage(error.to_string()))?;
+        let opened = opened.map_err(|error| {
+            let options = "; give it by --key-password-file or --ca-password-file";
+            let is_locked = self.ca.is_some() && error.to_string().contains("password");
+            Failure::usage(format!("{error}{}", if is_locked { options } else { "" }))
+        })?;
         // A second call would have the same options.
         let _ = SECURITY.set(opened);
         Ok((tls, sasl))
@@ -131,6 +135,9 @@ impl Secure {
                 principal: self.principal.clone(),
             }));
         }
+        if self.keytab.is_some() && self.user.is_none() {
+            eprintln!("zkctl: --keytab has no effect without --kerberos");
+        }
         let Some(user) = self.user.as_ref().filter(|_| self.login().is_none()) else {
             return Ok(None);
         };
@@ -155,7 +162,7 @@ pub fn password(path: Option<&Path>) -> Result<String> {
     let Some(path) = path else { return Ok(String::new()) };
     let wrong = |why: &str| Failure::usage(format!("password file {}: {why}", path.display()));
     let text = std::fs::read_to_string(path).map_err(|error| wrong(&error.to_string()))?;
-    match text.lines().next() {
+    match text.trim_start_matches('\u{feff}').lines().next() {
         Some(line) if !line.is_empty() && line.len() <= PASSWORD_BYTES_MAX => Ok(line.to_owned()),
         _ => Err(wrong("the first line must be the password")),
     }

@@ -83,6 +83,12 @@ fn check_file(args: &Check, path: &Path) -> Found {
         let faults = store.map(|store| refused::of_trusted(&store)).unwrap_or_default();
         if faults.is_empty() { failure } else { Failure::new(exit::NO, faults.join("; ")) }
     })?;
+    if refused::is_not_for_clients(&settings) {
+        eprintln!(
+            "zkctl: {}: its usages do not allow it as a client's certificate",
+            path.display()
+        );
+    }
     let unusable = Client::new(&settings).err().map(|refusal| refusal.to_string());
     judged(probe::leaf(&settings.chain)?, unusable.or_else(|| refused::of_chain(&settings, false)))
 }

@@ -118,11 +118,16 @@ impl Configured {
         Ok(Settings { names: Names::Unchecked, ..settings })
     }
 
-    /// The certificate is not checked against the trust store: clients have their own.
+    /// Clients have trust stores of their own, so the server's need not lead to its certificate. If it
+    /// does, the certificate must also be for servers, and not revoked.
     fn check_for_clients(&self) -> Found {
         let settings = self.open(CLIENTS)?;
         let fault = Server::new(&settings).err().map(|refusal| refusal.to_string());
-        judged(probe::leaf(&settings.chain)?, fault)
+        let settings = Settings { clients: ClientCertificates::None, ..settings };
+        let (facts, fault) = judged(probe::leaf(&settings.chain)?, fault)?;
+        let is_trusted =
+            !settings.trusted.is_empty() && refused::of_chain(&settings, false).is_none();
+        Ok((facts, fault.or_else(|| is_trusted.then(|| trial(&settings).err())?)))
     }
 
     /// Checks this server's certificate and, once it accepts TLS, those at the other members'

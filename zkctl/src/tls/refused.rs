@@ -45,6 +45,13 @@ pub fn of_chain(settings: &Settings, whoever: bool) -> Option<String> {
     (fault.kind == Kind::Untrusted).then(|| fault.to_string())
 }
 
+/// Whether a chain is refused as a client's only for its usages.
+pub fn is_not_for_clients(settings: &Settings) -> bool {
+    let Some((leaf, others)) = settings.chain.split_first() else { return false };
+    let checked = trust(&settings.trusted).check(leaf, others, Role::Client, now_s());
+    checked.is_err_and(|fault| fault.kind == Kind::Usage)
+}
+
 /// The last certificate of a chain, unless it is a root or in the trust store.
 fn chain_top(settings: &Settings) -> Option<Facts> {
     let top = settings.chain.last().filter(|top| !settings.trusted.contains(top))?;

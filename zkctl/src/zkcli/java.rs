@@ -17,6 +17,7 @@ use crate::{host, zoo_cfg};
 const VARIABLES: [&str; 2] = ["CLIENT_JVMFLAGS", "JVMFLAGS"];
 
 const JAAS: &str = "java.security.auth.login.config";
+const KRB5_CONF: &str = "java.security.krb5.conf";
 
 /// The client's properties.
 struct Properties(Document);
@@ -104,6 +105,10 @@ impl Properties {
         };
         let option = |key| section.option(key).map(str::to_owned);
         if section.mechanism() == Some(Mechanism::Gssapi) {
+            let wanted = self.0.path(KRB5_CONF);
+            if wanted.is_some() && wanted != std::env::var("KRB5_CONFIG").ok() {
+                eprintln!("zkctl: {KRB5_CONF} has no effect; name that file in $KRB5_CONFIG");
+            }
             let service = self.get("server.principal").or_else(|| self.get("sasl.client.username"));
             let has_keytab = option("useKeyTab").is_some_and(|it| it.eq_ignore_ascii_case("true"));
             return Ok(Some(Sasl::Kerberos {
