@@ -2,7 +2,7 @@
 //! data directory.
 //!
 //! All checks come before the member is stopped; a refusal has exit code 2. A step that fails later
-//! has exit code 1 and is not undone. Old data is moved aside, never removed.
+//! has exit code 1, and only an export that nobody has written to is undone. Old data is moved aside, never removed.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -93,14 +93,20 @@ pub fn run(ctx: &Context<'_>, args: &InPlace) -> Result<()> {
         say(ctx, "all checks have passed; nothing was changed");
         return Ok(());
     }
-    let stopped = stop(ctx, args, &member);
+    let mut undo = Undo::default();
+    let stopped = stop(ctx, args, &member, &mut undo);
     let has_started = stopped.is_ok();
     stopped.and_then(|()| start(ctx, args, &member)).map_err(|failure| {
         let (here, target) = (&member.addresses[0], member.target);
         let warning =
             member.both.warning(target, has_started && steps::may_run(target, here, srvr(here)));
-        let old =
-            || format!("{} can be started again: it has the newest data", target.other().name());
+        // Until its first snapshot, zk-agent needs the files that the export has replaced.
+        let old = || match undo.run() {
+            Ok(()) => {
+                format!("{} can be started again: it has the newest data", target.other().name())
+            }
+            Err(worse) => format!("and the export could not be undone: {worse}"),
+        };
         failed(format!("migrate: {failure}; {}", warning.unwrap_or_else(old)))
     })
 }
@@ -297,13 +303,13 @@ fn wait(args: &InPlace, here: &str, failure: &str, holds: impl FnMut() -> bool) 
     }
 }
 
-fn stop(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
+fn stop(ctx: &Context<'_>, args: &InPlace, member: &Member, undo: &mut Undo) -> Result<()> {
     let here = &member.addresses[0];
     say(ctx, &format!("stopping {here}"));
     run_attached(Command::new("bash").args(["-c", &args.stop]), "the stop command")?;
     steps::wait_closed(here, Duration::from_secs(args.wait.into()))?;
     wait(args, here, "did not close its files", || !has_open_files(member))?;
-    hand_over_data(ctx, args, member)
+    hand_over_data(ctx, args, member, undo)
 }
 
 fn start(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
@@ -348,13 +354,17 @@ fn has_open_files(member: &Member) -> bool {
     !files.is_empty() && fuser.status().is_ok_and(|status| status.success())
 }
 
-fn hand_over_data(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
-    // Never run: the stopped program's files stay usable, and only the operator can restart it.
-    let undo = &mut Undo::default();
+fn hand_over_data(
+    ctx: &Context<'_>,
+    args: &InPlace,
+    member: &Member,
+    undo: &mut Undo,
+) -> Result<()> {
     match args.direction {
         // Files of an earlier migration are older than Apache's, which zk-agent reads in place.
         Direction::ToZkAgent => {
-            let stamp = steps::stamp();
+            // Apache's server does not need them back.
+            let (stamp, undo) = (steps::stamp(), &mut Undo::default());
             let old = [&member.data, &member.log].map(|dir| dir.join("zk-agent"));
             old.iter().try_for_each(|path| steps::move_aside(ctx, path, &stamp, undo))
         }

@@ -57,6 +57,13 @@ fn planned(source: &Source, args: &From) -> Result<Plan> {
     let places = Destination { data: ours.data_dir.clone(), dynamic: source.dynamic_to(&ours.to) };
     let waived = Waived { options: args.options_taken, certificates: ours.force };
     let mut plan = source.plan(&agent()?, Some(&places), waived)?;
+    if !source.found.runs && !args.options_taken {
+        let has = plan.wanted().settings;
+        let why = "Apache's server had it as a Java option, and is stopped now; start it as before, or \
+                   write the key into zoo.cfg, or add --options-taken";
+        let lost = steps::former_options(&ours.to).into_iter().filter(|key| !has.contains_key(key));
+        plan.rows.extend(lost.map(|key| Row::new(&key, "", Fate::Unknown, why)));
+    }
     match files::Reader::find(&ours.data_dir, ours.start.is_none(), &source.data) {
         Some(reader) => files::check(&mut plan, &source.found, &reader)?,
         None => eprintln!("zkctl: run it as root to see whether zk-agent can read all files"),
@@ -149,7 +156,8 @@ fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     let copied = steps::forth(ctx, &source, &plan, args)?;
     admission.wanted = (source.unknown.is_none()).then(|| plan.wanted());
     steps::finish(ctx, &source, ours, copied, &admission, before.as_ref())?;
-    steps::say(ctx, "the way back: zkctl migrate back-to-zookeeper");
+    let places = format!("--to {} --data-dir {}", ours.to.display(), ours.data_dir.display());
+    steps::say(ctx, &format!("the way back: zkctl migrate back-to-zookeeper {places}"));
     Ok(())
 }
 
@@ -168,7 +176,15 @@ fn wanted_back(apaches: &Source, ours: &Common) -> Result<Option<Wanted>> {
     };
     let wanted = Wanted { idle: settings.keys().filter(is_own).cloned().collect(), settings };
     let has = apaches.found.in_force(Program::Apache);
-    if let Some(pairs) = wanted.other_admission(Program::Apache, &has) {
+    // A start command has had the former options before, and probably has them still.
+    let former = if ours.start.is_some() { steps::former_options(&ours.to) } else { Vec::new() };
+    let usual: Vec<_> = former.into_iter().filter(|key| !has.contains_key(key)).collect();
+    if !usual.is_empty() {
+        eprintln!("zkctl: --start must set these as Java options again: {}", usual.join(", "));
+    }
+    let changed =
+        Wanted { idle: wanted.idle.iter().cloned().chain(usual).collect(), ..wanted.clone() };
+    if let Some(pairs) = changed.other_admission(Program::Apache, &has) {
         let what = format!(
             "Apache's server would admit other clients than zk-agent: its files have {pairs}; \
              correct them, or add --options-taken"

@@ -113,6 +113,8 @@ impl Both {
             (false, false) => return None,
         };
         let (new, old) = (target.name(), target.other().name());
-        Some(format!("{new} {state}: do not start {old} on its old files, migrate back instead"))
+        Some(format!(
+            "{new} {state}: do not start {old} on its old files, migrate back instead, while {new} runs as it should"
+        ))
     }
 }

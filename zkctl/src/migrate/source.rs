@@ -314,6 +314,11 @@ impl Source {
         }
         remarks.push(match self.pid {
             Some(pid) => format!("the Java options are taken from the running process {pid}"),
+            None if self.found.properties.is_empty() && self.found.options.is_empty() => {
+                "the server is stopped, and no unit and no script beside zoo.cfg has Java options; if it \
+                 gets some in another way, such as a required login, start it first"
+                    .to_owned()
+            }
             None => {
                 "the Java options are taken from the unit and the scripts beside zoo.cfg".to_owned()
             }

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::admission::Admission;
+use super::admission::{Admission, decides};
 use super::args::{Back, Common, From};
 use super::files;
-use super::found::Found;
+use super::found::{Found, key_of_option};
 use super::newest::{Both, Program};
 use super::plan::Plan;
 use super::source::{Source, Srvr};
@@ -52,6 +52,18 @@ impl Drop for TempDir {
 /// The file beside zk-agent's settings that records the path of Apache's, for the way back.
 fn origin_file(to: &Path) -> PathBuf {
     with_suffix(to, ".migrated-from")
+}
+
+/// The file beside zk-agent's settings with the keys that Apache's server had from Java options, when a
+/// migration last saw it running. It outlasts a failed migration.
+fn options_file(to: &Path) -> PathBuf {
+    with_suffix(to, ".migrated-options")
+}
+
+/// Those keys.
+pub fn former_options(to: &Path) -> Vec<String> {
+    let text = std::fs::read_to_string(options_file(to)).unwrap_or_default();
+    text.lines().map(str::to_owned).collect()
 }
 
 /// The path of Apache's settings, as `from-zookeeper` recorded it.
@@ -229,23 +241,34 @@ pub fn finish(
 
 /// The actions that undo the changes so far, newest last.
 #[derive(Default)]
-pub struct Undo(Vec<Box<dyn FnOnce() -> Result<()>>>);
+pub struct Undo {
+    steps: Vec<Box<dyn FnOnce() -> Result<()>>>,
+    /// The old server was stopped by the operator's command, and no step starts it.
+    stays_stopped: bool,
+}
 
 impl Undo {
     fn with(&mut self, step: impl FnOnce() -> Result<()> + 'static) {
-        self.0.push(Box::new(step));
+        self.steps.push(Box::new(step));
     }
 
     fn rename(&mut self, from: PathBuf, to: PathBuf) {
         self.with(move || std::fs::rename(&from, &to).map_err(|error| of_file(&from, &error)));
     }
 
+    /// Undoes everything.
+    pub fn run(self) -> Result<()> {
+        self.steps.into_iter().rev().try_for_each(|step| step())
+    }
+
     /// Undoes everything, and adds the result of that to the failure.
     fn because(self, failure: Failure, old: Program) -> Failure {
-        let undone: Result<()> = self.0.into_iter().rev().try_for_each(|step| step());
-        let how = match undone {
-            Ok(()) => "everything is as it was before".to_owned(),
-            Err(worse) => format!("and it could not be undone: {worse}"),
+        let how = match (self.stays_stopped, self.run()) {
+            (true, Ok(())) => {
+                "everything is as it was before, but it is stopped: start it again".to_owned()
+            }
+            (false, Ok(())) => "everything is as it was before".to_owned(),
+            (_, Err(worse)) => format!("and it could not be undone: {worse}"),
         };
         Failure::new(
             failure.exit,
@@ -273,6 +296,14 @@ fn prepare(
     undo: &mut Undo,
 ) -> Result<Option<i64>> {
     let (stamp, data, to) = (stamp(), &ours.data_dir, &ours.to);
+    if let Some(folder) = to.parent() {
+        host::folder(folder)?;
+    }
+    if source.found.runs {
+        let keys = source.found.properties.iter().filter_map(|(name, _)| key_of_option(name));
+        let keys = keys.filter(|key| decides(key) && !plan.wanted().idle.contains(*key));
+        host::write(&options_file(to), &keys.map(|key| format!("{key}\n")).collect::<String>())?;
+    }
     if ours.start.is_none() {
         // The package may have started it, empty and on the same port.
         shell(STOP_OURS)?;
@@ -282,15 +313,13 @@ fn prepare(
         undo.with(|| shell(START_APACHE));
     }
     shell(ours.stop.as_deref().unwrap_or(STOP_APACHE))?;
+    undo.stays_stopped = ours.stop.is_some();
     wait_closed(&source.address, LIMIT)?;
     host::folder(data)?;
     for name in ["version-2", "zk-agent", "myid"] {
         move_aside(ctx, &data.join(name), &stamp, undo)?;
     }
     let copied = take_data(ctx, source, data, &stamp, undo)?;
-    if let Some(folder) = to.parent() {
-        host::folder(folder)?;
-    }
     move_aside(ctx, to, &stamp, undo)?;
     if let (Some(path), Some(members)) = (source.dynamic_to(to), &source.found.dynamic) {
         host::write_like(&path, &members.bytes(), &path)?;
@@ -380,6 +409,7 @@ fn give_back(
         undo.with(|| shell(START_OURS));
     }
     shell(ours.stop.as_deref().unwrap_or(STOP_OURS))?;
+    undo.stays_stopped = ours.stop.is_some();
     wait_closed(&source.address, LIMIT)?;
     let export = export_command(&agent()?, &ours.to, args.extended_types);
     install_export(ctx, export, &source.data, &source.log, undo)

@@ -233,6 +233,30 @@ fn the_way_back_keeps_what_has_changed_since_the_migration() {
 }
 
 #[test]
+fn a_repeated_migration_misses_the_options_that_the_stopped_server_had() {
+    let host = Host::new("");
+    let java = host.java(&["-Dzookeeper.audit.enable=true", MAIN, "zoo.cfg"], &[]);
+    says(&host.copied(&["--yes", "--stop", "true", "--start", "false"]), 1, &["it is stopped"]);
+    drop(java);
+    says(&host.dry_run(), 10, &["audit.enable\t", "had it as a Java option"]);
+    says(&host.copied(&["--dry-run", "--options-taken"]), 0, &["start it first"]);
+    host.add("audit.enable=true\n");
+    says(&host.dry_run(), 0, &[]);
+}
+
+#[test]
+fn a_failed_way_back_leaves_the_files_that_zk_agent_needs() {
+    let server = Server::start(Options::new(Kind::Ours));
+    let host = Host::of(&server);
+    let text = fs::read_to_string(&host.conf).unwrap();
+    let data = text.lines().find_map(|line| line.strip_prefix("dataDir=")).unwrap();
+    fs::create_dir(format!("{data}/version-2")).unwrap();
+    fs::write(format!("{data}/version-2/before"), "").unwrap();
+    says(&host.in_place("to-apache", &stopper(&server), "false", &[]), 1, &["started again"]);
+    assert!(fs::exists(format!("{data}/version-2/before")).unwrap());
+}
+
+#[test]
 fn a_listener_whose_process_is_unknown_is_refused() {
     let host = Host::new("");
     let listener = std::net::TcpListener::bind(&host.address).unwrap();
@@ -318,6 +342,34 @@ fn finds(key: &str, trust: &str, cause: Option<&str>) {
     let exit = if cause.is_some() { 10 } else { 0 };
     says(&host.call(&["tls", "check", host.conf.to_str().unwrap()]), exit, cause.as_slice());
     says(&host.dry_run(), exit, cause.as_slice());
+}
+
+#[test]
+fn a_certificate_for_the_other_side_is_found() {
+    use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+    let mut params = rcgen::CertificateParams::default();
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    params.distinguished_name.push(rcgen::DnType::CommonName, "CA");
+    let issuer =
+        rcgen::CertifiedIssuer::self_signed(params, rcgen::KeyPair::generate().unwrap()).unwrap();
+    for (usage, exit, note) in
+        [(ClientAuth, 10, ""), (ServerAuth, 0, "do not allow it as a client")]
+    {
+        let (host, key) = (Host::new(""), rcgen::KeyPair::generate().unwrap());
+        let mut params = rcgen::CertificateParams::new(["zk1".to_owned()]).unwrap();
+        params.extended_key_usages = vec![usage];
+        host.write(
+            "own.pem",
+            &(params.signed_by(&key, &issuer).unwrap().pem() + &key.serialize_pem()),
+        );
+        host.write("ca.pem", &issuer.pem());
+        let (own, ca) = (host.path("own.pem"), host.path("ca.pem"));
+        host.add(&format!(
+            "secureClientPort=1\nssl.keyStore.location={own}\nssl.trustStore.location={ca}\n"
+        ));
+        says(&host.call(&["tls", "check", host.conf.to_str().unwrap()]), exit, &[]);
+        says(&host.call(&["tls", "check", &own, "--ca", &ca]), 0, &[note]);
+    }
 }
 
 #[test]
@@ -425,24 +477,28 @@ fn a_file_that_was_edited_since_the_start_does_not_open_the_server() {
     says(&host.checked(&[]), 2, &["the running server checks ACLs"]);
 }
 
-/// Goal: what a client can do is compared also where the settings show no loss.
+/// Goal: a privilege in Apache's options is found, and so is an open ACL, which no setting shows.
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn the_way_back_does_not_open_the_server() {
-    let server = Server::start(Options::new(Kind::Ours));
-    let host = Host::of(&server);
-    assert_eq!(zkctl(server.address(), &["create", "/a"]).exit, 0);
-    let (stop, asked) = (stopper(&server), host.path("asked"));
-    let theirs = Options::new(Kind::Apache(Release::Apache39)).property("zookeeper.skipACL", "yes");
-    std::thread::scope(|scope| {
-        let back =
-            scope.spawn(|| host.in_place("to-apache", &stop, &format!("touch {asked}"), &[]));
-        wait::until("the data is exported", || fs::exists(&asked).unwrap() || back.is_finished());
-        let _theirs = theirs.run_in(server.home());
-        says(
-            &back.join().unwrap(),
-            1,
-            &["may pass over ACLs, and could not before", "it was stopped"],
-        );
-    });
+    for (skips, cause) in
+        [("yes", "skipACL=yes instead of no"), ("no", "may write to /, and could not")]
+    {
+        let server = Server::start(Options::new(Kind::Ours));
+        let host = Host::of(&server);
+        assert_eq!(zkctl(server.address(), &["setAcl", "/", "world:anyone:r"]).exit, 0);
+        let (stop, asked) = (stopper(&server), host.path("asked"));
+        let theirs =
+            Options::new(Kind::Apache(Release::Apache39)).property("zookeeper.skipACL", skips);
+        std::thread::scope(|scope| {
+            let back =
+                scope.spawn(|| host.in_place("to-apache", &stop, &format!("touch {asked}"), &[]));
+            wait::until("the data is exported", || {
+                fs::exists(&asked).unwrap() || back.is_finished()
+            });
+            fs::remove_dir_all(server.home().join("data/version-2")).unwrap();
+            let _theirs = theirs.run_in(server.home());
+            says(&back.join().unwrap(), 1, &[cause, "it was stopped"]);
+        });
+    }
 }
