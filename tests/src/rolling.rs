@@ -11,7 +11,8 @@ use crate::server::{Kind, Options};
 const ELECTIONS_MAX: usize = 5;
 
 /// A learner is touched when the leader pings, every half of a tick; two ticks for a busy machine.
-const PROMISES: Promises = Promises { linearizable_sync: false, expiry_slack_ms: Some(4_000) };
+const PROMISES: Promises =
+    Promises { linearizable_sync: false, session_order: false, expiry_slack_ms: Some(4_000) };
 
 /// With these settings a member that was away for long still catches up from memory.
 pub const LINES: [&str; 4] =

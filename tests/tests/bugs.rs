@@ -60,6 +60,8 @@ const FOUND: &[(&str, &str)] = &[
     ("vote-in-repair", "i14_votes_are_true"),
     ("files-moved-first", "i34_repairs_need_a_quorum"),
     ("leader-always-right", "i34_repairs_need_a_quorum"),
+    ("reply-of-another", "i26_client_promises"),
+    ("return-overtakes", "i26_client_promises"),
 ];
 
 /// The plan of a seed. Bugs that take thousands of ordinary seeds get more of what they need: a fixed seed

@@ -61,6 +61,8 @@ pub enum Bug {
     VoteInRepair,
     FilesMovedFirst,
     LeaderAlwaysRight,
+    ReplyOfAnother,
+    ReturnOvertakes,
 }
 
 /// Every bug, with its name on the command line and what it does.
@@ -117,6 +119,8 @@ pub const ALL: &[(Bug, &str, &str)] = &[
     (Bug::VoteInRepair, "vote-in-repair", "a server votes while it repairs itself"),
     (Bug::FilesMovedFirst, "files-moved-first", "a repair begins by moving the damaged files away"),
     (Bug::LeaderAlwaysRight, "leader-always-right", "a tree is repaired on the leader's word"),
+    (Bug::ReplyOfAnother, "reply-of-another", "a learner lets a returning client in at once"),
+    (Bug::ReturnOvertakes, "return-overtakes", "a leader lets a returning client in at once"),
 ];
 
 /// The bug of that name.

@@ -155,6 +155,8 @@ pub struct Conn {
     pub outstanding: u32,
     /// The xid of the SASL token that the shell is checking.
     pub proving: Option<i32>,
+    /// Its session has a newer connection to another server.
+    pub has_moved: bool,
     /// Whether reading is paused.
     pub paused: bool,
     /// For `cons`.
@@ -186,6 +188,7 @@ impl Conn {
             throttled: 0,
             outstanding: 0,
             proving: None,
+            has_moved: false,
             paused: false,
             stats,
         }

@@ -298,7 +298,11 @@ impl Run {
         println!("chaos: {:?}, {damaged} connections cut or fed by the proxy", self.counts);
         println!("chaos: slowest to go on: {:?}", self.slowest);
         let entries = self.load.finish();
-        let promises = Promises { linearizable_sync: true, expiry_slack_ms: Some(EXPIRY_SLACK_MS) };
+        let promises = Promises {
+            linearizable_sync: true,
+            session_order: false,
+            expiry_slack_ms: Some(EXPIRY_SLACK_MS),
+        };
         let mut log = self.cluster.finish();
         // Drop the txns of kazoo's clients: they use a separate part of the tree.
         log.retain(|_, txn| !others.contains(&certificate::session(txn)));

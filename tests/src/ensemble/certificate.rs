@@ -251,7 +251,10 @@ mod tests {
             let close = Event::Invoke { call: 1, session: 7, cxid: 0, request: Request::Close };
             let entries = [attached, close, last].map(|event| Entry { at_ms: 0, event }).into();
             let history = History { entries, txns: committed(&without_epoch_three()) };
-            history::check(&history, &Promises { linearizable_sync: true, expiry_slack_ms: None })
+            history::check(
+                &history,
+                &Promises { linearizable_sync: true, session_order: false, expiry_slack_ms: None },
+            )
         };
         check(Event::Detached { session: 7 }).unwrap();
         let answer = Event::Return { call: 1, zxid: Zxid::new(3, 1).0, reply: Reply::Done };

@@ -196,6 +196,9 @@ pub struct History {
 pub struct Promises {
     /// A read after a `sync` shows everything that any client saw before the sync was called.
     pub linearizable_sync: bool,
+    /// An answer shows every earlier write of its session that ever takes effect, also one whose
+    /// connection was lost.
+    pub session_order: bool,
     /// A session expires no earlier than its timeout, less this many ms, after it was last heard
     /// of. `None`: expiry times are not checked.
     pub expiry_slack_ms: Option<i64>,

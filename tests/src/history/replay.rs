@@ -1,6 +1,6 @@
 //! Replays the committed txns in zxid order and compares every answer with the tree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::{Code, Stat};
 
@@ -28,6 +28,8 @@ pub struct Replayed {
     pub ends: BTreeMap<i64, (i64, i64)>,
     /// The zxid of each write that is in the log, by session and xid.
     pub zxids: BTreeMap<(i64, i32), i64>,
+    /// Those of them that have succeeded.
+    pub done: BTreeSet<i64>,
     /// Reads that were compared with the tree.
     pub reads: usize,
 }
@@ -163,6 +165,7 @@ impl Replay<'_, '_> {
         if let Some(before) = self.out.zxids.insert(key, txn.zxid) {
             return self.found.add(Rule::Once, format!("{name} was done at {before:#x}"));
         }
+        self.out.done.extend((txn.kind == Kind::Write).then_some(txn.zxid));
         let call = &self.calls.list[at];
         if self.out.ends.contains_key(&txn.session) && txn.kind == Kind::Write {
             self.found.add(Rule::SessionEnd, format!("{name} comes after the session's end"));

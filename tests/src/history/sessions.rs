@@ -47,6 +47,8 @@ struct Session {
     seen: i64,
     /// Newest change that an event reported, on this connection.
     told: i64,
+    /// Newest zxid of the writes that it has asked for, answered or not.
+    written: i64,
     /// What a read must show because of a sync.
     synced: i64,
     /// When a request was sent that was answered.
@@ -60,6 +62,8 @@ struct Made {
     at_ms: i64,
     /// Newest zxid that any client had seen.
     seen: i64,
+    /// Newest zxid of the session's earlier writes.
+    written: i64,
 }
 
 struct Scan<'h, 'f> {
@@ -129,7 +133,6 @@ impl Scan<'_, '_> {
 
     fn invoke(&mut self, at_ms: i64, at: usize) {
         let call = &self.calls.list[at];
-        self.made[at] = Made { at_ms, seen: self.seen };
         let logged = match call.request {
             Request::Close => self.replayed.ends.get(&call.session).map(|(zxid, _)| *zxid),
             _ => self.replayed.zxids.get(&(call.session, call.cxid)).copied(),
@@ -148,6 +151,10 @@ impl Scan<'_, '_> {
             self.found.add(Rule::Malformed, text);
         }
         session.outstanding.push_back(at);
+        self.made[at] = Made { at_ms, seen: self.seen, written: session.written };
+        if let Some(zxid) = logged.filter(|zxid| self.replayed.done.contains(zxid)) {
+            session.written = session.written.max(zxid);
+        }
     }
 
     fn returned(&mut self, at: usize, zxid: i64, reply: &Reply) {
@@ -168,7 +175,8 @@ impl Scan<'_, '_> {
         if zxid < 0 || (failed && (zxid == 0 || !call.request.is_write())) {
             return;
         }
-        let newest = session.seen.max(session.told);
+        let written = if self.promises.session_order { self.made[at].written } else { 0 };
+        let newest = session.seen.max(session.told).max(written);
         if zxid < newest {
             let text = format!("{:#x} sees {zxid:#x} after {newest:#x}", call.session);
             self.found.add(Rule::SessionOrder, text);
@@ -321,7 +329,8 @@ mod tests {
     use crate::drive::model::{Answer, Change};
     use crate::history::{Committed, Entry, Kind, Summary, check};
 
-    const PROMISES: Promises = Promises { linearizable_sync: true, expiry_slack_ms: None };
+    const PROMISES: Promises =
+        Promises { linearizable_sync: true, session_order: false, expiry_slack_ms: None };
 
     fn history(events: Vec<Event>) -> History {
         let entries = events.into_iter().enumerate();

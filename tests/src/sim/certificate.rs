@@ -51,6 +51,37 @@ fn leave_out_local(history: &mut History) {
     }
 }
 
+/// Gives each call its number as its xid, and each txn that of its call: clients may repeat xids. A txn
+/// belongs to the newest call with its session and xid at the time when it was made, because a session is
+/// let in only after the writes of its earlier connections. What those send later is refused unanswered.
+fn number_by_calls(history: &mut History) {
+    let mut calls: BTreeMap<(i64, i32), Vec<(i64, i32)>> = BTreeMap::new();
+    let mut answered = BTreeSet::new();
+    for entry in &mut history.entries {
+        match &mut entry.event {
+            Event::Invoke { call, session, cxid, request } => {
+                let xid = std::mem::replace(cxid, *call as i32);
+                if request.is_write() {
+                    calls.entry((*session, xid)).or_default().push((entry.at_ms, *cxid));
+                }
+            }
+            Event::Return { zxid, reply: Reply::Failed(Code::SESSION_EXPIRED), .. } => {
+                answered.insert(*zxid);
+            }
+            _ => {}
+        }
+    }
+    history.txns.retain(|txn| match txn.kind {
+        Kind::Refused(Code::SESSION_MOVED) => false,
+        Kind::Refused(Code::SESSION_EXPIRED) => answered.contains(&txn.zxid),
+        _ => true,
+    });
+    for txn in &mut history.txns {
+        let calls = calls.get(&(txn.session, txn.cxid)).into_iter().flatten();
+        txn.cxid = calls.rev().find(|(at_ms, _)| *at_ms < txn.time_ms).map_or(0, |it| it.1);
+    }
+}
+
 impl World {
     /// The committed txns, in the checker's format.
     fn committed(&self) -> Vec<Committed> {
@@ -135,6 +166,9 @@ impl World {
         if self.plan.read_only || self.plan.local_sessions != LocalSessions::Off {
             leave_out_local(&mut history);
         }
+        if self.plan.restless {
+            number_by_calls(&mut history);
+        }
         history
     }
 
@@ -144,7 +178,11 @@ impl World {
         // Learners report session activity to the leader with the next ping: only a single server
         // knows of it at once.
         let calm = self.plan.fault_every_ms == 0 && self.servers.len() == 1;
-        let promises = Promises { linearizable_sync: true, expiry_slack_ms: calm.then_some(2_500) };
+        let promises = Promises {
+            linearizable_sync: true,
+            session_order: true,
+            expiry_slack_ms: calm.then_some(2_500),
+        };
         let found = check(&history, &promises);
         let mut summary = found.map_err(|anomalies| {
             // One of each kind: the cause is often not the first.

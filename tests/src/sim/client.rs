@@ -59,6 +59,17 @@ pub enum Habit {
     Appends,
 }
 
+/// How a client goes from one connection to the next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Manner {
+    /// Seldom, and its xids go on.
+    Settled,
+    /// Often, and its xids begin again.
+    Recounts,
+    /// Often, and it sends requests together with its handshake.
+    Eager,
+}
+
 /// The kind of a one-shot watch, by the request that set it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Left {
@@ -88,6 +99,8 @@ pub struct Client {
     pub patience_ms: i64,
     /// It never times out, and never closes a connection by itself.
     pub patient: bool,
+    /// How it changes connections.
+    pub manner: Manner,
     /// When it does the next thing.
     pub next_ms: i64,
     /// The session; 0 for none.
@@ -111,6 +124,8 @@ pub struct Client {
     shared: bool,
     /// Its server is read-only.
     pub limited: bool,
+    /// It uses this connection without waiting for the answer to its handshake.
+    pub is_early: bool,
     sent_ms: i64,
     /// Requests that were answered.
     pub answered: u64,
@@ -140,6 +155,7 @@ impl Client {
             phase: Phase::Away,
             patience_ms: 0,
             patient: false,
+            manner: Manner::Settled,
             next_ms: 0,
             session: 0,
             timeout_ms: wanted_ms,
@@ -155,6 +171,7 @@ impl Client {
             locally: false,
             shared: false,
             limited: false,
+            is_early: false,
             sent_ms: 0,
             answered: 0,
             expired: 0,
@@ -186,7 +203,16 @@ impl Client {
     }
 
     /// The handshake.
-    pub fn connect(&mut self, now_ms: i64) -> Vec<u8> {
+    pub fn connect(&mut self, record: &mut Recorder) -> Vec<u8> {
+        let now_ms = record.now_ms;
+        if self.manner == Manner::Recounts {
+            self.xid = 0;
+        }
+        self.is_early = self.manner == Manner::Eager && self.session != 0;
+        if self.is_early {
+            record
+                .add(Event::Attached { session: self.session, timeout_ms: self.timeout_ms.into() });
+        }
         self.phase = Phase::Connecting;
         self.sent_ms = now_ms;
         self.take_patience(now_ms);
@@ -240,6 +266,14 @@ impl Client {
             self.take_patience(now_ms);
         }
         self.sent_ms = now_ms;
+    }
+
+    /// Whether it leaves now. That is likely at first, so that the next connection repeats the xid of a
+    /// write that is in flight.
+    pub fn moves_on(&self, rng: &mut Rng) -> bool {
+        self.manner != Manner::Settled
+            && self.asked.back().is_some_and(|asked| asked.request.is_write())
+            && rng.one_in(if self.xid <= 3 { 3 } else { 20 })
     }
 
     /// Whether it has asked for the end of its session.
@@ -296,7 +330,8 @@ impl Client {
     pub fn disconnected(&mut self, record: &mut Recorder) {
         self.at = None;
         self.asked.clear();
-        if std::mem::replace(&mut self.phase, Phase::Away) == Phase::Open && self.session != 0 {
+        let was_open = std::mem::replace(&mut self.phase, Phase::Away) == Phase::Open;
+        if (was_open || self.is_early) && self.session != 0 {
             record.add(Event::Detached { session: self.session });
         }
         if let Some(mirror) = &mut self.mirror {

@@ -34,7 +34,7 @@ use zk_core::{Config, Effects, EnsembleConfig, LocalSessions, Members, Now, Repl
 use zk_wire::Zxid;
 
 use crate::rng::Rng;
-use client::{Client, Habit, Recorder};
+use client::{Client, Habit, Manner, Recorder};
 use disk::Disk;
 pub use fingerprint::Fingerprint;
 use invariants::{Broken, Monitor};
@@ -219,24 +219,31 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
     }
 }
 
+fn client(plan: &Plan, number: usize) -> Client {
+    let last = plan.clients - 1;
+    let habit = match number {
+        _ if plan.is_witnessed() => Habit::Appends,
+        _ if plan.mirrors && number == last && last > 0 => Habit::Mirrors,
+        // There is always one that writes.
+        _ if number > 0 && number <= plan.readers => Habit::Reads,
+        _ => Habit::All,
+    };
+    let mut client = Client::new(number, plan.timeout_ms, habit);
+    client.reads_only = plan.read_only && number % 2 == 1;
+    client.locally = plan.local_sessions != LocalSessions::Off;
+    client.patient = plan.patient && number % 2 == 0;
+    client.manner = match number % 3 {
+        _ if !plan.restless || habit != Habit::All || client.patient => Manner::Settled,
+        2 if !client.reads_only => Manner::Eager,
+        _ => Manner::Recounts,
+    };
+    client
+}
+
 impl World {
     /// Servers that are about to start, on empty disks.
     pub fn new(plan: Plan, seed: u64) -> World {
-        let last = plan.clients - 1;
-        let clients = (0..plan.clients).map(|number| {
-            let habit = match number {
-                _ if plan.is_witnessed() => Habit::Appends,
-                _ if plan.mirrors && number == last && last > 0 => Habit::Mirrors,
-                // There is always one that writes.
-                _ if number > 0 && number <= plan.readers => Habit::Reads,
-                _ => Habit::All,
-            };
-            let mut client = Client::new(number, plan.timeout_ms, habit);
-            client.reads_only = plan.read_only && number % 2 == 1;
-            client.locally = plan.local_sessions != LocalSessions::Off;
-            client.patient = plan.patient && number % 2 == 0;
-            client
-        });
+        let clients = (0..plan.clients).map(|number| client(&plan, number));
         let server = |number| Server {
             config: config(&plan, number, seed),
             replica: None,
@@ -273,7 +280,7 @@ impl World {
             apart: BTreeSet::new(),
             strangers: BTreeSet::new(),
             effects: Effects::new(),
-            monitor: Monitor::new(members(&plan), count, plan.is_witnessed()),
+            monitor: Monitor::new(members(&plan), count, plan.is_witnessed(), plan.restless),
             record: Recorder::default(),
             operator: Default::default(),
             next_fault_ms: i64::MAX,

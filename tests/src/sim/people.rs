@@ -37,11 +37,17 @@ impl World {
             Taken::Fine => {}
             Taken::Say => {
                 self.count_session(client, to.server);
-                for frame in self.clients[client].greet() {
-                    self.say(client, frame);
+                if !self.clients[client].is_early {
+                    self.greet(client);
                 }
             }
             Taken::Close => self.disconnect(client),
+        }
+    }
+
+    fn greet(&mut self, client: usize) {
+        for frame in self.clients[client].greet() {
+            self.say(client, frame);
         }
     }
 
@@ -103,10 +109,17 @@ impl World {
         let conn = state.next_conn;
         state.conns.insert(conn, number);
         self.clients[number].at = Some((server, conn));
-        let frame = self.clients[number].connect(self.now_ms);
+        self.record.now_ms = self.now_ms;
+        let frame = self.clients[number].connect(&mut self.record);
         let peer = std::net::IpAddr::from([10, 0, 0, number as u8]);
         self.step(server, Event::ClientOpened { conn: ConnId(conn), peer, certificate: None });
         self.say(number, frame);
+        if self.clients[number].is_early {
+            self.tally.count("client sends with its handshake");
+            self.greet(number);
+            let frame = self.clients[number].ask(&mut self.rng, &mut self.record);
+            self.say(number, frame);
+        }
     }
 
     /// The client asks for something.
@@ -169,6 +182,11 @@ impl World {
         };
         if let Some(frame) = frame {
             self.say(number, frame);
+        }
+        if self.clients[number].moves_on(&mut self.rng) {
+            self.tally.count("client leaves a write in flight");
+            self.disconnect(number);
+            self.clients[number].next_ms = now_ms + 1;
         }
     }
 }

@@ -233,6 +233,9 @@ pub struct Plan {
     pub read_only: bool,
     /// Every second client waits for ever: it never times out or closes a connection by itself.
     pub patient: bool,
+    /// Clients often leave with writes in flight. Some then begin their xids again, as kazoo does; the
+    /// others send before their handshake is answered.
+    pub restless: bool,
     /// Servers connect by TLS and have to show certificates for their hosts.
     pub certified: bool,
     /// What the operator does.
@@ -253,6 +256,7 @@ impl Plan {
             0..=2 => (Story::Changes, &Fault::OF_OPERATORS[..3]),
             3..=6 => (Story::Forks, &Fault::OF_OPERATORS[..7]),
             7 => (Story::FalseTree, &[Fault::WrongTree][..]),
+            8..=11 => return Plan { restless: true, ..plan },
             _ => return plan,
         };
         (plan.story, plan.wipes, plan.groups, plan.certified) = (story, true, false, false);
@@ -297,6 +301,7 @@ impl Plan {
         let reconfigs = !groups && faults.contains(&Fault::Reconfig);
         let clients = 1 + rng.below(5);
         Plan {
+            restless: false,
             voters,
             observers,
             spares: if reconfigs { rng.below(3).min(7 - voters - observers) } else { 0 },
@@ -359,6 +364,7 @@ impl Plan {
             local_sessions: LocalSessions::Off,
             read_only: false,
             patient: false,
+            restless: false,
             certified: false,
             story: Story::None,
         }

@@ -22,7 +22,8 @@ const A38: Kind = Kind::Apache(Release::Debian38);
 const A39: Kind = Kind::Apache(Release::Apache39);
 
 /// A learner is touched when the leader pings, every half of a tick; two ticks for a busy machine.
-const PROMISES: Promises = Promises { linearizable_sync: false, expiry_slack_ms: Some(4_000) };
+const PROMISES: Promises =
+    Promises { linearizable_sync: false, session_order: false, expiry_slack_ms: Some(4_000) };
 
 /// The log lines that show how a learner caught up, ours and Apache's.
 const DIFF: [&str; 2] = ["syncing kind=13 ", "Getting a diff from the leader"];

@@ -9,7 +9,8 @@ use zk_tests::history::search::{Searched, search};
 use zk_tests::history::{Event, History, Promises, Reply, Request, Summary, check};
 use zk_tests::rng::Rng;
 
-const STRICT: Promises = Promises { linearizable_sync: true, expiry_slack_ms: Some(0) };
+const STRICT: Promises =
+    Promises { linearizable_sync: true, session_order: false, expiry_slack_ms: Some(0) };
 
 fn history(seed: u64) -> History {
     let (servers, clients) = (1 + seed as usize % 5, 1 + seed as usize % 7);

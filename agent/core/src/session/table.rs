@@ -35,6 +35,8 @@ pub struct Session {
     pub owner: Option<ConnId>,
     /// The learner that has its connection.
     pub learner: Option<PeerId>,
+    /// It has had a connection to this server, so a learner gets it only by a REVALIDATE.
+    pub was_here: bool,
     /// Its closeSession is pending.
     pub closing: bool,
     /// Learners whose REVALIDATE came while the session was closing. They are answered when the
@@ -146,6 +148,7 @@ impl SessionTable {
             deadline_ms,
             owner: None,
             learner: None,
+            was_here: false,
             touched: false,
             closing: false,
             asked: Vec::new(),
@@ -256,6 +259,7 @@ impl SessionTable {
             let Some(session) = self.slots.get_mut(slot) else { continue };
             (session.owner, session.learner, session.asked) = (None, None, Vec::new());
             (session.closing, session.expired, session.touched) = (false, false, false);
+            session.was_here = false;
             if session.early {
                 let id = session.id;
                 self.remove(id);

@@ -22,6 +22,8 @@ pub const DUPLICATES: u32 = 8;
 pub const DUPLICATE: u32 = 16;
 /// The sender stores its provenance and its list. The records of [`message`](super::message) follow the id.
 pub const PROVENANCE: u32 = 32;
+/// The learner understands [`Message::Moved`](super::message::Message::Moved).
+pub const MOVES: u32 = 64;
 /// Pause between two pings of a leader to a learner of ours, in ms.
 pub const PING_MS: i64 = 200;
 /// A leader of ours that is silent this long is considered hung, in ms.
@@ -31,7 +33,7 @@ pub const LATE_MS: i64 = 300;
 
 const MAGIC: &[u8; 4] = b"zkag";
 /// The extensions of this version.
-const SUPPORTED: u32 = PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE;
+const SUPPORTED: u32 = PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE | MOVES;
 /// Bytes of a mark with an id.
 const MARK_BYTES: usize = 25;
 

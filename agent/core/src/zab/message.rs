@@ -117,6 +117,8 @@ pub enum Message {
     Repair,
     /// To a learner: the next leader, and whether the learner's tree has been found right.
     HandOver(Sid, bool),
+    /// To a learner: the client of this session has connected to another server.
+    Moved(i64),
 }
 
 impl Message {
@@ -135,6 +137,7 @@ impl Message {
             Message::Compared(it, may) => (7, *may, "", vec![it.zxid.0, it.difference as i64]),
             Message::Repair => (8, false, "", vec![]),
             Message::HandOver(sid, is_right) => (9, *is_right, "", vec![*sid]),
+            Message::Moved(session) => (10, false, "", vec![*session]),
         };
         let mut out = Vec::new();
         out.put_int(kind);
@@ -166,6 +169,7 @@ impl Message {
             }
             (8, _) => Message::Repair,
             (9, &[sid]) => Message::HandOver(sid, flag),
+            (10, &[session]) => Message::Moved(session),
             _ => return Err(invalid("Message.kind", kind)),
         })
     }

@@ -114,11 +114,13 @@ pub struct Monitor {
     wire: Wire,
     /// A zxid may name two states in this run, so nothing is checked that relies on zxids.
     is_off: bool,
+    /// Two connections of a session may use the same xid.
+    xids_repeat: bool,
 }
 
 impl Monitor {
     /// Nothing was seen yet.
-    pub fn new(members: Members, count: usize, is_off: bool) -> Monitor {
+    pub fn new(members: Members, count: usize, is_off: bool, xids_repeat: bool) -> Monitor {
         Monitor {
             configs: BTreeMap::from([(0, members)]),
             in_force: 0,
@@ -133,6 +135,7 @@ impl Monitor {
             ended: BTreeMap::new(),
             wire: Wire::default(),
             is_off,
+            xids_repeat,
         }
     }
 

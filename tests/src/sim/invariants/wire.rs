@@ -380,6 +380,8 @@ impl Monitor {
                 talk.answered.push(zxid);
                 Ok(())
             }
+            // It may be the txn of another connection.
+            Some(_) if self.xids_repeat => Ok(()),
             Some(place) => {
                 let text =
                     format!("{}: {zxid} is write {place} of those that wait", name(talk.leader));

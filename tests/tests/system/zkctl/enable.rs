@@ -24,7 +24,8 @@ use zkclient::{Client, Settings};
 use super::{Ran, command, finish};
 
 /// As in the tests of TLS between servers.
-const PROMISES: Promises = Promises { linearizable_sync: false, expiry_slack_ms: Some(4_000) };
+const PROMISES: Promises =
+    Promises { linearizable_sync: false, session_order: false, expiry_slack_ms: Some(4_000) };
 
 /// The comment in a file whose server has to be restarted.
 const MARK: &str = "has to be restarted";

@@ -64,11 +64,9 @@ impl Clients {
         pipeline.end_batch(batch);
         self.scratch = body;
         for (client, slot) in created {
-            if self.conns.of(client).is_some_and(|conn| conn.phase == Phase::Opening) {
-                self.on_session_ready(cx, pipeline, up, client.conn, slot);
-            }
+            self.on_session_created(cx, pipeline, up, client, slot);
         }
-        self.release_syncs(cx, pipeline);
+        self.release_syncs(cx, pipeline, up);
         true
     }
 
@@ -87,7 +85,7 @@ impl Clients {
         let (id, first) = (conn.client.conn, conn.waiting.pop_front());
         assert!(matches!(first, Some(Waiting::Write)), "{first:?} is not answered before a write");
         conn.outstanding -= u32::from(request.xid > 0);
-        if code == Code::SESSION_MOVED {
+        if code == Code::SESSION_MOVED || conn.has_moved && request.op != Op::CLOSE_SESSION {
             // The client is already connected to another server, and needs no reply.
             return self.close(cx, id);
         }
@@ -132,17 +130,26 @@ impl Clients {
 
     /// On a learner: the leader has confirmed a sync. It is answered when everything is applied that is
     /// committed now.
-    pub fn on_sync_confirmed(&mut self, cx: &mut Cx, pipeline: &Pipeline, client: Client) {
+    pub fn on_sync_confirmed(
+        &mut self,
+        cx: &mut Cx,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        client: Client,
+    ) {
         self.confirmed_syncs.push_back((pipeline.committed(), client));
-        self.release_syncs(cx, pipeline);
+        self.release_syncs(cx, pipeline, up);
     }
 
-    fn release_syncs(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
+    fn release_syncs(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, up: &mut dyn Upstream) {
         while let Some(&(zxid, client)) = self.confirmed_syncs.front()
             && zxid <= pipeline.applied()
         {
             self.confirmed_syncs.pop_front();
-            self.finish_sync(cx, pipeline, client);
+            match self.conns.of(client).map(|conn| conn.phase) {
+                Some(Phase::Opening) => self.on_session_ready(cx, pipeline, up, client.conn),
+                _ => self.finish_sync(cx, pipeline, client),
+            }
         }
     }
 

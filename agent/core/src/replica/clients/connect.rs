@@ -1,16 +1,23 @@
 //! The handshake: a ConnectRequest creates a session, resumes one, or ends the connection.
+//!
+//! A returning client is let in when its earlier connection is closed, and this server has applied all
+//! that was proposed until then. So a session has requests in flight on one connection at most: no read
+//! overtakes an earlier write, and no txn of an earlier connection is taken for the reply to a new one.
 
 use std::borrow::Cow;
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_BYTES, session_password};
+use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
-use zk_wire::{Zxid, frame};
+use zk_wire::{Op, Writer, Zxid, frame};
 
 use super::Clients;
 use super::upstream::Upstream;
-use crate::conn::{Phase, Waiting};
+use crate::bugs::{self, Bug};
+use crate::conn::{Conn, Phase, Waiting};
 use crate::effect::Effect;
 use crate::ids::{Client, ConnId};
+use crate::pending::Request;
 use crate::refusal::Cause;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
@@ -118,13 +125,14 @@ impl Clients {
             cx.push(Effect::Refused { conn: id, cause: Cause::Auth, reason });
             return self.answer_expired(cx, id);
         }
-        if is_local {
-            self.stats.sent += 1;
-            return self.attach_local(cx, id, session);
-        }
         let conn = &mut self.conns[id];
+        conn.phase = Phase::Opening;
+        if is_local {
+            self.attach_local(id, session);
+            return self.await_earlier(cx, pipeline, up, id);
+        }
         if up.duty().forwards() {
-            conn.phase = Phase::Opening;
+            conn.stats.last_op = Some("SESS");
             return up.revalidate(cx, conn.client, session, conn.timeout_ms);
         }
         match found {
@@ -136,14 +144,8 @@ impl Clients {
             }
             _ => {}
         }
-        let sessions = pipeline.sessions_mut();
-        (conn.session, conn.slot) = (session, sessions.renew(session, conn.timeout_ms));
-        conn.phase = Phase::Open;
-        let renewed = sessions.find_mut(session).expect("it was renewed just now");
-        (renewed.owner, renewed.learner) = (Some(id), None);
-        // For a new session the reply is counted with its txn.
-        self.stats.sent += 1;
-        self.answer_connect(cx, id, true);
+        up.on_session_moved(cx, session);
+        self.take_over(cx, pipeline, up, id, session);
     }
 
     /// The leader has answered whether the session of a returning client is alive.
@@ -156,15 +158,75 @@ impl Clients {
         session: i64,
         alive: bool,
     ) {
-        let Some(conn) = self.conns.of(client) else { return };
-        if !alive {
-            return self.answer_expired(cx, client.conn);
+        if self.conns.of(client).is_none_or(|conn| conn.phase != Phase::Opening) {
+            return;
         }
+        match alive {
+            true => self.take_over(cx, pipeline, up, client.conn, session),
+            false => self.answer_expired(cx, client.conn),
+        }
+    }
+
+    /// On a learner: a session's client has connected to another server. As with Apache's servers, its
+    /// connection here may read on. It gets no reply to a write, for the txn may be that of the other one.
+    pub fn on_session_moved(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
+        let Some(id) = pipeline.sessions().find(session).and_then(|it| it.owner) else { return };
+        match self.conns[id].phase {
+            Phase::Opening => self.close(cx, id),
+            _ => self.conns[id].has_moved = true,
+        }
+    }
+
+    /// Closes a session's connection to this server.
+    pub fn close_owner(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, session: i64) {
+        let found = pipeline.sessions_mut().find_mut(session);
+        if let Some(owner) = found.and_then(|found| found.owner.take()) {
+            self.close(cx, owner);
+        }
+    }
+
+    /// Makes a connection the only one of a global session.
+    fn take_over(
+        &mut self,
+        cx: &mut Cx,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        session: i64,
+    ) {
+        self.close_owner(cx, pipeline, session);
+        let (conn, sessions) = (&mut self.conns[id], pipeline.sessions_mut());
+        (conn.session, conn.slot) = (session, sessions.renew(session, conn.timeout_ms));
+        sessions.touch(conn.slot, session, conn.timeout_ms);
+        let renewed = sessions.find_mut(session).expect("it was renewed just now");
+        (renewed.owner, renewed.learner) = (Some(id), None);
+        self.await_earlier(cx, pipeline, up, id);
+    }
+
+    /// Has the handshake wait for all writes that are proposed. A learner knows them only by a sync.
+    fn await_earlier(
+        &mut self,
+        cx: &mut Cx,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+    ) {
+        let Conn { client, session, .. } = self.conns[id];
+        // For a new session the reply is counted with its txn.
         self.stats.sent += 1;
-        conn.session = session;
-        let slot = pipeline.sessions_mut().renew(session, conn.timeout_ms);
-        pipeline.sessions_mut().touch(slot, session, conn.timeout_ms);
-        self.on_session_ready(cx, pipeline, up, client.conn, slot);
+        if self.are_read_only() || is_let_in_early(up.duty()) {
+            self.on_session_ready(cx, pipeline, up, id);
+        } else if up.duty().forwards() {
+            let request =
+                Request::new(Some(client), RequestHeader { xid: 0, op: Op::SYNC }, cx.now);
+            let mut path = Vec::new();
+            path.put_string("/");
+            up.forward(cx, request, session, &[], &path);
+        } else if pipeline.pending().is_empty() {
+            self.on_session_ready(cx, pipeline, up, id);
+        } else {
+            self.confirmed_syncs.push_back((pipeline.logged(), client));
+        }
     }
 
     /// Completes the handshake, and handles the requests that have arrived meanwhile.
@@ -174,17 +236,13 @@ impl Clients {
         pipeline: &mut Pipeline,
         up: &mut dyn Upstream,
         id: ConnId,
-        slot: u32,
     ) {
-        let conn = &mut self.conns[id];
-        let Some(session) = pipeline.sessions_mut().find_mut(conn.session) else {
-            // The disk hung for longer than the session's timeout, and its end was applied together
-            // with its creation.
+        if !self.touch(pipeline, id) {
+            // The disk hung for longer than the session's timeout.
             return self.close(cx, id);
-        };
-        session.owner = Some(id);
-        (conn.slot, conn.phase, conn.waiting_bytes) = (slot, Phase::Open, 0);
-        conn.stats.last_op = Some("SESS");
+        }
+        let conn = &mut self.conns[id];
+        (conn.phase, conn.waiting_bytes) = (Phase::Open, 0);
         let early = std::mem::take(&mut conn.waiting);
         self.answer_connect(cx, id, true);
         for waiting in early {
@@ -194,6 +252,25 @@ impl Clients {
             }
         }
         self.resume_if_possible(cx, pipeline, id);
+    }
+
+    /// The createSession of a new client was applied.
+    pub(super) fn on_session_created(
+        &mut self,
+        cx: &mut Cx,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        client: Client,
+        slot: u32,
+    ) {
+        let Some(conn) = self.conns.of(client).filter(|conn| conn.phase == Phase::Opening) else {
+            return;
+        };
+        (conn.slot, conn.stats.last_op) = (slot, Some("SESS"));
+        if let Some(session) = pipeline.sessions_mut().find_mut(conn.session) {
+            session.owner = Some(client.conn);
+        }
+        self.on_session_ready(cx, pipeline, up, client.conn);
     }
 
     fn answer_expired(&mut self, cx: &mut Cx, id: ConnId) {
@@ -224,4 +301,8 @@ impl Clients {
         frame::end(&mut cx.effects.bytes, start);
         cx.effects.send(id, start);
     }
+}
+
+fn is_let_in_early(duty: Duty) -> bool {
+    bugs::on(if duty.forwards() { Bug::ReplyOfAnother } else { Bug::ReturnOvertakes })
 }

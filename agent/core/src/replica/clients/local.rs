@@ -30,18 +30,19 @@ impl Clients {
         while self.locals.has(session) {
             session = pipeline.sessions_mut().fresh_id();
         }
-        self.attach_local(cx, id, session);
+        self.attach_local(id, session);
+        self.conns[id].phase = Phase::Open;
+        self.answer_connect(cx, id, true);
         self.stats.answered(cx.now, cx.now.mono_ms);
         self.conns[id].stats.last_op = Some("SESS");
     }
 
-    /// Completes the handshake with a new or an existing local session.
-    pub(super) fn attach_local(&mut self, cx: &mut Cx, id: ConnId, session: i64) {
+    /// Gives a connection a new or an existing local session.
+    pub(super) fn attach_local(&mut self, id: ConnId, session: i64) {
         let (conn, table) = (&mut self.conns[id], &mut self.locals.table);
         (conn.session, conn.slot) = (session, table.add(session, conn.timeout_ms));
-        (conn.scope, conn.phase) = (SessionScope::Local, Phase::Open);
+        conn.scope = SessionScope::Local;
         table.find_mut(session).expect("it was added just now").owner = Some(id);
-        self.answer_connect(cx, id, true);
     }
 
     /// Restarts the timeout of a connection's session. Returns false if the session has ended.

@@ -60,7 +60,8 @@ pub struct Clients {
     locals: LocalSessions,
     /// Requests that wait in the throttle, oldest first. Empty while no txn is pending.
     throttled: throttle::Queue,
-    /// Syncs that the leader has confirmed, each with the zxid that must be applied before its reply.
+    /// Syncs that the leader has confirmed, and handshakes of returning clients, each with the zxid that
+    /// must be applied before its reply.
     confirmed_syncs: VecDeque<(Zxid, Client)>,
     /// Encoded lists of children; valid for the current tree only.
     cache: ChildrenCache,
@@ -120,6 +121,7 @@ impl Clients {
         }
         self.conns.ids().for_each(|id| self.close(cx, id));
         self.locals.clear();
+        self.confirmed_syncs.clear();
         pipeline.forget_clients();
     }
 
@@ -191,7 +193,7 @@ impl Clients {
         let Some(conn) = self.conns.remove(id) else { return };
         self.watches.drop_conn(id);
         if let Some(session) = pipeline.sessions_mut().find_mut(conn.session) {
-            session.owner.take_if(|owner| *owner == id);
+            session.was_here |= session.owner.take_if(|owner| *owner == id).is_some();
         }
         self.locals.disown(conn.session, id);
         // A closeSession that waits in the throttle takes effect although its client is gone.

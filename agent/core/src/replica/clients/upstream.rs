@@ -34,6 +34,9 @@ pub trait Upstream: Sequencer {
         None
     }
 
+    /// On a leader: a client has returned to its session at this server.
+    fn on_session_moved(&mut self, _: &mut Cx, _session: i64) {}
+
     /// On a leader: a session has ended, and these learners have asked about it.
     fn on_session_ended(&mut self, _: &mut Cx, _session: i64, _learners: &[PeerId]) {}
 }

@@ -229,7 +229,8 @@ impl Pipeline {
         if refuses_writes(found) {
             return Some(Code::SESSION_EXPIRED);
         }
-        if learner.is_some() && found.learner.is_none() && found.owner.is_none() {
+        if learner.is_some() && found.learner.is_none() && found.owner.is_none() && !found.was_here
+        {
             found.learner = learner;
         }
         (found.learner != learner).then_some(Code::SESSION_MOVED)

@@ -15,5 +15,6 @@ mod queues;
 mod quota;
 mod read_only;
 mod reconfig;
+mod returning;
 mod rollover;
 mod throttle;

@@ -16,6 +16,8 @@ use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult};
 use crate::replica::ensemble::peers::Peers;
 use crate::replica::pipeline::{Pipeline, Write};
+use crate::zab::extension;
+use crate::zab::message::Message;
 use crate::zab::packet::{Packet, kind};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,12 +105,20 @@ impl Leader {
             sessions.touch(slot, session, timeout_ms);
             let renewed = sessions.find_mut(session).expect("it was renewed just now");
             renewed.learner = Some(peer);
-            if let Some(conn) = renewed.owner.take() {
-                host.clients.close(&mut host.cx, conn);
-            }
+            host.clients.close_owner(&mut host.cx, host.pipeline, session);
+            self.announce_move(&mut host.cx, session, Some(peer));
         }
         self.answer_revalidate(&mut host.cx, peer, session, alive);
         Ok(())
+    }
+
+    /// Reports to the other learners that a session has moved, before they get a txn of its new connection.
+    pub fn announce_move(&self, cx: &mut Cx, session: i64, to: Option<PeerId>) {
+        for (peer, follower) in &self.learners {
+            if Some(*peer) != to && follower.serves() && follower.supports(extension::MOVES) {
+                cx.send_message(*peer, &Message::Moved(session));
+            }
+        }
     }
 
     pub fn answer_revalidate(&self, cx: &mut Cx, peer: PeerId, session: i64, alive: bool) {

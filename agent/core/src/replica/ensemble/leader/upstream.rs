@@ -74,6 +74,10 @@ impl Upstream for Leading<'_> {
         self.leader.next_synced(cx, pipeline, self.peers)
     }
 
+    fn on_session_moved(&mut self, cx: &mut Cx, session: i64) {
+        self.leader.announce_move(cx, session, None);
+    }
+
     fn on_session_ended(&mut self, cx: &mut Cx, session: i64, learners: &[PeerId]) {
         learners.iter().for_each(|peer| self.leader.answer_revalidate(cx, *peer, session, false));
     }

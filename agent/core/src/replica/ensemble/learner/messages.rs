@@ -32,6 +32,9 @@ impl Learner {
     pub(super) fn on_message(&mut self, host: &mut Host, message: Message) -> PacketResult {
         match message {
             Message::Answer(number, answer) => host.peers.keep_answer(number, answer),
+            Message::Moved(session) => {
+                host.clients.on_session_moved(&mut host.cx, host.pipeline, session);
+            }
             Message::Compare => self.send_comparison(host),
             Message::Repair if host.peers.custody.may_repair(&host.cx) => {
                 host.peers.custody.repair_tree(&mut host.cx);

@@ -45,10 +45,14 @@ impl Requests {
         }
     }
 
-    /// The oldest write, if it has this session and xid.
-    fn take_write(&mut self, session: i64, xid: i32) -> Option<Request> {
-        self.writes.front().filter(|(of, request)| (*of, request.xid) == (session, xid))?;
-        self.writes.pop_front().map(|(_, request)| request)
+    /// The oldest write, if this is its txn. A closeSession may also come from an earlier connection.
+    /// Any other late write of one is refused with SESSIONMOVED, which only closes the connection here.
+    fn take_write(&mut self, txn: &TxnHeader) -> Option<Request> {
+        let (session, request) = self.writes.front()?;
+        let is_own = (*session, request.xid) == (txn.session, txn.cxid)
+            && (txn.op == Op::ERROR
+                || (txn.op == Op::CLOSE_SESSION) == (request.op == Op::CLOSE_SESSION));
+        is_own.then(|| self.writes.pop_front())?.map(|(_, request)| request)
     }
 }
 
@@ -91,7 +95,7 @@ impl Upstream for Following<'_> {
         loop {
             let (header, code) = *requests.refusals.front().filter(|(it, _)| it.zxid <= applied)?;
             requests.refusals.pop_front();
-            if let Some(request) = requests.take_write(header.session, header.cxid) {
+            if let Some(request) = requests.take_write(&header) {
                 return Some((request, header.zxid, code));
             }
         }
@@ -101,7 +105,7 @@ impl Upstream for Following<'_> {
         if self.learner.keeps_history() {
             self.peers.history.push(header.zxid, txn);
         }
-        self.learner.requests.take_write(header.session, header.cxid)
+        self.learner.requests.take_write(header)
     }
 }
 
@@ -131,7 +135,8 @@ impl Learner {
 
     pub(super) fn on_synced(&mut self, host: &mut Host) {
         if let Some(client) = self.requests.syncs.pop_front() {
-            host.clients.on_sync_confirmed(&mut host.cx, host.pipeline, client);
+            let up = &mut Following { learner: self, peers: host.peers };
+            host.clients.on_sync_confirmed(&mut host.cx, host.pipeline, up, client);
         }
     }
 

@@ -1,0 +1,93 @@
+//! A session's order holds across its connections.
+//!
+//! Method: a write is held up by a slow disk or a held packet, and its session connects again with the same
+//! xid. Server 3 leads.
+
+use zk_wire::connect::{ConnectRequest, session_password};
+use zk_wire::request::encode_create;
+use zk_wire::{Acl, Code, Op, Writer};
+
+use super::testbed::{Guest, Testbed};
+use crate::ids::ConnId;
+use crate::members::Sid;
+
+const OLD: ConnId = ConnId(1);
+const NEW: ConnId = ConnId(2);
+
+fn connect(bed: &mut Testbed, sid: Sid, conn: ConnId, session_id: i64) {
+    let password = session_password(session_id);
+    let request = ConnectRequest {
+        protocol_version: 0,
+        last_zxid_seen: 0,
+        timeout_ms: 20_000,
+        session_id,
+        password: Some(&password),
+        read_only: Some(false),
+    };
+    bed.greet(sid, conn, &request);
+    bed.deliver();
+}
+
+fn guest(bed: &Testbed, sid: Sid, conn: ConnId) -> &Guest {
+    &bed.nodes[&sid].guests[&conn]
+}
+
+fn open(sid: Sid) -> (Testbed, i64) {
+    let mut bed = Testbed::of(&[1, 2, 3]);
+    connect(&mut bed, sid, OLD, 0);
+    let session = guest(&bed, sid, OLD).greeted.as_ref().unwrap().session_id;
+    (bed, session)
+}
+
+fn create(bed: &mut Testbed, sid: Sid, conn: ConnId, path: &str) {
+    let mut body = Vec::new();
+    encode_create(&mut body, path, None, &Acl::open(), 0, None);
+    bed.send(sid, conn, 1, Op::CREATE, &body);
+    bed.deliver();
+}
+
+fn codes(bed: &Testbed, sid: Sid, conn: ConnId) -> Vec<Code> {
+    guest(bed, sid, conn).replies.iter().map(|reply| reply.code).collect()
+}
+
+#[test]
+fn a_returning_client_sees_its_write_and_gets_its_own_reply() {
+    for (from, to) in [(3, 1), (1, 3), (1, 2), (1, 1), (3, 3)] {
+        let (mut bed, session) = open(from);
+        bed.slow.insert(to);
+        create(&mut bed, from, OLD, "/a");
+        connect(&mut bed, to, NEW, session);
+        let mut exists = Vec::new();
+        exists.put_string("/a");
+        exists.put_boolean(false);
+        bed.send(to, NEW, 7, Op::EXISTS, &exists);
+        create(&mut bed, to, NEW, "/no/parent");
+        bed.hurry(to);
+        assert_eq!(codes(&bed, to, NEW), [Code::OK, Code::NO_NODE], "from {from} to {to}");
+    }
+}
+
+#[test]
+fn the_earlier_connection_gets_no_reply_of_the_later_one() {
+    for to in [2, 3] {
+        let (mut bed, session) = open(1);
+        bed.held.insert(1);
+        connect(&mut bed, to, NEW, session);
+        create(&mut bed, to, NEW, "/a");
+        create(&mut bed, 1, OLD, "/no/parent");
+        bed.release(1);
+        assert_eq!((codes(&bed, 1, OLD), codes(&bed, to, NEW)), (vec![], vec![Code::OK]));
+        assert!(guest(&bed, 1, OLD).closed);
+    }
+}
+
+#[test]
+fn a_late_write_is_refused_also_when_the_client_has_left_the_leader_again() {
+    let (mut bed, session) = open(1);
+    bed.held.insert(1);
+    connect(&mut bed, 3, NEW, session);
+    bed.step(3, crate::event::Event::ClientClosed { conn: NEW });
+    create(&mut bed, 1, OLD, "/late");
+    bed.release(1);
+    assert!(!bed.has(3, "/late"));
+}
