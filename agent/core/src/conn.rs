@@ -13,6 +13,10 @@ use crate::time::Now;
 pub const WAITING_MAX: usize = 4096;
 /// The same for their bytes.
 pub const WAITING_BYTES_MAX: usize = 1 << 20;
+/// Identities of a connection, at most. A learner sends them to the leader with each write.
+pub const IDS_MAX: usize = 1024;
+/// The same for their bytes.
+pub const ID_BYTES_MAX: usize = 256 << 10;
 
 /// How far a connection has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -199,6 +203,12 @@ impl Conn {
         if !self.ids.contains(&id) {
             self.ids.push(id);
         }
+    }
+
+    /// Whether it has more identities than it may have.
+    pub fn has_too_many_ids(&self) -> bool {
+        let bytes = self.ids.iter().map(|id| id.id().len());
+        self.ids.len() > IDS_MAX || bytes.sum::<usize>() > ID_BYTES_MAX
     }
 
     /// Queues a frame after the waiting requests.

@@ -160,7 +160,7 @@ pub enum Effect {
         /// One line, without client data.
         line: String,
     },
-    /// A client is refused; its `Close` follows. The shell adds the address, and limits the lines.
+    /// A client or its request is refused. The shell adds the address, and limits the lines.
     Refused {
         /// Its connection.
         conn: ConnId,

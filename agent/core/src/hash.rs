@@ -15,18 +15,41 @@ fn fold(a: u64, b: u64) -> u64 {
 /// Hashes bytes under a seed. All 64 bits are usable.
 #[inline]
 pub fn hash(seed: u64, bytes: &[u8]) -> u64 {
-    let mut state = seed ^ K0;
-    let (words, rest) = bytes.as_chunks::<8>();
-    for word in words {
-        state = fold(state ^ u64::from_le_bytes(*word), K1 ^ seed.rotate_left(17));
+    Prefixes::new(seed).hash(bytes)
+}
+
+/// Hashes ever longer beginnings of the same bytes, and reads each byte once.
+#[derive(Debug)]
+pub struct Prefixes {
+    seed: u64,
+    /// The state after this many words.
+    state: u64,
+    words: usize,
+}
+
+impl Prefixes {
+    /// Nothing is hashed yet.
+    #[inline]
+    pub fn new(seed: u64) -> Prefixes {
+        Prefixes { seed, state: seed ^ K0, words: 0 }
     }
-    // The remaining bytes as a little-endian number. A copy of a variable length would be a call.
-    let last = match bytes.last_chunk() {
-        Some(word) => u64::from_le_bytes(*word) >> 8 >> (56 - 8 * rest.len()),
-        None => rest.iter().rfold(0, |word, byte| word << 8 | u64::from(*byte)),
-    };
-    state = fold(state ^ last, K1 ^ (bytes.len() as u64));
-    fold(state ^ K1, K0 ^ seed)
+
+    /// The same as [`hash`]. The bytes begin with those of the last call.
+    #[inline]
+    pub fn hash(&mut self, bytes: &[u8]) -> u64 {
+        let (words, rest) = bytes.as_chunks::<8>();
+        for word in &words[self.words..] {
+            self.state =
+                fold(self.state ^ u64::from_le_bytes(*word), K1 ^ self.seed.rotate_left(17));
+        }
+        self.words = words.len();
+        // The remaining bytes as a little-endian number. A copy of a variable length would be a call.
+        let last = match bytes.last_chunk() {
+            Some(word) => u64::from_le_bytes(*word) >> 8 >> (56 - 8 * rest.len()),
+            None => rest.iter().rfold(0, |word, byte| word << 8 | u64::from(*byte)),
+        };
+        fold(fold(self.state ^ last, K1 ^ (bytes.len() as u64)) ^ K1, K0 ^ self.seed)
+    }
 }
 
 /// A small deterministic generator (xorshift), for example for the point at which a snapshot is

@@ -17,7 +17,7 @@ use crate::bugs::{self, Bug};
 use crate::config::Config;
 use crate::measures::by_namespace;
 use crate::members::Members;
-use crate::session::auth::{fix_up, permitted};
+use crate::session::auth::{Permits, fix_up};
 use crate::tree::acl_table::OPEN;
 use crate::tree::digest::{crc_of, digested, node_digest};
 use crate::tree::quota::{Verdict, breaks_apache};
@@ -68,6 +68,12 @@ pub struct Preparer<'a> {
     pub room_bytes: u64,
     /// The weight that this write has added so far.
     pub added_bytes: u64,
+    /// The length of the output at which the txn would be larger than a member accepts.
+    pub end_max: usize,
+    /// Whether the write is refused for that.
+    pub is_too_large: bool,
+    /// What the caller was found to be permitted.
+    pub permits: Permits,
 }
 
 type Prepared = Result<(), Code>;
@@ -101,8 +107,8 @@ impl Preparer<'_> {
         self.outstanding.view(self.tree, path)
     }
 
-    fn permit(&self, view: &View, wanted: i32) -> Prepared {
-        match permitted(self.config, &self.tree.acls, view.acl, wanted, self.ids) {
+    fn permit(&mut self, view: &View, wanted: i32) -> Prepared {
+        match self.permits.check(self.config, &self.tree.acls, view.acl, wanted, self.ids) {
             true => Ok(()),
             false => Err(Code::NO_AUTH),
         }
@@ -121,12 +127,20 @@ impl Preparer<'_> {
         self.outstanding.put(self.tree, path, self.zxid, after);
     }
 
-    /// The number and the bytes of the ACL that is stored for a requested one.
-    fn acl(&mut self, asked: &zk_wire::request::AclList<'_>) -> Result<u32, Code> {
+    /// Refuses to add so many bytes to the txn that a member could not read it.
+    fn check_size(&mut self, out: &[u8], bytes: usize) -> Prepared {
+        self.is_too_large |= out.len() + bytes > self.end_max;
+        if self.is_too_large { Err(Code::BAD_ARGUMENTS) } else { Ok(()) }
+    }
+
+    /// The number of the ACL that is stored for a requested one.
+    fn acl(&mut self, asked: &zk_wire::request::AclList<'_>, out: &[u8]) -> Result<u32, Code> {
         if asked.bytes() == self.tree.acls.bytes(OPEN) {
             return Ok(OPEN);
         }
-        let list = fix_up(self.config, &asked.decode(), self.ids)?;
+        let room = self.end_max.saturating_sub(out.len());
+        let list = fix_up(self.config, &asked.decode(), self.ids, room)
+            .inspect_err(|code| self.is_too_large |= *code == Code::BAD_ARGUMENTS)?;
         let mut bytes = Vec::new();
         Acl::encode_list(&list, &mut bytes);
         Ok(self.tree.acls.intern(&bytes))
@@ -144,18 +158,12 @@ impl Preparer<'_> {
         if !asked.contains('/') || asked.contains('\0') {
             return Err(Code::BAD_ARGUMENTS);
         }
-        let acl = self.acl(&request.acl)?;
+        let acl = self.acl(&request.acl, out)?;
         let parent_path = path::parent(asked).expect("there is a slash");
         let parent = self.view(parent_path).ok_or(Code::NO_NODE)?;
         self.permit(&parent, perms::CREATE)?;
-        let sequential = matches!(
-            request.flags,
-            flags::PERSISTENT_SEQUENTIAL
-                | flags::EPHEMERAL_SEQUENTIAL
-                | flags::PERSISTENT_SEQUENTIAL_TTL
-        );
         let numbered;
-        let path: &str = if sequential {
+        let path: &str = if is_sequential(request.flags) {
             numbered = format!("{asked}{:010}", parent.stat.cversion);
             &numbered
         } else {
@@ -171,6 +179,7 @@ impl Preparer<'_> {
         }
         let data_bytes = request.data.map_or(0, <[u8]>::len);
         self.check_quota(path, 1, data_bytes as i64)?;
+        self.check_size(out, path.len() + data_bytes + self.tree.acls.bytes(acl).len())?;
         let added = weight::of(1, (path.len() + data_bytes) as u64);
         self.take_room(added + self.tree.acls.added_weight(acl))?;
         let counted = parent.stat.cversion.wrapping_add(1);
@@ -318,6 +327,7 @@ impl Preparer<'_> {
         let data_bytes = request.data.map_or(0, <[u8]>::len);
         self.check_quota(path, 0, data_bytes as i64 - view.data_bytes as i64)?;
         check_version(view.stat.version, request.version)?;
+        self.check_size(out, path.len() + data_bytes)?;
         self.take_room(weight::of(0, data_bytes.saturating_sub(view.data_bytes) as u64))?;
         let mut after = view;
         after.stat.version = next_version(view.stat.version);
@@ -356,10 +366,11 @@ impl Preparer<'_> {
     pub fn set_acl(&mut self, request: &SetAclRequest<'_>, out: &mut Vec<u8>) -> Prepared {
         let path = &*request.path;
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
-        let acl = self.acl(&request.acl)?;
+        let acl = self.acl(&request.acl, out)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
         self.permit(&view, perms::ADMIN)?;
         check_version(view.stat.aversion, request.version)?;
+        self.check_size(out, path.len() + self.tree.acls.bytes(acl).len())?;
         self.take_room(self.tree.acls.added_weight(acl))?;
         let mut after = view;
         after.stat.aversion = next_version(view.stat.aversion);
@@ -433,13 +444,14 @@ impl Preparer<'_> {
             }
         }
         assert!(out.len() > start, "a multi has at least its count");
-        if failed.is_some() {
+        let size = self.check_size(out, 0);
+        if failed.is_some() || size.is_err() {
             self.outstanding.rollback();
             self.digest = digest;
         } else {
             self.outstanding.commit();
         }
-        Ok(())
+        size
     }
 
     fn sub(&mut self, sub: &SubRequest<'_>, out: &mut Vec<u8>) -> Result<Op, Code> {
@@ -479,13 +491,19 @@ impl Preparer<'_> {
         }
         let bytes: usize = paths.iter().map(|path| path.len() + 4).sum();
         // Servers read no string table above their packet limit, so a longer list is left out.
-        if !self.config.close_session_paths || bytes > self.config.request_bytes_max {
+        let bytes_max = self.config.request_bytes_max.min(self.end_max - out.len());
+        if !self.config.close_session_paths || bytes > bytes_max {
             return false;
         }
         let paths: Vec<String> = paths.into_iter().collect();
         out.put_strings(&paths);
         true
     }
+}
+
+fn is_sequential(given: i32) -> bool {
+    use flags::{EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, PERSISTENT_SEQUENTIAL_TTL};
+    matches!(given, PERSISTENT_SEQUENTIAL | EPHEMERAL_SEQUENTIAL | PERSISTENT_SEQUENTIAL_TTL)
 }
 
 fn has_expired(age_ms: i64, ttl_ms: i64) -> bool {

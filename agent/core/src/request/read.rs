@@ -3,6 +3,7 @@
 //! A read writes its record directly after the reply header. It changes nothing but watches.
 
 use std::borrow::Cow;
+use std::collections::VecDeque;
 
 use zk_wire::jute::Reader;
 use zk_wire::multi::{SubRequest, SubRequests, encode_end, encode_error, encode_header};
@@ -12,7 +13,7 @@ use zk_wire::{Code, DecodeError, Id, Op, Writer, Zxid, frame, header, perms};
 
 use crate::config::Config;
 use crate::ids::ConnId;
-use crate::session::auth::{permitted, user_of};
+use crate::session::auth::{Permits, user_of};
 use crate::tree::watch_table::mark;
 use crate::tree::{DataTree, WatchTable};
 
@@ -63,6 +64,8 @@ pub struct Read<'a> {
     pub conn: ConnId,
     /// The caller's session.
     pub session: i64,
+    /// What the caller was found to be permitted.
+    pub permits: Permits,
 }
 
 fn some_path(path: Option<Cow<'_, str>>) -> Result<Cow<'_, str>, Refused> {
@@ -131,9 +134,9 @@ impl Read<'_> {
         }
     }
 
-    fn permit(&self, number: u32, wanted: i32) -> Answer {
+    fn permit(&mut self, number: u32, wanted: i32) -> Answer {
         let acl = self.tree.node(number).acl;
-        match permitted(self.config, &self.tree.acls, acl, wanted, self.ids) {
+        match self.permits.check(self.config, &self.tree.acls, acl, wanted, self.ids) {
             true => Ok(()),
             false => Err(Refused::with(Code::NO_AUTH)),
         }
@@ -141,7 +144,7 @@ impl Read<'_> {
 
     /// A znode that exists and that the caller may read.
     #[inline]
-    fn readable(&self, path: &str) -> Result<u32, Refused> {
+    fn readable(&mut self, path: &str) -> Result<u32, Refused> {
         let number = self.tree.find(path).ok_or(Refused::with(Code::NO_NODE))?;
         self.permit(number, perms::READ)?;
         Ok(number)
@@ -193,7 +196,7 @@ impl Read<'_> {
         Ok(())
     }
 
-    fn get_acl(&self, path: &str, out: &mut Vec<u8>) -> Answer {
+    fn get_acl(&mut self, path: &str, out: &mut Vec<u8>) -> Answer {
         let number = self.tree.find(path).ok_or(Refused::with(Code::NO_NODE))?;
         self.permit(number, perms::READ | perms::ADMIN)?;
         let acl = self.tree.node(number).acl;
@@ -246,7 +249,11 @@ impl Read<'_> {
             encode_end(out);
             return Err(Refused { code: Code::MARSHALLING_ERROR, keep_body: true });
         }
+        let end_max = out.len() + multi_reply_bytes_max(self.config);
         for sub in requests {
+            if out.len() > end_max {
+                return Err(Refused::with(Code::BAD_ARGUMENTS));
+            }
             if sub.path().is_none() {
                 // Apache's server fails here, and sends the results so far.
                 encode_end(out);
@@ -323,6 +330,11 @@ impl Read<'_> {
     }
 }
 
+/// A multi of reads is refused if a further part would follow this many bytes of results.
+pub fn multi_reply_bytes_max(config: &Config) -> usize {
+    32 * config.request_bytes_max.max(1 << 20)
+}
+
 /// Writes the frame of a watch event.
 pub fn put_event(out: &mut Vec<u8>, zxid: Zxid, kind: i32, path: &str) {
     let at = frame::begin(out);
@@ -351,8 +363,8 @@ struct Cached {
 /// here.
 #[derive(Debug, Default)]
 pub struct ChildrenCache {
-    entries: Vec<Cached>,
-    oldest: usize,
+    /// Oldest first.
+    entries: VecDeque<Cached>,
 }
 
 impl ChildrenCache {
@@ -362,27 +374,21 @@ impl ChildrenCache {
             return encode_children(tree, number, out);
         }
         let state = (node.stat.czxid, node.stat.cversion, node.stat.pzxid, node.children);
-        if let Some(entry) = self.entries.iter_mut().find(|entry| entry.number == number) {
-            if entry.state != state {
-                entry.bytes.clear();
-                encode_children(tree, number, &mut entry.bytes);
-                entry.state = state;
+        if let Some(at) = self.entries.iter().position(|entry| entry.number == number) {
+            if self.entries[at].state == state {
+                return out.extend_from_slice(&self.entries[at].bytes);
             }
-            out.extend_from_slice(&entry.bytes);
-            return;
+            self.entries.remove(at);
         }
         let start = out.len();
         encode_children(tree, number, out);
         if out.len() - start > CACHED_BYTES_MAX {
             return;
         }
-        let entry = Cached { number, state, bytes: out[start..].to_vec() };
-        if self.entries.len() < CACHED_MAX {
-            self.entries.push(entry);
-        } else {
-            self.entries[self.oldest] = entry;
-            self.oldest = (self.oldest + 1) % CACHED_MAX;
+        if self.entries.len() == CACHED_MAX {
+            self.entries.pop_front();
         }
+        self.entries.push_back(Cached { number, state, bytes: out[start..].to_vec() });
     }
 }
 

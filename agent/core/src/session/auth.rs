@@ -1,10 +1,15 @@
 //! Identities and permissions: the schemes, the permission check, and the expansion of an ACL.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use zk_wire::{Acl, Code, Id, jute, perms};
 
 use super::{ip, x500};
 use crate::config::Config;
 use crate::tree::acl_table::{AclTable, OPEN};
+
+/// Up to this many entries or identities are compared one by one.
+const FEW: usize = 8;
 
 /// The result of an auth packet.
 #[derive(Debug, PartialEq, Eq)]
@@ -90,7 +95,46 @@ pub fn permitted(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &
     permitted_by(config, acls.list(acl), wanted, ids)
 }
 
+/// Remembers within one request what [`permitted`] has returned, so that its parts do not search the
+/// same long list again and again.
+#[derive(Debug, Default)]
+pub struct Permits(Option<BTreeMap<(u32, i32), bool>>);
+
+impl Permits {
+    /// The same as [`permitted`]. The identities are those of the earlier calls.
+    #[inline]
+    pub fn check(
+        &mut self,
+        config: &Config,
+        acls: &AclTable,
+        acl: u32,
+        wanted: i32,
+        ids: &[Id],
+    ) -> bool {
+        let check = || permitted(config, acls, acl, wanted, ids);
+        if acl == OPEN || acls.list(acl).len().max(ids.len()) <= FEW {
+            return check();
+        }
+        *self.0.get_or_insert_default().entry((acl, wanted)).or_insert_with(check)
+    }
+}
+
 fn permitted_by(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) -> bool {
+    if list.len().min(ids.len()) > FEW && is_provided(config, "digest") {
+        // Only digests come in numbers, and they match by equality.
+        let (digests, others): (Vec<&Id>, Vec<&Id>) =
+            ids.iter().partition(|id| id.scheme() == "digest");
+        let digests: BTreeSet<&str> = digests.into_iter().map(Id::id).collect();
+        let is_named = |acl: &Acl| {
+            acl.perms & wanted != 0 && acl.id.scheme() == "digest" && digests.contains(acl.id.id())
+        };
+        let others: Vec<Id> = others.into_iter().cloned().collect();
+        return list.iter().any(is_named) || permitted_by_pairs(config, list, wanted, &others);
+    }
+    permitted_by_pairs(config, list, wanted, ids)
+}
+
+fn permitted_by_pairs(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) -> bool {
     if config.skip_acl || list.is_empty() || ids.iter().any(|id| id.scheme() == "super") {
         return true;
     }
@@ -111,23 +155,26 @@ fn permitted_by(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) -> bool 
     })
 }
 
-/// Whether the list has an equal entry. Apache's comparison fails when it reaches a null scheme or
+/// Drops duplicates. Apache's comparison with an earlier entry fails when it reaches a null scheme or
 /// id, and the request counts as malformed.
-fn is_known(list: &[&Acl], acl: &Acl) -> Result<bool, Code> {
-    for known in list.iter().filter(|known| known.perms == acl.perms) {
-        if acl.id.scheme.is_none() {
+fn unique(asked: &[Acl]) -> Result<Vec<&Acl>, Code> {
+    let (mut seen, mut list) = (BTreeSet::new(), Vec::with_capacity(asked.len()));
+    for acl in asked {
+        let (perms, scheme) = (acl.perms, acl.id.scheme.as_deref());
+        let id = scheme.and(acl.id.id.as_deref());
+        let key = (perms, scheme, id);
+        // None sorts first, so this is the earlier entry that has the most in common with a null.
+        let reaches_null = seen.range(key..).next().is_some_and(|other: &(i32, _, _)| {
+            other.0 == perms && (scheme.is_none() || other.1 == scheme && id.is_none())
+        });
+        if reaches_null {
             return Err(Code::MARSHALLING_ERROR);
         }
-        if acl.id.scheme == known.id.scheme {
-            if acl.id.id.is_none() {
-                return Err(Code::MARSHALLING_ERROR);
-            }
-            if acl.id.id == known.id.id {
-                return Ok(true);
-            }
+        if seen.insert(key) {
+            list.push(acl);
         }
     }
-    Ok(false)
+    Ok(list)
 }
 
 /// Whether the scheme is enabled.
@@ -167,15 +214,23 @@ fn is_principal(id: &str) -> bool {
     }
 }
 
+/// The length of an identity.
+fn bytes_of(id: &Id) -> usize {
+    id.scheme().len() + id.id().len()
+}
+
 /// Turns a requested ACL into the stored one: drops duplicates, replaces `auth` with the caller's
 /// identities, and refuses entries that no scheme accepts.
-pub fn fix_up(config: &Config, asked: &[Acl], ids: &[Id]) -> Result<Vec<Acl>, Code> {
-    let mut unique: Vec<&Acl> = Vec::with_capacity(asked.len());
-    for acl in asked {
-        if !is_known(&unique, acl)? {
-            unique.push(acl);
-        }
-    }
+///
+/// # Errors
+/// Also BADARGUMENTS, if the identities would add more than `added_bytes_max`.
+pub fn fix_up(
+    config: &Config,
+    asked: &[Acl],
+    ids: &[Id],
+    added_bytes_max: usize,
+) -> Result<Vec<Acl>, Code> {
+    let (unique, mut added_bytes) = (unique(asked)?, 0);
     if unique.is_empty() {
         return Err(Code::INVALID_ACL);
     }
@@ -188,6 +243,10 @@ pub fn fix_up(config: &Config, asked: &[Acl], ids: &[Id]) -> Result<Vec<Acl>, Co
             list.extend(own.map(|id| Acl { perms: acl.perms, id: id.clone() }));
             if list.len() == before {
                 return Err(Code::INVALID_ACL);
+            }
+            added_bytes += list[before..].iter().map(|acl| 12 + bytes_of(&acl.id)).sum::<usize>();
+            if added_bytes > added_bytes_max {
+                return Err(Code::BAD_ARGUMENTS);
             }
             continue;
         }
@@ -245,11 +304,14 @@ mod tests {
     #[test]
     fn lists_are_mended_or_refused() {
         let me = [Id::new("ip", "127.0.0.1"), Id::new("digest", "bob:h")];
-        let fix = |list: &[Acl]| fix_up(&config(), list, &me);
+        let fix = |list: &[Acl]| fix_up(&config(), list, &me, 999);
         let open = Acl::new(31, "world", "anyone");
         assert_eq!(fix(&[open.clone(), open.clone()]), Ok(vec![open]));
         assert_eq!(fix(&[Acl::new(1, "auth", "")]), Ok(vec![Acl::new(1, "digest", "bob:h")]));
-        assert_eq!(fix_up(&config(), &[Acl::new(1, "auth", "")], &me[..1]), Err(Code::INVALID_ACL));
+        assert_eq!(
+            fix_up(&config(), &[Acl::new(1, "auth", "")], &me[..1], 999),
+            Err(Code::INVALID_ACL)
+        );
         for good in ["a:b", "a:b:", ":b"] {
             assert!(fix(&[Acl::new(1, "digest", good)]).is_ok(), "{good}");
         }
@@ -284,7 +346,7 @@ mod tests {
         assert_eq!(authenticate(&with, "x509", None, &[]), Verdict::Failed);
         assert_eq!(authenticate(&with, "x509", None, &ids), Verdict::Accepted(Vec::new()));
         ids.extend(of_user(&with, "bob@R"));
-        let own = fix_up(&with, &[Acl::new(1, "auth", "")], &ids);
+        let own = fix_up(&with, &[Acl::new(1, "auth", "")], &ids, 999);
         assert_eq!(own, Ok(vec![Acl::new(1, "x509", "CN=a"), Acl::new(1, "sasl", "bob@R")]));
         let lets_in = |scheme, id| permitted_by(&with, &[Acl::new(1, scheme, id)], 1, &ids);
         assert!(lets_in("x509", "CN=a") && !lets_in("x509", "cn=a"));
@@ -295,7 +357,7 @@ mod tests {
         for (id, good) in
             [("a", true), ("a/b", true), ("a/b@R", true), ("a/b/c@R", false), ("a@R@S", false)]
         {
-            assert_eq!(fix_up(&with, &[Acl::new(1, "sasl", id)], &ids).is_ok(), good, "{id}");
+            assert_eq!(fix_up(&with, &[Acl::new(1, "sasl", id)], &ids, 999).is_ok(), good, "{id}");
         }
     }
 }

@@ -3,8 +3,8 @@
 //! A value is a key in the upper bits and marks in the lower ones. One value costs no allocation;
 //! a large set costs 4 to 7 bytes for each value (open addressing, growth by half at seven eighths).
 //!
-//! Keys must not be added to a set, or removed from it, in the order of [`CompactSet::iter`]. While
-//! the set grows or shrinks they would fill one run of slots, and each step would walk all of it.
+//! The hash of a large set depends on its size. With one for all sizes, keys in the order of [`CompactSet::iter`]
+//! would fill one run of slots while a set grows or shrinks, and each step would walk all of it.
 
 /// Bits of a value that hold marks; the bits above them are the key.
 pub const MARK_BITS: u32 = 4;
@@ -21,8 +21,33 @@ pub struct CompactSet {
     used: u32,
 }
 
+/// Below this many slots runs are short in any order.
+const LARGE_SLOTS_MIN: usize = 2048;
+/// 2^32 divided by the golden ratio, which spreads neighbouring keys best.
+const GOLDEN: u32 = 0x9e37_79b1;
+
+/// Factors that spread them nearly as well: their continued fractions hold only 1 and 2, in mixed order.
+const FACTORS: [u32; 256] = {
+    let (mut factors, mut at) = ([0; 256], 0);
+    while at < factors.len() {
+        let mut terms = (at as u64 + 1).wrapping_mul(0xd6e8_feb8_6659_fd93) >> 32 | 1 << 32;
+        let mut fraction = 0u128;
+        while terms > 1 {
+            fraction = (1 << 96) / (((1 + terms as u128 % 2) << 48) + fraction);
+            terms /= 2;
+        }
+        factors[at] = (fraction >> 16) as u32 | 1;
+        at += 1;
+    }
+    factors
+};
+
 fn home(key: u32, count: usize) -> usize {
-    ((u64::from(key.wrapping_mul(0x9e37_79b1)) * count as u64) >> 32) as usize
+    let factor = match count {
+        ..LARGE_SLOTS_MIN => GOLDEN,
+        _ => FACTORS[((count as u32).wrapping_mul(GOLDEN) >> 24) as usize],
+    };
+    ((u64::from(key.wrapping_mul(factor)) * count as u64) >> 32) as usize
 }
 
 fn key_of(slot: u32) -> u32 {
@@ -207,6 +232,23 @@ mod tests {
         for key in 0..100_000 {
             set.add(key, 1);
             assert!(set.len() < 8 || set.slots.len() * 4 <= set.len() * 8, "{key}");
+        }
+    }
+
+    /// Goal: the order of one set makes no long runs in it or in another.
+    #[test]
+    fn its_own_order_does_no_harm() {
+        let (mut set, mut other) = (CompactSet::default(), CompactSet::default());
+        (0..100_000).for_each(|key| _ = set.add(key, 1));
+        for (done, (key, _)) in set.iter().collect::<Vec<_>>().into_iter().enumerate() {
+            set.remove(key, 1);
+            other.add(key, 1);
+            if done % 5_000 == 0 {
+                assert!(
+                    set.longest_search().max(other.longest_search()) < LARGE_SLOTS_MIN,
+                    "{done}"
+                );
+            }
         }
     }
 

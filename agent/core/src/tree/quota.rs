@@ -5,6 +5,7 @@
 //! text means "not set"; Apache's server fails on it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use zk_wire::path;
@@ -29,10 +30,16 @@ impl Quotas {
         }
         let mut at = path;
         while at.len() > 1 {
-            if self.prefixes.contains(at) {
+            let before = self
+                .prefixes
+                .range::<str, _>((Bound::Unbounded, Bound::Included(at)))
+                .next_back()?;
+            if before == at {
                 return Some(at);
             }
-            at = path::parent(at)?;
+            // An ancestor with limits sorts no later than `before`, so that begins with it too.
+            let same = before.bytes().zip(at.bytes()).take_while(|(a, b)| a == b).count();
+            at = &at[..at.bytes().take(same + 1).rposition(|byte| byte == b'/')?];
         }
         None
     }
@@ -246,6 +253,22 @@ fn quota_node(path: &str) -> Option<(&str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_deepest_ancestor_with_limits_is_found() {
+        let mut rng = crate::hash::Rng::new(1);
+        let mut path = || -> String {
+            (0..=rng.below(4))
+                .map(|_| ["/a", "/a-", "/ab", "/\u{e4}", "/\u{f6}"][rng.below(5) as usize])
+                .collect()
+        };
+        for _ in 0..300 {
+            let quotas = Quotas { prefixes: (0..30).map(|_| path()).collect() };
+            let path = path();
+            let mut above = std::iter::successors(Some(&*path), |at| path::parent(at));
+            assert_eq!(quotas.prefix(&path), above.find(|at| quotas.prefixes.contains(*at)));
+        }
+    }
 
     #[test]
     fn text_goes_both_ways() {

@@ -8,7 +8,10 @@ impl DataTree {
     /// Paths of a session's ephemerals, in no particular order.
     pub fn ephemerals_of(&self, session: i64) -> Vec<String> {
         let Some(set) = self.ephemerals.get(&session) else { return Vec::new() };
-        set.iter().map(|(number, _)| self.path(number)).collect()
+        let mut numbers: Vec<u32> = set.iter().map(|(number, _)| number).collect();
+        // In the order of the set, nearly every znode would cost cache misses.
+        numbers.sort_unstable();
+        numbers.into_iter().map(|number| self.path(number)).collect()
     }
 
     /// The numbers of a session's ephemerals, and how many there are.

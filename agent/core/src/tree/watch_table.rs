@@ -6,11 +6,9 @@
 //!
 //! Watches end with their connection. They are neither stored nor replicated.
 
-use zk_wire::path;
-
 use super::compact::CompactSet;
 use super::index::PathIndex;
-use crate::hash::hash;
+use crate::hash::{Prefixes, hash};
 use crate::ids::ConnId;
 use crate::slots::Slots;
 
@@ -199,16 +197,16 @@ impl WatchTable {
             let one_shot = exact & (mark::DATA | mark::CHILD);
             self.consume(number, one_shot);
         }
-        if ancestors && self.tally.recursive > 0 {
-            let mut at = path;
-            while at.len() > 1 {
-                at = path::parent(at).filter(|parent| !parent.is_empty()).unwrap_or("/");
-                if let Some(number) = self.find(at) {
+        if ancestors && self.tally.recursive > 0 && path.len() > 1 {
+            let mut prefixes = Prefixes::new(self.seed);
+            for (end, _) in path.match_indices('/') {
+                let above = if end == 0 { "/" } else { &path[..end] };
+                let is_it = |number| *self.entries[number].path == *above;
+                if let Some(number) = self.index.find(prefixes.hash(above.as_bytes()), is_it) {
                     self.reach(number, mark::RECURSIVE);
                 }
             }
         }
-        // Clients set their watches again in the order of their events; see `CompactSet`.
         self.scratch.sort_unstable();
         &self.scratch
     }

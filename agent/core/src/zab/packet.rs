@@ -55,6 +55,8 @@ pub mod kind {
 pub const PROTOCOL: i32 = 0x1_0000;
 /// The longest packet that is accepted, in bytes: the sender may have a raised `jute.maxbuffer`.
 pub const BYTES_MAX: usize = 64 << 20;
+/// The longest request or txn that is sent. The rest of a packet is for headers and identities.
+pub const DATA_BYTES_MAX: usize = BYTES_MAX - (1 << 20);
 
 /// Identities of a request, at most.
 const AUTH_MAX: i32 = 4096;

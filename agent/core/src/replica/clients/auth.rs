@@ -9,7 +9,7 @@ use zk_wire::request::AuthPacket;
 use zk_wire::{Code, Op, Writer, Zxid};
 
 use super::Clients;
-use crate::conn::Phase;
+use crate::conn::{ID_BYTES_MAX, IDS_MAX, Phase};
 use crate::effect::Effect;
 use crate::event::Proof;
 use crate::ids::ConnId;
@@ -35,6 +35,9 @@ impl Clients {
             Verdict::Accepted(ids) => {
                 cx.measures.counts.ensemble_right += u64::from(scheme == "ensemble");
                 ids.into_iter().for_each(|identity| conn.add_id(identity));
+                if conn.has_too_many_ids() {
+                    return self.refuse_identity(cx, id, header);
+                }
                 self.answer(cx, id, header, Zxid::ZERO, Code::OK, &[]);
             }
             Verdict::Failed => {
@@ -53,6 +56,15 @@ impl Clients {
                 );
             }
         }
+    }
+
+    fn refuse_identity(&mut self, cx: &mut Cx, id: ConnId, header: RequestHeader) {
+        self.stats.auth_failed += 1;
+        self.answer(cx, id, header, Zxid::ZERO, Code::AUTH_FAILED, &[]);
+        let reason = format!(
+            "it has more than {IDS_MAX} identities, or {ID_BYTES_MAX} bytes of them; use several sessions"
+        );
+        self.reject(cx, id, Cause::Auth, reason);
     }
 
     /// Without SASL settings each token is answered by a null token, and the client gets no identity.
@@ -103,6 +115,9 @@ impl Clients {
             Proof::GoesOn(token) => Some(token),
             Proof::Done(token, user) => {
                 of_user(cx.config, user).into_iter().for_each(|identity| conn.add_id(identity));
+                if conn.has_too_many_ids() {
+                    return self.refuse_identity(cx, id, RequestHeader { xid, op: Op::SASL });
+                }
                 token
             }
             Proof::Refused if admits_failed && !enforced => None,

@@ -196,6 +196,7 @@ impl Clients {
             ids: &conn.ids,
             conn: id,
             session: conn.session,
+            permits: Default::default(),
         };
         let out = &mut cx.effects.bytes;
         let start = out.len();
@@ -213,6 +214,14 @@ impl Clients {
         ReplyHeader { xid: echo, zxid, code: Code::OK }.encode(out);
         let result = watches_set.unwrap_or_else(|| read.answer(op, &mut body, out));
         if let Err(Refused { code, keep_body }) = result {
+            if (op, code) == (Op::MULTI_READ, Code::BAD_ARGUMENTS) {
+                let reason = "the reply to its multi of reads is too large; split it, or raise jute.maxbuffer";
+                cx.effects.list.push(Effect::Refused {
+                    conn: id,
+                    cause: Cause::TooLarge,
+                    reason: reason.into(),
+                });
+            }
             if !keep_body {
                 out.truncate(body_at);
             }

@@ -16,6 +16,7 @@ use crate::pending::Request;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Pipeline, Write};
 use crate::tree::quota;
+use crate::zab::packet;
 
 impl Clients {
     /// A write is prepared at once, whatever waits before it, and is answered in order.
@@ -126,10 +127,14 @@ impl Clients {
     }
 }
 
-/// Refuses a write that would stop an Apache leader. For a malformed body that leader proposes an error
+/// Refuses a write that fits into no packet, or would stop an Apache leader. For a malformed body that leader
+/// proposes an error
 /// with a zxid that is already committed, and then commits nothing more. It also commits quotas that
 /// make its own members exit.
 fn check_for_leader(op: Op, mut body: Reader<'_>, apache: bool) -> Result<(), Code> {
+    if body.rest().len() > packet::DATA_BYTES_MAX {
+        return Err(Code::BAD_ARGUMENTS);
+    }
     let check = |path: Option<&str>, data: Option<&[u8]>| match path {
         Some(path) if apache && quota::breaks_apache(path, data) => Err(Code::BAD_ARGUMENTS),
         _ => Ok(()),

@@ -56,6 +56,8 @@ pub struct Pipeline {
     digests: VecDeque<(Zxid, u64)>,
     /// A difference from the leader's tree is logged only once.
     mismatch_logged: bool,
+    /// When a txn that is too large is logged again.
+    next_size_warning_ms: i64,
     comparison: Comparison,
     /// Older txns have the digests of earlier leaders, and are not part of a comparison.
     compare_from: Zxid,
@@ -96,6 +98,7 @@ impl Pipeline {
             disk_has_room: true,
             digests: VecDeque::new(),
             mismatch_logged: false,
+            next_size_warning_ms: i64::MIN,
             comparison: Comparison::default(),
             compare_from: Zxid::ZERO,
             snapshots: snapshots::Snapshots::new(config, replayed),

@@ -9,20 +9,32 @@ use zk_wire::multi::SubRequests;
 use zk_wire::request::{
     CreateRequest, PathVersionRequest, ReconfigRequest, SetAclRequest, SetDataRequest,
 };
-use zk_wire::{Code, DecodeError, Id, Op, Writer};
+use zk_wire::{Code, DecodeError, Id, Op, Writer, Zxid};
 
 use super::Pipeline;
 use super::sequencer::{Duty, Sequencer};
 use crate::bugs::{self, Bug};
+use crate::config::Config;
 use crate::effect::{Effect, Level};
 use crate::ids::PeerId;
 use crate::pending::Request;
 use crate::replica::cx::Cx;
 use crate::request::prepare::Preparer;
+use crate::session::auth::Permits;
 use crate::session::table::Session;
 use crate::time::Now;
 use crate::tree::weight;
 use crate::txn::{TxnHeader, encode_digest};
+use crate::zab::packet;
+
+/// Txns of this size are made whatever `jute.maxbuffer` is.
+const TXN_BYTES_MIN: usize = 16 << 20;
+/// Apache's servers read twice their default `jute.maxbuffer` from each other.
+const APACHE_PACKET_BYTES_MAX: usize = 2 * 0xf_ffff;
+/// For the numbers around paths and data, and for the digest.
+const SPARE_BYTES: usize = 1024;
+/// Pause between two warnings of txns that are too large, in ms.
+const WARNING_PAUSE_MS: i64 = 60_000;
 
 /// A write without its body.
 pub struct Write<'a> {
@@ -246,20 +258,20 @@ impl Pipeline {
         body: impl FnOnce(&mut Preparer<'_>, &mut Vec<u8>) -> Prepared,
     ) -> Result<(), Request> {
         let Write { request, session, ids, no_ephemerals } = write;
-        let (duty, next_epoch) = (sequencer.duty(), sequencer.next_epoch());
-        assert!(
-            matches!(duty, Duty::Standalone | Duty::Leads),
-            "a server that {duty:?} makes a txn"
-        );
-        let last = next_epoch.map_or(self.logged, |first| self.logged.max(first));
-        let zxid = last.next().expect("a server does not live for 2^63 txns");
+        let next_epoch = sequencer.next_epoch();
+        let zxid = self.next_zxid(sequencer.duty(), next_epoch);
         let (out, time_ms) = (&mut cx.effects.bytes, cx.now.wall_ms);
         let start = out.len();
         let header = TxnHeader { session, cxid: request.xid, zxid, time_ms, op: request.op };
         header.encode(out);
         // Each pending txn counts as if it added all its bytes. A create makes two changes.
         let pending = weight::of(self.outstanding.len() as u64 / 2, self.pending.bytes() as u64);
+        let apache = sequencer.has_apache_member();
+        let bytes_max = txn_bytes_max(cx.config, apache);
         let mut preparer = Preparer {
+            end_max: start + bytes_max,
+            is_too_large: false,
+            permits: Permits::default(),
             room_bytes: cx.config.tree_bytes_max.saturating_sub(self.tree.weight() + pending),
             added_bytes: 0,
             digest: self.outstanding.digest(&self.tree),
@@ -273,11 +285,11 @@ impl Pipeline {
             soft_quota: false,
             quota_refusals: &mut cx.measures.quota_refusals,
             no_ephemerals,
-            apache: sequencer.has_apache_member(),
+            apache,
             hides_create2: request.op == Op::MULTI && sequencer.hides_create2(cx.config),
         };
         let prepared = body(&mut preparer, out);
-        let (digest, soft_quota) = (preparer.digest, preparer.soft_quota);
+        let Preparer { digest, soft_quota, is_too_large, .. } = preparer;
         match prepared {
             Prepared::Nothing => {
                 out.truncate(start);
@@ -300,11 +312,44 @@ impl Pipeline {
         if soft_quota {
             cx.log(Level::Warn, "quota: a soft limit is exceeded");
         }
+        if is_too_large {
+            self.warn_of_size(cx, session, bytes_max);
+        }
         if next_epoch.is_none() {
             cx.push(Effect::Append { zxid, txn: txn.clone() });
             sequencer.propose(cx, zxid, txn);
         }
         Ok(())
+    }
+
+    #[inline]
+    fn next_zxid(&self, duty: Duty, next_epoch: Option<Zxid>) -> Zxid {
+        assert!(
+            matches!(duty, Duty::Standalone | Duty::Leads),
+            "a server that {duty:?} makes a txn"
+        );
+        let last = next_epoch.map_or(self.logged, |first| self.logged.max(first));
+        last.next().expect("a server does not live for 2^63 txns")
+    }
+
+    #[cold]
+    fn warn_of_size(&mut self, cx: &mut Cx, session: i64, bytes_max: usize) {
+        if cx.now.mono_ms >= self.next_size_warning_ms {
+            self.next_size_warning_ms = cx.now.mono_ms + WARNING_PAUSE_MS;
+            let reason = "its txn would be too large; split the multi, or use shorter ACLs";
+            let line = format!("session={session:#x} txn_bytes_max={bytes_max} reason={reason:?}");
+            cx.log(Level::Warn, format!("session: write_refused {line}"));
+        }
+    }
+}
+
+/// The largest txn that is made. A request grows by sequence numbers, and by the identities in its ACLs.
+fn txn_bytes_max(config: &Config, apache: bool) -> usize {
+    let own = TXN_BYTES_MIN.max(2 * config.request_bytes_max);
+    match config.ensemble {
+        _ if apache => APACHE_PACKET_BYTES_MAX - SPARE_BYTES,
+        Some(_) => own.min(packet::DATA_BYTES_MAX),
+        None => own,
     }
 }
 
