@@ -245,12 +245,13 @@ impl Loader {
         Ok(())
     }
 
-    /// Without a snapshot, the fresh database is what the log begins with.
+    /// The log begins with the snapshot, or else with the fresh database.
     fn begin(&mut self) {
         if !self.begun {
             self.begun = true;
             self.tree = DataTree::fresh(self.seed, self.emulate_353);
         }
+        self.tree.order_children();
     }
 
     fn replay(&mut self, header: &TxnHeader, body: &Body<'_>) {

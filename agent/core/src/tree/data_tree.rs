@@ -33,6 +33,8 @@ pub struct DataTree {
     pub(super) ephemeral_count: usize,
     /// Containers and TTL znodes.
     pub(super) reapable: BTreeSet<u32>,
+    /// While a snapshot is loaded: the parents whose children are not in order.
+    pub(super) unordered: BTreeSet<u32>,
     /// TTL znodes that it has ever held.
     pub(super) ttls_seen: u64,
     /// The quotas.
@@ -58,6 +60,7 @@ impl DataTree {
             ephemerals: BTreeMap::new(),
             ephemeral_count: 0,
             reapable: BTreeSet::new(),
+            unordered: BTreeSet::new(),
             ttls_seen: 0,
             quotas: Quotas::default(),
             digest: 0,
@@ -176,7 +179,7 @@ impl DataTree {
         self.arena.get(node.block, node.block_bytes())
     }
 
-    /// The children of a znode, newest first.
+    /// The children of a znode, oldest first.
     pub fn children(&self, number: u32) -> impl Iterator<Item = u32> + '_ {
         let first = self.nodes.get(number).first_child;
         std::iter::successors(Some(first).filter(|n| *n != NIL), |n| {
@@ -257,7 +260,9 @@ impl DataTree {
         if self.find(path).is_some() {
             return Err(Code::NODE_EXISTS);
         }
-        Ok(self.insert(parent, path, path::name(path), data, acl, stat))
+        let number = self.insert(parent, path, path::name(path), data, acl, stat);
+        self.note_order(number);
+        Ok(number)
     }
 
     fn insert(
@@ -310,32 +315,6 @@ impl DataTree {
         }
         self.acls.hold(acl);
         self.content_bytes += (path_bytes + data_bytes) as u64;
-    }
-
-    pub(super) fn link(&mut self, parent: u32, child: u32) {
-        let first = {
-            let parent = self.nodes.wide_mut(parent);
-            parent.children += 1;
-            std::mem::replace(&mut parent.first_child, child)
-        };
-        self.nodes.slot_mut(child).next = first;
-        if first != NIL {
-            self.nodes.slot_mut(first).prev = child;
-        }
-    }
-
-    fn unlink(&mut self, child: u32) {
-        let node = self.nodes.slot(child);
-        let (parent, prev, next) = (node.parent, node.prev, node.next);
-        if prev == NIL {
-            self.nodes.wide_mut(parent).first_child = next;
-        } else {
-            self.nodes.slot_mut(prev).next = next;
-        }
-        if next != NIL {
-            self.nodes.slot_mut(next).prev = prev;
-        }
-        self.nodes.wide_mut(parent).children -= 1;
     }
 
     pub(super) fn digest_of(&self, number: u32) -> u64 {

@@ -8,6 +8,7 @@ pub mod znode;
 pub mod slab;
 pub mod digest;
 pub mod data_tree;
+pub mod siblings;
 pub mod kinds;
 pub mod weight;
 pub mod visit;

@@ -27,7 +27,7 @@ const ACL_BITS: u32 = 32 - 2 * TIME_BITS;
 /// What every znode has. The public fields mean what those of [`Znode`] do, in both forms.
 #[derive(Clone, Copy, Debug)]
 pub struct Slot {
-    czxid: i64,
+    pub czxid: i64,
     mzxid: i64,
     /// The lower halves of ctime and mtime.
     times: [u32; 2],

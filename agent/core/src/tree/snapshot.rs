@@ -335,6 +335,7 @@ impl Assembly {
         if number != ROOT {
             let parent = tree.nodes.slot(number).parent;
             tree.link(parent, number);
+            tree.note_order(number);
             self.paths.resize_with(PATHS, || (ROOT, String::new()));
             let (kept, path) = &mut self.paths[parent as usize % PATHS];
             if *kept != parent {
