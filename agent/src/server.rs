@@ -205,6 +205,7 @@ impl Server {
         self.accept_clients();
         self.serve_clients();
         self.release_closed_clients();
+        self.report_unread_clients();
         self.pass_time();
         self.slice_snapshot();
         self.authenticate_clients();
@@ -467,6 +468,7 @@ impl Server {
              on all servers and clients"
         );
         self.parts.clients.note_refusal(slot, Cause::TooLarge, reason);
+        self.parts.clients.slow_down(slot);
     }
 
     fn admits_handshake(&mut self, slot: u32, frame: &[u8]) -> bool {
@@ -509,6 +511,13 @@ impl Server {
             self.step(Event::ClientClosed { conn: ConnId(slot) });
             self.parts.sasl.forget(slot);
             self.parts.clients.release(slot);
+        }
+    }
+
+    fn report_unread_clients(&mut self) {
+        let is_reading = self.may_serve();
+        for slot in self.parts.clients.take_unread(self.now.mono_ms, is_reading) {
+            self.step(Event::ClientUnread { conn: ConnId(slot) });
         }
     }
 

@@ -11,7 +11,7 @@ use crate::time::Now;
 
 /// Above this many waiting requests the connection is not read.
 pub const WAITING_MAX: usize = 4096;
-/// The same for their bytes.
+/// The same for their bytes, with those that their replies will have.
 pub const WAITING_BYTES_MAX: usize = 1 << 20;
 /// Identities of a connection, at most. A learner sends them to the leader with each write.
 pub const IDS_MAX: usize = 1024;
@@ -51,8 +51,8 @@ pub enum Waiting {
     Write,
     /// A sync that a leader has not confirmed, with its frame.
     Sync(Box<[u8]>),
-    /// A request that is answered after the earlier ones.
-    Frame(Box<[u8]>),
+    /// A request that is answered after the earlier ones, with the bytes that its reply is expected to have.
+    Frame(Box<[u8]>, usize),
     /// The same, with an error that is already known.
     Refused(RequestHeader, Code),
 }
@@ -61,7 +61,7 @@ impl Waiting {
     /// Lets a sync be answered like a read. Returns false for anything else.
     pub fn confirm(&mut self) -> bool {
         let Waiting::Sync(frame) = self else { return false };
-        *self = Waiting::Frame(std::mem::take(frame));
+        *self = Waiting::Frame(std::mem::take(frame), 0);
         true
     }
 }
@@ -151,8 +151,10 @@ pub struct Conn {
     pub waiting: VecDeque<Waiting>,
     /// Syncs that a later write has confirmed, and whose own confirmation will still arrive.
     pub syncs_passed: u32,
-    /// Bytes of the frames that wait, here or in the throttle.
+    /// Bytes of the frames that wait, here or in the throttle, and of their expected replies.
     pub waiting_bytes: usize,
+    /// The largest of its writes that wait and may not be pending at this server yet.
+    pub write_bytes: usize,
     /// Requests that wait in the throttle.
     pub throttled: usize,
     /// Requests with an xid above 0 that are not answered.
@@ -189,6 +191,7 @@ impl Conn {
             waiting: VecDeque::new(),
             syncs_passed: 0,
             waiting_bytes: 0,
+            write_bytes: 0,
             throttled: 0,
             outstanding: 0,
             proving: None,
@@ -212,9 +215,16 @@ impl Conn {
     }
 
     /// Queues a frame after the waiting requests.
-    pub fn park(&mut self, frame: &[u8]) {
-        self.waiting_bytes += frame.len();
-        self.waiting.push_back(Waiting::Frame(frame.into()));
+    pub fn park(&mut self, frame: &[u8], reply_bytes: usize) {
+        self.waiting_bytes += frame.len() + reply_bytes;
+        self.waiting.push_back(Waiting::Frame(frame.into(), reply_bytes));
+    }
+
+    /// A write is about to wait.
+    #[inline]
+    pub fn note_write(&mut self, bytes: usize) {
+        let is_first = self.waiting.is_empty() && self.throttled == 0;
+        self.write_bytes = if is_first { bytes } else { self.write_bytes.max(bytes) };
     }
 
     /// Whether so much waits that no more should be read.

@@ -61,6 +61,11 @@ pub enum Event<'a> {
         /// The first bytes of the body, at least 8.
         head: &'a [u8],
     },
+    /// A client lives, but the shell has no request of it: it declines to read, or one is still arriving.
+    ClientUnread {
+        /// The client.
+        conn: ConnId,
+    },
     /// A client's connection has ended, from either side.
     ClientClosed {
         /// The connection.

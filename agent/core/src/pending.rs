@@ -15,6 +15,9 @@ use crate::txn::TxnHeader;
 /// Entries whose memory an empty queue keeps.
 const ENTRIES_KEPT: usize = 4096;
 
+/// Txns up to this size do not count as large.
+const SMALL_BYTES_MAX: usize = 1024;
+
 /// A write whose txn is not applied yet.
 #[derive(Clone, Debug)]
 pub struct Request {
@@ -62,6 +65,8 @@ pub struct PendingQueue {
     session_ends: BTreeMap<(i64, Zxid), Op>,
     /// Their sessions, by zxid.
     session_of: BTreeMap<Zxid, i64>,
+    /// Zxid and size of each large txn that no larger one follows. The first ones may have been applied.
+    large: VecDeque<(Zxid, usize)>,
 }
 
 impl PendingQueue {
@@ -96,9 +101,27 @@ impl PendingQueue {
             self.session_ends.insert((session, zxid), request.op);
             self.session_of.insert(zxid, session);
         }
+        if txn.len() > SMALL_BYTES_MAX {
+            self.note_large(zxid, txn.len());
+        }
         let start = self.bytes.len();
         self.bytes.extend_from_slice(txn);
         self.entries.push_back(Pending { zxid, request, bytes: start..self.bytes.len() });
+    }
+
+    fn note_large(&mut self, zxid: Zxid, bytes: usize) {
+        self.large.drain(..self.first_large());
+        self.large.truncate(self.large.partition_point(|it| it.0 < zxid && it.1 > bytes));
+        self.large.push_back((zxid, bytes));
+    }
+
+    fn first_large(&self) -> usize {
+        self.large.partition_point(|it| self.entries.front().is_none_or(|first| it.0 < first.zxid))
+    }
+
+    /// The bytes of the largest txn; 0 if all are small.
+    pub fn largest_bytes(&self) -> usize {
+        self.large.get(self.first_large()).map_or(0, |it| it.1)
     }
 
     /// The zxids, oldest first.

@@ -1,12 +1,14 @@
 //! The table of client connections, with the queues of those to be read and those to be flushed.
 //!
 //! A client's number is its slot. A slot whose connection has ended is used again only after
-//! [`Clients::release`], so that the core never confuses two clients.
+//! [`Clients::release`], so that the core never confuses two clients. The queues outlast that, so
+//! they name a connection by its slot and its generation.
 
 mod counters;
 mod origin;
 mod handshake;
 mod threads;
+mod held;
 mod close;
 mod output;
 
@@ -19,6 +21,7 @@ use mio::{Interest, Registry, Token};
 
 use crate::net::batch::Batch;
 use crate::net::conn::{Conn, Entry, Place, READ_DIRECT_BYTES, reset_on_close};
+use crate::net::io_thread::ClientId;
 use crate::net::ports::Arrival;
 use crate::net::queue::Spares;
 use crate::net::refusals::Refusals;
@@ -53,13 +56,14 @@ pub struct Clients {
     live: usize,
     generation: u32,
     per_ip: HashMap<IpAddr, u32>,
-    ready: VecDeque<u32>,
+    ready: VecDeque<ClientId>,
     /// Clients that have hung up, and wait to be moved to `ready`.
-    parting: VecDeque<u32>,
+    parting: VecDeque<ClientId>,
     /// Clients that wait for a reply which is queued.
-    dirty: Vec<u32>,
+    dirty: Vec<ClientId>,
     /// Other clients with queued output, and those that are to be closed.
-    later: VecDeque<u32>,
+    later: VecDeque<ClientId>,
+    held: held::Held,
     /// With the address, if the connection has ended before the core closed it.
     gone: Vec<(u32, Option<SocketAddr>)>,
     /// Deadlines for the handshake or the last flush: time, slot, generation. Sorted, because all
@@ -101,6 +105,7 @@ impl Clients {
             parting: VecDeque::new(),
             dirty: Vec::new(),
             later: VecDeque::new(),
+            held: held::Held::default(),
             gone: Vec::new(),
             deadlines: VecDeque::new(),
             // The kernel provides the pages at first use, so an idle server pays for none.
@@ -221,8 +226,10 @@ impl Clients {
             if conn.entry != Entry::Done {
                 return self.knock(slot);
             }
+            conn.is_heard = true;
             if conn.io.hung_up && conn.io.enter_ready() {
-                self.parting.push_back(slot);
+                let generation = conn.generation;
+                self.parting.push_back((slot, generation));
             }
             self.make_ready(slot);
         }
@@ -244,7 +251,8 @@ impl Clients {
     fn make_ready(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         if conn.has_work() && conn.io.enter_ready() {
-            self.ready.push_back(slot);
+            let generation = conn.generation;
+            self.ready.push_back((slot, generation));
         }
     }
 
@@ -255,14 +263,16 @@ impl Clients {
 
     /// The client whose turn it is.
     pub fn pop_ready(&mut self) -> Option<u32> {
-        let slot = self.ready.pop_front()?;
-        if let Some(threads) = &mut self.threads {
-            threads.unserved = threads.unserved.saturating_sub(1);
+        loop {
+            let client = self.ready.pop_front()?;
+            if let Some(threads) = &mut self.threads {
+                threads.unserved = threads.unserved.saturating_sub(1);
+            }
+            if let Some(conn) = threads::find(&mut self.slots, client) {
+                conn.io.in_ready = false;
+                return Some(client.0);
+            }
         }
-        if let Some(conn) = self.get_mut(slot) {
-            conn.io.in_ready = false;
-        }
-        Some(slot)
     }
 
     /// Reads once from a client. `None`: it is gone or may not be served.
@@ -340,6 +350,9 @@ impl Clients {
             }
         }
         let (ended, missing, owes) = (batch.ended, batch.missing, conn.place.owes());
+        if conn.is_within_frame() && !conn.backlog {
+            self.hold(slot);
+        }
         self.give_back(batch);
         if ended {
             self.counters.dropped += 1;
@@ -440,7 +453,7 @@ impl Clients {
     pub fn set_paused(&mut self, slot: u32, paused: bool) {
         if let Some(conn) = self.get_mut(slot) {
             conn.paused = paused;
-            self.make_ready(slot);
+            if paused { self.hold(slot) } else { self.make_ready(slot) }
         }
     }
 
@@ -466,5 +479,33 @@ impl Clients {
     pub fn buffered_bytes(&self) -> (usize, usize) {
         let lent = self.threads.as_deref().map_or(0, Threads::count_unsent);
         (self.input_bytes, self.output_bytes + lent)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::{Source, load};
+
+    /// Goal: what was queued for a client does not count for the next one of its slot.
+    #[test]
+    fn a_client_in_a_used_slot_has_one_turn() {
+        let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
+        let limits = load(&Source { overrides, ..Source::default() }).unwrap().limits;
+        let (mut clients, poll) = (Clients::new(limits, 9), mio::Poll::new().unwrap());
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        for is_dropped in [true, false] {
+            let arrival =
+                (mio::net::TcpStream::connect(address).unwrap(), address, PortKind::Plain);
+            assert_eq!(clients.admit(arrival, poll.registry(), Default::default(), 0), Some(0));
+            clients.get_mut(0).unwrap().io.readable = true;
+            clients.make_ready(0);
+            if is_dropped {
+                clients.drop_now(0);
+                clients.release(0);
+            }
+        }
+        assert_eq!([clients.pop_ready(), clients.pop_ready()], [Some(0), None]);
     }
 }

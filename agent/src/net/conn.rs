@@ -17,8 +17,8 @@ use crate::net::stream::{Readiness, Stream};
 
 /// Bytes queued for a client above which its requests are not read.
 pub const OUTPUT_SOFT_BYTES: usize = 1 << 20;
-/// Bytes queued for a client above which nothing more is queued: it is closed, its session lives.
-/// One reply of any size is still taken below this.
+/// Bytes queued for a client, beside its largest reply, above which nothing more is queued: it is
+/// closed, its session lives.
 pub const OUTPUT_HARD_BYTES: usize = 16 << 20;
 /// From this many bytes of an incomplete frame on, input is read directly into its buffer.
 pub const READ_DIRECT_BYTES: usize = 16 << 10;
@@ -81,6 +81,11 @@ impl Place {
             Place::Loop(stream) => Some(stream),
             Place::Thread(_) => None,
         }
+    }
+
+    /// Whether a network thread drives the socket.
+    pub fn is_lent(&self) -> bool {
+        matches!(self, Place::Thread(_))
     }
 
     /// Whether TLS has bytes that the loop must flush.
@@ -147,6 +152,16 @@ pub struct Conn {
     pub has_asked: bool,
     /// The connection is queued to be flushed after those that wait for a reply.
     pub in_later: bool,
+    /// The connection is among those whose silence is looked into.
+    pub in_held: bool,
+    /// Since the last look the client has sent something, or taken some of its output.
+    pub is_heard: bool,
+    /// It has sent a request that was too large.
+    pub was_oversized: bool,
+    /// For so many more looks it is not read.
+    pub rest_looks: u8,
+    /// The largest piece of its output since that was last short.
+    pub largest_bytes: u32,
 }
 
 impl Conn {
@@ -177,13 +192,33 @@ impl Conn {
             in_knocking: false,
             has_asked: false,
             in_later: false,
+            in_held: false,
+            is_heard: false,
+            was_oversized: false,
+            rest_looks: 0,
+            largest_bytes: 0,
         }
     }
 
     /// Whether its requests may be handled now.
     #[inline]
     pub fn is_served(&self) -> bool {
-        !self.paused && !self.choked && !self.closing
+        !self.paused && !self.choked && !self.closing && self.rest_looks == 0
+    }
+
+    /// Whether a request of its session has begun to arrive.
+    #[inline]
+    pub fn is_within_frame(&self) -> bool {
+        self.framing.is_greeted() && !(self.partial.is_empty() && self.framing.is_at_frame())
+    }
+
+    /// Its output has grown by `bytes`, to `unsent`. Returns whether it is too long to read on.
+    #[inline]
+    pub fn note_output(&mut self, bytes: usize, unsent: usize) -> bool {
+        let before = if self.choked { self.largest_bytes } else { 0 };
+        self.largest_bytes = before.max(u32::try_from(bytes).unwrap_or(u32::MAX));
+        self.choked = unsent > OUTPUT_SOFT_BYTES;
+        self.choked
     }
 
     /// Whether there may be requests to handle.

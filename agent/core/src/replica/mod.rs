@@ -78,6 +78,7 @@ impl Replica {
                 clients.on_authenticated(cx, pipeline, conn, proof);
             }
             Event::ClientOversized { conn, head } => clients.on_oversized(cx, pipeline, conn, head),
+            Event::ClientUnread { conn } => clients.on_unread(pipeline, conn),
             Event::ClientClosed { conn } => {
                 with_role(ensemble, |up| clients.on_closed(cx, pipeline, up, conn));
             }

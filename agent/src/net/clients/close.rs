@@ -102,8 +102,9 @@ impl Clients {
         }
     }
 
-    /// When [`Clients::expire`] has something to do, `Now::mono_ms`.
+    /// When [`Clients::expire`] or [`Clients::take_unread`] has something to do, `Now::mono_ms`.
     pub fn deadline_ms(&self) -> Option<i64> {
-        self.deadlines.front().map(|&(deadline, ..)| deadline)
+        let expiry = self.deadlines.front().map(|&(deadline, ..)| deadline);
+        expiry.into_iter().chain(self.held.deadline_ms()).min()
     }
 }

@@ -2,6 +2,7 @@
 
 use zk_core::refusal::Cause;
 
+use super::threads::find;
 use super::{Clients, Threads};
 use crate::net::conn::{OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, Place};
 use crate::net::io_thread::Order;
@@ -15,12 +16,13 @@ impl Clients {
     /// Queues a client to be flushed, unless its socket is full.
     pub(super) fn make_dirty(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
+        let client = (slot, conn.generation);
         if conn.has_asked {
             if conn.io.enter_dirty() {
-                self.dirty.push(slot);
+                self.dirty.push(client);
             }
         } else if !conn.io.blocked && !std::mem::replace(&mut conn.in_later, true) {
-            self.later.push_back(slot);
+            self.later.push_back(client);
         }
     }
 
@@ -37,7 +39,9 @@ impl Clients {
             Sent::All => conn.has_asked = false,
             Sent::Blocked => {
                 self.output_bytes += conn.queue.len();
-                conn.choked = conn.queue.len() > OUTPUT_SOFT_BYTES;
+                if conn.note_output(bytes.len(), conn.queue.len()) {
+                    self.hold(slot);
+                }
             }
             Sent::Broken => {
                 self.counters.dropped += 1;
@@ -55,7 +59,8 @@ impl Clients {
         let (queued, lent) =
             (conn.unsent(), self.threads.as_deref().map_or(0, Threads::unsent_bytes));
         let scarce = self.output_bytes + lent > self.output_total_max;
-        if queued > if scarce { OUTPUT_SOFT_BYTES } else { OUTPUT_HARD_BYTES } {
+        let piled = queued.saturating_sub(conn.largest_bytes as usize);
+        if piled > OUTPUT_HARD_BYTES || scarce && queued > OUTPUT_SOFT_BYTES {
             self.counters.output_overflows += 1;
             let reason = format_args!("it has not read {queued} bytes of replies");
             self.refusals.add(conn.peer, Cause::Overflow, reason);
@@ -63,7 +68,9 @@ impl Clients {
         }
         conn.queue.borrow_buffer(&mut self.spares);
         conn.queue.push(bytes);
-        conn.choked = queued + bytes.len() > OUTPUT_SOFT_BYTES;
+        if conn.note_output(bytes.len(), queued + bytes.len()) {
+            self.hold(slot);
+        }
         self.counters.bytes_sent += bytes.len() as u64;
         self.output_bytes += bytes.len();
         self.make_dirty(slot);
@@ -77,18 +84,21 @@ impl Clients {
     /// Sends the queued replies, then the output of some other clients, one call per client.
     pub fn flush_dirty(&mut self) {
         let mut dirty = std::mem::take(&mut self.dirty);
-        for &slot in &dirty {
-            self.flush(slot);
+        for &client in &dirty {
+            if let Some(conn) = find(&mut self.slots, client) {
+                conn.io.in_dirty = false;
+                self.flush(client.0);
+            }
         }
         dirty.clear();
         // A flush makes no connection dirty.
         debug_assert!(self.dirty.is_empty());
         self.dirty = dirty;
         for _ in 0..LATER_PER_TURN_MAX {
-            let Some(slot) = self.later.pop_front() else { break };
-            // The slot may be another client's by now.
-            if self.get_mut(slot).is_some_and(|conn| std::mem::take(&mut conn.in_later)) {
-                self.flush(slot);
+            let Some(client) = self.later.pop_front() else { break };
+            if let Some(conn) = find(&mut self.slots, client) {
+                conn.in_later = false;
+                self.flush(client.0);
             }
         }
         if let Some(threads) = &mut self.threads {
@@ -98,7 +108,7 @@ impl Clients {
 
     fn flush(&mut self, slot: u32) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        (conn.io.in_dirty, conn.has_asked) = (false, false);
+        conn.has_asked = false;
         let before = conn.queue.len();
         let sent = match (&mut conn.place, &mut self.threads) {
             (Place::Loop(stream), _) => conn.queue.flush(stream, &mut conn.io),
@@ -116,6 +126,7 @@ impl Clients {
             (Place::Thread(_), None) => unreachable!("slot {slot} is lent without a thread"),
         };
         self.output_bytes -= before - conn.queue.len();
+        conn.is_heard |= conn.choked && conn.queue.len() < before;
         match sent {
             Sent::All => {
                 self.spares.keep(conn.queue.clear());

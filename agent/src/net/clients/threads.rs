@@ -254,7 +254,7 @@ impl Clients {
                     conn.partial = self.spares.take();
                 }
                 conn.partial.extend_from_slice(input);
-                conn.backlog = true;
+                (conn.backlog, conn.is_heard) = (true, true);
                 self.input_bytes += length;
                 self.counters.bytes_received += length as u64;
                 self.make_ready(client.0);
@@ -263,13 +263,14 @@ impl Clients {
                 let Some(conn) = find(&mut self.slots, client) else { return };
                 (conn.io.readable, conn.io.hung_up) = (true, true);
                 if conn.io.enter_ready() {
-                    self.parting.push_back(client.0);
+                    self.parting.push_back(client);
                 }
             }
             Report::Sent(client, count) => {
                 let Some(conn) = find(&mut self.slots, client) else { return };
                 let Place::Thread(lent) = &mut conn.place else { return };
                 lent.unsent -= count;
+                conn.is_heard |= conn.choked;
                 if conn.unsent() < OUTPUT_SOFT_BYTES / 2 {
                     conn.choked = false;
                     self.make_ready(client.0);
@@ -289,8 +290,11 @@ impl Clients {
     }
 }
 
-/// The connection of a report, unless it has ended meanwhile.
+/// A connection, unless it has ended meanwhile.
 #[inline]
-fn find(slots: &mut [Option<Box<Conn>>], (slot, generation): ClientId) -> Option<&mut Conn> {
+pub(super) fn find(
+    slots: &mut [Option<Box<Conn>>],
+    (slot, generation): ClientId,
+) -> Option<&mut Conn> {
     slots.get_mut(slot as usize)?.as_deref_mut().filter(|conn| conn.generation == generation)
 }

@@ -246,9 +246,13 @@ impl Clients {
         let early = std::mem::take(&mut conn.waiting);
         self.answer_connect(cx, id, true);
         for waiting in early {
-            if let Waiting::Frame(bytes) = waiting {
+            if let Waiting::Frame(bytes, expected) = waiting
+                && self.conns[id].phase == Phase::Open
+            {
+                let start = cx.effects.bytes.len();
                 self.stats.received += 1;
                 self.on_request(cx, pipeline, up, id, &bytes);
+                self.check_expected(cx, id, start, expected + bytes.len());
             }
         }
         self.resume_if_possible(cx, pipeline, id);

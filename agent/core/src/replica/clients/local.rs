@@ -73,7 +73,7 @@ impl Clients {
             return self.answer_close(cx, pipeline, id, frame.header);
         }
         conn.outstanding += u32::from(frame.header.xid > 0);
-        conn.park(frame.bytes);
+        conn.park(frame.bytes, 0);
     }
 
     pub(super) fn answer_close(

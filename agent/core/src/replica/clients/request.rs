@@ -14,7 +14,13 @@ use crate::ids::ConnId;
 use crate::refusal::Cause;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
+use crate::request::estimate::Estimate;
 use crate::request::read::{Read, Refused};
+
+/// Bytes of one step's effects above which no further reply may be larger than expected.
+const STEP_BYTES_MAX: usize = 32 << 20;
+/// A reply that is longer by less than this is as expected.
+const UNEXPECTED_BYTES_MIN: usize = 16 << 10;
 
 fn is_read(op: Op) -> bool {
     matches!(
@@ -64,6 +70,16 @@ fn may_read_now(conn: &Conn) -> bool {
     conn.waiting.is_empty() || bugs::on(Bug::ReadOvertakes)
 }
 
+/// The bytes that the reply to a waiting request is expected to have.
+pub(super) fn expect(conn: &mut Conn, pipeline: &Pipeline, frame: &Frame<'_>) -> usize {
+    if is_write(frame.header.op) {
+        conn.note_write(frame.bytes.len());
+    }
+    let write_bytes = conn.write_bytes.max(pipeline.pending().largest_bytes());
+    let estimate = Estimate { tree: pipeline.tree(), session: conn.session, write_bytes };
+    estimate.of(frame.header.op, frame.body.clone())
+}
+
 /// A request whose header is decoded.
 #[derive(Clone)]
 pub(super) struct Frame<'a> {
@@ -97,7 +113,9 @@ impl Clients {
         }
         conn.stats.received += 1;
         if conn.phase == Phase::Opening {
-            conn.park(bytes);
+            let reply_bytes =
+                Frame::decode(bytes).map_or(0, |frame| expect(conn, pipeline, &frame));
+            conn.park(bytes, reply_bytes);
             return self.pause_if_needed(cx, pipeline, id);
         }
         self.stats.received += 1;
@@ -169,7 +187,8 @@ impl Clients {
                 return self.read(cx, pipeline, id, frame);
             }
             conn.outstanding += u32::from(xid > 0);
-            conn.park(frame.bytes);
+            let reply_bytes = expect(conn, pipeline, &frame);
+            conn.park(frame.bytes, reply_bytes);
         } else if op == Op::CLOSE_SESSION && conn.scope == SessionScope::Local {
             return self.close_local(cx, pipeline, id, &frame);
         } else if is_write(op) {
@@ -292,14 +311,16 @@ impl Clients {
                     conn.outstanding -= u32::from(header.xid > 0);
                     self.answer(cx, id, header, pipeline.applied(), code, &[]);
                 }
-                Some(Waiting::Frame(bytes)) => {
+                Some(Waiting::Frame(bytes, expected)) => {
                     let frame = Frame::decode(&bytes).expect("it was decoded before it was queued");
-                    conn.waiting_bytes -= bytes.len();
+                    conn.waiting_bytes -= bytes.len() + expected;
                     conn.outstanding -= u32::from(frame.header.xid > 0);
+                    let start = cx.effects.bytes.len();
                     match frame.header.op {
                         Op::CLOSE_SESSION => self.answer_close(cx, pipeline, id, frame.header),
                         _ => self.read(cx, pipeline, id, frame),
                     }
+                    self.check_expected(cx, id, start, expected);
                 }
                 _ => break,
             }
@@ -307,15 +328,47 @@ impl Clients {
         self.resume_if_possible(cx, pipeline, id);
     }
 
+    /// Closes a connection whose waiting reads turn out far larger than expected, before they take all
+    /// memory. Its last reply begins at `start` of the effects' bytes.
+    pub(super) fn check_expected(
+        &mut self,
+        cx: &mut Cx,
+        id: ConnId,
+        start: usize,
+        expected: usize,
+    ) {
+        if start > STEP_BYTES_MAX
+            && cx.effects.bytes.len() - start > expected + UNEXPECTED_BYTES_MIN
+        {
+            let reason =
+                "its reads have waited while their znodes grew, and the replies are too large";
+            self.reject(cx, id, Cause::Overflow, reason);
+        }
+    }
+
+    /// The shell holds back a client's requests, so its silence means nothing.
+    pub fn on_unread(&mut self, pipeline: &mut Pipeline, id: ConnId) {
+        if self.conns.get(id).is_some_and(|conn| conn.phase == Phase::Open) {
+            self.touch(pipeline, id);
+        }
+    }
+
     /// A frame above the limit, whose body the shell skips. Apache's server closes the connection. Here
-    /// the client's caller sees the same error, and the connection stays.
+    /// the client's caller sees the same error, and the connection stays; but not after a request of
+    /// the client library itself, which would ignore the error and believe it done.
     pub fn on_oversized(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, id: ConnId, head: &[u8]) {
         let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
             return;
         };
         conn.stats.received += 1;
         self.stats.received += 1;
-        let Some(frame) = Frame::decode(head).filter(|_| conn.phase == Phase::Open) else {
+        let has_caller = |it: &Frame<'_>| {
+            it.header.xid > 0
+                && !matches!(it.header.op, Op::SET_WATCHES | Op::SET_WATCHES2 | Op::AUTH | Op::SASL)
+        };
+        let Some(frame) =
+            Frame::decode(head).filter(|it| conn.phase == Phase::Open && has_caller(it))
+        else {
             return self.close(cx, id);
         };
         if !self.touch(pipeline, id) {

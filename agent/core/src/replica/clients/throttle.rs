@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_wire::{Code, Op};
 
 use super::Clients;
-use super::request::Frame;
+use super::request::{Frame, expect};
 use super::upstream::Upstream;
 use crate::conn::SessionScope;
 use crate::ids::ConnId;
@@ -23,6 +23,8 @@ struct Throttled {
     op: Op,
     arrived_ms: i64,
     frame: Box<[u8]>,
+    /// The bytes that its reply is expected to have.
+    reply_bytes: usize,
     /// The reply, if it is already known.
     refused: Option<Code>,
 }
@@ -88,12 +90,20 @@ impl Clients {
         refused: Option<Code>,
     ) {
         let conn = &mut self.conns[id];
+        let reply_bytes = expect(conn, pipeline, frame);
         conn.outstanding += u32::from(frame.header.xid > 0);
         conn.throttled += 1;
         cx.measures.counts.throttled += 1;
-        conn.waiting_bytes += frame.bytes.len();
+        conn.waiting_bytes += frame.bytes.len() + reply_bytes;
         let (op, arrived_ms, frame) = (frame.header.op, cx.now.mono_ms, frame.bytes.into());
-        self.throttled.push_back(Throttled { conn: id, op, arrived_ms, frame, refused });
+        self.throttled.push_back(Throttled {
+            conn: id,
+            op,
+            arrived_ms,
+            frame,
+            reply_bytes,
+            refused,
+        });
         self.pause_if_needed(cx, pipeline, id);
     }
 
@@ -108,7 +118,7 @@ impl Clients {
             let Some(next) = self.throttled.pop_front() else { return };
             let (id, conn) = (next.conn, &mut self.conns[next.conn]);
             conn.throttled -= 1;
-            conn.waiting_bytes -= next.frame.len();
+            conn.waiting_bytes -= next.frame.len() + next.reply_bytes;
             if conn.scope == SessionScope::Ended {
                 continue;
             }
@@ -129,7 +139,9 @@ impl Clients {
                 self.refuse(cx, pipeline, id, frame.header, code);
             } else {
                 conn.outstanding -= u32::from(frame.header.xid > 0);
+                let start = cx.effects.bytes.len();
                 self.execute(cx, pipeline, up, id, frame);
+                self.check_expected(cx, id, start, next.reply_bytes + next.frame.len());
             }
             self.resume_if_possible(cx, pipeline, id);
         }
@@ -145,7 +157,14 @@ mod tests {
         let mut queue = Queue::default();
         for (conn, op) in [(2, Op::PING), (1, Op::PING), (2, Op::CLOSE_SESSION), (3, Op::PING)] {
             let (conn, frame) = (ConnId(conn), Box::default());
-            queue.push_back(Throttled { conn, op, arrived_ms: 0, frame, refused: None });
+            queue.push_back(Throttled {
+                conn,
+                op,
+                arrived_ms: 0,
+                frame,
+                reply_bytes: 0,
+                refused: None,
+            });
         }
         assert_eq!(queue.pop_front().unwrap().conn, ConnId(2));
         assert_eq!([2, 2, 3].map(|conn| queue.drop_conn(ConnId(conn))), [true, false, false]);

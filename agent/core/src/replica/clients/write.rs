@@ -55,6 +55,7 @@ impl Clients {
             // The leader refuses an ephemeral of a local session as if the session had expired.
             request.refused = no_ephemerals;
             up.forward(cx, request, session, ids, body.rest());
+            self.conns[id].note_write(body.rest().len());
             None
         };
         let Some((request, code)) = rejected else {

@@ -327,7 +327,7 @@ impl Role {
         received.extend_from_slice(bytes);
         match self {
             Role::Leading(leader) => return leader.on_bytes(host, peer),
-            Role::Learning(learner) => return learner.take_packets(host),
+            Role::Learning(learner) => return learner.on_bytes(host),
             _ if received.len() <= WAITING_BYTES_MAX => {}
             _ => host.peers.close(&mut host.cx, peer, Some("it sends before it is asked")),
         }

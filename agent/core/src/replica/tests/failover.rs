@@ -1,6 +1,10 @@
 //! How soon another server leads when the leader's process ends.
 
+use zk_wire::Zxid;
+
 use super::testbed::Testbed;
+use crate::event::Event;
+use crate::zab::packet::{self, kind};
 
 /// Whether there is a new leader 10 ms after the old one has crashed; one follows in any case.
 fn is_replaced_at_once(among_apache: bool) -> bool {
@@ -26,4 +30,20 @@ fn the_survivors_do_not_wait_for_the_vote_of_a_server_that_is_down() {
 #[test]
 fn the_wait_stays_while_a_member_is_apaches() {
     assert!(!is_replaced_at_once(true));
+}
+
+#[test]
+fn a_leader_whose_packet_is_still_arriving_is_not_silent() {
+    let mut bed = Testbed::of(&[1, 2, 3]);
+    let to_leader = bed.links.iter().filter(|(here, there)| (here.0, there.0) == (1, 3));
+    let peers: Vec<_> = to_leader.map(|(here, _)| here.1).collect();
+    let peer = *peers.iter().find(|peer| bed.peers(1).inbox.contains_key(peer)).unwrap();
+    let mut long = Vec::new();
+    packet::put(kind::PING, Zxid::ZERO, Some(&[0; 100]), &mut long);
+    bed.held.insert(1);
+    for bytes in long.chunks(5).take(10) {
+        bed.step(1, Event::PeerBytes { peer, bytes });
+        bed.pass(200);
+    }
+    assert!(bed.nodes[&1].serves, "{}", bed.story());
 }

@@ -231,6 +231,10 @@ impl Leader {
 
     /// Bytes of a learner have arrived in its inbox.
     pub fn on_bytes(&mut self, host: &mut Host, peer: PeerId) -> RoleResult {
+        // On a slow line a forwarded write may take longer than a learner may be silent.
+        if self.learners.get(&peer).is_some_and(Follower::serves) {
+            self.extend_time(host.peers.limits, peer);
+        }
         self.take_packets(host, peer)?;
         // Many acknowledgements arrive together, and one commit serves them all.
         if std::mem::take(&mut self.has_new_acks) {

@@ -209,6 +209,14 @@ impl Learner {
         self.take_packets(host)
     }
 
+    /// Bytes have arrived. On a slow line a packet may take longer than the leader may be silent.
+    pub fn on_bytes(&mut self, host: &mut Host) -> RoleResult {
+        if !self.phase.waits_for_disk() {
+            self.restart_timeout(host);
+        }
+        self.take_packets(host)
+    }
+
     /// Handles the bytes in the leader's inbox, as far as the phase allows.
     pub fn take_packets(&mut self, host: &mut Host) -> RoleResult {
         let Some(bytes) = host.peers.inbox.get_mut(&self.peer).map(std::mem::take) else {

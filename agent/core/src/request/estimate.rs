@@ -1,0 +1,64 @@
+//! How large the reply to a read will be, before it is answered.
+//!
+//! Reads that wait for a write are answered in one step, because the next write must not show in them.
+//! So their replies count towards the connection's limit while they wait.
+
+use zk_wire::Op;
+use zk_wire::jute::Reader;
+use zk_wire::multi::{SubRequest, SubRequests};
+use zk_wire::request::decode_path;
+
+use crate::tree::DataTree;
+
+/// What is assumed for the path of an ephemeral.
+const PATH_BYTES: usize = 128;
+/// What is assumed for the identities of a client.
+const IDS_BYTES: usize = 16 << 10;
+
+/// The state that a read will meet.
+#[derive(Clone, Copy, Debug)]
+pub struct Estimate<'a> {
+    /// The tree now.
+    pub tree: &'a DataTree,
+    /// The caller's session.
+    pub session: i64,
+    /// The largest write that will be applied before the read. Any znode may have become that large.
+    pub write_bytes: usize,
+}
+
+impl Estimate<'_> {
+    /// The bytes of the reply, without its parts of a fixed size.
+    pub fn of(&self, op: Op, mut body: Reader<'_>) -> usize {
+        match op {
+            Op::GET_DATA | Op::GET_CHILDREN | Op::GET_CHILDREN2 | Op::GET_ACL => {
+                self.of_znode(op, decode_path(&mut body).ok().flatten().as_deref())
+            }
+            Op::MULTI_READ => {
+                let mut subs = SubRequests::new(body);
+                let of = |sub: SubRequest<'_>| match sub {
+                    SubRequest::GetChildren(_) => self.of_znode(Op::GET_CHILDREN, sub.path()),
+                    _ => self.of_znode(Op::GET_DATA, sub.path()),
+                };
+                std::iter::from_fn(|| subs.read_next().ok()?).map(of).sum()
+            }
+            Op::GET_EPHEMERALS => {
+                self.tree.owned_by(self.session).0 * PATH_BYTES + self.write_bytes
+            }
+            Op::WHO_AM_I => IDS_BYTES,
+            _ => 0,
+        }
+    }
+
+    fn of_znode(&self, op: Op, path: Option<&str>) -> usize {
+        let tree = self.tree;
+        let now = path.and_then(|path| tree.find(path)).map_or(0, |number| match op {
+            Op::GET_DATA => tree.node(number).data_bytes(),
+            Op::GET_ACL => tree.acls.bytes(tree.node(number).acl).len(),
+            _ => {
+                let first = tree.children(number).next().map_or(0, |it| tree.name_bytes(it).len());
+                tree.node(number).children as usize * (4 + first)
+            }
+        });
+        now.max(self.write_bytes)
+    }
+}

@@ -1,0 +1,89 @@
+//! Clients that are not read: the core has paused them, their output is long, or they repeat a request
+//! that is too large. Their pings wait unseen, so the loop reports for them that they live.
+//!
+//! A client with long output must show a sign of life: it takes some of it, or sends something.
+
+use super::Clients;
+use super::threads::find;
+use crate::net::io_thread::ClientId;
+
+/// Pause between two looks at these clients, in ms.
+const LOOK_MS: i64 = 100;
+/// Looks for which a client is not read after it has repeated a request that is too large.
+const REST_LOOKS: u8 = 5;
+/// If no client was read for this long, in ms, the input of network threads is not known any more.
+const UNKNOWN_AFTER_MS: i64 = 1000;
+
+/// The clients that are looked at.
+#[derive(Debug, Default)]
+pub(super) struct Held {
+    clients: Vec<ClientId>,
+    look_ms: i64,
+    /// Since when the loop reads no client at all.
+    declined_ms: Option<i64>,
+}
+
+impl Held {
+    pub fn deadline_ms(&self) -> Option<i64> {
+        (!self.clients.is_empty() || self.declined_ms.is_some()).then_some(self.look_ms)
+    }
+}
+
+impl Clients {
+    /// Has a client looked at until it is read again and its request is complete.
+    pub(super) fn hold(&mut self, slot: u32) {
+        let Some(conn) = self.get_mut(slot) else { return };
+        if !std::mem::replace(&mut conn.in_held, true) {
+            let generation = conn.generation;
+            self.held.clients.push((slot, generation));
+        }
+    }
+
+    /// A request was too large. Clients such as Kafka repeat it as soon as they have the error.
+    pub fn slow_down(&mut self, slot: u32) {
+        let Some(conn) = self.get_mut(slot) else { return };
+        if std::mem::replace(&mut conn.was_oversized, true) {
+            conn.rest_looks = REST_LOOKS;
+            self.hold(slot);
+        }
+    }
+
+    /// The clients that live although the core hears nothing of them; none between two looks.
+    /// `is_reading`: whether the loop reads clients in this turn.
+    #[inline]
+    pub fn take_unread(&mut self, now_ms: i64, is_reading: bool) -> Vec<u32> {
+        let held = &mut self.held;
+        held.declined_ms = held.declined_ms.or(Some(now_ms)).filter(|_| !is_reading);
+        if held.deadline_ms().is_none_or(|due_ms| now_ms < due_ms) {
+            return Vec::new();
+        }
+        held.look_ms = now_ms + LOOK_MS;
+        let mut unread = self.look_at_held();
+        if let Some(since_ms) = self.held.declined_ms {
+            let is_unknown = now_ms - since_ms >= UNKNOWN_AFTER_MS;
+            let waiting = self.iter().filter(|(_, conn)| {
+                !conn.io.hung_up && (conn.has_work() || is_unknown && conn.place.is_lent())
+            });
+            unread.extend(waiting.map(|(slot, _)| slot));
+        }
+        unread
+    }
+
+    fn look_at_held(&mut self) -> Vec<u32> {
+        let mut unread = Vec::new();
+        for client @ (slot, _) in std::mem::take(&mut self.held.clients) {
+            let Some(conn) = find(&mut self.slots, client) else { continue };
+            let waits = !conn.choked && !conn.is_served() && (conn.io.readable || conn.backlog);
+            if (std::mem::take(&mut conn.is_heard) || waits) && !conn.io.hung_up {
+                unread.push(slot);
+            }
+            conn.rest_looks = conn.rest_looks.saturating_sub(1);
+            conn.in_held = !conn.closing && (!conn.is_served() || conn.is_within_frame());
+            if conn.in_held {
+                self.held.clients.push(client);
+            }
+            self.make_ready(slot);
+        }
+        unread
+    }
+}
