@@ -4,6 +4,7 @@
 mod client_replica;
 mod compatibility;
 mod core_determinism;
+mod core_limits;
 mod core_model;
 mod core_restart;
 mod fuzz_smoke;

@@ -25,3 +25,4 @@ mod apache_data;
 mod old_data;
 mod tls;
 mod io_threads;
+mod back_pressure;

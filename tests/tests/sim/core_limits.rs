@@ -1,0 +1,105 @@
+//! Limits apply to what a request expands to: its txn, or its reply.
+
+use zk_core::{Config, Effect};
+use zk_tests::drive::{Driver, Portrait, Stimulus, chaos};
+use zk_tests::raw::{Reply, request};
+use zk_tests::record;
+use zk_wire::{Acl, Code, Op};
+
+const LARGE: usize = 900_000;
+
+fn driver(config: Config) -> Driver {
+    let password_digest = Some((|bytes| format!("{bytes:x?}")) as fn(&[u8]) -> String);
+    let mut driver = Driver::new(Config { password_digest, ..config }, chaos::start());
+    (0..2).for_each(|conn| driver.connect(conn, 0));
+    driver.settle();
+    driver
+}
+
+fn send(driver: &mut Driver, conn: u32, op: Op, record: &[u8]) {
+    driver.step(&Stimulus::Frame(conn, request(1, op, record)));
+}
+
+fn call(driver: &mut Driver, op: Op, record: &[u8]) -> Code {
+    send(driver, 0, op, record);
+    driver.settle();
+    let (_, reply) = driver.sent.drain(..).next_back().unwrap();
+    Reply::parse(&reply).header.code
+}
+
+fn log_in(driver: &mut Driver, user: &str) -> Code {
+    call(driver, Op::AUTH, &record::auth("digest", user.as_bytes()))
+}
+
+#[test]
+fn identities_do_not_grow_a_txn_without_bound() {
+    let mut driver = driver(Config::default());
+    (0..500).for_each(|user| assert_eq!(log_in(&mut driver, &format!("{user}:p")), Code::OK));
+    let own = |entries: i32| (1..=entries).map(|n| Acl::new(n, "auth", "")).collect::<Vec<_>>();
+    let create = |entries| record::create_acl("/n", None, &own(entries), 2);
+    let before = Portrait::of_replica(&driver.replica).digest;
+    for (op, record) in [
+        (Op::MULTI, record::multi(&vec![(Op::CREATE, create(1)); 2_000])),
+        (Op::CREATE, create(2_000)),
+        (Op::SET_ACL, record::set_acl("/", &own(2_000), -1)),
+    ] {
+        assert_eq!(call(&mut driver, op, &record), Code::BAD_ARGUMENTS, "{op:?}");
+        assert!(driver.log.last().unwrap().1.len() < 100);
+    }
+    assert_eq!(Portrait::of_replica(&driver.replica).digest, before);
+    let fits = record::multi(&vec![(Op::CREATE, create(1)); 100]);
+    assert_eq!(call(&mut driver, Op::MULTI, &fits), Code::OK);
+    assert!(driver.log.last().unwrap().1.len() > 1 << 20);
+}
+
+/// Goal: a learner can send all identities of a client to its leader.
+#[test]
+fn identities_are_limited_in_number_and_length() {
+    for (name_bytes, accepted) in [(1, 1023), (20_000, 2)] {
+        let mut driver = driver(Config::default());
+        let user = |number| format!("{number}{}:p", "u".repeat(name_bytes));
+        let count = (0..5_000).take_while(|n| log_in(&mut driver, &user(*n)) == Code::OK).count();
+        assert_eq!(count, accepted);
+    }
+}
+
+#[test]
+fn a_multi_of_reads_has_a_bounded_reply() {
+    let mut driver = driver(Config::default());
+    call(&mut driver, Op::CREATE, &record::create("/a", &[0; LARGE], 0));
+    let reads =
+        |count| record::multi(&vec![(Op::GET_DATA, record::path_watch("/a", false)); count]);
+    assert_eq!(call(&mut driver, Op::MULTI_READ, &reads(30)), Code::OK);
+    send(&mut driver, 0, Op::MULTI_READ, &reads(400));
+    assert!(driver.effects.list.iter().any(|it| matches!(it, Effect::Refused { .. })));
+    assert_eq!(Reply::parse(&driver.sent[0].1).header.code, Code::BAD_ARGUMENTS);
+}
+
+/// Goal: wherever reads wait, and whoever makes their znode large, only a few are taken.
+#[test]
+fn reads_that_wait_count_with_their_replies() {
+    let [small, large] = [0, LARGE].map(|bytes| record::set_data("/", Some(&vec![0; bytes]), -1));
+    for case in ["large before", "own write", "another's write", "handshake", "throttle"] {
+        let throttle_requests_max = usize::from(case == "throttle");
+        let mut driver = driver(Config { throttle_requests_max, ..Config::default() });
+        send(&mut driver, u32::from(case != "own write"), Op::SET_DATA, &large);
+        if case == "large before" {
+            driver.settle();
+        }
+        let conn = if case == "handshake" { 2 } else { 0 };
+        match conn {
+            2 => driver.connect(conn, 0),
+            _ => send(&mut driver, conn, Op::SET_DATA, &record::set_data("/zookeeper", None, -1)),
+        }
+        let mut reads = 0;
+        while !driver.paused.contains(&conn) {
+            send(&mut driver, conn, Op::GET_DATA, &record::path_watch("/", false));
+            reads += 1;
+            assert!(reads <= 2, "{case}");
+        }
+        driver.settle();
+        let replies = driver.sent.iter().filter(|(_, reply)| reply.len() > LARGE).count();
+        assert_eq!((replies, driver.paused.len()), (reads, 0), "{case}");
+        assert_eq!(call(&mut driver, Op::SET_DATA, &small), Code::OK);
+    }
+}
