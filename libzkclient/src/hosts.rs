@@ -58,6 +58,15 @@ impl ConnectString {
             Some(at) => (&text[..at], &text[at..]),
             None => (text, ""),
         };
+        // Apache's clients take all of that for one path, and their data may be there by now.
+        if let Some((first, rest)) = chroot.split_once(',')
+            && rest.split(',').all(|part| part.find('/').is_some_and(|at| part[at..] == *first))
+        {
+            let why = format!(
+                "{text:?} has the chroot after each host; write {first} once, after the last one"
+            );
+            return Err(bad(why));
+        }
         let chroot = if chroot == "/" { "" } else { chroot };
         if !chroot.is_empty() {
             zk_wire::path::check(chroot).map_err(|e| bad(format!("chroot {chroot:?}: {e}")))?;
@@ -290,6 +299,9 @@ mod tests {
         assert_eq!(parsed("[::1]:3,::1"), [("::1".to_owned(), 3), ("::1".to_owned(), 2181)]);
         assert_eq!(ConnectString::parse("a:1/x/y").unwrap().chroot, "/x/y");
         assert_eq!(ConnectString::parse("a:1/").unwrap().chroot, "");
+        assert_eq!(ConnectString::parse("a:1/x,y").unwrap().chroot, "/x,y");
+        let refusal = ConnectString::parse("a:1/x,b:1/x, c/x").unwrap_err().to_string();
+        assert!(refusal.contains("write /x once"), "{refusal}");
     }
 
     #[test]

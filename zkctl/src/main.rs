@@ -56,6 +56,7 @@ mod setup;
 mod screen;
 mod top;
 mod ui;
+mod job;
 mod recipes;
 mod bench;
 mod args;

@@ -7,24 +7,20 @@
 //! session timeout may run for a moment after the next one has started. The fencing token
 //! `ZKCTL_TOKEN`, which grows with each holder, guards against that.
 
-use std::process::{Child, Command, ExitStatus};
+use std::process::ExitStatus;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use serde_json::json;
 use zkclient::recipes::{self, Held, Holding, Leader};
 
 use crate::conn::Conn;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
+use crate::job::Job;
 
 /// Most candidates that `elect --who` counts.
 const CANDIDATES_MAX: usize = 1000;
-
-/// How long a command may take to end after SIGTERM before it gets SIGKILL.
-const GRACE: Duration = Duration::from_secs(5);
 
 /// Poll interval for the running command.
 const LOOK: Duration = Duration::from_millis(50);
@@ -114,51 +110,24 @@ fn wait(
     })
 }
 
-fn spawn(command: &[String], envs: &[(&str, String)]) -> Result<Child> {
-    let mut process = Command::new(&command[0]);
-    process.args(&command[1..]).envs(envs.iter().map(|(name, value)| (name, value)));
-    process.spawn().map_err(|error| {
-        let code = if error.kind() == std::io::ErrorKind::NotFound { 127 } else { 126 };
-        Failure::new(code, format!("command {:?}: {error}", command[0]))
-    })
-}
-
-/// Sends SIGTERM to the command, and SIGKILL after [`GRACE`].
-fn end(child: &mut Child) -> Result<ExitStatus> {
-    let pid = Pid::from_raw(i32::try_from(child.id()).expect("a process id fits"));
-    // It may have ended by itself just now.
-    let _ = kill(pid, Signal::SIGTERM);
-    let deadline = Instant::now() + GRACE;
-    loop {
-        match child.try_wait()? {
-            Some(status) => return Ok(status),
-            None if Instant::now() >= deadline => {
-                let _ = child.kill();
-                return Ok(child.wait()?);
-            }
-            None => std::thread::sleep(LOOK),
-        }
-    }
-}
-
 /// Lets the command run as long as no other session can hold the lock.
 fn run(
     ctx: &Context<'_>,
     conn: &Conn,
     root: &str,
     won: &Acquired,
-    mut child: Child,
+    mut job: Job,
 ) -> Result<ExitStatus> {
     // The server expires a session after a full timeout of silence; the client notices a lost
     // connection after two thirds of it.
     let bearable = Duration::from_millis(conn.session_timeout_ms()) / 3;
     let mut suspect: Option<Instant> = None;
     loop {
-        if let Some(status) = child.try_wait()? {
+        if let Some(status) = job.status()? {
             return Ok(status);
         }
         if ctx.go_on().is_err() {
-            return end(&mut child);
+            return job.end();
         }
         let lost = match won.holding() {
             Holding::Held => {
@@ -169,7 +138,7 @@ fn run(
             Holding::Lost => true,
         };
         if lost {
-            end(&mut child)?;
+            job.end()?;
             let what = format!("{root}: lost, the command was ended; see zkctl health");
             return Err(Failure::new(exit::FAILED, what));
         }
@@ -194,7 +163,7 @@ fn hold(
     name: (&str, String),
 ) -> Result<()> {
     let envs = [name, ("ZKCTL_TOKEN", won.token().to_string())];
-    let ran = spawn(command, &envs).and_then(|child| run(ctx, conn, root, &won, child));
+    let ran = Job::start(command, &envs).and_then(|job| run(ctx, conn, root, &won, job));
     let released = won.release(root);
     let status = ran?;
     released?;
@@ -260,22 +229,5 @@ fn who(ctx: &mut Context<'_>, conn: &Conn, given: &str) -> Result<()> {
             "leader": value, "token": term, "candidates": candidates.len(),
         })),
         false => ctx.printer.line(&value),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_command_that_does_not_end_is_ended() {
-        let words = ["sh", "-c", "exit 3"].map(str::to_owned);
-        let status = spawn(&words, &[]).unwrap().wait().unwrap();
-        assert_eq!(code(status), 3);
-        let words = ["sleep", "60"].map(str::to_owned);
-        let status = end(&mut spawn(&words, &[]).unwrap()).unwrap();
-        assert_eq!(code(status), 128 + 15);
-        let none = spawn(&["/no/such/program".to_owned()], &[]).unwrap_err();
-        assert_eq!(none.exit, 127);
     }
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::contender::{Deadline, make_path, notifier};
+use super::contender::make_path;
+use super::waiting::{Deadline, Waiter, delete_later};
 use crate::calls::Mode;
 use crate::client::Client;
 use crate::error::{Error, Result};
@@ -40,7 +41,7 @@ impl Barrier {
 
     /// Sets the barrier; does nothing if it is already set.
     pub fn set(&self) -> Result<()> {
-        let deadline = Deadline::new(Some(Duration::from_secs(30)));
+        let deadline = Deadline::of_step();
         loop {
             match deadline.retry(|| self.client.create(&self.path, b"", Mode::Persistent)) {
                 Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => return Ok(()),
@@ -54,7 +55,7 @@ impl Barrier {
 
     /// Removes the barrier, which releases all waiting clients.
     pub fn remove(&self) -> Result<()> {
-        let deadline = Deadline::new(Some(Duration::from_secs(30)));
+        let deadline = Deadline::of_step();
         match deadline.retry(|| self.client.delete(&self.path, -1)) {
             Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
             Err(error) => Err(error),
@@ -66,12 +67,12 @@ impl Barrier {
     pub fn wait(&self, wait: Option<Duration>) -> Result<bool> {
         let deadline = Deadline::new(wait);
         loop {
-            let (watcher, events) = notifier();
-            match deadline.retry(|| self.client.exists_w(&self.path, watcher.clone())) {
+            let mut waiter = Waiter::new(&self.client, deadline);
+            match waiter.exists(&self.path) {
                 Err(Error::Server(Code::NO_NODE)) => return Ok(true),
                 result => drop(result?),
             }
-            if !deadline.wait(&events) {
+            if !waiter.wait() {
                 return Ok(false);
             }
         }
@@ -128,39 +129,36 @@ impl DoubleBarrier {
     /// Enters, and waits until enough participants have. On timeout it leaves again and returns
     /// false.
     pub fn enter(&self, wait: Option<Duration>) -> Result<bool> {
-        let deadline = Deadline::new(wait);
+        let entered = self.wait_inside(Deadline::new(wait));
+        match entered {
+            Ok(true) => {}
+            Ok(false) => self.go(Deadline::of_step())?,
+            Err(_) => delete_later(&self.client, vec![self.own.clone()]),
+        }
+        entered
+    }
+
+    fn wait_inside(&self, deadline: Deadline) -> Result<bool> {
         make_path(&self.client, &self.dir)?;
         let ready = format!("{}/{READY}", self.dir);
-        let (watcher, events) = notifier();
-        let open = match deadline.retry(|| self.client.exists_w(&ready, watcher.clone())) {
-            Ok(_) => true,
-            Err(Error::Server(Code::NO_NODE)) => false,
-            Err(error) => return Err(error),
+        // The names are fixed, so a retry after a lost reply finds its own znode.
+        let create = |path| match deadline.retry(|| self.client.create(path, b"", Mode::Ephemeral))
+        {
+            Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => Ok(()),
+            Err(error) => Err(error),
         };
-        // The name is unique, so a retry after a lost reply finds our own znode.
-        match deadline.retry(|| self.client.create(&self.own, b"", Mode::Ephemeral)) {
-            Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => {}
-            Err(error) => return Err(error),
-        }
-        if open {
-            return Ok(true);
-        }
-        if self.inside(deadline)? >= self.count {
-            match deadline.retry(|| self.client.create(&ready, b"", Mode::Ephemeral)) {
-                Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => return Ok(true),
-                Err(error) => return Err(error),
-            }
-        }
+        create(&self.own)?;
         loop {
-            if !deadline.wait(&events) {
-                self.go(deadline)?;
-                return Ok(false);
-            }
-            // The event may be a change of the session's state.
-            match deadline.retry(|| self.client.exists(&ready, false)) {
-                Ok(_) => return Ok(true),
+            let mut waiter = Waiter::new(&self.client, deadline);
+            match waiter.exists(&ready) {
                 Err(Error::Server(Code::NO_NODE)) => {}
-                Err(error) => return Err(error),
+                found => return found.map(|_| true),
+            }
+            if self.inside(deadline)? >= self.count {
+                return create(&ready).map(|()| true);
+            }
+            if !waiter.wait() {
+                return Ok(false);
             }
         }
     }
@@ -168,7 +166,10 @@ impl DoubleBarrier {
     fn go(&self, deadline: Deadline) -> Result<()> {
         match deadline.retry(|| self.client.delete(&self.own, -1)) {
             Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
-            Err(error) => Err(error),
+            Err(error) => {
+                delete_later(&self.client, vec![self.own.clone()]);
+                Err(error)
+            }
         }
     }
 
@@ -177,9 +178,8 @@ impl DoubleBarrier {
         let deadline = Deadline::new(wait);
         self.go(deadline)?;
         loop {
-            let (watcher, events) = notifier();
-            let names = match deadline.retry(|| self.client.children_w(&self.dir, watcher.clone()))
-            {
+            let mut waiter = Waiter::new(&self.client, deadline);
+            let names = match waiter.children(&self.dir) {
                 // The last participant has left, and the container was deleted.
                 Err(Error::Server(Code::NO_NODE)) => return Ok(true),
                 names => names?,
@@ -187,7 +187,7 @@ impl DoubleBarrier {
             if names.iter().all(|name| name == READY) {
                 return Ok(true);
             }
-            if !deadline.wait(&events) {
+            if !waiter.wait() {
                 return Ok(false);
             }
         }

@@ -57,6 +57,7 @@ type Listener = Box<dyn Fn(&CacheEvent) + Send + Sync>;
 pub struct Cache {
     shared: Arc<Shared>,
     watcher: Watcher,
+    observer: Watcher,
 }
 
 struct Shared {
@@ -267,8 +268,16 @@ impl Cache {
         });
         // The watch is set before the first read, so that no change is missed.
         client.watch(path, AddWatchMode::PersistentRecursive, watcher.clone())?;
+        // Only an observer learns of a close.
+        let weak = Arc::downgrade(&shared);
+        let observer = Watcher::new(move |event| {
+            if let (WatchEvent::Session(State::Closed), Some(shared)) = (event, weak.upgrade()) {
+                shared.fail(Error::Closing);
+            }
+        });
+        client.observe(observer.clone());
         shared.read_all();
-        Ok(Cache { shared, watcher })
+        Ok(Cache { shared, watcher, observer })
     }
 
     /// Waits until the whole subtree was read, for at most `wait`. Returns false on timeout.
@@ -335,5 +344,6 @@ impl Drop for Cache {
         self.shared.copy().closed = true;
         let Shared { client, root, .. } = &*self.shared;
         client.unwatch_later(root, AddWatchMode::PersistentRecursive, &self.watcher);
+        client.unobserve(&self.observer);
     }
 }

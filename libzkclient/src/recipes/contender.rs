@@ -4,66 +4,17 @@
 //! share a lock. The id is chosen before the znode is created. If the connection is lost before the
 //! reply, the id identifies the znode that may have been created.
 
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
-
 use zk_wire::Code;
 
-use crate::calls::Mode;
-use crate::client::{Client, Watcher};
+use super::waiting::{Deadline, delete_later, is_lost};
+use crate::calls::{self, Mode};
+use crate::client::Client;
 use crate::error::{Error, Result};
-
-/// How long a recipe waits between two attempts after a lost connection, in ms.
-const RETRY_MS: u64 = 50;
-
-/// The deadline of a wait; `None` for no limit.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Deadline(Option<Instant>);
-
-impl Deadline {
-    pub(super) fn new(wait: Option<Duration>) -> Deadline {
-        Deadline(wait.map(|wait| Instant::now() + wait))
-    }
-
-    pub(super) fn is_over(self) -> bool {
-        self.0.is_some_and(|end| Instant::now() >= end)
-    }
-
-    /// Waits for a notification; returns false on timeout.
-    pub(super) fn wait(self, events: &Receiver<()>) -> bool {
-        match self.0 {
-            None => events.recv().is_ok(),
-            Some(end) => events.recv_timeout(end.saturating_duration_since(Instant::now())).is_ok(),
-        }
-    }
-
-    /// Retries a call after each lost connection, until the deadline. `call` must be idempotent.
-    pub(super) fn retry<T>(self, mut call: impl FnMut() -> Result<T>) -> Result<T> {
-        loop {
-            match call() {
-                Err(Error::ConnectionLoss { .. }) if !self.is_over() => {
-                    std::thread::sleep(Duration::from_millis(RETRY_MS));
-                }
-                result => return result,
-            }
-        }
-    }
-}
-
-/// A watcher that sends a notification for every event, and the receiver for it.
-pub(super) fn notifier() -> (Watcher, Receiver<()>) {
-    let (send, events): (Sender<()>, _) = channel();
-    let watcher = Watcher::new(move |_| {
-        // The receiver is gone once the wait is over.
-        let _ = send.send(());
-    });
-    (watcher, events)
-}
 
 /// Creates a path as a container, if the server has containers, and its ancestors as persistent
 /// znodes.
 pub(super) fn make_path(client: &Client, path: &str) -> Result<()> {
-    let deadline = Deadline::new(Some(Duration::from_secs(30)));
+    let deadline = Deadline::of_step();
     let make = |path: &str, mode| deadline.retry(|| client.create(path, b"", mode));
     let ends = path.match_indices('/').map(|(at, _)| at).skip(1).chain([path.len()]);
     for end in ends.filter(|end| *end > 1) {
@@ -147,29 +98,29 @@ impl OwnNode {
         data: &[u8],
         deadline: Deadline,
     ) -> Result<OwnNode> {
-        let id = id();
-        let mut maybe = false;
-        loop {
+        let (id, mut maybe) = (id(), false);
+        let asked = format!("{dir}/_c_{id}-{label}-");
+        let taken = deadline.retry(|| {
             if maybe && let Some(node) = OwnNode::find(client, dir, &id)? {
                 return Ok(node);
             }
-            let asked = format!("{dir}/_c_{id}-{label}-");
-            match client.create(&asked, data, Mode::EphemeralSequential) {
-                Ok((path, stat)) => return Ok(OwnNode::at(path, stat.czxid, stat.ephemeral_owner)),
-                Err(Error::ConnectionLoss { maybe_executed }) if !deadline.is_over() => {
-                    maybe |= maybe_executed;
-                    std::thread::sleep(Duration::from_millis(RETRY_MS));
-                }
-                Err(Error::Server(Code::NO_NODE)) => make_path(client, dir)?,
-                Err(error) => {
-                    // The znode may exist anyway, and must not stay until the session ends.
-                    if error.maybe_executed() {
-                        OwnNode::forget_later(client, dir, &id);
+            loop {
+                match client.create(&asked, data, Mode::EphemeralSequential) {
+                    Ok((path, stat)) => {
+                        return Ok(OwnNode::at(path, stat.czxid, stat.ephemeral_owner));
                     }
-                    return Err(error);
+                    Err(Error::Server(Code::NO_NODE)) => make_path(client, dir)?,
+                    Err(error) => {
+                        maybe |= error.maybe_executed();
+                        return Err(error);
+                    }
                 }
             }
+        });
+        if taken.is_err() && maybe {
+            forget_later(client, dir.to_owned(), id);
         }
+        taken
     }
 
     fn at(path: String, czxid: i64, session: i64) -> OwnNode {
@@ -193,43 +144,47 @@ impl OwnNode {
                 }
                 Ok(None)
             }
-            Err(Error::ConnectionLoss { .. } | Error::Server(Code::NO_NODE)) => Ok(None),
+            Err(Error::Server(Code::NO_NODE)) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    fn forget_later(client: &Client, dir: &str, id: &str) {
-        if let Ok(Some(node)) = OwnNode::find(client, dir, id) {
-            node.leave_later(client);
-        }
-    }
-
-    /// Leaves the line; succeeds if the znode is already gone.
+    /// Leaves the line; succeeds if the znode is already gone. After an error it goes on trying.
     pub(super) fn leave(&self, client: &Client) -> Result<()> {
-        let deadline = Deadline::new(Some(Duration::from_secs(30)));
-        match deadline.retry(|| client.delete(&self.path, -1)) {
+        match Deadline::of_step().retry(|| client.delete(&self.path, -1)) {
             Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
-            Err(error) => Err(error),
+            Err(error) => {
+                self.leave_later(client);
+                Err(error)
+            }
         }
     }
 
-    /// Leaves the line without waiting. The request is queued until there is a connection; the end
-    /// of the session removes the znode in any case.
+    /// Leaves the line without waiting.
     pub(super) fn leave_later(&self, client: &Client) {
-        delete_with_retry(client.clone(), self.path.clone());
+        delete_later(client, vec![self.path.clone()]);
     }
 }
 
-/// Deletes a znode, and retries from the completion after each lost connection.
-fn delete_with_retry(client: Client, path: String) {
-    let inside = client.clone();
-    let retry_path = path.clone();
-    let call = crate::calls::delete(&path, -1);
-    // This fails only if the session has ended, which removes the znode too.
-    let _ = client.start_with(call, None, 0, move |done| {
-        if let Err(Error::ConnectionLoss { .. }) = done {
-            delete_with_retry(inside, retry_path);
+/// Deletes the znode with this id, if there is one, without waiting. It must not stay until the session
+/// ends, so a search that is lost is repeated.
+fn forget_later(client: &Client, dir: String, id: String) {
+    let (again, listed) = (client.clone(), dir.clone());
+    // These fail only if the session has ended. A server that lags behind may not show the znode yet.
+    let _ = client.start_with(calls::sync(&listed), None, 0, move |synced| {
+        if synced.is_err_and(|error| is_lost(&error)) {
+            return forget_later(&again, dir, id);
         }
+        let (client, listed) = (again.clone(), dir.clone());
+        let _ =
+            client.start_with(calls::children(&listed, false), None, 0, move |names| match names {
+                Ok(names) => {
+                    let own = names.into_iter().filter(|name| name.contains(&id));
+                    own.for_each(|name| delete_later(&again, vec![format!("{dir}/{name}")]));
+                }
+                Err(error) if is_lost(&error) => forget_later(&again, dir, id),
+                Err(_) => {}
+            });
     });
 }
 

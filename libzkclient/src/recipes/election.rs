@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::contender::{Deadline, line};
+use super::contender::line;
 use super::lock::{Held, Holding, Lock};
+use super::waiting::Deadline;
 use crate::client::Client;
 use crate::error::{Error, Result};
 
@@ -56,7 +57,7 @@ impl Election {
 
     /// Name and term of the first candidates, the leader first.
     pub fn candidates(&self, max: usize) -> Result<Vec<(Vec<u8>, i64)>> {
-        let deadline = Deadline::new(Some(Duration::from_secs(30)));
+        let deadline = Deadline::of_step();
         let line = match deadline.retry(|| line(&self.client, &self.dir)) {
             Err(Error::Server(Code::NO_NODE)) => return Ok(Vec::new()),
             line => line?,

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::contender::{Contender, Deadline, OwnNode, in_order, line, notifier};
+use super::contender::{Contender, OwnNode, in_order, line};
+use super::waiting::{Deadline, Waiter, is_lost};
 use crate::client::{Client, Watcher};
 use crate::error::{Error, Result};
 use crate::state::{State, WatchEvent};
@@ -101,12 +102,14 @@ fn watch_own(client: Client, path: String, gone: Arc<AtomicBool>) {
         WatchEvent::Node { .. } => watch_own(again.clone(), node.clone(), deleted.clone()),
         WatchEvent::Session(_) => {}
     });
-    let call = crate::calls::exists(&path, true);
+    let (again, node) = (client.clone(), path.clone());
+    // Unlike exists, this leaves no watch if the znode is gone.
+    let call = crate::calls::get(&path, true);
     // This fails only if the session has ended, which `holding` detects.
-    let _ = client.start_with(call, Some(watcher), 0, move |stat| {
-        if matches!(stat, Err(Error::Server(Code::NO_NODE))) {
-            gone.store(true, Ordering::Release);
-        }
+    let _ = client.start_with(call, Some(watcher), 0, move |found| match found {
+        Err(Error::Server(Code::NO_NODE)) => gone.store(true, Ordering::Release),
+        Err(error) if is_lost(&error) => watch_own(again, node, gone),
+        _ => {}
     });
 }
 
@@ -154,26 +157,26 @@ fn wait_turn(
         let Some(at) = line.iter().position(|contender| contender.name == node.name) else {
             return Err(lost(client, node));
         };
-        let (watcher, events) = notifier();
+        let mut waiter = Waiter::new(client, deadline);
         match blocker(&line, at) {
             Blocker::Nothing => return Ok(true),
             _ if deadline.is_over() => return Ok(false),
             Blocker::One(name) => {
                 let path = format!("{dir}/{name}");
-                match deadline.retry(|| client.exists_w(&path, watcher.clone())) {
+                match waiter.exists(&path) {
                     Err(Error::Server(Code::NO_NODE)) => continue,
                     result => drop(result?),
                 }
             }
             Blocker::AnyEarlier => {
                 // The watch is set together with this list, so any later departure triggers it.
-                let names = deadline.retry(|| client.children_w(dir, watcher.clone()))?;
+                let names = waiter.children(dir)?;
                 if in_order(names) != line {
                     continue;
                 }
             }
         }
-        if !deadline.wait(&events) {
+        if !waiter.wait() {
             return Ok(false);
         }
     }

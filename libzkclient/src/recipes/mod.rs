@@ -1,12 +1,13 @@
 //! Common patterns on ZooKeeper: locks, elections, queues, barriers, counters, and a cache of a
 //! subtree.
 //!
-//! All of them block and use only the public API. Each type documents what happens when a process
+//! All of them block. Each type documents what happens when a process
 //! dies, a connection is lost or a session expires. Each holder gets a *fencing token*: a number
 //! that grows with every holder. A resource that remembers the largest token it has seen, and
 //! refuses smaller ones, is safe even from a holder that was paused for longer than its session
 //! timeout and does not know that it has lost.
 
+mod waiting;
 mod contender;
 mod lock;
 mod election;

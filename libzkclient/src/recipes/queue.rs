@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use zk_wire::{Acl, Code};
 
-use super::contender::{Deadline, id, make_path, notifier};
+use super::contender::{id, make_path};
+use super::waiting::{Deadline, Waiter, delete_later};
 use crate::calls::Mode;
 use crate::client::Client;
 use crate::error::{Error, Result};
@@ -84,7 +85,7 @@ impl Queue {
     /// A queue is not a container: it would vanish whenever it is empty.
     fn make(&self, path: &str) -> Result<()> {
         make_path(&self.client, zk_wire::path::parent(path).unwrap_or_default())?;
-        match self.client.create(path, b"", Mode::Persistent) {
+        match Deadline::of_step().retry(|| self.client.create(path, b"", Mode::Persistent)) {
             Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -114,8 +115,9 @@ impl Queue {
     /// Takes the first item off the queue; waits for one for at most `wait` (`None`: no limit). At
     /// most once: see [`Queue`].
     pub fn take(&self, wait: Option<Duration>) -> Result<Option<Vec<u8>>> {
-        self.first(wait, |path, _| {
-            let (data, stat) = match self.client.get(path, false) {
+        let deadline = Deadline::new(wait);
+        self.first(deadline, |path, _| {
+            let (data, stat) = match deadline.retry(|| self.client.get(path, false)) {
                 Err(Error::Server(Code::NO_NODE)) => return Ok(None),
                 result => result?,
             };
@@ -130,11 +132,17 @@ impl Queue {
     /// Claims the first unclaimed item; waits for one for at most `wait`. At least once: see
     /// [`Queue`].
     pub fn claim(&self, wait: Option<Duration>) -> Result<Option<Claimed>> {
-        let own = id();
-        self.first(wait, |path, claims| self.try_claim(path, &own, claims))
+        let (own, deadline) = (id(), Deadline::new(wait));
+        self.first(deadline, |path, claims| self.try_claim(path, &own, claims, deadline))
     }
 
-    fn try_claim(&self, path: &str, own: &str, claims: &[String]) -> Result<Option<Claimed>> {
+    fn try_claim(
+        &self,
+        path: &str,
+        own: &str,
+        claims: &[String],
+        deadline: Deadline,
+    ) -> Result<Option<Claimed>> {
         let (name, folder) = (zk_wire::path::name(path), format!("{}/{CLAIMS}", self.dir));
         let from = &claims[claims.partition_point(|other| other.as_str() < name)..];
         if from.first().is_some_and(|other| other == name) {
@@ -150,57 +158,71 @@ impl Queue {
         // The check prevents a stale claim on an item that is already done.
         let mut writes = vec![Write::Check(path, -1), create(&claim), create(&proof)];
         writes.extend(stale.iter().map(|path| Write::Delete(path, -1)));
-        match self.client.multi(&writes)?[..] {
-            [Outcome::Failed(_), Outcome::Failed(Code::NO_NODE), ..] => {
-                self.make(&folder)?;
-                return self.try_claim(path, own, claims);
-            }
-            [Outcome::Checked, Outcome::Created(..), ..] => {}
-            _ => return Ok(None),
-        }
-        // From here on an error drops the claim, which returns the item to the queue.
+        // From here on an error drops the claim, which returns the item to the queue if it was made.
         let mut claimed = Claimed {
             client: self.client.clone(),
             entry: path.to_owned(),
-            claim: Some([proof.clone(), claim]),
+            claim: Some([proof.clone(), claim.clone()]),
             token: 0,
             data: Vec::new(),
         };
-        claimed.data = self.client.get(path, false)?.0.unwrap_or_default();
-        claimed.token = self.client.exists(&proof, false)?.czxid;
+        let mut attempts = 0;
+        let outcomes = deadline.retry(|| {
+            attempts += 1;
+            self.client.multi(&writes)
+        })?;
+        let is_refused = attempts == 1 && outcomes.first() != Some(&Outcome::Checked);
+        // After a lost reply the claim is refused for being there; the proof shows whose it is.
+        let proven = match is_refused {
+            true => Err(Error::Server(Code::NO_NODE)),
+            false => deadline.retry(|| self.client.exists(&proof, false)),
+        };
+        if let Err(Error::Server(Code::NO_NODE)) = proven {
+            claimed.claim = None;
+            let [Outcome::Failed(_), Outcome::Failed(Code::NO_NODE), ..] = outcomes[..] else {
+                return Ok(None);
+            };
+            self.make(&folder)?;
+            return self.try_claim(path, own, claims, deadline);
+        }
+        claimed.token = proven?.czxid;
+        claimed.data = deadline.retry(|| self.client.get(path, false))?.0.unwrap_or_default();
         Ok(Some(claimed))
     }
 
     /// Tries the items in order. `attempt` gets a path and the sorted children of `CLAIMS`.
     fn first<T>(
         &self,
-        wait: Option<Duration>,
+        deadline: Deadline,
         attempt: impl Fn(&str, &[String]) -> Result<Option<T>>,
     ) -> Result<Option<T>> {
-        let deadline = Deadline::new(wait);
         loop {
-            let (watcher, events) = notifier();
-            let claims = format!("{}/{CLAIMS}", self.dir);
+            let mut waiter = Waiter::new(&self.client, deadline);
             // The watches are set before the attempts, so that no later change is missed. A claim
             // that ends frees its item.
-            let mut claims = match self.client.children_w(&claims, watcher.clone()) {
-                Err(Error::Server(Code::NO_NODE)) => Vec::new(),
-                claims => claims?,
+            let claims = match waiter.children(&format!("{}/{CLAIMS}", self.dir)) {
+                Err(Error::Server(Code::NO_NODE)) => None,
+                claims => Some(claims?),
             };
-            claims.sort();
-            let names = match self.client.children_w(&self.dir, watcher.clone()) {
+            let names = match waiter.children(&self.dir) {
                 Err(Error::Server(Code::NO_NODE)) => {
                     self.make(&self.dir)?;
                     continue;
                 }
                 names => names?,
             };
+            if claims.is_none() && names.iter().any(|name| name == CLAIMS) {
+                // It was created between the two lists, and is not watched.
+                continue;
+            }
+            let mut claims = claims.unwrap_or_default();
+            claims.sort();
             for name in Queue::entries(names) {
                 if let Some(found) = attempt(&format!("{}/{name}", self.dir), &claims)? {
                     return Ok(Some(found));
                 }
             }
-            if deadline.is_over() || !deadline.wait(&events) {
+            if !waiter.wait() {
                 return Ok(None);
             }
         }
@@ -250,10 +272,8 @@ impl Claimed {
 
 impl Drop for Claimed {
     fn drop(&mut self) {
-        if let Some(paths) = &self.claim {
-            let writes = paths.each_ref().map(|path| Write::Delete(path, -1));
-            // This fails only if the session has ended, which removes the claim too.
-            let _ = self.client.start(crate::multi::multi(&writes), |_| ());
+        if let Some(paths) = self.claim.take() {
+            delete_later(&self.client, paths.into());
         }
     }
 }

@@ -260,6 +260,8 @@ pub struct Session<T, W> {
     waiting: VecDeque<Pending<T, W>>,
     /// The frames of `waiting`, concatenated.
     queued: Vec<u8>,
+    /// The number and the bytes of those in `waiting` that were given up, and are never sent.
+    given_up: (usize, usize),
     auths: Vec<Auth<T>>,
     /// Indices into `auths`, in the order of the packets that have no answer.
     auth_pending: VecDeque<usize>,
@@ -306,6 +308,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             pending: VecDeque::new(),
             waiting: VecDeque::new(),
             queued: Vec::new(),
+            given_up: (0, 0),
             auths: Vec::new(),
             auth_pending: VecDeque::new(),
             watches: Watches::default(),
@@ -361,7 +364,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Requests without an answer, sent or not.
     pub fn outstanding(&self) -> usize {
-        self.pending.len() + self.waiting.len()
+        self.pending.len() + self.waiting.len() - self.given_up.0
     }
 
     /// The next action to carry out.

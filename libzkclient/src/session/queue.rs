@@ -112,7 +112,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if self.outstanding() >= self.config.pending_max {
             return Err(Error::Busy { limit: "pending_max", max: self.config.pending_max });
         }
-        let bytes = self.out.len() - self.out_at + self.queued.len();
+        let bytes = self.out.len() - self.out_at + self.queued.len() - self.given_up.1;
         if bytes >= self.config.queued_bytes_max {
             let max = self.config.queued_bytes_max;
             return Err(Error::Busy { limit: "queued_bytes_max", max });
@@ -155,8 +155,24 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
+    fn drop_given_up(&mut self) {
+        let (mut from, mut to) = (0, 0);
+        self.waiting.retain(|pending| {
+            let frame = from..from + pending.bytes as usize;
+            from = frame.end;
+            if pending.done.is_some() {
+                self.queued.copy_within(frame, to);
+                to += pending.bytes as usize;
+            }
+            pending.done.is_some()
+        });
+        self.queued.truncate(to);
+        self.given_up = (0, 0);
+    }
+
     /// Sends the requests that have waited for a connection.
     pub(super) fn send_waiting(&mut self, now_ms: u64) {
+        self.drop_given_up();
         if self.waiting.is_empty() {
             return;
         }
@@ -202,7 +218,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     pub(super) fn fail_waiting(&mut self, error: &impl Fn(bool) -> Error) {
-        self.queued = Vec::new();
+        (self.queued, self.given_up) = (Vec::new(), (0, 0));
         for pending in std::mem::take(&mut self.waiting) {
             forget_deadline(&mut self.deadlines, &pending);
             if let Some(done) = pending.done {
@@ -247,13 +263,17 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     pub(super) fn give_up(&mut self, seq: u64, error: impl Fn(bool, u64) -> Error) -> bool {
         if let Ok(at) = self.waiting.binary_search_by_key(&seq, |pending| pending.seq) {
-            let before: usize = self.waiting.iter().take(at).map(|p| p.bytes as usize).sum();
-            let pending = self.waiting.remove(at).expect("found above");
-            self.queued.drain(before..before + pending.bytes as usize);
-            forget_deadline(&mut self.deadlines, &pending);
-            let done = pending.done.expect("what waits has somebody who waits for it");
+            let pending = &mut self.waiting[at];
+            let Some(done) = pending.done.take() else { return false };
+            pending.watch = None;
+            self.given_up = (self.given_up.0 + 1, self.given_up.1 + pending.bytes as usize);
+            forget_deadline(&mut self.deadlines, pending);
             let error = error(false, pending.submitted_ms);
             self.outcomes.push(Outcome::Failed { done, error });
+            // Only when they are the larger half, so that each costs about its own bytes.
+            if 2 * self.given_up.1 > self.queued.len() {
+                self.drop_given_up();
+            }
             return true;
         }
         // Internal requests have no ticket and come before all others, except for the close, which

@@ -304,6 +304,21 @@ fn a_goodbye_without_an_answer_has_an_end() {
 }
 
 #[test]
+fn calls_that_are_given_up_are_moved_out_in_bulk_and_never_sent() {
+    let mut session = opened(Config::default(), &[1]);
+    let tickets: Vec<_> = (1..=100).map(|done| get(&mut session, 0, "/a", done)).collect();
+    let bytes = session.queued.len();
+    for (at, ticket) in tickets.iter().enumerate().filter(|(at, _)| at % 10 != 9) {
+        assert!(session.cancel(*ticket) && !session.cancel(*ticket));
+        assert!(at > 50 || session.queued.len() == bytes, "{at}");
+    }
+    assert!(session.outstanding() == 10 && session.queued.len() <= bytes / 5);
+    assert_eq!(outcomes(&mut session).len(), 90);
+    handshake(&mut session, 1, 5);
+    assert_eq!(sent(&mut session), (1..=10).map(|n| (10 * n, Op::GET_DATA)).collect::<Vec<_>>());
+}
+
+#[test]
 fn deadlines_and_cancellations_end_a_call_once() {
     let mut session = opened(Config::default(), &[1]);
     let extra = || Extra { deadline_ms: 50, watch: None };

@@ -3,5 +3,6 @@
 mod calls;
 mod examples;
 mod futures;
+mod lost_messages;
 mod recipes;
 mod secure;

@@ -70,3 +70,27 @@ fn only_one_holds_a_lock_at_a_time() {
         assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{ran:?}");
     }
 }
+
+#[test]
+fn all_processes_of_a_command_end_with_its_lock() {
+    let (server, home) = (server(Kind::Ours), zk_tests::scratch::Scratch::new("lock"));
+    let (address, file) = (server.address().to_string(), home.path().join("pids"));
+    // A child, and an orphan in a session of its own that ignores SIGTERM.
+    let script = format!(
+        "(trap '' TERM; setsid sleep 60 & echo $! >> {0}); sleep 60 & echo $! >> {0}; wait",
+        file.display()
+    );
+    let holder = spawn(&address, &["lock", "/l", "--", "sh", "-c", &script]);
+    let pids = || std::fs::read_to_string(&file).unwrap_or_default();
+    wait::until("both run", || pids().lines().count() == 2);
+    let waiting = spawn(&address, &["lock", "/l", "--", "true"]);
+    wait::until("another waits", || good(&server, &["ls", "/l"]).lines().count() == 2);
+    signal(&waiting, "TERM");
+    assert_ne!(ended(waiting).exit, 0);
+    good(&server, &["rm", "-R", "/l"]);
+    assert_eq!(ended(holder).exit, 1);
+    for pid in pids().lines() {
+        let line = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        assert!(line.is_empty(), "{pid} still runs");
+    }
+}
