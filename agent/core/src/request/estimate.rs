@@ -27,12 +27,17 @@ pub struct Estimate<'a> {
 }
 
 impl Estimate<'_> {
-    /// The bytes of the reply, without its parts of a fixed size.
+    /// Whether the size of an operation's reply depends on the state.
+    #[inline]
+    pub fn varies(op: Op) -> bool {
+        let of_znode =
+            matches!(op, Op::GET_DATA | Op::GET_CHILDREN | Op::GET_CHILDREN2 | Op::GET_ACL);
+        of_znode || matches!(op, Op::MULTI_READ | Op::GET_EPHEMERALS | Op::WHO_AM_I)
+    }
+
+    /// The bytes of such a reply, without its parts of a fixed size.
     pub fn of(&self, op: Op, mut body: Reader<'_>) -> usize {
         match op {
-            Op::GET_DATA | Op::GET_CHILDREN | Op::GET_CHILDREN2 | Op::GET_ACL => {
-                self.of_znode(op, decode_path(&mut body).ok().flatten().as_deref())
-            }
             Op::MULTI_READ => {
                 let mut subs = SubRequests::new(body);
                 let of = |sub: SubRequest<'_>| match sub {
@@ -45,7 +50,7 @@ impl Estimate<'_> {
                 self.tree.owned_by(self.session).0 * PATH_BYTES + self.write_bytes
             }
             Op::WHO_AM_I => IDS_BYTES,
-            _ => 0,
+            _ => self.of_znode(op, decode_path(&mut body).ok().flatten().as_deref()),
         }
     }
 

@@ -128,6 +128,7 @@ impl Preparer<'_> {
     }
 
     /// Refuses to add so many bytes to the txn that a member could not read it.
+    #[inline]
     fn check_size(&mut self, out: &[u8], bytes: usize) -> Prepared {
         self.is_too_large |= out.len() + bytes > self.end_max;
         if self.is_too_large { Err(Code::BAD_ARGUMENTS) } else { Ok(()) }

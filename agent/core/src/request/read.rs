@@ -13,7 +13,7 @@ use zk_wire::{Code, DecodeError, Id, Op, Writer, Zxid, frame, header, perms};
 
 use crate::config::Config;
 use crate::ids::ConnId;
-use crate::session::auth::{Permits, user_of};
+use crate::session::auth::{Permits, permitted, user_of};
 use crate::tree::watch_table::mark;
 use crate::tree::{DataTree, WatchTable};
 
@@ -64,8 +64,8 @@ pub struct Read<'a> {
     pub conn: ConnId,
     /// The caller's session.
     pub session: i64,
-    /// What the caller was found to be permitted.
-    pub permits: Permits,
+    /// Within a multi: what the caller was found to be permitted.
+    pub permits: Option<&'a mut Permits>,
 }
 
 fn some_path(path: Option<Cow<'_, str>>) -> Result<Cow<'_, str>, Refused> {
@@ -129,17 +129,23 @@ impl Read<'_> {
                 out.put_int(0);
                 Ok(())
             }
-            Op::MULTI_READ => self.multi_read(reader, out),
+            Op::MULTI_READ => {
+                let permits = Some(&mut Permits::default());
+                Read { watches: self.watches, cache: self.cache, permits, ..*self }
+                    .multi_read(reader, out)
+            }
             other => unreachable!("{other:?} is no read"),
         }
     }
 
+    #[inline]
     fn permit(&mut self, number: u32, wanted: i32) -> Answer {
-        let acl = self.tree.node(number).acl;
-        match self.permits.check(self.config, &self.tree.acls, acl, wanted, self.ids) {
-            true => Ok(()),
-            false => Err(Refused::with(Code::NO_AUTH)),
-        }
+        let (acls, acl) = (&self.tree.acls, self.tree.node(number).acl);
+        let is_permitted = match &mut self.permits {
+            Some(permits) => permits.check(self.config, acls, acl, wanted, self.ids),
+            None => permitted(self.config, acls, acl, wanted, self.ids),
+        };
+        if is_permitted { Ok(()) } else { Err(Refused::with(Code::NO_AUTH)) }
     }
 
     /// A znode that exists and that the caller may read.

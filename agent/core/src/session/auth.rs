@@ -111,14 +111,19 @@ impl Permits {
         wanted: i32,
         ids: &[Id],
     ) -> bool {
-        let check = || permitted(config, acls, acl, wanted, ids);
         if acl == OPEN || acls.list(acl).len().max(ids.len()) <= FEW {
-            return check();
+            return permitted(config, acls, acl, wanted, ids);
         }
-        *self.0.get_or_insert_default().entry((acl, wanted)).or_insert_with(check)
+        self.remembered((acl, wanted), &|| permitted(config, acls, acl, wanted, ids))
+    }
+
+    #[cold]
+    fn remembered(&mut self, key: (u32, i32), check: &dyn Fn() -> bool) -> bool {
+        *self.0.get_or_insert_default().entry(key).or_insert_with(check)
     }
 }
 
+#[inline(never)]
 fn permitted_by(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) -> bool {
     if list.len().min(ids.len()) > FEW && is_provided(config, "digest") {
         // Only digests come in numbers, and they match by equality.

@@ -71,9 +71,13 @@ fn may_read_now(conn: &Conn) -> bool {
 }
 
 /// The bytes that the reply to a waiting request is expected to have.
+#[inline]
 pub(super) fn expect(conn: &mut Conn, pipeline: &Pipeline, frame: &Frame<'_>) -> usize {
     if is_write(frame.header.op) {
         conn.note_write(frame.bytes.len());
+    }
+    if !Estimate::varies(frame.header.op) {
+        return 0;
     }
     let write_bytes = conn.write_bytes.max(pipeline.pending().largest_bytes());
     let estimate = Estimate { tree: pipeline.tree(), session: conn.session, write_bytes };
@@ -215,7 +219,7 @@ impl Clients {
             ids: &conn.ids,
             conn: id,
             session: conn.session,
-            permits: Default::default(),
+            permits: None,
         };
         let out = &mut cx.effects.bytes;
         let start = out.len();
@@ -330,6 +334,7 @@ impl Clients {
 
     /// Closes a connection whose waiting reads turn out far larger than expected, before they take all
     /// memory. Its last reply begins at `start` of the effects' bytes.
+    #[inline(always)]
     pub(super) fn check_expected(
         &mut self,
         cx: &mut Cx,

@@ -344,6 +344,7 @@ impl Pipeline {
 }
 
 /// The largest txn that is made. A request grows by sequence numbers, and by the identities in its ACLs.
+#[inline]
 fn txn_bytes_max(config: &Config, apache: bool) -> usize {
     let own = TXN_BYTES_MIN.max(2 * config.request_bytes_max);
     match config.ensemble {
