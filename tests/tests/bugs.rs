@@ -81,6 +81,11 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
             let faults = [Fault::Wipe, Fault::Wipe, Fault::Cut, Fault::Mend, Fault::CrashLeader];
             Plan { wipes: true, ..faulty(&faults) }
         }
+        "epoch-below-version" => {
+            let needs = [Fault::Order, Fault::Restore];
+            let fits = |plan: &Plan| needs.iter().all(|fault| plan.faults.contains(fault));
+            (seed * 1_000..).map(Plan::of).find(fits).expect("some plans have both")
+        }
         _ => Plan::of(seed),
     }
 }
