@@ -128,10 +128,9 @@ impl Clients {
     }
 }
 
-/// Refuses a write that fits into no packet, or would stop an Apache leader. For a malformed body that leader
-/// proposes an error
-/// with a zxid that is already committed, and then commits nothing more. It also commits quotas that
-/// make its own members exit.
+/// Refuses a write that fits into no packet, or would stop an Apache leader. For a malformed body that
+/// leader proposes an error with a zxid that is already committed, and then commits nothing more. It also
+/// commits quotas that make its own members exit.
 fn check_for_leader(op: Op, mut body: Reader<'_>, apache: bool) -> Result<(), Code> {
     if body.rest().len() > packet::DATA_BYTES_MAX {
         return Err(Code::BAD_ARGUMENTS);
