@@ -15,7 +15,27 @@ fn fold(a: u64, b: u64) -> u64 {
 /// Hashes bytes under a seed. All 64 bits are usable.
 #[inline]
 pub fn hash(seed: u64, bytes: &[u8]) -> u64 {
-    Prefixes::new(seed).hash(bytes)
+    finish(seed, absorb(seed, seed ^ K0, bytes.as_chunks().0), bytes)
+}
+
+#[inline(always)]
+fn absorb(seed: u64, mut state: u64, words: &[[u8; 8]]) -> u64 {
+    for word in words {
+        state = fold(state ^ u64::from_le_bytes(*word), K1 ^ seed.rotate_left(17));
+    }
+    state
+}
+
+/// `state` holds all whole words of the bytes.
+#[inline(always)]
+fn finish(seed: u64, state: u64, bytes: &[u8]) -> u64 {
+    let (_, rest) = bytes.as_chunks::<8>();
+    // The remaining bytes as a little-endian number. A copy of a variable length would be a call.
+    let last = match bytes.last_chunk() {
+        Some(word) => u64::from_le_bytes(*word) >> 8 >> (56 - 8 * rest.len()),
+        None => rest.iter().rfold(0, |word, byte| word << 8 | u64::from(*byte)),
+    };
+    fold(fold(state ^ last, K1 ^ (bytes.len() as u64)) ^ K1, K0 ^ seed)
 }
 
 /// Hashes ever longer beginnings of the same bytes, and reads each byte once.
@@ -37,18 +57,10 @@ impl Prefixes {
     /// The same as [`hash`]. The bytes begin with those of the last call.
     #[inline]
     pub fn hash(&mut self, bytes: &[u8]) -> u64 {
-        let (words, rest) = bytes.as_chunks::<8>();
-        for word in &words[self.words..] {
-            self.state =
-                fold(self.state ^ u64::from_le_bytes(*word), K1 ^ self.seed.rotate_left(17));
-        }
+        let (words, _) = bytes.as_chunks();
+        self.state = absorb(self.seed, self.state, &words[self.words..]);
         self.words = words.len();
-        // The remaining bytes as a little-endian number. A copy of a variable length would be a call.
-        let last = match bytes.last_chunk() {
-            Some(word) => u64::from_le_bytes(*word) >> 8 >> (56 - 8 * rest.len()),
-            None => rest.iter().rfold(0, |word, byte| word << 8 | u64::from(*byte)),
-        };
-        fold(fold(self.state ^ last, K1 ^ (bytes.len() as u64)) ^ K1, K0 ^ self.seed)
+        finish(self.seed, self.state, bytes)
     }
 }
 

@@ -109,6 +109,7 @@ impl PendingQueue {
         self.entries.push_back(Pending { zxid, request, bytes: start..self.bytes.len() });
     }
 
+    #[cold]
     fn note_large(&mut self, zxid: Zxid, bytes: usize) {
         self.large.drain(..self.first_large());
         self.large.truncate(self.large.partition_point(|it| it.0 < zxid && it.1 > bytes));

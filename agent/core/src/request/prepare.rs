@@ -107,6 +107,7 @@ impl Preparer<'_> {
         self.outstanding.view(self.tree, path)
     }
 
+    #[inline(always)]
     fn permit(&mut self, view: &View, wanted: i32) -> Prepared {
         match self.permits.check(self.config, &self.tree.acls, view.acl, wanted, self.ids) {
             true => Ok(()),

@@ -102,7 +102,7 @@ pub struct Permits(Option<BTreeMap<(u32, i32), bool>>);
 
 impl Permits {
     /// The same as [`permitted`]. The identities are those of the earlier calls.
-    #[inline]
+    #[inline(always)]
     pub fn check(
         &mut self,
         config: &Config,

@@ -305,7 +305,17 @@ impl Clients {
     }
 
     /// Answers a connection's waiting requests, up to its next write or unconfirmed sync.
+    #[inline(always)]
     pub(super) fn drain(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
+        // In a pipeline of writes there is nothing to answer.
+        if !matches!(self.conns[id].waiting.front(), None | Some(Waiting::Write)) {
+            self.answer_waiting(cx, pipeline, id);
+        }
+        self.resume_if_possible(cx, pipeline, id);
+    }
+
+    #[inline(never)]
+    fn answer_waiting(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
         while let conn = &mut self.conns[id]
             && conn.phase == Phase::Open
             && !matches!(conn.waiting.front(), Some(Waiting::Write | Waiting::Sync(_)))
@@ -329,7 +339,6 @@ impl Clients {
                 _ => break,
             }
         }
-        self.resume_if_possible(cx, pipeline, id);
     }
 
     /// Closes a connection whose waiting reads turn out far larger than expected, before they take all
