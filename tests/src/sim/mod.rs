@@ -231,7 +231,7 @@ fn client(plan: &Plan, number: usize) -> Client {
     let mut client = Client::new(number, plan.timeout_ms, habit);
     client.reads_only = plan.read_only && number % 2 == 1;
     client.locally = plan.local_sessions != LocalSessions::Off;
-    client.patient = plan.patient && number % 2 == 0;
+    client.patient = plan.patient && number.is_multiple_of(2);
     client.manner = match number % 3 {
         _ if !plan.restless || habit != Habit::All || client.patient => Manner::Settled,
         2 if !client.reads_only => Manner::Eager,
