@@ -258,7 +258,7 @@ impl Pipeline {
         body: impl FnOnce(&mut Preparer<'_>, &mut Vec<u8>) -> Prepared,
     ) -> Result<(), Request> {
         let Write { request, session, ids, no_ephemerals } = write;
-        let next_epoch = sequencer.next_epoch();
+        let (next_epoch, apache) = (sequencer.next_epoch(), sequencer.has_apache_member());
         let zxid = self.next_zxid(sequencer.duty(), next_epoch);
         let (out, time_ms) = (&mut cx.effects.bytes, cx.now.wall_ms);
         let start = out.len();
@@ -266,7 +266,6 @@ impl Pipeline {
         header.encode(out);
         // Each pending txn counts as if it added all its bytes. A create makes two changes.
         let pending = weight::of(self.outstanding.len() as u64 / 2, self.pending.bytes() as u64);
-        let apache = sequencer.has_apache_member();
         let bytes_max = txn_bytes_max(cx.config, apache);
         let mut preparer = Preparer {
             end_max: start + bytes_max,
