@@ -158,7 +158,7 @@ pub struct Conn {
     pub is_heard: bool,
     /// It has sent a request that was too large.
     pub was_oversized: bool,
-    /// For so many more looks it is not read.
+    /// The number of checks, 100 ms apart, until the loop reads this client again.
     pub rest_looks: u8,
     /// The largest piece of its output since that was last short.
     pub largest_bytes: u32,

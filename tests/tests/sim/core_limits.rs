@@ -75,7 +75,7 @@ fn a_multi_of_reads_has_a_bounded_reply() {
     assert_eq!(Reply::parse(&driver.sent[0].1).header.code, Code::BAD_ARGUMENTS);
 }
 
-/// Goal: wherever reads wait, and whoever makes their znode large, only a few are taken.
+/// Goal: the core pauses a client after a few waiting reads of a large znode, in each queue.
 #[test]
 fn reads_that_wait_count_with_their_replies() {
     let [small, large] = [0, LARGE].map(|bytes| record::set_data("/", Some(&vec![0; bytes]), -1));

@@ -128,7 +128,7 @@ impl Preparer<'_> {
         self.outstanding.put(self.tree, path, self.zxid, after);
     }
 
-    /// Refuses to add so many bytes to the txn that a member could not read it.
+    /// Refuses the write if `bytes` more would make its txn too large for a member.
     #[inline]
     fn check_size(&mut self, out: &[u8], bytes: usize) -> Prepared {
         self.is_too_large |= out.len() + bytes > self.end_max;
