@@ -9,6 +9,7 @@
 pub mod time;
 pub mod bugs;
 pub mod hash;
+pub mod ip;
 pub mod slots;
 pub mod members;
 pub mod ids;

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use nix::unistd::User;
-use zk_core::session::ip;
+use zk_core::ip;
 use zk_secure::tls::{ClientCertificates, Server};
 
 use crate::settings::given::{Refusal, Scope, Values};

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::{Acl, Code, Id, jute, perms};
 
-use super::{ip, x500};
+use super::x500;
 use crate::config::Config;
+use crate::ip;
 use crate::tree::acl_table::{AclTable, OPEN};
 
 /// Up to this many entries or identities are compared one by one.

@@ -3,7 +3,6 @@
 pub mod table;
 pub mod local;
 pub mod x500;
-pub mod ip;
 pub mod auth;
 
 pub use local::LocalSessions;

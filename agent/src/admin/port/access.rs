@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use zk_core::Config;
+use zk_core::ip;
 use zk_core::session::auth::{Verdict, authenticate, of_certificate};
-use zk_core::session::ip;
 use zk_core::tree::DataTree;
 use zk_core::tree::znode::ROOT;
 use zk_wire::{Id, perms};
