@@ -313,7 +313,7 @@ impl Clients {
                 Ok(None) => {}
             }
         }
-        let (framing, is_lent) = (conn.framing, conn.place.stream().is_none());
+        let (framing, is_lent) = (conn.framing, conn.place.is_lent());
         self.counters.bytes_received += (end - start) as u64;
         Some(Batch { bytes, at: 0, end, own, framing, frames: 0, missing: 0, ended, is_lent })
     }

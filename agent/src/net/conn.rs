@@ -159,7 +159,7 @@ pub struct Conn {
     /// It has sent a request that was too large.
     pub was_oversized: bool,
     /// The number of checks, 100 ms apart, until the loop reads this client again.
-    pub rest_looks: u8,
+    pub paused_checks: u8,
     /// The largest piece of its output since that was last short.
     pub largest_bytes: u32,
 }
@@ -195,7 +195,7 @@ impl Conn {
             in_held: false,
             is_heard: false,
             was_oversized: false,
-            rest_looks: 0,
+            paused_checks: 0,
             largest_bytes: 0,
         }
     }
@@ -203,7 +203,7 @@ impl Conn {
     /// Whether its requests may be handled now.
     #[inline]
     pub fn is_served(&self) -> bool {
-        !self.paused && !self.choked && !self.closing && self.rest_looks == 0
+        !self.paused && !self.choked && !self.closing && self.paused_checks == 0
     }
 
     /// Whether a request of its session has begun to arrive.

@@ -104,7 +104,8 @@ pub struct IoThread {
     loop_bell: Arc<Bell>,
     poll: Poll,
     seats: Vec<Option<Box<Socket>>>,
-    ready: VecDeque<u32>,
+    /// The seats that have input, each with the connection that had it.
+    ready: VecDeque<(u32, ClientId)>,
     reports: Mail<Report>,
     /// Closed after the reports are posted, so that a client which connects again at once usually
     /// finds its place under `maxClientCnxns` free.
@@ -207,7 +208,8 @@ impl IoThread {
     fn make_ready(&mut self, seat: u32) {
         let Some(socket) = self.socket(seat) else { return };
         if socket.io.readable && socket.credit > 0 && !socket.closing && socket.io.enter_ready() {
-            self.ready.push_back(seat);
+            let client = socket.client;
+            self.ready.push_back((seat, client));
         }
     }
 
@@ -313,8 +315,8 @@ impl IoThread {
             if !self.may_read() {
                 break;
             }
-            let Some(seat) = self.ready.pop_front() else { break };
-            self.read(seat);
+            let Some((seat, client)) = self.ready.pop_front() else { break };
+            self.read(seat, client);
             if let Some(CatchUp::Reading(count)) = &mut self.catch_up {
                 *count = count.saturating_sub(1);
             }
@@ -325,14 +327,10 @@ impl IoThread {
     }
 
     /// Reads once from a client.
-    fn read(&mut self, seat: u32) {
-        let Some(socket) = self.seats.get_mut(seat as usize).and_then(Option::as_mut) else {
-            return;
-        };
-        // The seat may be another client's by now.
-        if !std::mem::take(&mut socket.io.in_ready) || socket.closing {
-            return;
-        }
+    fn read(&mut self, seat: u32, client: ClientId) {
+        let socket = self.seats.get_mut(seat as usize).and_then(Option::as_mut);
+        let Some(socket) = socket.filter(|it| it.client == client && !it.closing) else { return };
+        socket.io.in_ready = false;
         match socket.stream.read(&mut self.buffer[..socket.credit], &mut socket.io) {
             Ok(None) => {}
             Ok(Some(0)) | Err(_) => {

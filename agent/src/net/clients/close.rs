@@ -29,7 +29,7 @@ impl Clients {
         conn.closing = true;
         let is_sent = conn.queue.is_empty() && !conn.place.owes() && !conn.io.blocked;
         // Only its thread knows whether a lent socket is full.
-        if !is_sent || conn.place.stream().is_none() {
+        if !is_sent || conn.place.is_lent() {
             let generation = conn.generation;
             self.deadlines.push_back((deadline, slot, generation));
         }

@@ -54,8 +54,8 @@ pub struct Entrance {
     drops_early: bool,
     /// Whether they are refused now.
     shut: bool,
-    /// Slots of the clients whose handshake can go on.
-    knocking: VecDeque<u32>,
+    /// Slots and generations of the clients whose handshake can go on.
+    knocking: VecDeque<(u32, u32)>,
     /// Results come with the slot and the generation of their connection.
     helpers: Pool<(u32, u32, Shaken)>,
     origins: Origins,
@@ -182,10 +182,10 @@ impl Clients {
         }
         for _ in 0..STEPS_MAX {
             let entrance = self.entrance.as_mut().filter(|entrance| entrance.has_work());
-            let Some(slot) = entrance.and_then(|entrance| entrance.knocking.pop_front()) else {
+            let Some(client) = entrance.and_then(|entrance| entrance.knocking.pop_front()) else {
                 break;
             };
-            self.hear(slot, now_ms);
+            self.hear(client, now_ms);
         }
     }
 
@@ -213,20 +213,17 @@ impl Clients {
         }
         if conn.entry == Entry::Shaking && !std::mem::replace(&mut conn.in_knocking, true) {
             match stream.sealed() {
-                Some(_) => entrance.knocking.push_front(slot),
-                None => entrance.knocking.push_back(slot),
+                Some(_) => entrance.knocking.push_front((slot, conn.generation)),
+                None => entrance.knocking.push_back((slot, conn.generation)),
             }
         }
     }
 
     /// Reads what a client has sent for its handshake.
-    fn hear(&mut self, slot: u32, now_ms: i64) {
+    fn hear(&mut self, client @ (slot, _): (u32, u32), now_ms: i64) {
         let Some(entrance) = &mut self.entrance else { return };
-        let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        // The slot may be another client's by now.
-        if !std::mem::take(&mut conn.in_knocking) {
-            return;
-        }
+        let Some(conn) = super::threads::find(&mut self.slots, client) else { return };
+        conn.in_knocking = false;
         let Some(stream) = conn.place.stream() else { return };
         if stream.sealed().is_none() {
             stream.seal(Box::new(entrance.tls.open_on_probation()));

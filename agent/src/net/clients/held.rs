@@ -7,30 +7,30 @@ use super::Clients;
 use super::threads::find;
 use crate::net::io_thread::ClientId;
 
-/// Pause between two looks at these clients, in ms.
-const LOOK_MS: i64 = 100;
-/// Looks for which a client is not read after it has repeated a request that is too large.
-const REST_LOOKS: u8 = 5;
+/// Pause between two checks of these clients, in ms.
+const CHECK_MS: i64 = 100;
+/// Checks for which a client is not read after it has repeated a request that is too large.
+const PAUSED_CHECKS: u8 = 5;
 /// If no client was read for this long, in ms, the input of network threads is not known any more.
 const UNKNOWN_AFTER_MS: i64 = 1000;
 
-/// The clients that are looked at.
+/// The clients that are checked.
 #[derive(Debug, Default)]
 pub(super) struct Held {
     clients: Vec<ClientId>,
-    look_ms: i64,
+    next_check_ms: i64,
     /// Since when the loop reads no client at all.
     declined_ms: Option<i64>,
 }
 
 impl Held {
     pub fn deadline_ms(&self) -> Option<i64> {
-        (!self.clients.is_empty() || self.declined_ms.is_some()).then_some(self.look_ms)
+        (!self.clients.is_empty() || self.declined_ms.is_some()).then_some(self.next_check_ms)
     }
 }
 
 impl Clients {
-    /// Has a client looked at until it is read again and its request is complete.
+    /// Has a client checked until it is read again and its request is complete.
     pub(super) fn hold(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         if !std::mem::replace(&mut conn.in_held, true) {
@@ -43,12 +43,12 @@ impl Clients {
     pub fn slow_down(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         if std::mem::replace(&mut conn.was_oversized, true) {
-            conn.rest_looks = REST_LOOKS;
+            conn.paused_checks = PAUSED_CHECKS;
             self.hold(slot);
         }
     }
 
-    /// The clients that live although the core hears nothing of them; none between two looks.
+    /// The clients that live although the core hears nothing of them; none between two checks.
     /// `is_reading`: whether the loop reads clients in this turn.
     #[inline]
     pub fn take_unread(&mut self, now_ms: i64, is_reading: bool) -> Vec<u32> {
@@ -57,8 +57,8 @@ impl Clients {
         if held.deadline_ms().is_none_or(|due_ms| now_ms < due_ms) {
             return Vec::new();
         }
-        held.look_ms = now_ms + LOOK_MS;
-        let mut unread = self.look_at_held();
+        held.next_check_ms = now_ms + CHECK_MS;
+        let mut unread = self.check_held();
         if let Some(since_ms) = self.held.declined_ms {
             let is_unknown = now_ms - since_ms >= UNKNOWN_AFTER_MS;
             let waiting = self.iter().filter(|(_, conn)| {
@@ -69,7 +69,7 @@ impl Clients {
         unread
     }
 
-    fn look_at_held(&mut self) -> Vec<u32> {
+    fn check_held(&mut self) -> Vec<u32> {
         let mut unread = Vec::new();
         for client @ (slot, _) in std::mem::take(&mut self.held.clients) {
             let Some(conn) = find(&mut self.slots, client) else { continue };
@@ -77,7 +77,7 @@ impl Clients {
             if (std::mem::take(&mut conn.is_heard) || waits) && !conn.io.hung_up {
                 unread.push(slot);
             }
-            conn.rest_looks = conn.rest_looks.saturating_sub(1);
+            conn.paused_checks = conn.paused_checks.saturating_sub(1);
             conn.in_held = !conn.closing && (!conn.is_served() || conn.is_within_frame());
             if conn.in_held {
                 self.held.clients.push(client);
