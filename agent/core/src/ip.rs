@@ -91,26 +91,47 @@ pub fn is_valid(rule: &str) -> bool {
     parse_rule(rule).is_some()
 }
 
-/// Whether a peer's address falls under a rule: equal in the first bits.
+/// The addresses of one length that have the same first bits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Network {
+    address_bits: u8,
+    /// How many bits are compared.
+    pub bits: u8,
+    prefix: [u8; 16],
+}
+
+impl Network {
+    fn of(address: &[u8], bits: u32) -> Network {
+        let address_bits = address.len() as u32 * 8;
+        let (bits, mut all) = (bits.min(address_bits), [0; 16]);
+        all[..address.len()].copy_from_slice(address);
+        let prefix = u128::from_be_bytes(all).checked_shr(128 - bits).unwrap_or(0).to_be_bytes();
+        Network { address_bits: address_bits as u8, bits: bits as u8, prefix }
+    }
+}
+
+/// The networks of a rule; none if it is malformed.
 ///
 /// As Apache's server has it, an IPv4 peer is compared with the first four bytes of an IPv6 rule:
 /// `::/0` is for everybody.
+pub fn networks_of_rule(rule: &str) -> impl Iterator<Item = Network> + use<> {
+    let rule = parse_rule(rule);
+    [4, 16].into_iter().filter_map(move |length| {
+        let (address, bits) = rule?;
+        Some(Network::of(address.bytes().get(..length)?, bits))
+    })
+}
+
+/// The networks with these numbers of bits that a peer's address is in.
+pub fn networks_of_peer<'b>(peer: &str, bits: &'b [u8]) -> impl Iterator<Item = Network> + use<'b> {
+    let peer = parse_address(peer);
+    bits.iter().filter_map(move |bits| Some(Network::of(peer?.bytes(), (*bits).into())))
+}
+
+/// Whether a peer's address falls under a rule: equal in the first bits.
 pub fn matches(peer: &str, rule: &str) -> bool {
-    let (Some(peer), Some((address, bits))) = (parse_address(peer), parse_rule(rule)) else {
-        return false;
-    };
-    let (peer, address) = (peer.bytes(), address.bytes());
-    if peer.len() > address.len() {
-        return false;
-    }
-    let bits = bits.min(peer.len() as u32 * 8);
-    let address = &address[..peer.len()];
-    let whole = bits as usize / 8;
-    if peer[..whole] != address[..whole] {
-        return false;
-    }
-    let rest = bits % 8;
-    rest == 0 || (peer[whole] ^ address[whole]) >> (8 - rest) == 0
+    let Some(peer) = parse_address(peer) else { return false };
+    networks_of_rule(rule).any(|network| network == Network::of(peer.bytes(), network.bits.into()))
 }
 
 #[cfg(test)]

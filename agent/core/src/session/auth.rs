@@ -7,10 +7,8 @@ use zk_wire::{Acl, Code, Id, jute, perms};
 use super::x500;
 use crate::config::Config;
 use crate::ip;
-use crate::tree::acl_table::{AclTable, OPEN};
-
-/// Up to this many entries or identities are compared one by one.
-const FEW: usize = 8;
+use crate::tree::acl_table::{AclTable, FEW, OPEN};
+use crate::tree::grants::Grants;
 
 /// The result of an auth packet.
 #[derive(Debug, PartialEq, Eq)]
@@ -93,11 +91,11 @@ pub fn permitted(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &
     if acl == OPEN && wanted & perms::ALL != 0 {
         return true;
     }
-    permitted_by(config, acls.list(acl), wanted, ids)
+    permitted_by(config, acls, acl, wanted, ids)
 }
 
-/// Remembers within one request what [`permitted`] has returned, so that its parts do not search the
-/// same long list again and again.
+/// Remembers within one request what [`permitted`] has returned, so that its parts do not look up
+/// many identities again and again.
 #[derive(Debug, Default)]
 pub struct Permits(Option<BTreeMap<(u32, i32), bool>>);
 
@@ -112,7 +110,7 @@ impl Permits {
         wanted: i32,
         ids: &[Id],
     ) -> bool {
-        if acl == OPEN || acls.list(acl).len().max(ids.len()) <= FEW {
+        if acl == OPEN || ids.len() <= FEW {
             return permitted(config, acls, acl, wanted, ids);
         }
         self.remembered((acl, wanted), &|| permitted(config, acls, acl, wanted, ids))
@@ -125,25 +123,33 @@ impl Permits {
 }
 
 #[inline(never)]
-fn permitted_by(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) -> bool {
-    if list.len().min(ids.len()) > FEW && is_provided(config, "digest") {
-        // Only digests come in numbers, and they match by equality.
-        let (digests, others): (Vec<&Id>, Vec<&Id>) =
-            ids.iter().partition(|id| id.scheme() == "digest");
-        let digests: BTreeSet<&str> = digests.into_iter().map(Id::id).collect();
-        let is_named = |acl: &Acl| {
-            acl.perms & wanted != 0 && acl.id.scheme() == "digest" && digests.contains(acl.id.id())
-        };
-        let others: Vec<Id> = others.into_iter().cloned().collect();
-        return list.iter().any(is_named) || permitted_by_pairs(config, list, wanted, &others);
-    }
-    permitted_by_pairs(config, list, wanted, ids)
-}
-
-fn permitted_by_pairs(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) -> bool {
+fn permitted_by(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &[Id]) -> bool {
+    let list = acls.list(acl);
     if config.skip_acl || list.is_empty() || ids.iter().any(|id| id.scheme() == "super") {
         return true;
     }
+    match acls.grants(acl) {
+        Some(grants) => granted(config, list, grants, ids) & wanted != 0,
+        None => permitted_by_pairs(config, list, wanted, ids),
+    }
+}
+
+/// All permissions of the identities, by the same rules as in [`permitted_by_pairs`].
+fn granted(config: &Config, list: &[Acl], grants: &Grants, ids: &[Id]) -> i32 {
+    let named = |scheme, id| grants.of_id(list, scheme, id);
+    let each = ids.iter().map(|id| match (id.scheme(), &config.sasl) {
+        ("ip", _) => grants.of_address(id.id()),
+        (scheme @ ("digest" | "x509"), _) if is_provided(config, scheme) => named(scheme, id.id()),
+        ("sasl", Some(_)) if id.id() == "super" => grants.any_sasl,
+        ("sasl", Some(sasl)) => {
+            named("sasl", id.id()) | sasl.anyone.as_ref().map_or(0, |anyone| named("sasl", anyone))
+        }
+        _ => 0,
+    });
+    each.fold(named("world", "anyone"), |all, perms| all | perms)
+}
+
+fn permitted_by_pairs(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) -> bool {
     list.iter().filter(|acl| acl.perms & wanted != 0).any(|acl| {
         if acl.id.scheme() == "world" && acl.id.id() == "anyone" {
             return true;
@@ -335,6 +341,42 @@ mod tests {
         assert_eq!(fix(&[]), Err(Code::INVALID_ACL));
     }
 
+    /// Goal: the index of a long list lets in exactly whom a walk over the list does.
+    #[test]
+    fn an_index_grants_what_its_list_does() {
+        let mut rng = crate::hash::Rng::new(1);
+        let mut id = |with_bits: bool| {
+            let mut pick = |from: &[&'static str]| from[rng.below(from.len() as u64) as usize];
+            let scheme = pick(&["ip", "ip", "digest", "x509", "sasl", "world", "other"]);
+            let name = match scheme {
+                "ip" => pick(&["10.0.0.1", "10.0.0.2", "11.0.0.1", "a00:1::", "a00:1::1", "::1"]),
+                _ => pick(&["a", "b", "c", "all", "super", "anyone"]),
+            };
+            let bits = pick(&["", "", "/0", "/8", "/30", "/32", "/127", "/200"]);
+            let perms = 1 << rng.below(5);
+            Acl::new(
+                perms,
+                scheme,
+                &[name, if with_bits && scheme == "ip" { bits } else { "" }].concat(),
+            )
+        };
+        let sasl = SaslConfig { anyone: Some("all".to_owned()), ..SaslConfig::default() };
+        let configs = [Config::default(), Config { x509: true, sasl: Some(sasl), ..config() }];
+        let mut let_in = 0;
+        for round in 0..4000 {
+            let list: Vec<Acl> = (0..1 + round % 13).map(|_| id(true)).collect();
+            let ids: Vec<Id> = (0..round % 5).map(|_| id(false).id).collect();
+            let config = &configs[round % 2];
+            let all = granted(config, &list, &Grants::of(&list), &ids);
+            for wanted in [1, 2, 4, 8, 16] {
+                let walked = permitted_by_pairs(config, &list, wanted, &ids);
+                assert_eq!(all & wanted != 0, walked, "{wanted} of {list:?} for {ids:?}");
+                let_in += usize::from(walked);
+            }
+        }
+        assert!((1000..10_000).contains(&let_in), "{let_in}");
+    }
+
     #[test]
     fn certificates_and_users_have_identities() {
         let sasl = SaslConfig {
@@ -354,12 +396,12 @@ mod tests {
         ids.extend(of_user(&with, "bob@R"));
         let own = fix_up(&with, &[Acl::new(1, "auth", "")], &ids, 999);
         assert_eq!(own, Ok(vec![Acl::new(1, "x509", "CN=a"), Acl::new(1, "sasl", "bob@R")]));
-        let lets_in = |scheme, id| permitted_by(&with, &[Acl::new(1, scheme, id)], 1, &ids);
+        let lets_in = |scheme, id| permitted_by_pairs(&with, &[Acl::new(1, scheme, id)], 1, &ids);
         assert!(lets_in("x509", "CN=a") && !lets_in("x509", "cn=a"));
         assert!(lets_in("sasl", "bob@R") && lets_in("sasl", "all") && !lets_in("sasl", "bob"));
         let admin = of_user(&with, "super");
-        assert!(permitted_by(&with, &[Acl::new(1, "sasl", "bob")], 1, &admin));
-        assert!(!permitted_by(&with, &[Acl::new(1, "x509", "CN=a")], 1, &admin));
+        assert!(permitted_by_pairs(&with, &[Acl::new(1, "sasl", "bob")], 1, &admin));
+        assert!(!permitted_by_pairs(&with, &[Acl::new(1, "x509", "CN=a")], 1, &admin));
         for (id, good) in
             [("a", true), ("a/b", true), ("a/b@R", true), ("a/b/c@R", false), ("a@R@S", false)]
         {

@@ -8,6 +8,10 @@ use std::collections::BTreeMap;
 use zk_wire::Acl;
 use zk_wire::jute::Reader;
 
+use super::grants::Grants;
+
+/// Lists of up to this many entries get no index.
+pub const FEW: usize = 8;
 /// Number of the open list.
 pub const OPEN: u32 = 0;
 
@@ -15,6 +19,7 @@ pub const OPEN: u32 = 0;
 struct Entry {
     bytes: Box<[u8]>,
     list: Vec<Acl>,
+    grants: Option<Box<Grants>>,
     /// Znodes that have it.
     uses: u64,
 }
@@ -68,7 +73,9 @@ impl AclTable {
 
     fn insert(&mut self, bytes: &[u8]) -> u32 {
         let list = Acl::decode_list(&mut Reader::new(bytes)).expect("the list was scanned before");
-        let entry = Entry { bytes: bytes.into(), list: list.unwrap_or_default(), uses: 0 };
+        let list = list.unwrap_or_default();
+        let grants = (list.len() > FEW).then(|| Box::new(Grants::of(&list)));
+        let entry = Entry { bytes: bytes.into(), list, grants, uses: 0 };
         let number = match self.free.pop() {
             Some(number) => {
                 self.entries[number as usize] = Some(entry);
@@ -90,6 +97,11 @@ impl AclTable {
     /// The entries of a list.
     pub fn list(&self, number: u32) -> &[Acl] {
         &self.entry(number).list
+    }
+
+    /// The index of a long list.
+    pub fn grants(&self, number: u32) -> Option<&Grants> {
+        self.entry(number).grants.as_deref()
     }
 
     /// The jute bytes of a list.

@@ -3,6 +3,7 @@
 pub mod arena;
 pub mod index;
 pub mod compact;
+pub mod grants;
 pub mod acl_table;
 pub mod znode;
 pub mod slab;
