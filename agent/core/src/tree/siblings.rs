@@ -40,19 +40,23 @@ impl DataTree {
     /// younger sibling has come before this one.
     pub(super) fn note_order(&mut self, child: u32) {
         let slot = self.nodes.slot(child);
-        if self.nodes.slot(slot.prev).czxid > slot.czxid {
+        if self.nodes.slot(slot.prev).czxid >= slot.czxid && self.age(slot.prev) > self.age(child) {
             self.unordered.insert(slot.parent);
         }
     }
 
-    /// Puts the children of a loaded snapshot into the order of their creation. Those of one multi stay
-    /// in the snapshot's order.
+    /// Sorts older znodes first. Those of one multi are equally old, unless they have sequence numbers.
+    fn age(&self, child: u32) -> (i64, Option<[u8; 10]>) {
+        let digits = self.name_bytes(child).last_chunk().copied();
+        (self.nodes.slot(child).czxid, digits.filter(|it| it.iter().all(u8::is_ascii_digit)))
+    }
+
+    /// Puts the children of a loaded snapshot into the order of their creation.
     pub fn order_children(&mut self) {
         let mut children = Vec::new();
         for parent in std::mem::take(&mut self.unordered) {
-            children
-                .extend(self.children(parent).map(|child| (self.nodes.slot(child).czxid, child)));
-            children.sort_by_key(|(czxid, _)| *czxid);
+            children.extend(self.children(parent).map(|child| (self.age(child), child)));
+            children.sort_by_key(|(age, _)| *age);
             let wide = self.nodes.wide_mut(parent);
             (wide.first_child, wide.children) = (NIL, 0);
             children.drain(..).for_each(|(_, child)| self.link(parent, child));
@@ -83,8 +87,9 @@ mod tests {
                 let path: String = model.remove(rng.below(model.len() as u64) as usize);
                 tree.delete(&path, Zxid(czxid)).unwrap();
             } else {
-                model.push(format!("/p/{}", rng.below(1 << 40)));
-                let stat = StatPersisted { czxid, ..StatPersisted::default() };
+                // Up to four are of one multi.
+                model.push(format!("/p/{}-{czxid:010}", rng.below(1 << 40)));
+                let stat = StatPersisted { czxid: czxid / 4, ..StatPersisted::default() };
                 tree.load(&model[model.len() - 1], None, OPEN, &stat).unwrap();
             }
             assert_eq!(names(&tree), model);

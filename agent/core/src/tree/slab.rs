@@ -199,6 +199,17 @@ impl Slab {
         self.slots.len
     }
 
+    /// Wide entries, live and free.
+    pub fn wide_count(&self) -> u32 {
+        self.wides.len
+    }
+
+    /// The znodes that have children, and how many. Only a znode without any is deleted, so a free entry has none.
+    pub fn parents(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
+        let wides = (0..self.wides.len).map(|at| self.wides.get(at)).filter(|it| it.children > 0);
+        wides.map(|wide| (self.slot(wide.first_child).parent, wide.children))
+    }
+
     /// Bytes of all slots and wide entries, live and free.
     pub fn bytes(&self) -> usize {
         self.slots.len as usize * size_of::<Slot>() + self.wides.len as usize * size_of::<Wide>()

@@ -4,6 +4,11 @@ use super::data_tree::DataTree;
 use super::znode::{NIL, ROOT};
 use crate::hash::hash;
 
+/// A walk over children may cost a cache miss for each. Reading this many wide znodes costs about as much,
+const WIDES_PER_CHILD: u32 = 8;
+/// and so does clearing a byte for this many slots.
+const SLOTS_PER_CHILD: u32 = 256;
+
 impl DataTree {
     /// Paths of a session's ephemerals, in no particular order.
     pub fn ephemerals_of(&self, session: i64) -> Vec<String> {
@@ -18,6 +23,11 @@ impl DataTree {
     pub fn owned_by(&self, session: i64) -> (usize, impl Iterator<Item = u32> + '_) {
         let set = self.ephemerals.get(&session);
         (set.map_or(0, |set| set.len()), set.into_iter().flat_map(|set| set.iter()).map(|(n, _)| n))
+    }
+
+    /// A number above those of all znodes.
+    pub fn slots(&self) -> u32 {
+        self.nodes.slots()
     }
 
     /// The znodes in some slots, and the next slot if there are more. A walk in such pieces sees each znode
@@ -54,12 +64,40 @@ impl DataTree {
 
     /// Number of znodes below this one, without recursion: the tree may be deep.
     pub fn descendants(&self, number: u32) -> u64 {
+        if number == ROOT {
+            return self.len() as u64 - 1;
+        }
         let (mut count, mut stack) = (0, vec![number]);
         while let Some(at) = stack.pop() {
             count += u64::from(self.nodes.get(at).children);
+            if count
+                > u64::from(
+                    self.nodes.wide_count() / WIDES_PER_CHILD + self.slots() / SLOTS_PER_CHILD,
+                )
+            {
+                return self.descendants_by_parents(number);
+            }
             stack.extend(self.children(at).filter(|n| self.nodes.get(*n).first_child != NIL));
         }
         count
+    }
+
+    /// The same from all parents of the tree, which visits no znode without children.
+    fn descendants_by_parents(&self, top: u32) -> u64 {
+        // By number: 0 if it is not known yet whether a parent is below `top`, 1 if not, and 2 if so.
+        let (mut known, mut chain) = (vec![0u8; self.slots() as usize], Vec::new());
+        (known[ROOT as usize], known[top as usize]) = (1, 2);
+        let below = self.nodes.parents().filter(|(parent, _)| {
+            let mut at = *parent;
+            while known[at as usize] == 0 {
+                chain.push(at);
+                at = self.nodes.slot(at).parent;
+            }
+            let found = known[at as usize];
+            chain.drain(..).for_each(|at| known[at as usize] = found);
+            found == 2
+        });
+        below.map(|(_, children)| u64::from(children)).sum()
     }
 }
 
@@ -112,5 +150,37 @@ impl<'t> Warmer<'t> {
             self.sum ^= u64::from(*content.get(64).unwrap_or(&0));
         }
         self.count = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::{StatPersisted, Zxid};
+
+    use super::*;
+    use crate::hash::Rng;
+    use crate::tree::acl_table::OPEN;
+
+    #[test]
+    fn both_ways_count_the_same_descendants() {
+        let (mut tree, mut rng) = (DataTree::fresh(1, false), Rng::new(1));
+        let mut paths = vec!["/zookeeper".to_owned()];
+        tree.delete("/zookeeper/config", Zxid(1)).unwrap();
+        tree.delete("/zookeeper/quota", Zxid(1)).unwrap();
+        for name in 0..900 {
+            let at = rng.below(paths.len() as u64) as usize;
+            if at > 0 && name % 3 == 0 && tree.node(tree.find(&paths[at]).unwrap()).children == 0 {
+                tree.delete(&paths.swap_remove(at), Zxid(1)).unwrap();
+            } else {
+                paths.push(format!("{}/{name}", paths[at]));
+                tree.load(&paths[paths.len() - 1], None, OPEN, &StatPersisted::default()).unwrap();
+            }
+        }
+        for path in &paths {
+            let (number, prefix) = (tree.find(path).unwrap(), format!("{path}/"));
+            let count = paths.iter().filter(|it| it.starts_with(&prefix)).count() as u64;
+            assert_eq!([tree.descendants(number), tree.descendants_by_parents(number)], [count; 2]);
+        }
+        assert_eq!(tree.descendants(ROOT), paths.len() as u64);
     }
 }

@@ -167,7 +167,10 @@ impl WatchTable {
     /// Forgets a connection.
     pub fn drop_conn(&mut self, conn: ConnId) {
         let Some(paths) = self.by_conn.get_mut(conn.0 as usize).map(std::mem::take) else { return };
-        for (number, _) in paths.iter() {
+        // In the order of the set, nearly every path would cost cache misses.
+        let mut numbers: Vec<u32> = paths.iter().map(|(number, _)| number).collect();
+        numbers.sort_unstable();
+        for number in numbers {
             let watchers = &mut self.entries[number].watchers;
             let before = watchers.remove(conn.0, mark::ALL);
             let empty = watchers.is_empty();
