@@ -1,5 +1,6 @@
 //! Disks that hang, refuse, are full, or are damaged where the log is cut.
 
+use zk_tests::history::Request;
 use zk_tests::sim::disk::{Errand, Loss, Refusal};
 use zk_tests::sim::{Fault, World};
 
@@ -23,7 +24,8 @@ fn j30_a_disk_that_hangs() {
         world.fill(0, "n", 2);
         world.stall_disk(server, HANG_MS);
         world.create(0, "/waits", 0);
-        world.pass(5_000);
+        // A little longer than syncLimit.
+        world.pass(5_500);
         assert!(!world.has(server, "/waits"), "memory is never ahead of the disk");
         let leader = world.leader();
         assert_ne!(leader, server, "who cannot write does not lead");
@@ -35,6 +37,30 @@ fn j30_a_disk_that_hangs() {
         assert!((0..3).all(|server| world.has(server, "/m1")));
         world.conclude();
     }
+}
+
+/// Goal: a leader's slow disk costs no client its connection while the followers can commit. The leader
+/// steps down as soon as a sync has waited for that disk.
+#[test]
+fn j30_a_slow_leader_keeps_its_followers_clients() {
+    let mut world = World::scripted(3, 0, 1);
+    let (leader, follower) = (world.leader(), world.followers()[0]);
+    world.attach(0, follower);
+    let epoch = world.logged(leader).epoch();
+    for round in 0..3 {
+        world.stall_disk(leader, 3_000);
+        world.fill(0, &format!("n{round}-"), 2);
+        world.pass(3_100);
+    }
+    assert_eq!((world.leader(), world.logged(leader).epoch()), (leader, epoch));
+    assert!(world.has(leader, "/n2-1"));
+    world.stall_disk(leader, HANG_MS);
+    world.fill(0, "m", 1);
+    world.send(0, Request::Sync);
+    world.pass(2_500);
+    assert_ne!(world.leader(), leader);
+    world.pass(HANG_MS);
+    world.conclude();
 }
 
 /// Goal: a server whose disk refuses something for a while comes back when it does not any more,
