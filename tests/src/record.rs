@@ -36,6 +36,15 @@ pub fn create_ttl(path: &str, flags: i32, ttl_ms: i64) -> Vec<u8> {
     bytes(|out| wire::encode_create(out, path, Some(b""), &Acl::open(), flags, Some(ttl_ms)))
 }
 
+/// A restoreZnode without a TTL.
+pub fn restore(path: &str, data: &[u8], flags: i32, version: i32, counter: i32) -> Vec<u8> {
+    let mut out = create(path, data, flags);
+    out.put_long(-1);
+    out.put_int(version);
+    out.put_int(counter);
+    out
+}
+
 /// sync, getACL, getEphemerals, getAllChildrenNumber, deleteContainer.
 pub fn path(path: &str) -> Vec<u8> {
     bytes(|out| wire::encode_path(out, path))

@@ -62,6 +62,7 @@ const FOUND: &[(&str, &str)] = &[
     ("leader-always-right", "i34_repairs_need_a_quorum"),
     ("reply-of-another", "i26_client_promises"),
     ("return-overtakes", "i26_client_promises"),
+    ("ending-forgotten", "i25_sessions_own_ephemerals"),
 ];
 
 /// The plan of a seed. Bugs that take thousands of ordinary seeds get more of what they need: a fixed seed
@@ -76,6 +77,16 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
     match bug {
         "ephemerals-of-others" => {
             Plan { clients: 5, pipeline: 8, think_ms: 5, ..faulty(&[Fault::SlowDisk]) }
+        }
+        "ending-forgotten" => {
+            let plan = faulty(&[Fault::SlowDisk, Fault::CrashLeader]);
+            Plan {
+                clients: 5,
+                think_ms: 5,
+                fault_every_ms: 1_000,
+                ephemerals_per_txn_max: 1,
+                ..plan
+            }
         }
         "empty-disk-votes" => {
             let faults = [Fault::Wipe, Fault::Wipe, Fault::Cut, Fault::Mend, Fault::CrashLeader];

@@ -1,4 +1,4 @@
-//! The operation numbers (`ZooDefs.OpCode`).
+//! The operation numbers (`ZooDefs.OpCode`). Those from 600 on are zk-agent's own.
 
 /// An operation number in a request or a transaction header.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -48,6 +48,7 @@ ops! {
     SET_WATCHES2 = 105, "setWatches2";
     ADD_WATCH = 106, "addWatch";
     WHO_AM_I = 107, "whoAmI";
+    RESTORE_ZNODE = 600, "restoreZnode";
     CREATE_SESSION = -10, "createSession";
     CLOSE_SESSION = -11, "closeSession";
     ERROR = -1, "error";

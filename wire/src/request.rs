@@ -94,6 +94,28 @@ impl<'a> CreateRequest<'a> {
     }
 }
 
+/// The record of restoreZnode: that of createTTL, then two numbers.
+#[derive(Clone, Debug)]
+pub struct RestoreRequest<'a> {
+    /// The znode; its TTL is -1 for none.
+    pub create: CreateRequest<'a>,
+    /// The version of its data.
+    pub version: i32,
+    /// The sequence number of its next child.
+    pub counter: i32,
+}
+
+impl<'a> RestoreRequest<'a> {
+    /// Reads the record.
+    pub fn decode(reader: &mut Reader<'a>) -> Result<RestoreRequest<'a>> {
+        Ok(RestoreRequest {
+            create: CreateRequest::decode_ttl(reader)?,
+            version: reader.int("RestoreZnodeRequest.version")?,
+            counter: reader.int("RestoreZnodeRequest.counter")?,
+        })
+    }
+}
+
 /// Writes a CreateRequest, and with `ttl_ms` a CreateTTLRequest.
 pub fn encode_create(
     out: &mut Vec<u8>,

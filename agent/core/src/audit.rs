@@ -2,6 +2,7 @@
 //!
 //! The shell writes the lines. Texts of clients are shortened, so that a line never loses its end.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use zk_wire::multi::{SubRequest, SubRequests};
@@ -55,7 +56,7 @@ pub struct Audited {
     kind: Option<&'static str>,
     acl: Option<String>,
     /// The kinds of the znodes that a multi creates, by requested path.
-    kinds: Vec<(String, &'static str)>,
+    kinds: BTreeMap<String, &'static str>,
 }
 
 impl Audited {
@@ -70,7 +71,7 @@ impl Audited {
             // Apache's server also logs this kind for a malformed request.
             kind: is_create(op).then_some("persistent"),
             acl: None,
-            kinds: Vec::new(),
+            kinds: BTreeMap::new(),
         };
         asked.read(record);
         Some(Box::new(asked))
@@ -79,7 +80,7 @@ impl Audited {
     fn read(&mut self, mut record: Reader<'_>) {
         let reader = &mut record;
         let create = match self.op {
-            Op::CREATE_TTL => CreateRequest::decode_ttl(reader),
+            Op::CREATE_TTL | Op::RESTORE_ZNODE => CreateRequest::decode_ttl(reader),
             op if is_create(op) => CreateRequest::decode(reader),
             Op::DELETE => {
                 let request = PathVersionRequest::decode(reader).ok();
@@ -114,7 +115,7 @@ impl Audited {
                 && op != Op::CREATE_TTL
                 && let (Some(path), Some(kind)) = (request.path.as_deref(), kind(request.flags))
             {
-                self.kinds.push((cut_path(path), kind));
+                self.kinds.insert(cut_path(path), kind);
             }
         }
     }
@@ -136,6 +137,7 @@ impl Audited {
         };
         match body {
             None | Some(Body::Error(_)) => vec![asked(self.path.clone(), false)],
+            Some(_) if self.op == Op::RESTORE_ZNODE => vec![asked(self.path.clone(), true)],
             Some(Body::Multi(list)) => {
                 if list.iter().any(|(_, body)| matches!(body, Body::Error(_))) {
                     return vec![asked(None, false)];
@@ -144,8 +146,7 @@ impl Audited {
                     Body::SetAcl(..) | Body::Check(_) => None,
                     body => {
                         let path = changed(body).map(cut_path);
-                        let of_path = |known: &&(String, _)| Some(&known.0) == path.as_ref();
-                        let kind = self.kinds.iter().rev().find(of_path).map(|known| known.1);
+                        let kind = path.as_ref().and_then(|path| self.kinds.get(path)).copied();
                         let kind = kind.filter(|_| is_create(*op));
                         Some(line(operation(*op)?, path, kind, None, true))
                     }
@@ -178,7 +179,10 @@ impl Audit {
 }
 
 fn is_create(op: Op) -> bool {
-    matches!(op, Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL)
+    matches!(
+        op,
+        Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL | Op::RESTORE_ZNODE
+    )
 }
 
 fn operation(op: Op) -> Option<&'static str> {

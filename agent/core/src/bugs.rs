@@ -63,6 +63,7 @@ pub enum Bug {
     LeaderAlwaysRight,
     ReplyOfAnother,
     ReturnOvertakes,
+    EndingForgotten,
 }
 
 /// Every bug, with its name on the command line and what it does.
@@ -121,6 +122,11 @@ pub const ALL: &[(Bug, &str, &str)] = &[
     (Bug::LeaderAlwaysRight, "leader-always-right", "a tree is repaired on the leader's word"),
     (Bug::ReplyOfAnother, "reply-of-another", "a learner lets a returning client in at once"),
     (Bug::ReturnOvertakes, "return-overtakes", "a leader lets a returning client in at once"),
+    (
+        Bug::EndingForgotten,
+        "ending-forgotten",
+        "a new leader resumes a session that has begun to end",
+    ),
 ];
 
 /// The bug of that name.

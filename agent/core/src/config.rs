@@ -59,6 +59,8 @@ pub struct Config {
     pub digest_enabled: bool,
     /// Whether closeSession txns list the ephemerals (`closeSessionTxn.enabled`).
     pub close_session_paths: bool,
+    /// A session with more ephemerals ends in several txns (`agent.ephemeralsPerTxnMax`); 1 at least.
+    pub ephemerals_per_txn_max: usize,
     /// Names accepted by the `ensemble` scheme; `None` when the provider is not configured.
     pub ensemble_names: Option<Vec<String>>,
     /// Schemes of which a connection must hold one identity (`enforce.auth.schemes`); empty: off.
@@ -145,6 +147,7 @@ impl Default for Config {
             several_addresses: false,
             digest_enabled: true,
             close_session_paths: true,
+            ephemerals_per_txn_max: 10_000,
             ensemble_names: None,
             enforced_schemes: Vec::new(),
             container_check_ms: 60_000,

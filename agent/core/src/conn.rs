@@ -27,6 +27,8 @@ pub enum Phase {
     Opening,
     /// Requests are answered.
     Open,
+    /// The reply to its closeSession waits for the last txn of the session. Requests are ignored.
+    Ending,
     /// Further frames are ignored.
     Closing,
 }
@@ -53,7 +55,7 @@ pub enum Waiting {
     Sync(Box<[u8]>),
     /// A request that is answered after the earlier ones, with the bytes that its reply is expected to have.
     Frame(Box<[u8]>, usize),
-    /// The same, with an error that is already known.
+    /// The same, with a code that is already known, and no body.
     Refused(RequestHeader, Code),
 }
 
@@ -237,7 +239,9 @@ impl Conn {
 pub fn letters(op: Op) -> &'static str {
     match op {
         Op::PING => "PING",
-        Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL => "CREA",
+        Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL | Op::RESTORE_ZNODE => {
+            "CREA"
+        }
         Op::DELETE | Op::DELETE_CONTAINER => "DELE",
         Op::EXISTS => "EXIS",
         Op::GET_DATA => "GETD",

@@ -46,6 +46,11 @@ impl TxnHeader {
         out.put_int(self.op.0);
     }
 
+    /// Changes the type in the header that was written last, before its body.
+    pub fn set_op(out: &mut [u8], op: Op) {
+        *out.last_chunk_mut().expect("a header was written") = op.0.to_be_bytes();
+    }
+
     /// The type of an encoded txn; `None` if it is shorter than a header.
     pub fn op_of(txn: &[u8]) -> Option<Op> {
         let bytes = txn.get(TxnHeader::BYTES - 4..)?.first_chunk()?;

@@ -31,7 +31,7 @@ const OPS: [(&str, &[Op]); 22] = [
     ("check", &[Op::CHECK]),
     ("check_watches", &[Op::CHECK_WATCHES]),
     ("close_session", &[Op::CLOSE_SESSION]),
-    ("create", &[Op::CREATE, Op::CREATE2, Op::CREATE_CONTAINER, Op::CREATE_TTL]),
+    ("create", &[Op::CREATE, Op::CREATE2, Op::CREATE_CONTAINER, Op::CREATE_TTL, Op::RESTORE_ZNODE]),
     ("delete", &[Op::DELETE]),
     ("exists", &[Op::EXISTS]),
     ("get_acl", &[Op::GET_ACL]),

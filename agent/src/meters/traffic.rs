@@ -188,7 +188,7 @@ impl Traffic {
 pub fn path_of<'a>(op: Op, body: &mut Reader<'a>) -> Option<&'a str> {
     // create through sync, getChildren2, create2, checkWatches through createTTL.
     let has_path = matches!(op.0, 1..=9 | 12 | 15 | 17..=21)
-        || matches!(op, Op::GET_ALL_CHILDREN_NUMBER | Op::ADD_WATCH);
+        || matches!(op, Op::GET_ALL_CHILDREN_NUMBER | Op::ADD_WATCH | Op::RESTORE_ZNODE);
     std::str::from_utf8(body.buffer("path").ok()?.filter(|_| has_path)?).ok()
 }
 

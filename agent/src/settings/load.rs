@@ -323,6 +323,10 @@ fn core(
         several_addresses: values.flag("multiAddress.enabled"),
         digest_enabled: values.flag("digest.enabled"),
         close_session_paths: values.flag("closeSessionTxn.enabled"),
+        ephemerals_per_txn_max: match values.int("agent.ephemeralsPerTxnMax")? {
+            0 => usize::MAX,
+            count => count as usize,
+        },
         container_check_ms: values.int("znode.container.checkIntervalMs")?,
         container_per_minute_max: values.int("znode.container.maxPerMinute")? as u32,
         container_never_used_ms: values.int("znode.container.maxNeverUsedIntervalMs")?,

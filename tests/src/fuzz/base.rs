@@ -50,6 +50,7 @@ pub fn requests() -> Vec<(Op, Vec<u8>)> {
         (Op::GET_EPHEMERALS, record::path("/")),
         (Op::GET_ALL_CHILDREN_NUMBER, record::path("/")),
         (Op::WHO_AM_I, Vec::new()),
+        (Op::RESTORE_ZNODE, record::restore("/r", b"x", 0, 2, 7)),
         (Op::DELETE_CONTAINER, record::path("/c")),
         (Op::CLOSE_SESSION, Vec::new()),
         (Op(999), Vec::new()),

@@ -39,6 +39,7 @@ pub fn request(bytes: &[u8]) {
             request::CreateRequest::decode(&mut reader).is_ok()
         }
         Op::CREATE_TTL => request::CreateRequest::decode_ttl(&mut reader).is_ok(),
+        Op::RESTORE_ZNODE => request::RestoreRequest::decode(&mut reader).is_ok(),
         Op::DELETE | Op::CHECK => request::PathVersionRequest::decode(&mut reader).is_ok(),
         Op::EXISTS | Op::GET_DATA | Op::GET_CHILDREN | Op::GET_CHILDREN2 => {
             request::PathWatchRequest::decode(&mut reader).is_ok()

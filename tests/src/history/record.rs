@@ -159,6 +159,10 @@ pub enum Kind {
     Refused(Code),
     /// A session begins.
     Begin,
+    /// A session begins to end in several txns.
+    Ending,
+    /// These ephemerals of such a session are deleted.
+    Swept(Vec<String>),
     /// A session ends, closed or expired.
     End,
     /// The server deleted this container or TTL znode by itself.

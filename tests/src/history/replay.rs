@@ -26,6 +26,8 @@ pub struct Replayed {
     pub touches: BTreeMap<String, Vec<(i64, Touch)>>,
     /// Where each session ended: zxid and the leader's time in ms.
     pub ends: BTreeMap<i64, (i64, i64)>,
+    /// Where each session stopped being served: its end, or the first of several txns of that.
+    pub stops: BTreeMap<i64, (i64, i64)>,
     /// The zxid of each write that is in the log, by session and xid.
     pub zxids: BTreeMap<(i64, i32), i64>,
     /// Those of them that have succeeded.
@@ -133,7 +135,21 @@ impl Replay<'_, '_> {
         match &txn.kind {
             Kind::Begin => {}
             Kind::Members => self.touch(CONFIG, txn.zxid, Touch::Data),
+            Kind::Ending => {
+                _ = self.out.stops.entry(txn.session).or_insert((txn.zxid, txn.time_ms))
+            }
+            Kind::Swept(paths) => {
+                for path in paths {
+                    let owner = self.model.stat(path).map(|stat| stat.ephemeral_owner);
+                    if owner != Some(txn.session) || !self.out.stops.contains_key(&txn.session) {
+                        let text = format!("{path} of {owner:x?} goes at {:#x}", txn.zxid);
+                        self.found.add(Rule::SessionEnd, text);
+                    }
+                    self.delete(path, txn.zxid);
+                }
+            }
             Kind::End => {
+                self.out.stops.entry(txn.session).or_insert((txn.zxid, txn.time_ms));
                 // A session may be closed and expire at once: the second end does nothing.
                 self.out.ends.entry(txn.session).or_insert((txn.zxid, txn.time_ms));
                 let owned = self.model.nodes.iter();
@@ -142,17 +158,18 @@ impl Replay<'_, '_> {
                 self.model.close_session(txn.session, txn.zxid);
                 owned.iter().for_each(|path| self.touch(path, txn.zxid, Touch::Deleted));
             }
-            Kind::Reaped(path) => {
-                let change = Change::Delete(path.clone(), -1);
-                match self.model.change(&change, 0, txn.zxid, 0) {
-                    Ok(_) => self.touch(path, txn.zxid, Touch::Deleted),
-                    Err(code) => {
-                        let text = format!("{path} is reaped at {:#x}: {code:?}", txn.zxid);
-                        self.found.add(Rule::Result, text);
-                    }
-                }
-            }
+            Kind::Reaped(path) => self.delete(path, txn.zxid),
             Kind::Write | Kind::Refused(_) => self.write(txn),
+        }
+    }
+
+    /// The server deletes a znode by itself.
+    fn delete(&mut self, path: &str, zxid: i64) {
+        match self.model.change(&Change::Delete(path.to_owned(), -1), 0, zxid, 0) {
+            Ok(_) => self.touch(path, zxid, Touch::Deleted),
+            Err(code) => {
+                self.found.add(Rule::Result, format!("{path} is reaped at {zxid:#x}: {code:?}"))
+            }
         }
     }
 
@@ -167,7 +184,7 @@ impl Replay<'_, '_> {
         }
         self.out.done.extend((txn.kind == Kind::Write).then_some(txn.zxid));
         let call = &self.calls.list[at];
-        if self.out.ends.contains_key(&txn.session) && txn.kind == Kind::Write {
+        if self.out.stops.contains_key(&txn.session) && txn.kind == Kind::Write {
             self.found.add(Rule::SessionEnd, format!("{name} comes after the session's end"));
         }
         let changes = match call.request {

@@ -188,7 +188,7 @@ impl Scan<'_, '_> {
         }
         self.late_watches(call.session, zxid);
         self.settle_watches(call.session, zxid);
-        let ended = self.replayed.ends.get(&call.session).map(|(end, _)| *end);
+        let ended = self.replayed.stops.get(&call.session).map(|(end, _)| *end);
         let session = self.sessions.entry(call.session).or_default();
         let closes = matches!(call.request, Request::Close);
         let after = session.over || ended.is_some_and(|end| zxid >= end);
@@ -305,7 +305,7 @@ impl Scan<'_, '_> {
         let closes = self.calls.list.iter();
         let closes = closes.filter(|call| matches!(call.request, Request::Close));
         let asked: Vec<i64> = closes.map(|call| call.session).collect();
-        for (name, (zxid, time_ms)) in &self.replayed.ends {
+        for (name, (zxid, time_ms)) in &self.replayed.stops {
             let Some(session) = self.sessions.get(name) else { continue };
             let Some(heard_ms) = session.heard_ms.filter(|_| !asked.contains(name)) else {
                 continue;

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_core::LocalSessions;
+use zk_core::session::table::ENDING_TIMEOUT_MS;
 use zk_core::txn::{Body, Txn};
 use zk_wire::{Code, Op, Zxid};
 
@@ -91,7 +92,16 @@ impl World {
             let txn = Txn::decode(&known.txn).expect("what was served decodes");
             let header = txn.header;
             let kind = match &txn.body {
+                Body::CreateSession(ENDING_TIMEOUT_MS) => Kind::Ending,
                 Body::CreateSession(_) => Kind::Begin,
+                // No client uses this xid.
+                Body::Multi(list) if header.cxid == 0 => {
+                    let deleted = list.iter().map(|(_, body)| match body {
+                        Body::Delete(path) => path.to_string(),
+                        other => format!("{other:?}"),
+                    });
+                    Kind::Swept(deleted.collect())
+                }
                 Body::CloseSession(_) => Kind::End,
                 Body::Error(code) => Kind::Refused(*code),
                 Body::Delete(path) if header.op == Op::DELETE_CONTAINER => {
@@ -173,8 +183,10 @@ impl World {
     }
 
     /// 26: the replies that clients received match the committed txns.
-    pub(super) fn i26_client_promises(&self) -> Held<Summary> {
+    pub(super) fn i26_client_promises(&mut self) -> Held<Summary> {
         let history = self.history();
+        let sweeps = history.txns.iter().filter(|txn| matches!(txn.kind, Kind::Swept(_)));
+        self.tally.count_more("ephemerals go before their session", sweeps.count() as u64);
         // Learners report session activity to the leader with the next ping: only a single server
         // knows of it at once.
         let calm = self.plan.fault_every_ms == 0 && self.servers.len() == 1;

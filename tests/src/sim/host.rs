@@ -224,11 +224,8 @@ impl World {
     }
 
     fn tell_client(&mut self, server: usize, conn: ConnId, packet: impl FnOnce(usize) -> Packet) {
-        let state = &self.servers[server];
-        let Some(client) = state.conns.get(&conn.0).copied() else { return };
-        // Each direction of each connection is a stream of its own.
-        let peer = PeerId((1 << 62) + u64::from(conn.0));
-        let to = End { server, boot: state.boots, peer };
+        let Some(client) = self.servers[server].conns.get(&conn.0).copied() else { return };
+        let to = self.inbox(server, conn.0);
         self.net.send(&mut self.rng, self.now_ms, true, to, packet(client));
     }
 
@@ -367,6 +364,12 @@ impl World {
                 let status = || server.replica.as_ref()?.conn_status(conn);
                 planted::in_request(&mut frame, || status().is_some_and(|s| s.stats.received == 0));
                 self.step(to.server, Event::ClientRequest { conn, frame: &frame });
+            }
+            return;
+        }
+        if let Packet::Unread(conn) = packet {
+            if server.conns.contains_key(&conn) {
+                self.step(to.server, Event::ClientUnread { conn: ConnId(conn) });
             }
             return;
         }

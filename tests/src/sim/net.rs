@@ -27,6 +27,8 @@ pub enum Packet {
     Closed,
     ToServer(u32, Vec<u8>),
     Gone(u32),
+    /// A server holds back the requests of a client's connection.
+    Unread(u32),
     ToClient(usize, u32, Vec<u8>),
     ClientClosed(usize, u32),
 }
@@ -97,6 +99,12 @@ impl Net {
             *last = at;
         }
         self.put(at, to, packet);
+    }
+
+    /// Nothing that is streamed to this end from now on arrives before that time.
+    pub fn hold(&mut self, to: End, until_ms: i64) {
+        let last = self.last.entry(to).or_insert(0);
+        *last = until_ms.max(*last);
     }
 
     /// Something arrives at that time.

@@ -77,6 +77,27 @@ impl World {
         End { server, boot: self.servers[server].boots, peer }
     }
 
+    /// Where a client's replies arrive. Each direction of a connection is a stream of its own.
+    pub(super) fn inbox(&self, server: usize, conn: u32) -> End {
+        End { peer: PeerId((1 << 62) + u64::from(conn)), ..self.desk(server, conn) }
+    }
+
+    /// The client takes no replies for a while, and goes on sending. Half of the time its server
+    /// declines to read meanwhile, and reports that to its core.
+    fn read_slowly(&mut self, client: usize) {
+        let Some((server, conn)) = self.clients[client].at else { return };
+        self.tally.count("client reads slowly");
+        let until_ms = self.now_ms + self.rng.below(self.plan.timeout_ms as usize) as i64;
+        self.net.hold(self.inbox(server, conn), until_ms);
+        if self.rng.one_in(2) {
+            let desk = self.desk(server, conn);
+            self.net.hold(desk, until_ms);
+            for at_ms in (self.now_ms + 1..until_ms).step_by(500) {
+                self.net.put(at_ms, desk, Packet::Unread(conn));
+            }
+        }
+    }
+
     /// A client is on one side of a cut, and some servers are on the other. Its connections to these
     /// are of no use: it notices, they do not.
     pub(super) fn part(&mut self, client: usize, servers: impl Iterator<Item = usize>) {
@@ -172,6 +193,7 @@ impl World {
                 self.clients[number].next_ms = now_ms + sleep_ms;
                 return;
             }
+            3..=6 if self.plan.restless && !self.healed => self.read_slowly(number),
             _ => {}
         }
         let client = &mut self.clients[number];

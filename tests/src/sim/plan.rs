@@ -201,6 +201,8 @@ pub struct Plan {
     pub from_log: bool,
     /// The approximate number of txns after which the next epoch begins.
     pub epoch_txns_max: u32,
+    /// A session with more ephemerals ends in several txns.
+    pub ephemerals_per_txn_max: usize,
     /// Voters are grouped by threes, and a quorum is a majority of groups.
     pub groups: bool,
     /// Clients.
@@ -234,7 +236,7 @@ pub struct Plan {
     /// Every second client waits for ever: it never times out or closes a connection by itself.
     pub patient: bool,
     /// Clients often leave with writes in flight. Some then begin their xids again, as kazoo does; the
-    /// others send before their handshake is answered.
+    /// others send before their handshake is answered. All read their replies late at times.
     pub restless: bool,
     /// Servers connect by TLS and have to show certificates for their hosts.
     pub certified: bool,
@@ -256,7 +258,9 @@ impl Plan {
             0..=2 => (Story::Changes, &Fault::OF_OPERATORS[..3]),
             3..=6 => (Story::Forks, &Fault::OF_OPERATORS[..7]),
             7 => (Story::FalseTree, &[Fault::WrongTree][..]),
-            8..=11 => return Plan { restless: true, ..plan },
+            8 | 9 => return Plan { restless: true, ..plan },
+            10 | 11 => return Plan { restless: true, ephemerals_per_txn_max: 1, ..plan },
+            12 | 13 => return Plan { ephemerals_per_txn_max: 1, ..plan },
             _ => return plan,
         };
         (plan.story, plan.wipes, plan.groups, plan.certified) = (story, true, false, false);
@@ -302,6 +306,7 @@ impl Plan {
         let clients = 1 + rng.below(5);
         Plan {
             restless: false,
+            ephemerals_per_txn_max: 10_000,
             voters,
             observers,
             spares: if reconfigs { rng.below(3).min(7 - voters - observers) } else { 0 },
@@ -365,6 +370,7 @@ impl Plan {
             read_only: false,
             patient: false,
             restless: false,
+            ephemerals_per_txn_max: 10_000,
             certified: false,
             story: Story::None,
         }

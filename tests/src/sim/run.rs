@@ -1,5 +1,6 @@
 //! One run: a period of faults, then a period in which the ensemble must recover.
 
+use zk_core::session::table::ENDING_TIMEOUT_MS;
 use zk_wire::Zxid;
 
 use super::disks::HANG_MS_MAX;
@@ -168,12 +169,20 @@ impl World {
         }
         let rests = |world: &World| {
             let waits = world.clients.iter().any(|client| client.waits() > 0);
-            !waits && world.ends_are_equal() && world.i24_nothing_waits().is_ok()
+            !waits
+                && !world.has_ending_session()
+                && world.ends_are_equal()
+                && world.i24_nothing_waits().is_ok()
         };
         self.pass_until(10_000, rests);
         // Packets in flight arrive, and a session that ends meanwhile ends everywhere.
         self.pass(200);
         self.pass_until(10_000, rests);
+    }
+
+    fn has_ending_session(&self) -> bool {
+        let replicas = self.servers.iter().filter_map(|server| server.replica.as_ref());
+        replicas.flat_map(|it| it.sessions()).any(|(_, timeout_ms)| timeout_ms == ENDING_TIMEOUT_MS)
     }
 
     fn last_zxids(&self) -> Vec<Zxid> {
@@ -196,6 +205,12 @@ impl World {
         let zxids = self.last_zxids();
         if !self.ends_are_equal() {
             return Err(broken("i07_equal_trees", format!("the ends differ: {zxids:?}")));
+        }
+        if self.has_ending_session() {
+            return Err(broken(
+                "i25_sessions_own_ephemerals",
+                "a session never finishes ending".into(),
+            ));
         }
         let mut states = self.servers.iter().map(|server| {
             let replica = server.replica.as_ref().expect("all are up");

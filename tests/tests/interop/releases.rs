@@ -74,7 +74,13 @@ fn follows(release: Release) {
     for (at, conn) in conns.iter_mut().enumerate() {
         write_all(conn, &at.to_string());
     }
+    for (at, flags) in [(1, 0), (2, 0), (1, 4)] {
+        let path = format!("/restored-{at}-{flags}");
+        conns[at].ok(Op::RESTORE_ZNODE, &record::restore(&path, b"x", flags, 3, 70 * (4 - flags)));
+    }
     compare::assert_equal_trees(&places);
+    assert_eq!(conns[0].stat("/restored-1-0").version, 3);
+    assert_eq!(conns[0].create("/restored-2-0/", 2), "/restored-2-0/0000000280");
     conns.iter_mut().for_each(|conn| drop(conn.ok(Op::CLOSE_SESSION, &[])));
     let mut conn = Conn::open(places[1]);
     conn.ok(Op::AUTH, &record::auth("digest", b"super:test"));

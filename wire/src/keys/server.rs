@@ -29,6 +29,9 @@ pub const DATA: &[Key] = &[
         "txns and snapshots carry a digest of the tree"),
     switch("closeSessionTxn.enabled").default("true").does(
         "the txn that closes a session lists its ephemerals"),
+    int("agent.ephemeralsPerTxnMax", 0..=i32::MAX as i64).default("10000").ours().does(
+        "a session with more ephemerals ends in several txns, so that other clients need not wait; \
+         with 0, or while a member is Apache's, it always ends in one"),
     switch("extendedTypesEnabled").derived("false, unless the data has znodes with a TTL").does(
         "clients may create znodes with a TTL; those that exist keep theirs"),
     switch("emulate353TTLNodes").does(

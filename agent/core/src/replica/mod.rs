@@ -139,6 +139,7 @@ impl Replica {
         clients.on_tick(cx, pipeline);
         if pipeline.disk_has_room() && ensemble.as_ref().is_none_or(|it| it.leads().is_some()) {
             clients.count_expired(with_role(ensemble, |up| pipeline.expire_sessions(cx, up)));
+            with_role(ensemble, |up| pipeline.continue_ending(cx, up));
             with_role(ensemble, |up| pipeline.reap(cx, up));
         }
         pipeline.end_snapshot_pause(now);

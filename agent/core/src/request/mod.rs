@@ -2,6 +2,7 @@
 
 pub mod outstanding;
 pub mod prepare;
+pub mod composed;
 pub mod read;
 pub mod estimate;
 pub mod reconfig;

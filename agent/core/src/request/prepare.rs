@@ -3,9 +3,7 @@
 //! The order of the checks is that of Apache's PrepRequestProcessor: the first that fails decides
 //! the error. A write that passes records its changes in [`Outstanding`], and cannot fail later.
 
-use std::collections::BTreeSet;
-
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::ensemble::Ensemble;
 use zk_wire::multi::{SubRequest, SubRequests};
@@ -103,7 +101,7 @@ pub fn is_due(kind: Kind, cversion: i32, age_ms: i64, config: &Config) -> bool {
 }
 
 impl Preparer<'_> {
-    fn view(&self, path: &str) -> Option<View> {
+    pub(super) fn view(&self, path: &str) -> Option<View> {
         self.outstanding.view(self.tree, path)
     }
 
@@ -116,7 +114,7 @@ impl Preparer<'_> {
     }
 
     /// Records a change and updates the digest.
-    fn put(&mut self, path: &str, before: Option<&View>, after: View) {
+    pub(super) fn put(&mut self, path: &str, before: Option<&View>, after: View) {
         if self.config.digest_enabled && digested(path) {
             if let Some(before) = before {
                 self.digest = self.digest.wrapping_sub(node_digest(before.crc, &before.stat));
@@ -130,7 +128,7 @@ impl Preparer<'_> {
 
     /// Refuses the write if `bytes` more would make its txn too large for a member.
     #[inline]
-    fn check_size(&mut self, out: &[u8], bytes: usize) -> Prepared {
+    pub(super) fn check_size(&mut self, out: &[u8], bytes: usize) -> Prepared {
         self.is_too_large |= out.len() + bytes > self.end_max;
         if self.is_too_large { Err(Code::BAD_ARGUMENTS) } else { Ok(()) }
     }
@@ -292,7 +290,7 @@ impl Preparer<'_> {
     }
 
     /// Records a delete, and the change of the parent.
-    fn put_delete(&mut self, path: &str, view: &View) {
+    pub(super) fn put_delete(&mut self, path: &str, view: &View) {
         self.put(path, Some(view), View { exists: false, ..*view });
         let parent_path = path::parent(path).expect("only the root has no parent");
         let parent = self.view(parent_path).expect("a znode has a parent");

@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::bugs::{self, Bug};
 use crate::ids::{ConnId, PeerId};
 use crate::slots::Slots;
 use crate::time::Now;
@@ -21,6 +22,8 @@ const STALL_MAX_MS: i64 = 1500;
 pub const EXPIRING_MAX: usize = 512;
 /// Sessions that one call of [`SessionTable::expired`] looks at. The others are due at once.
 const LOOKS_MAX: usize = 2048;
+/// The timeout of a session that is ending in several txns. No client is granted it.
+pub const ENDING_TIMEOUT_MS: i32 = 0;
 
 /// A session.
 #[derive(Clone, Debug)]
@@ -37,7 +40,7 @@ pub struct Session {
     pub learner: Option<PeerId>,
     /// It has had a connection to this server, so a learner gets it only by a REVALIDATE.
     pub was_here: bool,
-    /// Its closeSession is pending.
+    /// Its closeSession is pending, or it is ending.
     pub closing: bool,
     /// Learners whose REVALIDATE came while the session was closing. They are answered when the
     /// close commits, which a deposed leader cannot achieve.
@@ -61,6 +64,8 @@ pub struct SessionTable {
     queue: BTreeSet<(i64, u32)>,
     /// Sessions that have expired and are not removed yet.
     expiring: usize,
+    /// The sessions with [`ENDING_TIMEOUT_MS`].
+    ending: BTreeSet<i64>,
     tick_ms: i64,
     stall_max_ms: i64,
     clock_ms: i64,
@@ -80,6 +85,7 @@ impl SessionTable {
             by_id: BTreeMap::new(),
             queue: BTreeSet::new(),
             expiring: 0,
+            ending: BTreeSet::new(),
             tick_ms: i64::from(tick_ms.max(1)),
             stall_max_ms: (i64::from(tick_ms) * 3 / 4).clamp(3, STALL_MAX_MS),
             clock_ms: 0,
@@ -136,7 +142,12 @@ impl SessionTable {
     /// Adds a session, or changes its timeout. The full timeout begins now.
     pub fn add(&mut self, id: i64, timeout_ms: i32) -> u32 {
         let deadline_ms = self.due(timeout_ms);
+        let is_ending = timeout_ms == ENDING_TIMEOUT_MS;
+        let has_changed = if is_ending { self.ending.insert(id) } else { self.ending.remove(&id) };
         if let Some(slot) = self.by_id.get(&id).copied() {
+            if has_changed {
+                self.slots[slot].closing = is_ending;
+            }
             self.slots[slot].timeout_ms = timeout_ms;
             self.slots[slot].early = false;
             self.set_deadline(slot, deadline_ms);
@@ -150,7 +161,7 @@ impl SessionTable {
             learner: None,
             was_here: false,
             touched: false,
-            closing: false,
+            closing: is_ending,
             asked: Vec::new(),
             early: false,
             queued_ms: deadline_ms,
@@ -166,7 +177,7 @@ impl SessionTable {
     /// snapshot, and is forgotten when the server's role ends.
     pub fn renew(&mut self, id: i64, timeout_ms: i32) -> u32 {
         let early = self.find(id).is_none_or(|session| session.early);
-        let slot = self.add(id, timeout_ms);
+        let slot = self.add(id, timeout_ms.max(ENDING_TIMEOUT_MS + 1));
         self.slots[slot].early = early;
         slot
     }
@@ -177,7 +188,13 @@ impl SessionTable {
         let session = self.slots.remove(slot);
         self.queue.remove(&(session.queued_ms, slot));
         self.expiring -= usize::from(session.expired);
+        self.ending.remove(&id);
         Some(*session)
+    }
+
+    /// The session that is ending; of several, the one with the lowest id.
+    pub fn first_ending(&self) -> Option<i64> {
+        self.ending.first().copied()
     }
 
     /// Finds a session.
@@ -252,14 +269,18 @@ impl SessionTable {
         touched
     }
 
-    /// The server's role has ended: no session has a connection or a learner, and none is closing.
+    /// The server's role has ended: no session has a connection or a learner, and only those that are
+    /// ending are closing.
     pub fn disown(&mut self) {
         (self.touches, self.expiring) = (None, 0);
+        if bugs::on(Bug::EndingForgotten) {
+            self.ending.clear();
+        }
         for slot in 0..self.slots.end() as u32 {
             let Some(session) = self.slots.get_mut(slot) else { continue };
             (session.owner, session.learner, session.asked) = (None, None, Vec::new());
-            (session.closing, session.expired, session.touched) = (false, false, false);
-            session.was_here = false;
+            (session.was_here, session.expired, session.touched) = (false, false, false);
+            session.closing = self.ending.contains(&session.id);
             if session.early {
                 let id = session.id;
                 self.remove(id);
@@ -307,6 +328,11 @@ impl SessionTable {
 
     /// The next batch of the sessions that are due by now, each once. The caller has them removed.
     pub fn expired(&mut self) -> Vec<i64> {
+        self.expired_until(|_| false)
+    }
+
+    /// The same, but the batch ends with the first session for which `is_last` returns true.
+    pub fn expired_until(&mut self, mut is_last: impl FnMut(i64) -> bool) -> Vec<i64> {
         let mut expired = Vec::new();
         for _ in 0..LOOKS_MAX {
             if self.next_due_ms() != Some(0) {
@@ -320,6 +346,9 @@ impl SessionTable {
             } else if !session.closing && !std::mem::replace(&mut session.expired, true) {
                 self.expiring += 1;
                 expired.push(session.id);
+                if is_last(session.id) {
+                    break;
+                }
             }
         }
         expired

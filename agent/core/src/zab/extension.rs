@@ -24,6 +24,8 @@ pub const DUPLICATE: u32 = 16;
 pub const PROVENANCE: u32 = 32;
 /// The learner understands [`Message::Moved`](super::message::Message::Moved).
 pub const MOVES: u32 = 64;
+/// The server knows restoreZnode, and sessions that end in several txns.
+pub const OPERATIONS: u32 = 128;
 /// Pause between two pings of a leader to a learner of ours, in ms.
 pub const PING_MS: i64 = 200;
 /// A leader of ours that is silent this long is considered hung, in ms.
@@ -33,7 +35,7 @@ pub const LATE_MS: i64 = 300;
 
 const MAGIC: &[u8; 4] = b"zkag";
 /// The extensions of this version.
-const SUPPORTED: u32 = PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE | MOVES;
+const SUPPORTED: u32 = PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE | MOVES | OPERATIONS;
 /// Bytes of a mark with an id.
 const MARK_BYTES: usize = 25;
 

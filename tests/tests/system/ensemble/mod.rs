@@ -9,6 +9,7 @@ mod epochs;
 mod failover;
 mod history;
 mod identity;
+mod large;
 mod liveness;
 mod local_sessions;
 mod logs;

@@ -1,16 +1,17 @@
 //! Has committed txns applied, and answers the writes and syncs that waited for them.
 
-use zk_wire::header::ReplyHeader;
-use zk_wire::{Code, Op, Zxid};
+use zk_wire::header::{ReplyHeader, RequestHeader};
+use zk_wire::{Code, Op, Writer, Zxid};
 
 use super::Clients;
 use super::upstream::Upstream;
-use crate::conn::{Phase, Waiting, letters};
+use crate::conn::{Conn, Phase, Waiting, letters};
 use crate::ids::Client;
 use crate::measures::{MULTI_PATHS_MAX, SlowWrite, Written};
 use crate::pending::Request;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
+use crate::session::table::ENDING_TIMEOUT_MS;
 use crate::txn::{Body, Txn};
 
 impl Clients {
@@ -38,19 +39,22 @@ impl Clients {
             measure(cx, duty, &txn, &request);
             match txn.body {
                 Body::CreateSession(_) if self.end_upgrade(cx, pipeline, session) => {}
+                Body::CreateSession(ENDING_TIMEOUT_MS) => {
+                    self.on_session_ending(cx, pipeline, &request, session);
+                }
+                Body::Multi(ref list) if request.op == Op::RESTORE_ZNODE => {
+                    // The reply is that of a create.
+                    body.clear();
+                    body.put_string(list.first().and_then(|it| first_path(&it.1)).unwrap_or(""));
+                    self.reply(cx, pipeline, &request, zxid, code, &body);
+                }
                 _ if request.op == Op::CREATE_SESSION => {
                     created.extend(request.client.zip(pipeline.sessions().slot(session)));
                     self.stats.answered(cx.now, request.arrived_ms);
                 }
                 Body::Error(_) => {
-                    self.reply(
-                        cx,
-                        pipeline,
-                        &request,
-                        zxid,
-                        request.refused.unwrap_or(code),
-                        &body,
-                    );
+                    let code = request.refused.unwrap_or(code);
+                    self.reply(cx, pipeline, &request, zxid, code, &body);
                 }
                 _ => self.reply(cx, pipeline, &request, zxid, code, &body),
             }
@@ -96,6 +100,30 @@ impl Clients {
         self.drain(cx, pipeline, id);
     }
 
+    /// A session is about to lose its ephemerals in several txns. Its connection stays only to get the
+    /// reply to its closeSession after the last of them.
+    #[cold]
+    fn on_session_ending(
+        &mut self,
+        cx: &mut Cx,
+        pipeline: &Pipeline,
+        request: &Request,
+        session: i64,
+    ) {
+        let owner = pipeline.sessions().find(session).and_then(|it| it.owner);
+        let Some(&Conn { client, phase, .. }) = owner.and_then(|id| self.conns.get(id)) else {
+            return;
+        };
+        if phase == Phase::Open && (request.client, request.op) == (Some(client), Op::CLOSE_SESSION)
+        {
+            self.drop_requests(client.conn, Phase::Ending);
+            let header = RequestHeader { xid: request.xid, op: request.op };
+            self.conns[client.conn].waiting.push_back(Waiting::Refused(header, Code::OK));
+        } else if phase != Phase::Ending {
+            self.close(cx, client.conn);
+        }
+    }
+
     fn on_session_ended(
         &mut self,
         cx: &mut Cx,
@@ -108,6 +136,10 @@ impl Clients {
         }
         let Some(ended) = pipeline.sessions_mut().remove(session) else { return };
         if let Some(id) = ended.owner {
+            if let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase == Phase::Ending) {
+                conn.phase = Phase::Open;
+                self.drain(cx, pipeline, id);
+            }
             self.close(cx, id);
         }
         up.on_session_ended(cx, session, &ended.asked);

@@ -22,6 +22,7 @@ use crate::refusal::Cause;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
 use crate::session::auth::same;
+use crate::session::table::ENDING_TIMEOUT_MS;
 
 impl Clients {
     pub(super) fn on_connect(
@@ -70,7 +71,8 @@ impl Clients {
         conn.timeout_ms = request
             .timeout_ms
             .max(cx.config.session_timeout_min_ms)
-            .min(cx.config.session_timeout_max_ms);
+            .min(cx.config.session_timeout_max_ms)
+            .max(ENDING_TIMEOUT_MS + 1);
         if request.session_id != 0 {
             cx.measures.counts.resumes += 1;
             self.resume(cx, pipeline, up, id, &request);

@@ -204,16 +204,19 @@ impl Clients {
 
     /// Closes a connection after the replies that were sent, and drops its waiting requests.
     pub fn close(&mut self, cx: &mut Cx, id: ConnId) {
-        let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
-            return;
-        };
-        conn.phase = Phase::Closing;
+        if self.conns.get(id).is_some_and(|conn| conn.phase != Phase::Closing) {
+            self.drop_requests(id, Phase::Closing);
+            cx.push(Effect::Close { conn: id });
+        }
+    }
+
+    fn drop_requests(&mut self, id: ConnId, phase: Phase) {
+        let conn = &mut self.conns[id];
+        (conn.phase, conn.waiting_bytes) = (phase, 0);
         conn.waiting.clear();
-        conn.waiting_bytes = 0;
         if std::mem::take(&mut conn.throttled) > 0 {
             self.throttled.drop_conn(id);
         }
-        cx.push(Effect::Close { conn: id });
     }
 
     pub fn count(&self) -> usize {

@@ -53,6 +53,7 @@ pub fn is_write(op: Op) -> bool {
             | Op::CREATE2
             | Op::CREATE_CONTAINER
             | Op::CREATE_TTL
+            | Op::RESTORE_ZNODE
             | Op::DELETE
             | Op::SET_DATA
             | Op::SET_ACL

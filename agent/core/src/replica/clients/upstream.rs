@@ -13,6 +13,11 @@ pub trait Upstream: Sequencer {
     /// On a learner: sends a write or a sync to the leader.
     fn forward(&mut self, _: &mut Cx, _: Request, _session: i64, _: &[Id], _body: &[u8]) {}
 
+    /// On a learner: whether the leader knows the operations that are not Apache's.
+    fn leader_has_operations(&self) -> bool {
+        false
+    }
+
     /// On a learner: asks the leader whether the session of a returning client is alive.
     fn revalidate(&mut self, _: &mut Cx, _: Client, _session: i64, _timeout_ms: i32) {}
 

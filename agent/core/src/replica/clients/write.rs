@@ -49,7 +49,7 @@ impl Clients {
             let write = Write { request, session, ids, no_ephemerals };
             let malformed = pipeline.write(cx, up, write, body, refused).err();
             malformed.map(|request| (request, Code::MARSHALLING_ERROR))
-        } else if let Err(code) = check_for_leader(op, body.clone(), up.has_apache_member()) {
+        } else if let Err(code) = check_for_leader(op, body.clone(), up) {
             Some((request, code))
         } else {
             // The leader refuses an ephemeral of a local session as if the session had expired.
@@ -128,10 +128,11 @@ impl Clients {
     }
 }
 
-/// Refuses a write that fits into no packet, or would stop an Apache leader. For a malformed body that
-/// leader proposes an error with a zxid that is already committed, and then commits nothing more. It also
-/// commits quotas that make its own members exit.
-fn check_for_leader(op: Op, mut body: Reader<'_>, apache: bool) -> Result<(), Code> {
+/// Refuses a write that fits into no packet, is unknown to the leader, or would stop an Apache leader. For
+/// a malformed body that leader proposes an error with a zxid that is already committed, and then commits
+/// nothing more. It also commits quotas that make its own members exit.
+fn check_for_leader(op: Op, mut body: Reader<'_>, up: &dyn Upstream) -> Result<(), Code> {
+    let apache = up.has_apache_member();
     if body.rest().len() > packet::DATA_BYTES_MAX {
         return Err(Code::BAD_ARGUMENTS);
     }
@@ -147,6 +148,7 @@ fn check_for_leader(op: Op, mut body: Reader<'_>, apache: bool) -> Result<(), Co
             CreateRequest::decode(reader).map(create)
         }
         Op::CREATE_TTL => CreateRequest::decode_ttl(reader).map(create),
+        Op::RESTORE_ZNODE if !up.leader_has_operations() => return Err(Code::UNIMPLEMENTED),
         Op::DELETE => PathVersionRequest::decode(reader).map(|_| Ok(())),
         Op::SET_DATA => SetDataRequest::decode(reader).map(set),
         Op::SET_ACL => SetAclRequest::decode(reader).map(|_| Ok(())),

@@ -13,6 +13,7 @@ use crate::effect::{Effect, Level};
 use crate::load::replay;
 use crate::pending::{Pending, Request};
 use crate::replica::cx::Cx;
+use crate::session::table::{ENDING_TIMEOUT_MS, Session};
 use crate::tree::{DataTree, Warmer};
 use crate::txn::{Body, Txn, TxnHeader};
 use crate::zab::message::Comparison;
@@ -89,15 +90,8 @@ impl Pipeline {
     ) -> Code {
         let (header, zxid) = (&txn.header, txn.header.zxid);
         let code = Applier { pipeline: self, cx, duty, header, watchers, reply }.body(&txn.body);
-        if let Some(audited) = &request.audited {
-            cx.effects.audit(audited.lines(header.session, Some(&txn.body)));
-        }
-        if duty == Duty::Leads
-            && header.op == Op::RECONFIG
-            && header.session == 0
-            && cx.config.audit
-        {
-            cx.push(Effect::Audit(Box::new(Audit::reconfig())));
+        if cx.config.audit {
+            self.audit(cx, duty, txn, request);
         }
         self.tree.applied(zxid);
         self.outstanding.settle(zxid);
@@ -123,6 +117,27 @@ impl Pipeline {
             self.digests.push_back((zxid, self.tree.digest()));
         }
         code
+    }
+
+    #[cold]
+    fn audit(&self, cx: &mut Cx, duty: Duty, txn: &Txn<'_>, request: &Request) {
+        let TxnHeader { session, op, .. } = txn.header;
+        if let Some(audited) = &request.audited {
+            cx.effects.audit(audited.lines(session, Some(&txn.body)));
+        }
+        if duty == Duty::Leads && op == Op::RECONFIG && session == 0 {
+            cx.push(Effect::Audit(Box::new(Audit::reconfig())));
+        }
+        let is_ending = |found: &Session| found.timeout_ms == ENDING_TIMEOUT_MS;
+        if let Body::Multi(list) = &txn.body
+            && duty != Duty::CatchesUp
+            && self.sessions.find(session).is_some_and(is_ending)
+        {
+            for (_, body) in list {
+                let Body::Delete(path) = body else { continue };
+                cx.push(Effect::Audit(Box::new(Audit::ephemeral(session, path))));
+            }
+        }
     }
 
     /// This tree differs from the leader's. The server cannot know which one is right.

@@ -5,6 +5,7 @@
 
 mod sequencer;
 mod write;
+mod ending;
 mod apply;
 mod snapshots;
 mod reaper;
@@ -61,6 +62,7 @@ pub struct Pipeline {
     comparison: Comparison,
     /// Older txns have the digests of earlier leaders, and are not part of a comparison.
     compare_from: Zxid,
+    ending: ending::Ending,
     snapshots: snapshots::Snapshots,
     reaper: reaper::Reaper,
 }
@@ -101,6 +103,7 @@ impl Pipeline {
             next_size_warning_ms: i64::MIN,
             comparison: Comparison::default(),
             compare_from: Zxid::ZERO,
+            ending: ending::Ending::default(),
             snapshots: snapshots::Snapshots::new(config, replayed),
             reaper: reaper::Reaper::default(),
         }
@@ -238,6 +241,7 @@ impl Pipeline {
         self.pending.forget_clients();
         self.sessions.disown();
         self.closed_early.clear();
+        self.ending = ending::Ending::default();
     }
 
     /// Replaces the whole state.
@@ -274,6 +278,9 @@ impl Pipeline {
         let at = at.min(self.sessions.reading_due_ms().unwrap_or(i64::MAX));
         if !makes_txns || !self.disk_has_room {
             return at;
+        }
+        if self.due_ending().is_some() {
+            return now.mono_ms;
         }
         let expiry_ms = self.sessions.next_due_ms().map_or(i64::MAX, |ms| now.mono_ms + ms);
         at.min(expiry_ms).min(self.reaper.deadline_ms(now))

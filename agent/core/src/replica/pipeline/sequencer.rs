@@ -51,6 +51,11 @@ pub trait Sequencer {
         false
     }
 
+    /// Whether a session may end in several txns.
+    fn all_know_endings(&self) -> bool {
+        true
+    }
+
     /// Whether a create2 in a multi is logged as a create.
     fn hides_create2(&self, _: &Config) -> bool {
         false

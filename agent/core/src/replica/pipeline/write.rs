@@ -7,7 +7,8 @@ use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
 use zk_wire::multi::SubRequests;
 use zk_wire::request::{
-    CreateRequest, PathVersionRequest, ReconfigRequest, SetAclRequest, SetDataRequest,
+    CreateRequest, PathVersionRequest, ReconfigRequest, RestoreRequest, SetAclRequest,
+    SetDataRequest,
 };
 use zk_wire::{Code, DecodeError, Id, Op, Writer, Zxid};
 
@@ -88,7 +89,10 @@ fn prepare(
             SetDataRequest::decode(body).map(|request| preparer.set_data(&request, out))
         }
         Op::SET_ACL => SetAclRequest::decode(body).map(|request| preparer.set_acl(&request, out)),
-        Op::CLOSE_SESSION => return Prepared::Body { digest: preparer.close_session(out) },
+        Op::RESTORE_ZNODE => {
+            TxnHeader::set_op(out, Op::MULTI);
+            RestoreRequest::decode(body).map(|request| preparer.restore(&request, out))
+        }
         Op::MULTI => match preparer.multi(SubRequests::new(body.clone()), out) {
             // In Apache's server a malformed multi uses a zxid, unless the fault is a null list.
             Err(DecodeError::Null { .. }) => return Prepared::Nothing,
@@ -117,22 +121,21 @@ impl Pipeline {
         body: Reader<'_>,
         refused: Option<Code>,
     ) -> Result<(), Request> {
-        let (op, session, forwarded) =
-            (write.request.op, write.session, write.request.client.is_none());
+        let (op, forwarded) = (write.request.op, write.request.client.is_none());
         let refused = refused.or_else(|| sequencer.check_size(cx, body.rest().len()));
         if op == Op::RECONFIG {
             return self.reconfig(cx, sequencer, write, body, refused);
+        }
+        if op == Op::CLOSE_SESSION && refused.is_none() {
+            self.end_session(cx, sequencer, write);
+            return Ok(());
         }
         self.make(cx, sequencer, write, |preparer, out| {
             match refused.map_or_else(|| prepare(preparer, op, body, out), Prepared::Error) {
                 Prepared::Nothing if forwarded => Prepared::Error(Code::MARSHALLING_ERROR),
                 prepared => prepared,
             }
-        })?;
-        if op == Op::CLOSE_SESSION {
-            self.mark_closing(session);
-        }
-        Ok(())
+        })
     }
 
     fn reconfig(
@@ -193,36 +196,6 @@ impl Pipeline {
             Prepared::Body { digest: true }
         });
         made.expect("createSession always becomes a txn");
-    }
-
-    /// Closes a session for which no client waits.
-    pub fn close_session(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
-        let write = Write::of_server(Op::CLOSE_SESSION, session, cx.now);
-        let closed = self.write(cx, sequencer, write, Reader::new(&[]), None);
-        closed.expect("closeSession always becomes a txn");
-    }
-
-    /// Closes the sessions that have timed out, and returns their number.
-    pub fn expire_sessions(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) -> usize {
-        let expired = self.sessions.expired();
-        for session in &expired {
-            let timeout_ms = self.sessions.find(*session).map_or(0, |it| it.timeout_ms);
-            cx.log(
-                Level::Info,
-                format!("session: expired session={session:#x} timeout_ms={timeout_ms}"),
-            );
-            self.close_session(cx, sequencer, *session);
-        }
-        expired.len()
-    }
-
-    /// From now on the session's writes are refused.
-    fn mark_closing(&mut self, session: i64) {
-        if let Some(session) = self.sessions.find_mut(session) {
-            session.closing = true;
-        } else if self.pending.opens_and_closes_session(session) {
-            self.closed_early.insert(session);
-        }
     }
 
     /// The error for a write of a session that has ended, or has moved to another server. `learner`
@@ -295,8 +268,8 @@ impl Pipeline {
                 return Err(request);
             }
             Prepared::Error(code) => {
-                out.truncate(start);
-                TxnHeader { op: Op::ERROR, ..header }.encode(out);
+                out.truncate(start + TxnHeader::BYTES);
+                TxnHeader::set_op(out, Op::ERROR);
                 out.put_int(code.0);
             }
             Prepared::Body { digest: wanted } => {

@@ -7,7 +7,7 @@ use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
 use super::Leading;
-use super::follower::Follower;
+use super::follower::{Follower, Stage};
 use super::requests::SyncFrom;
 use crate::config::Config;
 use crate::ids::{Client, PeerId};
@@ -35,6 +35,12 @@ impl Sequencer for Leading<'_> {
 
     fn has_apache_member(&self) -> bool {
         self.peers.apache_member().is_some()
+    }
+
+    /// Another kind of server would let the session's client return, if it became the leader meanwhile.
+    fn all_know_endings(&self) -> bool {
+        let mut learners = self.leader.learners.values().filter(|it| it.stage > Stage::Connected);
+        !self.has_apache_member() && learners.all(|it| it.supports(extension::OPERATIONS))
     }
 
     /// Also among our own members: one may return as Apache's, and get the txn by a DIFF. But not during

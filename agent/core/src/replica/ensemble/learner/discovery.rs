@@ -60,7 +60,7 @@ impl Learner {
             observer: host.peers.members.is_observer(),
             phase: Phase::Dialing,
             epoch: -1,
-            leader_pings: false,
+            extensions: 0,
             terms: None,
             sets_aside: false,
             repair_through: None,
@@ -184,9 +184,8 @@ impl Learner {
             return refuse(format!("the leader's epoch {epoch} is below {}", have.accepted));
         }
         peers.check_epoch(now, leader, epoch)?;
-        (self.epoch, self.leader_pings) =
-            (epoch, extension::supported(mark) & extension::PINGS != 0);
-        peers.kinds.meet(leader, self.leader_pings);
+        (self.epoch, self.extensions) = (epoch, extension::supported(mark));
+        peers.kinds.meet(leader, self.extensions & extension::PINGS != 0);
         if epoch > have.accepted {
             self.phase = Phase::Promising;
             host.save_epochs(epoch, have.current);

@@ -90,8 +90,8 @@ pub struct Learner {
     phase: Phase,
     /// The leader's epoch; -1 until it is known.
     epoch: i64,
-    /// The leader is ours, and pings often.
-    leader_pings: bool,
+    /// The leader's extensions; none if it is Apache's.
+    extensions: u32,
     /// The leader's answer to this server's claim; `None` if it is Apache's or of an earlier release.
     terms: Option<Terms>,
     /// A database replaces this server's files, which may hold another history and are set aside.
@@ -159,7 +159,8 @@ impl Learner {
     /// Restarts the time for which the leader may be silent.
     fn restart_timeout(&mut self, host: &Host) {
         let Limits { init_ms, sync_ms, .. } = host.peers.limits;
-        let serving_ms = if self.leader_pings { sync_ms.min(extension::HUNG_MS) } else { sync_ms };
+        let pings_often = self.extensions & extension::PINGS != 0;
+        let serving_ms = if pings_often { sync_ms.min(extension::HUNG_MS) } else { sync_ms };
         self.due_ms = host.now_ms() + if self.serves() { serving_ms } else { init_ms };
     }
 

@@ -15,6 +15,7 @@ use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult};
 use crate::replica::pipeline::{Duty, Sequencer};
 use crate::txn::{Body, TxnHeader};
+use crate::zab::extension;
 use crate::zab::packet::{self, Packet, kind};
 
 /// Entries whose memory an empty queue keeps.
@@ -50,7 +51,8 @@ impl Requests {
     fn take_write(&mut self, txn: &TxnHeader) -> Option<Request> {
         let (session, request) = self.writes.front()?;
         let is_own = (*session, request.xid) == (txn.session, txn.cxid)
-            && (txn.op == Op::ERROR
+            // The first of several txns that end a session is a createSession.
+            && (matches!(txn.op, Op::ERROR | Op::CREATE_SESSION)
                 || (txn.op == Op::CLOSE_SESSION) == (request.op == Op::CLOSE_SESSION));
         is_own.then(|| self.writes.pop_front())?.map(|(_, request)| request)
     }
@@ -80,6 +82,10 @@ impl Upstream for Following<'_> {
             Op::SYNC => self.learner.requests.syncs.extend(request.client),
             _ => self.learner.requests.writes.push_back((session, request)),
         }
+    }
+
+    fn leader_has_operations(&self) -> bool {
+        self.learner.extensions & extension::OPERATIONS != 0
     }
 
     fn revalidate(&mut self, cx: &mut Cx, client: Client, session: i64, timeout_ms: i32) {

@@ -1,0 +1,121 @@
+//! Multis that no client has sent as such. Apache's servers apply them like any other.
+
+use zk_wire::request::{RestoreRequest, flags};
+use zk_wire::{Code, Op, StatPersisted, Writer};
+
+use super::outstanding::View;
+use super::prepare::Preparer;
+use crate::tree::Kind;
+use crate::txn;
+
+/// A multi of deletes ends after this many bytes.
+const DELETES_BYTES_MAX: usize = 256 << 10;
+/// The child that restoreZnode creates and deletes, to set its parent's counter.
+const COUNTER_CHILD: &str = "counter";
+
+/// The body of a multi that is being written.
+struct Parts<'o> {
+    out: &'o mut Vec<u8>,
+    start: usize,
+    count: i32,
+}
+
+impl Parts<'_> {
+    fn begin(out: &mut Vec<u8>) -> Parts<'_> {
+        let start = out.len();
+        out.put_int(0);
+        Parts { out, start, count: 0 }
+    }
+
+    fn add<T>(&mut self, op: Op, body: impl FnOnce(&mut Vec<u8>) -> T) -> T {
+        self.count += 1;
+        self.out[self.start..][..4].copy_from_slice(&self.count.to_be_bytes());
+        self.out.put_int(op.0);
+        let at = zk_wire::frame::begin(self.out);
+        let result = body(self.out);
+        zk_wire::frame::end(self.out, at);
+        result
+    }
+}
+
+impl Preparer<'_> {
+    /// Deletes those of the znodes that are the session's ephemerals, and returns their number. It may
+    /// leave some in the iterator.
+    pub fn delete_ephemerals(
+        &mut self,
+        znodes: impl Iterator<Item = u32>,
+        out: &mut Vec<u8>,
+    ) -> i32 {
+        let mut parts = Parts::begin(out);
+        for number in znodes {
+            if !self.tree.node(number).live
+                || self.tree.kind(number) != Kind::Ephemeral(self.session)
+            {
+                continue;
+            }
+            let path = self.tree.path(number);
+            // A pending txn may have deleted or replaced it.
+            if let Some(view) =
+                self.view(&path).filter(|it| it.stat.ephemeral_owner == self.session)
+            {
+                parts.add(Op::DELETE, |out| out.put_string(&path));
+                self.put_delete(&path, &view);
+            }
+            if parts.out.len() - parts.start > DELETES_BYTES_MAX {
+                break;
+            }
+        }
+        parts.count
+    }
+
+    /// restoreZnode: a create, a setData with the version, and a child that sets the counter and is
+    /// deleted again. It needs only the permissions of the create.
+    pub fn restore(&mut self, request: &RestoreRequest<'_>, out: &mut Vec<u8>) -> Result<(), Code> {
+        let op = match request.create.flags {
+            _ if request.version < 0 || request.counter < 0 => return Err(Code::BAD_ARGUMENTS),
+            flags::PERSISTENT => Op::CREATE,
+            flags::CONTAINER => Op::CREATE_CONTAINER,
+            flags::PERSISTENT_TTL => Op::CREATE_TTL,
+            _ => return Err(Code::BAD_ARGUMENTS),
+        };
+        let mut parts = Parts::begin(out);
+        self.outstanding.record();
+        let result = parts.add(op, |out| self.create(op, &request.create, out)).and_then(|()| {
+            let path = request.create.path.as_deref().expect("it was created just now");
+            self.put_version(path, request, &mut parts);
+            self.put_counter(path, request.counter, &mut parts);
+            self.check_size(parts.out, 0)
+        });
+        match result {
+            Ok(()) => self.outstanding.commit(),
+            Err(_) => self.outstanding.rollback(),
+        }
+        result
+    }
+
+    fn put_version(&mut self, path: &str, request: &RestoreRequest<'_>, parts: &mut Parts<'_>) {
+        let Some(view) = self.view(path).filter(|_| request.version > 0) else { return };
+        parts.add(Op::SET_DATA, |out| {
+            out.put_string(path);
+            out.put_buffer(request.create.data);
+            out.put_int(request.version);
+        });
+        let stat = StatPersisted { version: request.version, ..view.stat };
+        self.put(path, Some(&view), View { stat, ..view });
+    }
+
+    /// The child has its parent's ACL, so that its events reach no other clients than the parent's.
+    fn put_counter(&mut self, path: &str, counter: i32, parts: &mut Parts<'_>) {
+        let Some(view) = self.view(path).filter(|_| counter > 0) else { return };
+        let (child, acl) = (format!("{path}/{COUNTER_CHILD}"), self.tree.acls.bytes(view.acl));
+        parts.add(Op::CREATE, |out| {
+            txn::encode_create(out, Op::CREATE, &child, None, acl, false, counter, 0);
+        });
+        parts.add(Op::DELETE, |out| out.put_string(&child));
+        self.put(
+            path,
+            Some(&view),
+            View { stat: StatPersisted { cversion: counter, ..view.stat }, ..view },
+        );
+    }
+}
