@@ -80,13 +80,7 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
         }
         "ending-forgotten" => {
             let plan = faulty(&[Fault::SlowDisk, Fault::CrashLeader]);
-            Plan {
-                clients: 5,
-                think_ms: 5,
-                fault_every_ms: 1_000,
-                ephemerals_per_txn_max: 1,
-                ..plan
-            }
+            Plan { clients: 5, think_ms: 5, fault_every_ms: 1_000, in_slices: true, ..plan }
         }
         "empty-disk-votes" => {
             let faults = [Fault::Wipe, Fault::Wipe, Fault::Cut, Fault::Mend, Fault::CrashLeader];

@@ -8,6 +8,9 @@ use crate::provenance::{Provenance, StoredList};
 /// a function so that the core needs no hash library.
 pub type PasswordDigest = fn(&[u8]) -> String;
 
+/// Apache's default `jute.maxbuffer`, and ours.
+pub const APACHE_REQUEST_BYTES_MAX: usize = 0xf_ffff;
+
 /// Immutable settings of a replica.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -61,6 +64,8 @@ pub struct Config {
     pub close_session_paths: bool,
     /// A session with more ephemerals ends in several txns (`agent.ephemeralsPerTxnMax`); 1 at least.
     pub ephemerals_per_txn_max: usize,
+    /// A list with more children or ephemerals is encoded in slices; 1 at least.
+    pub listed_at_once_max: usize,
     /// Names accepted by the `ensemble` scheme; `None` when the provider is not configured.
     pub ensemble_names: Option<Vec<String>>,
     /// Schemes of which a connection must hold one identity (`enforce.auth.schemes`); empty: off.
@@ -129,7 +134,7 @@ impl Default for Config {
             tick_ms: 3000,
             session_timeout_min_ms: 6000,
             session_timeout_max_ms: 60_000,
-            request_bytes_max: 0xf_ffff,
+            request_bytes_max: APACHE_REQUEST_BYTES_MAX,
             outstanding_max: 1000,
             throttle_requests_max: 0,
             throttled_op_wait_ms: 0,
@@ -148,6 +153,7 @@ impl Default for Config {
             digest_enabled: true,
             close_session_paths: true,
             ephemerals_per_txn_max: 10_000,
+            listed_at_once_max: 50_000,
             ensemble_names: None,
             enforced_schemes: Vec::new(),
             container_check_ms: 60_000,

@@ -27,6 +27,8 @@ pub enum Phase {
     Opening,
     /// Requests are answered.
     Open,
+    /// A long list is being encoded for it. Its later requests are parked.
+    Listing,
     /// The reply to its closeSession waits for the last txn of the session. Requests are ignored.
     Ending,
     /// Further frames are ignored.

@@ -187,7 +187,8 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
         history_bytes_max: if plan.from_log { 0 } else { 32 << 20 },
         history_pinned_bytes_max: if plan.from_log { 300 } else { 128 << 20 },
         epoch_txns_max: plan.epoch_txns_max,
-        ephemerals_per_txn_max: plan.ephemerals_per_txn_max,
+        ephemerals_per_txn_max: if plan.in_slices { 1 } else { usize::MAX },
+        listed_at_once_max: if plan.in_slices { 1 } else { usize::MAX },
         // Half of the seeds send the database instead, and more is written meanwhile than is kept.
         log_sync_permille: (plan.from_log && seed.is_multiple_of(2)).then_some(0),
         session_tag: (server + 1) as u8,

@@ -201,8 +201,8 @@ pub struct Plan {
     pub from_log: bool,
     /// The approximate number of txns after which the next epoch begins.
     pub epoch_txns_max: u32,
-    /// A session with more ephemerals ends in several txns.
-    pub ephemerals_per_txn_max: usize,
+    /// A session with two ephemerals ends in several txns, and two children are listed in slices.
+    pub in_slices: bool,
     /// Voters are grouped by threes, and a quorum is a majority of groups.
     pub groups: bool,
     /// Clients.
@@ -259,8 +259,8 @@ impl Plan {
             3..=6 => (Story::Forks, &Fault::OF_OPERATORS[..7]),
             7 => (Story::FalseTree, &[Fault::WrongTree][..]),
             8 | 9 => return Plan { restless: true, ..plan },
-            10 | 11 => return Plan { restless: true, ephemerals_per_txn_max: 1, ..plan },
-            12 | 13 => return Plan { ephemerals_per_txn_max: 1, ..plan },
+            10 | 11 => return Plan { restless: true, in_slices: true, ..plan },
+            12 | 13 => return Plan { in_slices: true, ..plan },
             _ => return plan,
         };
         (plan.story, plan.wipes, plan.groups, plan.certified) = (story, true, false, false);
@@ -306,7 +306,7 @@ impl Plan {
         let clients = 1 + rng.below(5);
         Plan {
             restless: false,
-            ephemerals_per_txn_max: 10_000,
+            in_slices: false,
             voters,
             observers,
             spares: if reconfigs { rng.below(3).min(7 - voters - observers) } else { 0 },
@@ -370,7 +370,7 @@ impl Plan {
             read_only: false,
             patient: false,
             restless: false,
-            ephemerals_per_txn_max: 10_000,
+            in_slices: false,
             certified: false,
             story: Story::None,
         }

@@ -7,6 +7,7 @@ mod core_determinism;
 mod core_limits;
 mod core_model;
 mod core_restart;
+mod core_slices;
 mod fuzz_smoke;
 mod history;
 mod house;

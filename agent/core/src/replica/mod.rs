@@ -133,6 +133,7 @@ impl Replica {
     fn on_tick(&mut self, now: Now, effects: &mut Effects) {
         let Replica { config, pipeline, clients, ensemble, measures } = self;
         let cx = &mut Cx { now, config, effects, measures };
+        with_role(ensemble, |up| clients.continue_listing(cx, pipeline, up));
         if let Some(ensemble) = ensemble {
             ensemble.step(cx, pipeline, clients, Event::Tick);
         }

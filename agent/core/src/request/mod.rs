@@ -3,6 +3,7 @@
 pub mod outstanding;
 pub mod prepare;
 pub mod composed;
+pub mod listing;
 pub mod read;
 pub mod estimate;
 pub mod reconfig;

@@ -11,6 +11,7 @@ use zk_wire::request::{PathIntRequest, PathWatchRequest, SetWatchesRequest, deco
 use zk_wire::watch::{encode_event, event};
 use zk_wire::{Code, DecodeError, Id, Op, Writer, Zxid, frame, header, perms};
 
+use super::listing::{LIST_BYTES_MAX, Listing, Source};
 use crate::config::Config;
 use crate::ids::ConnId;
 use crate::session::auth::{Permits, permitted, user_of};
@@ -27,6 +28,9 @@ pub struct Refused {
 }
 
 impl Refused {
+    /// No reply yet: the read must be repeated when the listing that it has left in the cache is complete.
+    pub const LATER: Refused = Refused { code: Code::OK, keep_body: false };
+
     /// With a header only: the common case.
     pub fn with(code: Code) -> Refused {
         Refused { code, keep_body: false }
@@ -96,13 +100,7 @@ impl Read<'_> {
                 Ok(())
             }
             Op::GET_EPHEMERALS => {
-                let prefix = decode_path(reader)?.unwrap_or(Cow::Borrowed(""));
-                // Java's trim: everything up to the blank.
-                let all = matches!(prefix.trim_matches(|c| c <= ' '), "" | "/");
-                let mut paths = self.tree.ephemerals_of(self.session);
-                paths.retain(|path| all || path.starts_with(&*prefix));
-                out.put_strings(&paths);
-                Ok(())
+                self.get_ephemerals(decode_path(reader)?.as_deref().unwrap_or(""), out)
             }
             Op::WHO_AM_I => {
                 // Apache's order is that of a hash. Sorting also puts a digest before the address.
@@ -192,13 +190,46 @@ impl Read<'_> {
     ) -> Answer {
         let path = request.path.as_deref().ok_or(Refused::with(Code::MARSHALLING_ERROR))?;
         let number = self.readable(path)?;
+        match self.tree.node(number).children as usize {
+            count if count > self.config.listed_at_once_max && self.permits.is_none() => {
+                self.put_long(Source::Children(number), out)?;
+            }
+            ..CACHED_FROM => encode_children(self.tree, number, out),
+            _ => self.cache.put_children(self.tree, number, out),
+        }
+        check_length(out)?;
         if request.watch {
             self.watches.add(self.conn, path, mark::CHILD);
         }
-        self.cache.put_children(self.tree, number, out);
         if with_stat {
             self.tree.stat(number).encode(out);
         }
+        Ok(())
+    }
+
+    fn get_ephemerals(&mut self, prefix: &str, out: &mut Vec<u8>) -> Answer {
+        // Java's trim: everything up to the blank.
+        let prefix =
+            if matches!(prefix.trim_matches(|c| c <= ' '), "" | "/") { "" } else { prefix };
+        if self.tree.owned_by(self.session).0 > self.config.listed_at_once_max {
+            self.put_long(Source::Ephemerals(self.session, prefix.to_owned()), out)?;
+        } else {
+            let mut paths = self.tree.ephemerals_of(self.session);
+            paths.retain(|path| path.starts_with(prefix));
+            out.put_strings(&paths);
+        }
+        check_length(out)
+    }
+
+    /// Writes a long list that was encoded for this read, or asks for that.
+    #[cold]
+    fn put_long(&mut self, source: Source, out: &mut Vec<u8>) -> Answer {
+        let Some(listing) = self.cache.long.take().filter(|listing| listing.source == source)
+        else {
+            self.cache.long = Some(Listing::new(source));
+            return Err(Refused::LATER);
+        };
+        listing.put(out);
         Ok(())
     }
 
@@ -336,6 +367,11 @@ impl Read<'_> {
     }
 }
 
+/// Refuses a list that no frame can hold.
+fn check_length(out: &[u8]) -> Answer {
+    if out.len() > LIST_BYTES_MAX { Err(Refused::with(Code::BAD_ARGUMENTS)) } else { Ok(()) }
+}
+
 /// A multi of reads is refused if a further part would follow this many bytes of results.
 pub fn multi_reply_bytes_max(config: &Config) -> usize {
     32 * config.request_bytes_max.max(1 << 20)
@@ -351,7 +387,7 @@ pub fn put_event(out: &mut Vec<u8>, zxid: Zxid, kind: i32, path: &str) {
 }
 
 /// Lists of at least this many children are kept encoded.
-const CACHED_FROM: u32 = 64;
+const CACHED_FROM: usize = 64;
 /// Lists kept at most.
 const CACHED_MAX: usize = 16;
 /// A longer list is not kept, in bytes.
@@ -371,14 +407,13 @@ struct Cached {
 pub struct ChildrenCache {
     /// Oldest first.
     entries: VecDeque<Cached>,
+    /// Within one step: a long list that a read has asked for, or that is complete for it.
+    pub long: Option<Listing>,
 }
 
 impl ChildrenCache {
     fn put_children(&mut self, tree: &DataTree, number: u32, out: &mut Vec<u8>) {
         let node = tree.node(number);
-        if node.children < CACHED_FROM {
-            return encode_children(tree, number, out);
-        }
         let state = (node.stat.czxid, node.stat.cversion, node.stat.pzxid, node.children);
         if let Some(at) = self.entries.iter().position(|entry| entry.number == number) {
             if self.entries[at].state == state {

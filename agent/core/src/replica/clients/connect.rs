@@ -14,7 +14,7 @@ use zk_wire::{Op, Writer, Zxid, frame};
 use super::Clients;
 use super::upstream::Upstream;
 use crate::bugs::{self, Bug};
-use crate::conn::{Conn, Phase, Waiting};
+use crate::conn::{Conn, Phase};
 use crate::effect::Effect;
 use crate::ids::{Client, ConnId};
 use crate::pending::Request;
@@ -174,7 +174,7 @@ impl Clients {
     pub fn on_session_moved(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
         let Some(id) = pipeline.sessions().find(session).and_then(|it| it.owner) else { return };
         match self.conns[id].phase {
-            Phase::Opening => self.close(cx, id),
+            Phase::Opening | Phase::Listing => self.close(cx, id),
             _ => self.conns[id].has_moved = true,
         }
     }
@@ -247,17 +247,7 @@ impl Clients {
         (conn.phase, conn.waiting_bytes) = (Phase::Open, 0);
         let early = std::mem::take(&mut conn.waiting);
         self.answer_connect(cx, id, true);
-        for waiting in early {
-            if let Waiting::Frame(bytes, expected) = waiting
-                && self.conns[id].phase == Phase::Open
-            {
-                let start = cx.effects.bytes.len();
-                self.stats.received += 1;
-                self.on_request(cx, pipeline, up, id, &bytes);
-                self.check_expected(cx, id, start, expected + bytes.len());
-            }
-        }
-        self.resume_if_possible(cx, pipeline, id);
+        self.take_parked(cx, pipeline, up, id, early);
     }
 
     /// The createSession of a new client was applied.

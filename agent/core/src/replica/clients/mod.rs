@@ -6,10 +6,11 @@
 
 mod table;
 mod upstream;
-mod watches;
 mod connect;
 mod auth;
 mod request;
+mod listings;
+mod watches;
 mod write;
 mod commit;
 mod local;
@@ -26,6 +27,7 @@ use crate::config::Config;
 use crate::conn::{Conn, Phase};
 use crate::effect::{Effect, Level};
 use crate::ids::{Client, ConnId};
+use crate::request::listing::Listing;
 use crate::request::read::ChildrenCache;
 use crate::session::LocalSessions;
 use crate::session::auth::of_certificate;
@@ -65,6 +67,8 @@ pub struct Clients {
     confirmed_syncs: VecDeque<(Zxid, Client)>,
     /// Encoded lists of children; valid for the current tree only.
     cache: ChildrenCache,
+    /// The reads of long lists, oldest first. Only the first one has begun.
+    listings: VecDeque<(Client, Listing)>,
     stats: ServerStats,
     /// The body of the reply to the write that is being applied.
     scratch: Vec<u8>,
@@ -80,6 +84,7 @@ impl Clients {
             throttled: throttle::Queue::default(),
             confirmed_syncs: VecDeque::new(),
             cache: ChildrenCache::default(),
+            listings: VecDeque::new(),
             stats: ServerStats::new(now.mono_ms),
             scratch: Vec::new(),
         }
@@ -122,6 +127,7 @@ impl Clients {
         self.conns.ids().for_each(|id| self.close(cx, id));
         self.locals.clear();
         self.confirmed_syncs.clear();
+        self.listings.clear();
         pipeline.forget_clients();
     }
 
@@ -157,6 +163,9 @@ impl Clients {
     }
 
     pub fn deadline_ms(&self, now: Now) -> i64 {
+        if !self.listings.is_empty() {
+            return now.mono_ms;
+        }
         let locals = &self.locals.table;
         let expiry_ms = locals.next_due_ms().map_or(i64::MAX, |ms| now.mono_ms + ms);
         self.read_only_at_ms().min(expiry_ms).min(locals.reading_due_ms().unwrap_or(i64::MAX))

@@ -1,5 +1,7 @@
 //! The way of a frame to its reply, and the way of a read.
 
+use std::collections::VecDeque;
+
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::jute::Reader;
 use zk_wire::request::SetWatchesRequest;
@@ -117,10 +119,11 @@ impl Clients {
             return self.reject(cx, id, Cause::Malformed, "it does not wait for its SASL token");
         }
         conn.stats.received += 1;
-        if conn.phase == Phase::Opening {
+        if matches!(conn.phase, Phase::Opening | Phase::Listing) {
             let reply_bytes =
                 Frame::decode(bytes).map_or(0, |frame| expect(conn, pipeline, &frame));
             conn.park(bytes, reply_bytes);
+            self.on_unread(pipeline, id);
             return self.pause_if_needed(cx, pipeline, id);
         }
         self.stats.received += 1;
@@ -168,6 +171,31 @@ impl Clients {
         self.execute(cx, pipeline, up, id, frame);
     }
 
+    /// Handles the requests that were parked while a connection was not open.
+    pub(super) fn take_parked(
+        &mut self,
+        cx: &mut Cx,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        parked: VecDeque<Waiting>,
+    ) {
+        for waiting in parked {
+            let Waiting::Frame(bytes, expected) = waiting else { continue };
+            match self.conns[id].phase {
+                Phase::Listing => self.conns[id].park(&bytes, expected),
+                Phase::Open => {
+                    let start = cx.effects.bytes.len();
+                    self.stats.received += 1;
+                    self.on_request(cx, pipeline, up, id, &bytes);
+                    self.check_expected(cx, id, start, expected + bytes.len());
+                }
+                _ => break,
+            }
+        }
+        self.resume_if_possible(cx, pipeline, id);
+    }
+
     /// Handles a request that has passed the throttle.
     #[inline]
     pub(super) fn execute(
@@ -209,8 +237,8 @@ impl Clients {
 
     /// Answers a read, straight into the bytes of the effects.
     #[inline]
-    fn read(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId, frame: Frame<'_>) {
-        let Frame { header: RequestHeader { xid, op }, mut body, .. } = frame;
+    pub(super) fn read(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId, frame: Frame<'_>) {
+        let Frame { header: RequestHeader { xid, op }, mut body, bytes } = frame;
         let (conn, zxid) = (&mut self.conns[id], pipeline.applied());
         let mut read = Read {
             config: cx.config,
@@ -237,7 +265,11 @@ impl Clients {
         let echo = if op == Op::PING { xid::PING } else { xid };
         ReplyHeader { xid: echo, zxid, code: Code::OK }.encode(out);
         let result = watches_set.unwrap_or_else(|| read.answer(op, &mut body, out));
-        if let Err(Refused { code, keep_body }) = result {
+        if let Err(refused @ Refused { code, keep_body }) = result {
+            if refused == Refused::LATER {
+                out.truncate(start);
+                return self.list_later(cx, pipeline, id, bytes);
+            }
             if (op, code) == (Op::MULTI_READ, Code::BAD_ARGUMENTS) {
                 let reason = "the reply to its multi of reads is too large; split it, or raise jute.maxbuffer";
                 cx.effects.list.push(Effect::Refused {
@@ -363,7 +395,8 @@ impl Clients {
 
     /// The shell holds back a client's requests, so its silence means nothing.
     pub fn on_unread(&mut self, pipeline: &mut Pipeline, id: ConnId) {
-        if self.conns.get(id).is_some_and(|conn| conn.phase == Phase::Open) {
+        if self.conns.get(id).is_some_and(|conn| matches!(conn.phase, Phase::Open | Phase::Listing))
+        {
             self.touch(pipeline, id);
         }
     }

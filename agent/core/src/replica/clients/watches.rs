@@ -29,6 +29,13 @@ struct Notification<'a> {
 }
 
 impl Watchers for Clients {
+    #[inline]
+    fn before_delete(&mut self, tree: &DataTree, path: &str) {
+        if !self.listings.is_empty() {
+            self.forget_listed(tree, path);
+        }
+    }
+
     fn fire(
         &mut self,
         cx: &mut Cx,

@@ -14,7 +14,7 @@ use crate::replica::cx::Cx;
 
 /// The largest request that Apache's servers accept, in bytes. `jute.maxbuffer` in `zoo.cfg` does not
 /// change it; only a system property on each of them does.
-const REQUEST_BYTES_MAX: usize = 0xf_ffff;
+const REQUEST_BYTES_MAX: usize = crate::config::APACHE_REQUEST_BYTES_MAX;
 /// Bytes of a request's header.
 const HEADER_BYTES: usize = 8;
 /// Pause between two warnings, in ms.

@@ -31,9 +31,11 @@ pub enum Change {
     DataChanged,
 }
 
-/// Is called right after each change of the tree.
+/// Follows the changes of the tree.
 pub trait Watchers {
-    /// `acl` is the number of the znode's ACL list.
+    fn before_delete(&mut self, tree: &DataTree, path: &str);
+
+    /// Is called right after each change. `acl` is the number of the znode's ACL list.
     fn fire(
         &mut self,
         cx: &mut Cx,
@@ -271,6 +273,7 @@ impl<W: Watchers> Applier<'_, '_, W> {
 
     fn delete(&mut self, path: &str) -> Result<(), Code> {
         let (tree, zxid) = (&mut self.pipeline.tree, self.header.zxid);
+        self.watchers.before_delete(tree, path);
         let acl = tree.delete(path, zxid)?;
         self.watchers.fire(self.cx, tree, zxid, Change::Deleted, path, acl);
         Ok(())

@@ -15,7 +15,7 @@ use zk_wire::{Code, DecodeError, Id, Op, Writer, Zxid};
 use super::Pipeline;
 use super::sequencer::{Duty, Sequencer};
 use crate::bugs::{self, Bug};
-use crate::config::Config;
+use crate::config::{APACHE_REQUEST_BYTES_MAX, Config};
 use crate::effect::{Effect, Level};
 use crate::ids::PeerId;
 use crate::pending::Request;
@@ -31,7 +31,7 @@ use crate::zab::packet;
 /// Txns of this size are made whatever `jute.maxbuffer` is.
 const TXN_BYTES_MIN: usize = 16 << 20;
 /// Apache's servers read twice their default `jute.maxbuffer` from each other.
-const APACHE_PACKET_BYTES_MAX: usize = 2 * 0xf_ffff;
+const APACHE_PACKET_BYTES_MAX: usize = 2 * APACHE_REQUEST_BYTES_MAX;
 /// For the numbers around paths and data, and for the digest.
 const SPARE_BYTES: usize = 1024;
 /// Pause between two warnings of txns that are too large, in ms.

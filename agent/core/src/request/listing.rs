@@ -1,0 +1,190 @@
+//! A very long list of children or of ephemerals, encoded in slices while the tree goes on changing.
+//!
+//! When it is complete it is the list of that moment: new children come last, so the cursor reaches them,
+//! and the entries of deleted znodes are cut out. A session creates no ephemeral while its read waits.
+
+use zk_wire::Writer;
+use zk_wire::header::ReplyHeader;
+
+use crate::tree::znode::NIL;
+use crate::tree::{DataTree, Kind};
+
+/// Room for what precedes the first entry of a reply: its length, its header, and the count.
+const HEAD_BYTES: usize = 4 + ReplyHeader::BYTES + 4;
+/// A longer list leaves no room in a frame for the rest of its reply.
+pub const LIST_BYTES_MAX: usize = 2000 << 20;
+
+/// What is listed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// The children of this znode; `NIL` when it was deleted meanwhile.
+    Children(u32),
+    /// The ephemerals of a session whose paths have this prefix.
+    Ephemerals(i64, String),
+}
+
+/// A list that is being encoded. It takes memory from its first slice on.
+#[derive(Debug)]
+pub struct Listing {
+    /// What is listed.
+    pub source: Source,
+    /// The last child that is encoded and still exists, or `NIL`.
+    last: u32,
+    /// The ephemerals that are still to be looked at.
+    left: Vec<u32>,
+    /// [`HEAD_BYTES`], then the entries.
+    bytes: Vec<u8>,
+    /// By the number of a znode, where its entry begins; 0 if it has none.
+    offsets: Vec<u32>,
+    /// Where the entries of deleted znodes begin.
+    holes: Vec<u32>,
+    /// Entries, without the holes.
+    count: i32,
+}
+
+impl Listing {
+    /// A list of which nothing is encoded yet.
+    pub fn new(source: Source) -> Listing {
+        let (left, bytes, offsets, holes) = Default::default();
+        Listing { source, last: NIL, left, bytes, offsets, holes, count: 0 }
+    }
+
+    /// Looks at this many more znodes. Returns true when the list is complete, or too long for a frame.
+    pub fn advance(&mut self, tree: &DataTree, znodes: usize) -> bool {
+        if self.bytes.is_empty() {
+            (self.bytes, self.offsets) = (vec![0; HEAD_BYTES], vec![0; tree.slots() as usize]);
+            if let Source::Ephemerals(session, _) = self.source {
+                self.left.extend(tree.owned_by(session).1);
+            }
+        }
+        (0..znodes).any(|_| self.bytes.len() > LIST_BYTES_MAX || self.add_next(tree).is_none())
+    }
+
+    fn add_next(&mut self, tree: &DataTree) -> Option<()> {
+        let offset = self.bytes.len() as u32;
+        let number = match &self.source {
+            Source::Children(NIL) => return None,
+            Source::Children(parent) => {
+                let next = match self.last {
+                    NIL => tree.node(*parent).first_child,
+                    last => tree.node(last).next,
+                };
+                self.last = Some(next).filter(|next| *next != NIL)?;
+                self.bytes.put_buffer(Some(tree.name_bytes(next)));
+                next
+            }
+            Source::Ephemerals(session, prefix) => {
+                let number = self.left.pop()?;
+                let is_own =
+                    tree.node(number).live && tree.kind(number) == Kind::Ephemeral(*session);
+                match is_own.then(|| tree.path(number)) {
+                    Some(path) if path.starts_with(prefix) => self.bytes.put_string(&path),
+                    _ => return Some(()),
+                }
+                number
+            }
+        };
+        if self.offsets.len() <= number as usize {
+            self.offsets.resize(number as usize + 1, 0);
+        }
+        self.offsets[number as usize] = offset;
+        self.count += 1;
+        Some(())
+    }
+
+    /// Must be called before any znode is deleted, from the first slice on.
+    pub fn forget(&mut self, tree: &DataTree, number: u32) {
+        if let Some(offset @ 1..) = self.offsets.get_mut(number as usize).map(std::mem::take) {
+            self.holes.push(offset);
+            self.count -= 1;
+        }
+        if self.last == number {
+            let node = tree.node(number);
+            self.last = if tree.node(node.parent).first_child == number { NIL } else { node.prev };
+        }
+        if self.source == Source::Children(number) {
+            self.source = Source::Children(NIL);
+        }
+    }
+
+    /// Writes the complete list.
+    pub fn put(mut self, out: &mut Vec<u8>) {
+        // A list that was cut short stays too long, so that it is refused.
+        if self.bytes.len() <= LIST_BYTES_MAX {
+            self.close_holes();
+        }
+        out.put_int(self.count);
+        if out.len() == HEAD_BYTES {
+            // The reply is alone in the output, which saves a copy.
+            self.bytes[..HEAD_BYTES].copy_from_slice(out);
+            *out = self.bytes;
+        } else {
+            out.extend_from_slice(&self.bytes[HEAD_BYTES..]);
+        }
+    }
+
+    fn close_holes(&mut self) {
+        self.holes.sort_unstable();
+        let (bytes, mut removed) = (&mut self.bytes, 0);
+        for (at, hole) in self.holes.iter().map(|hole| *hole as usize).enumerate() {
+            let length = 4 + u32::from_be_bytes(*bytes[hole..].first_chunk().expect("an entry"));
+            let end = self.holes.get(at + 1).map_or(bytes.len(), |next| *next as usize);
+            bytes.copy_within(hole + length as usize..end, hole - removed);
+            removed += length as usize;
+        }
+        bytes.truncate(bytes.len() - removed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::{Reader, StatPersisted, Zxid};
+
+    use super::*;
+    use crate::hash::Rng;
+    use crate::tree::acl_table::OPEN;
+
+    /// Goal: whatever is created and deleted between the slices, the list is that of its last moment.
+    #[test]
+    fn a_list_in_slices_is_that_of_its_end() {
+        for seed in 0..300 {
+            let (mut tree, mut rng) = (DataTree::fresh(seed, false), Rng::new(seed));
+            let parent = tree.load("/p", None, OPEN, &StatPersisted::default()).unwrap();
+            let of_children = seed % 2 == 0;
+            let mut listing = Listing::new(match of_children {
+                true => Source::Children(parent),
+                false => Source::Ephemerals(7, "/p/1".to_owned()),
+            });
+            for step in 0.. {
+                let path = format!("/p/{}", rng.below(25));
+                if let Some(number) = tree.find(&path) {
+                    listing.forget(&tree, number);
+                    tree.delete(&path, Zxid(1)).unwrap();
+                } else {
+                    let ephemeral_owner = if step < 60 { 7 } else { 8 };
+                    let stat = StatPersisted { ephemeral_owner, ..StatPersisted::default() };
+                    tree.load(&path, None, OPEN, &stat).unwrap();
+                }
+                if step >= 60 && listing.advance(&tree, rng.below(3) as usize) {
+                    break;
+                }
+            }
+            let before = if seed % 3 == 0 { HEAD_BYTES - 4 } else { 1 };
+            let mut out = vec![9; before];
+            listing.put(&mut out);
+            assert_eq!(out[..before], vec![9; before]);
+            let mut reader = Reader::new(&out[before..]);
+            let mut listed = reader.strings("list").unwrap().unwrap();
+            assert!(reader.is_empty(), "seed {seed}");
+            let mut wanted: Vec<_> =
+                tree.children(parent).map(|it| tree.name(it).to_owned()).collect();
+            if !of_children {
+                wanted = tree.ephemerals_of(7);
+                wanted.retain(|path| path.starts_with("/p/1"));
+                wanted.sort();
+                listed.sort();
+            }
+            assert_eq!(listed, wanted, "seed {seed}");
+        }
+    }
+}
