@@ -6,7 +6,7 @@ use zk_wire::request::{
     ReconfigRequest, encode_create, encode_path, encode_path_int, encode_path_watch,
     encode_set_acl, encode_set_data, flags,
 };
-use zk_wire::{Op, Reader, Stat};
+use zk_wire::{Op, Reader, Stat, Writer};
 
 use crate::call::{Call, Encode, strip};
 use crate::client::{Client, Done, Watcher};
@@ -199,6 +199,28 @@ pub fn create1<'a>(
     });
     call.sequential = mode.is_sequential();
     call
+}
+
+/// restoreZnode: creates a znode with this version of its data, and with `counter` as the sequence
+/// number of its next child. The mode is neither ephemeral nor sequential.
+///
+/// Apache's servers answer UNIMPLEMENTED and close the connection. A member under an Apache leader gives
+/// the same answer.
+pub fn restore<'a>(
+    path: &'a str,
+    data: Option<&'a [u8]>,
+    acl: &'a [Acl],
+    mode: Mode,
+    version: i32,
+    counter: i32,
+) -> Call<'a, (), impl Encode + 'a> {
+    let (_, flags, ttl_ms) = mode.parts();
+    let encode = move |out: &mut Vec<u8>, path: &str, _: &str| {
+        encode_create(out, path, data, acl, flags, ttl_ms.or(Some(-1)));
+        out.put_int(version);
+        out.put_int(counter);
+    };
+    on_path(Op::RESTORE_ZNODE, path, encode, nothing)
 }
 
 /// delete.

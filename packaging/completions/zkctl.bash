@@ -2303,7 +2303,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__cp)
-            opts="-o -h --to-servers --overwrite --skip --no-acl --output --timeout --admin --help"
+            opts="-o -h --to-servers --overwrite --skip --no-acl --exact --output --timeout --admin --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4707,7 +4707,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__import)
-            opts="-o -h --to --overwrite --skip --no-acl --output --timeout --admin --help"
+            opts="-o -h --to --overwrite --skip --no-acl --exact --output --timeout --admin --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5197,7 +5197,7 @@ _zkctl() {
             return 0
             ;;
         zkctl__subcmd__mv)
-            opts="-o -h --to-servers --overwrite --skip --no-acl --output --timeout --admin --help"
+            opts="-o -h --to-servers --overwrite --skip --no-acl --exact --output --timeout --admin --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -327,6 +327,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l admin -d 'The adm
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l overwrite -d 'Overwrite existing znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l skip -d 'Leave existing znodes unchanged'
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l no-acl -d 'Do not copy ACLs: new znodes are open to everyone'
+complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l exact -d 'Give new znodes the data versions of the source, not 0'
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l to-servers -d 'Write the copy to these servers' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
@@ -337,6 +338,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l admin -d 'The admin p
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l overwrite -d 'Overwrite existing znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l skip -d 'Leave existing znodes unchanged'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l no-acl -d 'Do not copy ACLs: new znodes are open to everyone'
+complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l exact -d 'Give new znodes the data versions of the source, not 0'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l to-servers -d 'Write the copy to these servers' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
@@ -347,6 +349,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l admin -d 'The admin p
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l overwrite -d 'Overwrite existing znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l skip -d 'Leave existing znodes unchanged'
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l no-acl -d 'Do not copy ACLs: new znodes are open to everyone'
+complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l exact -d 'Give new znodes the data versions of the source, not 0'
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l to-servers -d 'Read the second subtree from these servers' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'

@@ -288,6 +288,22 @@ impl Conn {
         made.map(|(path, _)| path).map_err(|error| self.failed(request, &error))
     }
 
+    /// Creates a znode with a version and a sequence counter.
+    pub fn restore(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+        mode: Mode,
+        (version, counter): (i32, i32),
+    ) -> Result<()> {
+        let made =
+            self.client.run(calls::restore(checked(path)?, data, acl, mode, version, counter));
+        let request =
+            Request { acl, ttl_ms: mode.parts().2, ..Request::with("create", path, data) };
+        made.map_err(|error| self.failed(request, &error))
+    }
+
     /// Deletes; -1 takes any version.
     pub fn delete(&self, path: &str, version: i32) -> Result<()> {
         let done = self.client.delete(checked(path)?, version);

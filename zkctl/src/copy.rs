@@ -8,16 +8,18 @@ use std::fs::File;
 use std::io::{BufWriter, Write as _};
 
 use serde_json::{Value, json};
+use zkclient::calls::Mode;
 
 use crate::acl_text;
 use crate::conn::{Conn, Target};
 use crate::context::Context;
+use crate::counters::Counters;
 use crate::encoding::short;
 use crate::failure::{Failure, Result, exit};
 use crate::output::remark;
 use crate::progress::Progress;
 use crate::reasons::SERVERS_OWN;
-use crate::subtree::{Node, at, check_acl, read, to_json};
+use crate::subtree::{Node, at, check_acl, list, read, relative, to_json};
 use crate::tree_writer::{Counts, Existing, Writer};
 use crate::walk;
 
@@ -49,6 +51,9 @@ pub struct CopyOptions {
     /// Do not copy ACLs: new znodes are open to everyone
     #[arg(long)]
     pub no_acl: bool,
+    /// Give new znodes the data versions of the source, not 0
+    #[arg(long)]
+    pub exact: bool,
 }
 
 /// Copies a subtree.
@@ -85,13 +90,13 @@ pub struct Diff {
 
 impl CopyOptions {
     /// A writer to `conn` with these options.
-    pub fn writer(self, conn: &Conn) -> Writer<'_> {
+    pub fn writer(self, conn: &Conn, counters: Counters) -> Writer<'_> {
         let existing = match (self.overwrite, self.skip) {
             (true, _) => Existing::Overwrite,
             (_, true) => Existing::Skip,
             _ => Existing::Refuse,
         };
-        Writer::new(conn, existing, !self.no_acl)
+        Writer::new(conn, existing, !self.no_acl, self.exact, counters)
     }
 }
 
@@ -174,8 +179,29 @@ fn close_other(servers: Option<&String>, conn: std::rc::Rc<Conn>) -> Result<()> 
     }
 }
 
+/// Counts the children that each copy will get. Also returns the first ephemeral, which is not copied.
+fn survey(ctx: &Context<'_>, from: &Conn, args: &Copy) -> Result<(Counters, Option<String>)> {
+    let (source, target) = (ctx.path(&args.from)?, ctx.path(&args.to)?);
+    let (mut counters, mut ephemeral) = (Counters::default(), None);
+    from.stat(&source)?;
+    list(from, &source, |path, mode| {
+        match mode {
+            Mode::Ephemeral => drop(ephemeral.get_or_insert_with(|| path.to_owned())),
+            _ => counters.expect(&at(&target, relative(&source, path))),
+        }
+        ctx.go_on()
+    })?;
+    Ok((counters, ephemeral))
+}
+
 /// Copies the subtree.
-fn transfer(ctx: &Context<'_>, from: &Conn, to: &Conn, args: &Copy) -> Result<Counts> {
+fn transfer(
+    ctx: &Context<'_>,
+    from: &Conn,
+    to: &Conn,
+    args: &Copy,
+    counters: Counters,
+) -> Result<Counts> {
     let (source, target) = (ctx.path(&args.from)?, ctx.path(&args.to)?);
     let inside = |outer: &str, inner: &str| {
         outer == "/" || inner == outer || inner.starts_with(&format!("{outer}/"))
@@ -184,10 +210,9 @@ fn transfer(ctx: &Context<'_>, from: &Conn, to: &Conn, args: &Copy) -> Result<Co
         let what = format!("{target} is inside {source}: the copy would copy itself");
         return Err(Failure::usage(what));
     }
-    from.stat(&source)?;
     crate::node::create_parents(to, &target)?;
     let progress = Progress::start(ctx.shows_progress(), "copying", 0);
-    let mut writer = args.how.writer(to);
+    let mut writer = args.how.writer(to, counters);
     let copied = read(from, &source, !args.how.no_acl, false, |node| {
         ctx.go_on()?;
         check_acl(&at(&source, &node.relative), &node.acl)?;
@@ -201,7 +226,7 @@ fn transfer(ctx: &Context<'_>, from: &Conn, to: &Conn, args: &Copy) -> Result<Co
 pub fn cp(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
     let from = ctx.conn()?;
     let to = other(ctx, args.to_servers.as_ref())?;
-    let counts = transfer(ctx, &from, &to, args)?;
+    let counts = transfer(ctx, &from, &to, args, survey(ctx, &from, args)?.0)?;
     close_other(args.to_servers.as_ref(), to)?;
     print_counts(ctx, counts)
 }
@@ -217,22 +242,13 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
         return Err(Failure::usage("mv /: the root cannot be moved; use cp"));
     }
     let from = ctx.conn()?;
-    let ephemeral = {
-        let mut found = None;
-        walk::visit(&from, &source, usize::MAX, |visit| {
-            if crate::output::kind(&visit.stat) == "ephemeral" {
-                found.get_or_insert_with(|| visit.path.clone());
-            }
-            Ok(())
-        })?;
-        found
-    };
+    let (counters, ephemeral) = survey(ctx, &from, args)?;
     if let Some(path) = ephemeral {
         let what = format!("mv {source}: {path} is ephemeral and belongs to a session; use cp");
         return Err(Failure::new(exit::FAILED, what));
     }
     let to = other(ctx, args.to_servers.as_ref())?;
-    let counts = transfer(ctx, &from, &to, args)?;
+    let counts = transfer(ctx, &from, &to, args, counters)?;
     let mut lost = differences(ctx, (&from, &source), (&to, &target), false, false)?;
     // Additional znodes in the target do no harm.
     lost.retain(|difference| difference.kind != Kind::Added);

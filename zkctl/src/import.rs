@@ -10,6 +10,7 @@ use zkclient::calls::Mode;
 
 use crate::context::{Context, join};
 use crate::copy::{CopyOptions, print_counts};
+use crate::counters::Counters;
 use crate::failure::{Failure, Result, exit};
 use crate::lines::{each_line, file_name};
 use crate::node::create_parents;
@@ -81,11 +82,16 @@ pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
     let mut input = open(&args.file).map_err(unread)?;
     let start = input.stream_position().map_err(unread)?;
     let (mut root, mut count, mut ephemerals) = (None, 0, 0);
+    let mut counters = Counters::default();
     let checked = each_node(&mut input, to.as_deref(), |path, node| {
         count += 1;
         ephemerals += u64::from(matches!(node.mode, Mode::Ephemeral | Mode::EphemeralSequential));
         if !args.how.no_acl {
             check_acl(&path, &node.acl)?;
+        }
+        // An older export of / holds the other servers' own znodes.
+        if root.as_deref() != Some("/") || !is_servers_own(&path) {
+            counters.expect(&path);
         }
         root.get_or_insert(path);
         ctx.go_on()
@@ -98,10 +104,9 @@ pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
     };
     input.seek(SeekFrom::Start(start)).map_err(unread)?;
     create_parents(&conn, &root)?;
-    // An older export of / holds the other servers' own znodes.
     let leaves_out_own = root == "/" && conn.chroot().is_empty();
     let progress = Progress::start(ctx.shows_progress(), "importing", count);
-    let mut writer = args.how.writer(&conn);
+    let mut writer = args.how.writer(&conn, counters);
     let read = each_node(&mut input, to.as_deref(), |path, node| {
         ctx.go_on()?;
         progress.add(1);

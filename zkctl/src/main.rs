@@ -36,6 +36,7 @@ mod quota;
 mod list;
 mod follow;
 mod batch;
+mod counters;
 mod subtree;
 mod tree_writer;
 mod copy;

@@ -12,6 +12,7 @@ use crate::acl_text;
 use crate::batch::mode_in;
 use crate::conn::Conn;
 use crate::context::child;
+use crate::counters::counter_of;
 use crate::encoding::{put_data, take_data};
 use crate::failure::{Failure, Result};
 use crate::lines;
@@ -33,6 +34,10 @@ pub struct Node {
     pub acl: Vec<Acl>,
     /// The create mode. Sequential znodes are copied with their full names.
     pub mode: Mode,
+    /// The version of its data.
+    pub version: i32,
+    /// The sequence number of its next child.
+    pub counter: i32,
 }
 
 /// Joins a root and a relative path.
@@ -54,17 +59,9 @@ pub fn read(
     mut each: impl FnMut(Node) -> Result<()>,
 ) -> Result<()> {
     let mut batch = Vec::new();
-    let leaves_out_own = root == "/" && conn.chroot().is_empty();
-    walk::visit(conn, root, usize::MAX, |visit| {
-        if leaves_out_own && is_servers_own(&visit.path) {
-            return Ok(());
-        }
-        let mode = match kind(&visit.stat) {
-            "ephemeral" => Mode::Ephemeral,
-            _ => Mode::Persistent,
-        };
+    list(conn, root, |path, mode| {
         if mode == Mode::Persistent || with_ephemerals {
-            batch.push((visit.path.clone(), mode));
+            batch.push((path.to_owned(), mode));
         }
         match batch.len() < READ_BATCH {
             true => Ok(()),
@@ -72,6 +69,21 @@ pub fn read(
         }
     })?;
     read_batch(conn, root, with_acl, batch, &mut each)
+}
+
+/// Passes the path and the mode of each znode that [`read`] may read to `each`.
+pub fn list(conn: &Conn, root: &str, mut each: impl FnMut(&str, Mode) -> Result<()>) -> Result<()> {
+    let leaves_out_own = root == "/" && conn.chroot().is_empty();
+    walk::visit(conn, root, usize::MAX, |visit| match kind(&visit.stat) {
+        _ if leaves_out_own && is_servers_own(&visit.path) => Ok(()),
+        "ephemeral" => each(&visit.path, Mode::Ephemeral),
+        _ => each(&visit.path, Mode::Persistent),
+    })
+}
+
+/// A path relative to the root of its subtree.
+pub fn relative<'p>(root: &str, path: &'p str) -> &'p str {
+    path[root.len()..].trim_start_matches('/')
 }
 
 /// Reads the data and ACLs of a batch, with pipelined requests.
@@ -89,14 +101,16 @@ fn read_batch(
         asked.push((path, mode, data, acl));
     }
     for (path, mode, data, acl) in asked {
-        let got = data.wait().and_then(|(data, _)| match acl {
-            Some(acl) => Ok((data, acl.wait()?.0)),
-            None => Ok((data, Acl::open())),
+        let got = data.wait().and_then(|found| match acl {
+            Some(acl) => Ok((found, acl.wait()?.0)),
+            None => Ok((found, Acl::open())),
         });
         match got {
-            Ok((data, acl)) => {
-                let relative = path[root.len()..].trim_start_matches('/').to_owned();
-                each(Node { relative, data, acl, mode })?;
+            Ok(((data, stat), acl)) => {
+                let relative = relative(root, &path).to_owned();
+                // A version that has wrapped around cannot be restored.
+                let (version, counter) = (stat.version.max(0), counter_of(&stat));
+                each(Node { relative, data, acl, mode, version, counter })?;
             }
             // The znode was deleted meanwhile.
             Err(failure) if failure.is_no_node() && path != root => {}
@@ -134,13 +148,19 @@ pub fn to_json(root: &str, node: &Node, with_acl: bool) -> Value {
     if with_acl {
         object.insert("acl".to_owned(), acl_text::to_json(&node.acl));
     }
+    for (name, number) in [("version", node.version), ("counter", node.counter)] {
+        if number != 0 {
+            object.insert(name.to_owned(), json!(number));
+        }
+    }
     Value::Object(object)
 }
 
 /// Parses a line of an export. Returns its path, and the znode with an empty `relative`.
 pub fn from_json(line: &str) -> Result<(String, Node)> {
     // `stat` is in the output of `get -o json`, and is ignored.
-    let object = lines::object(line, &["path", "data", "data64", "acl", "mode", "ttl", "stat"])?;
+    let fields = ["path", "data", "data64", "acl", "mode", "ttl", "version", "counter", "stat"];
+    let object = lines::object(line, &fields)?;
     let path = lines::text(&object, "path")?;
     let path = path.ok_or_else(|| Failure::usage("the field path is missing"))?;
     zk_wire::path::check(path).map_err(|error| Failure::path(path, error))?;
@@ -149,8 +169,14 @@ pub fn from_json(line: &str) -> Result<(String, Node)> {
         Some(value) => acl_text::from_json(value)?,
         None => Acl::open(),
     };
-    let node = Node { relative: String::new(), data: take_data(&object)?, acl, mode };
-    Ok((path.to_owned(), node))
+    let [version, counter] = ["version", "counter"].map(|name| {
+        let number = lines::integer(&object, name)?.unwrap_or(0);
+        i32::try_from(number).ok().filter(|number| *number >= 0).ok_or_else(|| {
+            Failure::usage(format!("the field {name} is {number}; give 0 to {}", i32::MAX))
+        })
+    });
+    let (data, version, counter) = (take_data(&object)?, version?, counter?);
+    Ok((path.to_owned(), Node { relative: String::new(), data, acl, mode, version, counter }))
 }
 
 #[cfg(test)]
@@ -165,6 +191,8 @@ mod tests {
                 data: Some(vec![1, 0xff]),
                 acl: vec![Acl::new(1, "digest", "a:b")],
                 mode,
+                version: 3,
+                counter: i32::MAX,
             };
             let line = to_json("/r", &node, true).to_string();
             let (path, back) = from_json(&line).unwrap();
@@ -177,6 +205,9 @@ mod tests {
     fn wrong_lines_are_refused() {
         for line in ["", "5", "{}", "{\"path\":\"a\"}", "{\"path\":\"/a\",\"mode\":\"x\"}"] {
             assert!(from_json(line).is_err(), "{line}");
+        }
+        for field in [r#""counter":-1"#, r#""version":2147483648"#, r#""counter":"5""#] {
+            assert!(from_json(&format!(r#"{{"path":"/a",{field}}}"#)).is_err(), "{field}");
         }
     }
 }

@@ -1,14 +1,16 @@
 //! Writes a stream of znodes, parents first, in batches: the target of import, cp and mv.
 //!
 //! A batch is one multi. If that fails, or would be too large, its znodes are written one by one,
-//! which also finds the znode that an error is about.
+//! which also finds the znode that an error is about. So is a znode that needs a counter or a version.
 
-use zk_wire::{Acl, perms};
+use zk_wire::{Acl, Code, perms};
 use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
 use crate::conn::Conn;
+use crate::counters::Counters;
 use crate::failure::{Failure, Result, exit};
+use crate::output::remark;
 use crate::subtree::Node;
 
 /// Znodes that are written in one transaction.
@@ -37,7 +39,7 @@ pub struct Counts {
     pub skipped: u64,
 }
 
-/// A znode that waits in the batch.
+/// A znode that waits in the batch, with the version and the counter that it is created with.
 struct Entry {
     path: String,
     node: Node,
@@ -45,11 +47,22 @@ struct Entry {
     blocks_children: bool,
 }
 
+impl Entry {
+    fn is_plain(&self) -> bool {
+        let Node { mode, version, counter, .. } = self.node;
+        (version, counter) == (0, 0) || mode == Mode::Ephemeral || mode.is_sequential()
+    }
+}
+
 /// Writes znodes to a session.
 pub struct Writer<'a> {
     conn: &'a Conn,
     existing: Existing,
     with_acl: bool,
+    with_versions: bool,
+    counters: Counters,
+    /// False once a server has refused restoreZnode as unknown.
+    can_restore: bool,
     batch: Vec<Entry>,
     bytes: usize,
     /// The ACL entry that lets this session create children and then set the final ACL.
@@ -65,9 +78,26 @@ fn lets_all_create(acl: &[Acl]) -> bool {
 
 impl<'a> Writer<'a> {
     /// Without `with_acl`, new znodes are open to everyone and existing ones keep their ACLs.
-    pub fn new(conn: &'a Conn, existing: Existing, with_acl: bool) -> Writer<'a> {
-        let (batch, acls_due, counts) = (Vec::new(), Vec::new(), Counts::default());
-        Writer { conn, existing, with_acl, batch, bytes: 0, own_entry: None, acls_due, counts }
+    pub fn new(
+        conn: &'a Conn,
+        existing: Existing,
+        with_acl: bool,
+        with_versions: bool,
+        counters: Counters,
+    ) -> Writer<'a> {
+        Writer {
+            conn,
+            existing,
+            with_acl,
+            with_versions,
+            counters,
+            can_restore: true,
+            batch: Vec::new(),
+            bytes: 0,
+            own_entry: None,
+            acls_due: Vec::new(),
+            counts: Counts::default(),
+        }
     }
 
     /// Adds a znode, with its full path.
@@ -84,6 +114,8 @@ impl<'a> Writer<'a> {
         if !self.with_acl {
             node.acl = Acl::open();
         }
+        node.version = if self.with_versions { node.version } else { 0 };
+        node.counter = self.counters.first(&path, node.counter);
         if path == "/" && self.put_root(&node)? {
             return Ok(());
         }
@@ -94,7 +126,7 @@ impl<'a> Writer<'a> {
 
     /// Writes what is left, unless `read` has failed, and sets the final ACLs in either case.
     pub fn finish(mut self, read: Result<()>) -> Result<Counts> {
-        let written = read.and_then(|()| self.flush());
+        let written = read.and_then(|()| self.flush()).and_then(|()| self.warn_of_losses());
         let due = std::mem::take(&mut self.acls_due);
         let closed = due.chunks(BATCH).try_for_each(|acls| {
             self.set_acls(acls.iter().map(|(path, acl)| (path.as_str(), acl.as_slice())))
@@ -106,6 +138,19 @@ impl<'a> Writer<'a> {
                 Err(Failure { what: format!("{failure} ({count} znodes were written)"), ..failure })
             }
         }
+    }
+
+    fn warn_of_losses(&self) -> Result<()> {
+        if self.can_restore {
+            let why = "only a new znode gets its counter; copy to a path that does not exist, from a \
+                       source that does not change";
+            return self.counters.check(self.conn, why);
+        }
+        let why = "that needs zk-agent of this version as the server and as its leader";
+        if self.with_versions {
+            remark(&format!("--exact: the versions are not kept; {why}"));
+        }
+        self.counters.check(self.conn, &format!("they cannot be set here: {why}"))
     }
 
     /// The root always exists, so it counts as new while it is empty and open. Its ACL is set last.
@@ -136,10 +181,13 @@ impl<'a> Writer<'a> {
     fn flush(&mut self) -> Result<()> {
         let batch = std::mem::take(&mut self.batch);
         self.bytes = 0;
-        if batch.len() > 1 && self.write_together(&batch)? {
-            return Ok(());
+        let can_restore = self.can_restore;
+        for run in batch.chunk_by(|a, b| !can_restore || a.is_plain() && b.is_plain()) {
+            if run.len() == 1 || !self.write_together(run)? {
+                run.iter().try_for_each(|entry| self.write_one(entry))?;
+            }
         }
-        batch.iter().try_for_each(|entry| self.write_one(entry))
+        Ok(())
     }
 
     /// For each znode that exists, whether its ACL must be set. Asks nothing if none may exist.
@@ -195,8 +243,8 @@ impl<'a> Writer<'a> {
         let Entry { path, node, .. } = entry;
         let first_acl = self.first_acl(entry)?;
         let acl = first_acl.as_ref().unwrap_or(&node.acl);
-        let needs_acl = match self.conn.create(path, node.data.as_deref(), acl, node.mode) {
-            Ok(_) => entry.blocks_children,
+        let needs_acl = match self.create(entry, acl) {
+            Ok(()) => entry.blocks_children,
             // The server checks the parent's ACL before it looks for the znode.
             Err(failure) if !failure.is_exists() && !self.is_there(path, &failure) => {
                 return Err(failure);
@@ -213,6 +261,22 @@ impl<'a> Writer<'a> {
         }
         self.counts.written += 1;
         Ok(())
+    }
+
+    /// Creates a znode with its version and counter, or plainly where the server cannot do that.
+    fn create(&mut self, entry: &Entry, acl: &[Acl]) -> Result<()> {
+        let (Entry { path, node, .. }, data) = (entry, entry.node.data.as_deref());
+        if self.can_restore && !entry.is_plain() {
+            match self.conn.restore(path, data, acl, node.mode, (node.version, node.counter)) {
+                Err(failure) if failure.code == Some(Code::UNIMPLEMENTED) => {
+                    self.can_restore = false
+                }
+                done => return done,
+            }
+            // Apache's server closes the connection now, and a request that is sent meanwhile is lost.
+            self.conn.exists("/", false).or_else(|_| self.conn.exists("/", false)).ok();
+        }
+        self.conn.create(path, data, acl, node.mode).map(drop)
     }
 
     fn is_there(&self, path: &str, failure: &Failure) -> bool {

@@ -6,10 +6,14 @@ use zk_tests::tools::Release;
 
 use super::{bad, good, good_fed, server, zkctl};
 
-pub fn check(server: &Server) {
+fn fill(server: &Server) {
     good(server, &["create", "/t", "root"]);
     good(server, &["create", "-p", "/t/a/b", "12345"]);
     good(server, &["create", "/t/c", "-b", "/w=="]);
+}
+
+pub fn check(server: &Server) {
+    fill(server);
     lists(server);
     archives(server);
     copies(server);
@@ -72,14 +76,17 @@ fn lists(server: &Server) {
 
 fn archives(server: &Server) {
     good(server, &["acl", "set", "/t/c", "world:anyone:cdra"]);
-    let lines = good(server, &["export", "/t"]);
     assert_eq!(
-        lines,
-        "{\"path\":\"/t\",\"data\":\"root\",\"acl\":[\"world:anyone:cdrwa\"]}\n\
-         {\"path\":\"/t/a\",\"data\":\"\",\"acl\":[\"world:anyone:cdrwa\"]}\n\
+        good(server, &["export", "/t"]),
+        "{\"path\":\"/t\",\"data\":\"root\",\"acl\":[\"world:anyone:cdrwa\"],\"counter\":4}\n\
+         {\"path\":\"/t/a\",\"data\":\"\",\"acl\":[\"world:anyone:cdrwa\"],\"counter\":1}\n\
          {\"path\":\"/t/a/b\",\"data\":\"12345\",\"acl\":[\"world:anyone:cdrwa\"]}\n\
          {\"path\":\"/t/c\",\"data64\":\"/w==\",\"acl\":[\"world:anyone:cdra\"]}\n"
     );
+    // Apache's servers cannot set the counter of a parent that has lost children.
+    good(server, &["rm", "-R", "-y", "/t"]);
+    fill(server);
+    good(server, &["acl", "set", "/t/c", "world:anyone:cdra"]);
     let home = Scratch::new("zkctl");
     let file = home.path().join("t.jsonl").display().to_string();
     assert_eq!(good(server, &["export", "/t", "-f", &file]), "");
@@ -115,7 +122,8 @@ fn copies(server: &Server) {
         ran.out,
         "data\ta/b\t12345\tother\nremoved\tc\t(1 bytes, no text)\t-\nadded\tnew\t-\tn\n"
     );
-    assert_eq!(good(server, &["mv", "/copy", "/moved/here"]), "written\t4\nskipped\t0\n");
+    let moved = zkctl(server.address(), &["mv", "/copy", "/moved/here"]);
+    assert_eq!((moved.exit, moved.out.as_str()), (0, "written\t4\nskipped\t0\n"), "{moved:?}");
     bad(server, 3, &["stat", "/copy"]);
     assert_eq!(good(server, &["get", "/moved/here/new"]), "n");
     assert_eq!(
@@ -177,14 +185,18 @@ fn export_and_copy_to(kind: Kind) {
     good_fed(&first, &as_ann(&["import"]), &varied_tree());
     let export = good(&first, &as_ann(&["export", "/", "-f", "-"]));
     assert!(!export.contains("\"/zookeeper\"") && export.contains("/zookeeper2"));
-    assert!(export.contains(r#"{"path":"/frozen","data":"f","acl":["world:anyone:r"]}"#));
+    assert!(export.contains(r#"{"path":"/frozen","data":"f","acl":["world:anyone:r"],"#));
     let count = export.lines().count();
     assert_eq!(count, 465);
     let is_copied = |to: &Server| {
         let there = to.address().to_string();
         let diff = [&as_ann(&["diff", "/", "/", "--acl", "--to-servers"])[..], &[&there]].concat();
         assert_eq!(good(&first, &diff), "");
-        assert!(good(to, &as_ann(&["export", "/"])) == export);
+        // Changes that are undone still count in a version and in a counter.
+        let facts = |export: &str| -> Vec<String> {
+            export.lines().map(|line| line.rsplit_once(']').unwrap().0.to_owned()).collect()
+        };
+        assert!(facts(&good(to, &as_ann(&["export", "/"]))) == facts(&export));
     };
     // Older versions exported the servers' own znodes too.
     let old = format!("{export}{{\"path\":\"/zookeeper/config\",\"data\":\"x\"}}\n");
@@ -217,6 +229,47 @@ fn a_whole_tree_comes_back_from_its_export() {
 #[ignore = "needs Apache ZooKeeper"]
 fn a_whole_tree_is_copied_to_apaches_server() {
     export_and_copy_to(Kind::Apache(Release::Apache39));
+}
+
+/// A queue that has lost its first items, with a version, an ephemeral, and a parent without children.
+fn used_queue(server: &Server) {
+    let script = "create /q\nset /q a\nset /q b\ncreate -s /q/n-\ncreate -s /q/n-\ncreate -s /q/n-\n\
+                  rm /q/n-0000000000\ncreate /q/ids\ncreate -s /q/ids/\nrm /q/ids/0000000000\n\
+                  create -e -s /q/e-\ncp /q /live\n";
+    let ran = super::fed(server.address(), &["shell"], script);
+    assert_eq!(ran.exit, 0, "{ran:?}");
+}
+
+#[test]
+fn a_copied_queue_goes_on_with_its_next_number() {
+    let server = server(Kind::Ours);
+    used_queue(&server);
+    let export = good(&server, &["export", "/q"]);
+    good_fed(&server, &["import", "--to", "/imported"], &export);
+    good_fed(&server, &["import", "--to", "/exact", "--exact"], &export);
+    assert_eq!(good(&server, &["export", "/exact"]), export.replace("\"/q", "\"/exact"));
+    good(&server, &["cp", "/q", "/copied"]);
+    good(&server, &["mv", "/q", "/moved"]);
+    for top in ["/live", "/imported", "/exact", "/copied", "/moved"] {
+        for (path, number) in [(format!("{top}/n-"), 5), (format!("{top}/ids/n-"), 1)] {
+            assert_eq!(good(&server, &["create", "-s", &path]), format!("{path}{number:010}\n"));
+        }
+    }
+    assert!(!good(&server, &["export", "/imported"]).contains("version"));
+    good(&server, &["create", "/there"]);
+    let ran = super::fed(server.address(), &["import", "--to", "/there", "--overwrite"], &export);
+    assert!(ran.exit == 0 && ran.error.contains(": /there (3, not 5); only a new"), "{ran:?}");
+}
+
+#[test]
+#[ignore = "needs Apache ZooKeeper"]
+fn a_copy_to_apaches_server_names_the_parents_at_risk() {
+    let (ours, apache) = (server(Kind::Ours), server(Kind::Apache(Release::Apache39)));
+    used_queue(&ours);
+    let there = apache.address().to_string();
+    let ran = zkctl(ours.address(), &["cp", "/q", "/q", "--to-servers", &there]);
+    assert!(ran.exit == 0 && ran.error.contains("/q (3, not 5), /q/ids (0, not 1)"), "{ran:?}");
+    assert_eq!(good(&ours, &["diff", "/q", "/q", "--to-servers", &there]), "");
 }
 
 /// Goal: an import over existing znodes needs as few txns as the first one, not one per znode.
