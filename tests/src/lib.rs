@@ -23,6 +23,7 @@ pub mod secured;
 pub mod realm;
 pub mod stranger;
 pub mod fixture;
+pub mod lossy;
 pub mod diff;
 pub mod drive;
 pub mod history;

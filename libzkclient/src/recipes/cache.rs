@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use zk_wire::watch::event;
 use zk_wire::{Code, Stat};
 
+use super::waiting::Deadline;
 use crate::calls::{self, AddWatchMode};
 use crate::client::{Client, Watcher};
 use crate::error::{Error, Result};
@@ -267,7 +268,8 @@ impl Cache {
             }
         });
         // The watch is set before the first read, so that no change is missed.
-        client.watch(path, AddWatchMode::PersistentRecursive, watcher.clone())?;
+        let mode = AddWatchMode::PersistentRecursive;
+        Deadline::of_step().retry(|| client.watch(path, mode, watcher.clone()))?;
         // Only an observer learns of a close.
         let weak = Arc::downgrade(&shared);
         let observer = Watcher::new(move |event| {

@@ -5,9 +5,11 @@
 //! Method: `client_cpp.cpp` makes each call so that it works and so that it fails, built with
 //! AddressSanitizer.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use zk_tests::fixture;
+use zk_tests::lossy::{Mishap, Proxy, for_each_message};
 use zk_tests::ports::free_address;
 use zk_tests::program::{c_library, root, run};
 use zk_tests::scratch::Scratch;
@@ -25,13 +27,10 @@ fn the_layer_wraps_every_function_of_c() {
     assert_eq!(missing, ["zkc_result_count"], "a vector has its own size; all else is wrapped");
 }
 
-#[test]
-fn what_fails_is_an_exception_and_frees_once() {
-    let compiler = tool("c++");
-    let server = fixture::server();
-    let scratch = Scratch::new("client-cpp");
-    let prefix = c_library("capi");
-    let (program, lib) = (scratch.path().join("client_cpp"), prefix.join("lib"));
+/// Builds a program of `tests/clients/c` with the sanitizers.
+fn build(scratch: &Scratch, name: &str) -> PathBuf {
+    let (compiler, prefix) = (tool("c++"), c_library("capi"));
+    let (program, lib) = (scratch.path().join(name), prefix.join("lib"));
     run(Command::new(compiler)
         .args(["-std=c++17", "-pedantic", "-Wall", "-Wextra", "-Werror", "-g"])
         .args(["-fsanitize=address,undefined", "-fno-sanitize-recover=all"])
@@ -39,14 +38,38 @@ fn what_fails_is_an_exception_and_frees_once() {
         .arg(prefix.join("include"))
         .arg("-o")
         .arg(&program)
-        .arg(root().join("tests/clients/c/client_cpp.cpp"))
+        .arg(root().join(format!("tests/clients/c/{name}.cpp")))
         .arg("-L")
         .arg(&lib)
         .arg(format!("-Wl,-rpath,{}", lib.display()))
         .arg("-lzkclient"));
-    let text = run(Command::new(&program)
+    program
+}
+
+#[test]
+fn what_fails_is_an_exception_and_frees_once() {
+    let (server, scratch) = (fixture::server(), Scratch::new("client-cpp"));
+    let text = run(Command::new(build(&scratch, "client_cpp"))
         .env("ASAN_OPTIONS", "detect_leaks=1")
         .arg(server.address().to_string())
         .arg(free_address().to_string()));
     assert_eq!(text, "done\n");
+}
+
+/// Goal: the recipes of C++, and those of C below them, leave no znode and no memory behind, whichever
+/// message is lost and wherever the session ends.
+#[test]
+fn recipes_leave_nothing_after_any_loss() {
+    let (server, scratch) = (fixture::server(), Scratch::new("client-cpp"));
+    let program = build(&scratch, "lost_messages");
+    for (mishap, name) in [(Mishap::Loss, "loss"), (Mishap::Expiry, "expiry")] {
+        for_each_message(false, |chosen| {
+            let proxy = Proxy::start(&[server.address()], chosen, mishap.clone());
+            let [near, far] = [proxy.address, server.address()].map(|it| it.to_string());
+            let mut command = Command::new(&program);
+            command.env("ASAN_OPTIONS", "detect_leaks=1").args([&near, &far, &proxy.path, name]);
+            assert_eq!(run(&mut command), "done\n");
+            proxy.count()
+        });
+    }
 }

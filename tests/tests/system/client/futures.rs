@@ -33,7 +33,7 @@ impl Wake for Bell {
 }
 
 /// Runs a future. The bound proves that a runtime with several threads would accept it.
-fn wait<T>(future: impl Future<Output = T> + Send) -> T {
+pub fn wait<T>(future: impl Future<Output = T> + Send) -> T {
     let (send, rung) = channel();
     let waker = Waker::from(Arc::new(Bell(send)));
     let mut future = pin!(future);

@@ -1,21 +1,24 @@
-//! The recipes are right whichever request or reply is lost.
+//! The recipes are right whichever request or reply is lost, and wherever their session ends.
 //!
-//! Method: a proxy cuts the connection in place of chosen messages: each one in turn, then each pair.
-//! Afterwards another client must find nothing in its way.
+//! Method: a proxy before three servers cuts the connection in place of chosen messages: each one in turn,
+//! then each pair. In further runs the session expires, or is closed, at each message. Afterwards another
+//! client must find nothing in its way.
 
-use std::io::{Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture;
+use zk_tests::lossy::{Mishap, Proxy, for_each_message};
+use zk_tests::server::Kind;
 use zk_tests::wait::{self, DEADLINE};
-use zkclient::recipes::{Barrier, Cache, DoubleBarrier, Holding, Lock, NO_WAIT, Queue, RwLock};
-use zkclient::{Client, Error, Settings};
+use zkclient::recipes::{
+    Barrier, Cache, DoubleBarrier, Election, Holding, Lock, NO_WAIT, Queue, RwLock,
+};
+use zkclient::{AsyncClient, Client, Error, Mode, Settings};
 
 const WAIT: Option<Duration> = Some(DEADLINE);
-const AT_ONCE: usize = 32;
 
 /// What the client behind the proxy does at a path. The other client is connected directly.
 type Story = fn(client: &Client, other: &Client, path: &str);
@@ -24,70 +27,57 @@ fn connect(address: SocketAddr) -> Client {
     Client::connect(Settings { servers: address.to_string(), ..Settings::default() }).unwrap()
 }
 
-/// Passes frames on until one is lost. Requests and their replies count, with positive xids.
-fn pass(mut from: TcpStream, mut to: TcpStream, count: &AtomicUsize, lost: &[usize]) {
-    let (mut length, mut is_first) = ([0; 4], true);
-    while from.read_exact(&mut length).is_ok() {
-        let mut body = vec![0; u32::from_be_bytes(length) as usize];
-        let counts = from.read_exact(&mut body).map(|()| !is_first && body[0] < 0x80);
-        if counts.map_or(true, |counts| counts && lost.contains(&count.fetch_add(1, SeqCst)))
-            || to.write_all(&[&length[..], &body].concat()).is_err()
-        {
-            break;
-        }
-        is_first = false;
-    }
-    [from, to].iter().for_each(|stream| _ = stream.shutdown(Shutdown::Both));
-}
-
-/// Runs a story, and returns the number of its messages.
-fn run(server: SocketAddr, other: &Client, story: Story, lost: &[usize]) -> usize {
-    static RUNS: AtomicUsize = AtomicUsize::new(0);
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (proxy, count) = (listener.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
-    let (counted, numbers) = (count.clone(), lost.to_vec());
-    std::thread::spawn(move || {
-        // Each loss costs one connection.
-        for near in listener.incoming().take(numbers.len() + 1).flatten() {
-            let Ok(far) = TcpStream::connect(server) else { return };
-            let [near2, far2] = [&near, &far].map(|it| it.try_clone().unwrap());
-            std::thread::scope(|scope| {
-                scope.spawn(|| pass(near, far, &counted, &numbers));
-                pass(far2, near2, &counted, &numbers);
-            });
-        }
-    });
-    let (client, path) = (connect(proxy), format!("/{}-lost-{lost:?}", RUNS.fetch_add(1, SeqCst)));
-    story(&client, other, &path);
-    count.load(SeqCst)
+fn three_servers() -> (Ensemble, [SocketAddr; 3], Client) {
+    let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], &[]);
+    ensemble.wait_serving(3);
+    let servers = [0, 1, 2].map(|at| ensemble.address(at));
+    (ensemble, servers, connect(servers[0]))
 }
 
 fn with_each_loss(story: Story) {
-    let server = fixture::server();
-    let (address, other) = (server.address(), connect(server.address()));
-    let count = run(address, &other, story, &[]);
-    let singles = (0..count).map(|first| vec![first]);
-    // A repetition adds messages.
-    let pairs = (0..count).flat_map(|first| (first + 1..count + 4).map(move |it| vec![first, it]));
-    for cases in singles.chain(pairs).collect::<Vec<_>>().chunks(AT_ONCE) {
-        std::thread::scope(|scope| {
-            cases.iter().for_each(|lost| _ = scope.spawn(|| run(address, &other, story, lost)));
-        });
-    }
+    let (_ensemble, servers, other) = three_servers();
+    for_each_message(true, |lost| {
+        let proxy = Proxy::start(&servers, lost, Mishap::Loss);
+        let client = connect(proxy.address);
+        story(&client, &other, &proxy.path);
+        let count = proxy.count();
+        client.close().unwrap();
+        count
+    });
+}
+
+fn children(other: &Client, path: &str) -> Vec<String> {
+    other.sync("/").unwrap();
+    other.children(path, false).unwrap_or_default()
 }
 
 fn wait_empty(other: &Client, path: &str) {
-    let is_empty = || other.children(path, false).map_or(true, |names| names.is_empty());
-    wait::until(&format!("{path} is empty"), is_empty);
+    wait::until(&format!("{path} is empty"), || children(other, path).is_empty());
 }
 
 #[test]
 fn a_lock_is_won_and_its_holder_learns_of_a_deletion() {
     with_each_loss(|client, other, path| {
         let held = Lock::new(client, path).acquire(WAIT).unwrap().expect(path);
-        assert_eq!(other.children(path, false).unwrap().len(), 1, "{path}");
+        assert_eq!(children(other, path).len(), 1, "{path}");
         other.delete(held.path(), -1).unwrap();
         wait::until(path, || held.holding() == Holding::Lost);
+    });
+}
+
+#[test]
+fn a_candidate_follows_the_leader_before_it_also_from_a_future() {
+    with_each_loss(|client, other, path| {
+        let first = Election::new(other, path).campaign(b"first", WAIT).unwrap().unwrap();
+        let (dir, client) = (path.to_owned(), AsyncClient::from(client.clone()));
+        let second = client.unblock(move |it| Election::new(it, &dir).campaign(b"second", WAIT));
+        wait::until(path, || children(other, path).len() == 2);
+        let term = first.term();
+        first.resign().unwrap();
+        let second = super::futures::wait(second).unwrap().expect(path);
+        assert!(second.term() > term && children(other, path).len() == 1, "{path}");
+        drop(second);
+        wait_empty(other, path);
     });
 }
 
@@ -122,6 +112,74 @@ fn a_barrier_keeps_nobody_who_has_given_up() {
         assert_ne!(DoubleBarrier::new(client, path, 2).unwrap().enter(NO_WAIT), Ok(true));
         wait_empty(other, path);
     });
+}
+
+#[test]
+fn a_group_enters_and_leaves_a_barrier() {
+    with_each_loss(|client, other, path| {
+        let [own, others] = [client, other].map(|it| DoubleBarrier::new(it, path, 2).unwrap());
+        for step in [DoubleBarrier::enter, DoubleBarrier::leave] {
+            std::thread::scope(|scope| {
+                scope.spawn(|| assert_eq!(step(&others, WAIT), Ok(true), "{path}"));
+                assert_eq!(step(&own, WAIT), Ok(true), "{path}");
+            });
+        }
+    });
+}
+
+#[test]
+fn a_cache_comes_to_show_the_tree() {
+    with_each_loss(|client, other, path| {
+        let [a, b] = ["a", "b"].map(|name| format!("{path}/{name}"));
+        [path, &a].iter().for_each(|path| drop(other.create(path, b"", Mode::Persistent).unwrap()));
+        let cache = Cache::new(client, path).unwrap();
+        other.create(&b, b"", Mode::Persistent).unwrap();
+        assert_eq!(cache.wait_ready(DEADLINE), Ok(true), "{path}");
+        other.delete(&a, -1).unwrap();
+        other.set(&b, Some(b"new"), -1).unwrap();
+        let is_new = || cache.get(&b).is_some_and(|it| it.stat.version == 1);
+        wait::until(path, || is_new() && cache.children(path) == ["b"]);
+    });
+}
+
+/// Uses every recipe until one fails. What it holds then must know that it is lost.
+fn use_all(client: &Client, path: &str) -> Result<(), Error> {
+    let at = |name: &str| format!("{path}/{name}");
+    let held = Lock::new(client, &at("lock")).acquire(None)?.expect("it is free");
+    let rest = || {
+        let _reader = RwLock::new(client, &at("lock")).read(NO_WAIT)?;
+        let _leader = Election::new(client, &at("election")).campaign(b"", None)?;
+        let _cache = Cache::new(client, &at("queue"))?;
+        DoubleBarrier::new(client, &at("barrier"), 1)?.enter(None)?;
+        Queue::new(client, &at("queue")).claim(None).map(drop)
+    };
+    rest().inspect_err(|_| wait::until(path, || held.holding() == Holding::Lost))
+}
+
+#[test]
+fn a_session_that_ends_at_any_step_leaves_nothing_and_ends_every_wait() {
+    let (_ensemble, servers, other) = three_servers();
+    for is_closed in [false, true] {
+        for_each_message(false, |chosen| {
+            let shared: Arc<OnceLock<Client>> = Arc::default();
+            let client = shared.clone();
+            let close = move || drop(AsyncClient::from(client.wait().clone()).close());
+            let mishap = if is_closed { Mishap::Call(Arc::new(close)) } else { Mishap::Expiry };
+            let proxy = Proxy::start(&servers, chosen, mishap);
+            let (client, path) = (shared.get_or_init(|| connect(proxy.address)), &proxy.path);
+            let queue = Queue::new(&other, &format!("{path}/queue"));
+            queue.put(b"job").unwrap();
+            let used = use_all(client, path);
+            assert!(used.is_ok() || !chosen.is_empty(), "{used:?}");
+            let count = proxy.count();
+            drop(client.close());
+            for name in ["lock", "election", "barrier", "queue/claims"] {
+                wait_empty(&other, &format!("{path}/{name}"));
+            }
+            assert_eq!(queue.take(NO_WAIT), Ok(Some(b"job".to_vec())), "{path}");
+            count
+        });
+    }
 }
 
 #[test]

@@ -94,3 +94,21 @@ fn all_processes_of_a_command_end_with_its_lock() {
         assert!(line.is_empty(), "{pid} still runs");
     }
 }
+
+/// Goal: `lock` runs its command once at most, and leaves no znode, whichever message is lost.
+#[test]
+fn a_lock_leaves_nothing_whichever_message_is_lost() {
+    use zk_tests::lossy::{Mishap, Proxy, for_each_message};
+    let server = super::server(zk_tests::server::Kind::Ours);
+    for mishap in [Mishap::Loss, Mishap::Expiry] {
+        for_each_message(false, |chosen| {
+            let proxy = Proxy::start(&[server.address()], chosen, mishap.clone());
+            let ran = super::zkctl(proxy.address, &["lock", &proxy.path, "--", "echo", "held"]);
+            let must_run = chosen.is_empty() || matches!(mishap, Mishap::Loss);
+            assert!(ran.out == "held\n" || ran.out.is_empty() && !must_run, "{chosen:?}: {ran:?}");
+            let left = || super::zkctl(server.address(), &["ls", &proxy.path]).out;
+            zk_tests::wait::until(&proxy.path, || left().is_empty());
+            proxy.count()
+        });
+    }
+}

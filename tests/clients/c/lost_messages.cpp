@@ -1,0 +1,60 @@
+// Uses each recipe through a proxy that loses a message or ends the session, and checks by a second
+// client that nothing is left.
+//
+//   lost_messages PROXY SERVER PATH loss|expiry
+#include <chrono>
+#include <iostream>
+#include <thread>
+#include <zkclient.hpp>
+
+namespace {
+
+const std::chrono::seconds patience(60);
+
+void must(bool holds, const std::string &what) {
+  if (!holds) throw std::logic_error(what);
+}
+
+void use_all(zkc::Client &client, const std::string &path) {
+  auto held = client.lock(path + "/lock", patience);
+  must(held.has_value(), "a free lock is won");
+  must(!client.read_lock(path + "/lock", std::chrono::seconds(0)), "a lock has one holder");
+  auto leader = client.elect(path + "/election", "name", patience);
+  must(leader.has_value(), "the only candidate leads");
+  auto barrier = client.double_barrier(path + "/barrier", 1, patience);
+  must(barrier && barrier->leave(patience), "the only participant passes");
+  auto cache = client.cache(path + "/queue");
+  auto claim = client.queue_claim(path + "/queue", patience);
+  must(claim && claim->data() == "job", "the item is claimed");
+}
+
+void wait_empty(zkc::Client &other, const std::string &path) {
+  const auto end = std::chrono::steady_clock::now() + patience;
+  while (other.exists(path) && !other.children(path).empty()) {
+    must(std::chrono::steady_clock::now() < end, path + " becomes empty");
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  }
+}
+
+}  // namespace
+
+int main(int, char **argv) try {
+  const std::string path = argv[3];
+  const bool may_expire = std::string(argv[4]) == "expiry";
+  zkc::Client other(argv[2]), client(argv[1]);
+  other.queue_put(path + "/queue", "job");
+  try {
+    use_all(client, path);
+  } catch (const zkc::Error &error) {
+    // A call that does not wait does not outlast a lost connection either.
+    const bool is_lost = error.code() == ZKC_CONNECTION_LOSS;
+    must(may_expire || is_lost, error.what());
+  }
+  // The session is still open here, unless it has expired.
+  for (const char *name : {"/lock", "/election", "/queue/claims"}) wait_empty(other, path + name);
+  must(other.queue_take(path + "/queue", patience) == "job", "the item is back in the queue");
+  std::cout << "done" << std::endl;
+} catch (const std::exception &error) {
+  std::cerr << argv[3] << ": " << error.what() << std::endl;
+  return 1;
+}
