@@ -62,7 +62,7 @@ const FOUND: &[(&str, &str)] = &[
     ("leader-always-right", "i34_repairs_need_a_quorum"),
     ("reply-of-another", "i26_client_promises"),
     ("return-overtakes", "i26_client_promises"),
-    ("ending-forgotten", "i25_sessions_own_ephemerals"),
+    ("ending-forgotten", "i26_client_promises"),
 ];
 
 /// The plan of a seed. Bugs that take thousands of ordinary seeds get more of what they need: a fixed seed
@@ -77,10 +77,6 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
     match bug {
         "ephemerals-of-others" => {
             Plan { clients: 5, pipeline: 8, think_ms: 5, ..faulty(&[Fault::SlowDisk]) }
-        }
-        "ending-forgotten" => {
-            let plan = faulty(&[Fault::SlowDisk, Fault::CrashLeader]);
-            Plan { clients: 5, think_ms: 5, fault_every_ms: 1_000, in_slices: true, ..plan }
         }
         "empty-disk-votes" => {
             let faults = [Fault::Wipe, Fault::Wipe, Fault::Cut, Fault::Mend, Fault::CrashLeader];

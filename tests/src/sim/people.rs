@@ -88,6 +88,9 @@ impl World {
         let Some((server, conn)) = self.clients[client].at else { return };
         self.tally.count("client reads slowly");
         let until_ms = self.now_ms + self.rng.below(self.plan.timeout_ms as usize) as i64;
+        // It ends with the other faults.
+        let until_ms = until_ms.min(self.faults_end_ms);
+        self.note(|| format!("client {client} reads nothing until {until_ms}"));
         self.net.hold(self.inbox(server, conn), until_ms);
         if self.rng.one_in(2) {
             let desk = self.desk(server, conn);
@@ -193,7 +196,7 @@ impl World {
                 self.clients[number].next_ms = now_ms + sleep_ms;
                 return;
             }
-            3..=6 if self.plan.restless && !self.healed => self.read_slowly(number),
+            3..=6 if self.plan.restless && now_ms < self.faults_end_ms => self.read_slowly(number),
             _ => {}
         }
         let client = &mut self.clients[number];
