@@ -29,7 +29,7 @@ complete -c zkctl -n "__fish_zkctl_needs_command" -l context -d 'Use the servers
 complete -c zkctl -n "__fish_zkctl_needs_command" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_needs_command" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_needs_command" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_needs_command" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_needs_command" -l session-timeout -d 'The session timeout to request; a bare number means milliseconds' -r
 complete -c zkctl -n "__fish_zkctl_needs_command" -l auth -d 'An identity, such as digest:user:password; digest:@FILE reads user:password from a file, which keeps it out of the process list' -r
@@ -124,7 +124,7 @@ complete -c zkctl -n "__fish_zkctl_needs_command" -f -a "help" -d 'Print this me
 complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -s R -l recursive -d 'List all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand ls" -s l -l long -d 'Show kind, size, version, child count and modification time'
@@ -134,7 +134,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -s d -l depth -d 'Show
 complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -l sizes -d 'Show the size of each znode\'s data'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tree" -l data -d 'Show the start of each znode\'s data'
@@ -149,7 +149,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand find" -s d -l depth -d 'Sear
 complete -c zkctl -n "__fish_zkctl_using_subcommand find" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand find" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand find" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand find" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand find" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand get" -l as -d 'How to show the data' -r -f -a "auto\t'Into a file or pipe the exact bytes; on a terminal text as it is, other data as a hex dump'
@@ -161,7 +161,7 @@ json\t'As indented JSON; an error if the data is not JSON'"
 complete -c zkctl -n "__fish_zkctl_using_subcommand get" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand get" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand get" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand get" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand get" -s s -l stat -d 'Print the stat too'
 complete -c zkctl -n "__fish_zkctl_using_subcommand get" -s w -l watch -d 'Print the data again after each change, until Ctrl-C or --timeout'
@@ -171,7 +171,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand set" -s v -l version -d 'Onl
 complete -c zkctl -n "__fish_zkctl_using_subcommand set" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand set" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand set" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand set" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand set" -s b -l base64 -d 'The data is base64'
 complete -c zkctl -n "__fish_zkctl_using_subcommand set" -s s -l stat -d 'Print the stat'
@@ -182,7 +182,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand create" -s t -l ttl -d 'Dele
 complete -c zkctl -n "__fish_zkctl_using_subcommand create" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand create" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand create" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand create" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand create" -s b -l base64 -d 'The data is base64'
 complete -c zkctl -n "__fish_zkctl_using_subcommand create" -s e -l ephemeral -d 'Ephemeral: deleted when the session ends; outside the shell, when this command ends'
@@ -193,7 +193,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand create" -s h -l help -d 'Pri
 complete -c zkctl -n "__fish_zkctl_using_subcommand edit" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand edit" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand edit" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand edit" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand edit" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -s v -l version -d 'Only delete it if it still has this version' -r
@@ -201,7 +201,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -l limit -d 'Ask for con
 complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -s R -l recursive -d 'Also delete all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -s y -l yes -d 'Do not ask for confirmation'
@@ -210,13 +210,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand rm" -s h -l help -d 'Print h
 complete -c zkctl -n "__fish_zkctl_using_subcommand stat" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand stat" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand stat" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand stat" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand stat" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_subcommand_from get set help" -f -a "get" -d 'Print the ACL of a znode'
@@ -225,7 +225,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and not __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -s R -l recursive -d 'Include all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from get" -s s -l stat -d 'Print the stat too'
@@ -234,7 +234,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -s R -l recursive -d 'Include all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcommand_from set" -s s -l stat -d 'Print the stat'
@@ -245,7 +245,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand acl; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and not __fish_seen_subcommand_from set list del help" -f -a "set" -d 'Limit a subtree'
@@ -259,19 +259,19 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subco
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from set" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from set" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from set" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from set" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from list" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from list" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from list" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from list" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -s n -l count -d 'The soft limit of znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quota; and __fish_seen_subcommand_from del" -s b -l bytes -d 'The soft limit of bytes'
@@ -287,7 +287,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -l exec -d 'Run a she
 complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -s 1 -l one -d 'Watch only the znode and its list of children, not all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand watch" -s d -l data -d 'Show the data of created and changed znodes'
@@ -297,7 +297,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l children -d 'Wait u
 complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l quorum -d 'Instead of a znode: wait until the servers of -s serve in a quorum'
 complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -l synced -d 'Instead of a znode: wait until the servers of -s have caught up with the leader'
@@ -306,14 +306,14 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand wait" -s h -l help -d 'Print
 complete -c zkctl -n "__fish_zkctl_using_subcommand multi" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand multi" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand multi" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand multi" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand multi" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand export" -s f -l file -d 'Write to this file, which must not exist (default or -: standard output)' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand export" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand export" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand export" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand export" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand export" -l no-acl -d 'Leave out ACLs'
 complete -c zkctl -n "__fish_zkctl_using_subcommand export" -l ephemerals -d 'Include ephemerals'
@@ -322,7 +322,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l to -d 'Use this p
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l overwrite -d 'Overwrite existing znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand import" -l skip -d 'Leave existing znodes unchanged'
@@ -333,7 +333,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l to-servers -d 'Write 
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l overwrite -d 'Overwrite existing znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cp" -l skip -d 'Leave existing znodes unchanged'
@@ -344,7 +344,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l to-servers -d 'Write 
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l overwrite -d 'Overwrite existing znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand mv" -l skip -d 'Leave existing znodes unchanged'
@@ -355,7 +355,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l to-servers -d 'Read
 complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l acl -d 'Compare ACLs too'
 complete -c zkctl -n "__fish_zkctl_using_subcommand diff" -l ephemerals -d 'Include ephemerals'
@@ -364,13 +364,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand du" -s l -l limit -d 'Show o
 complete -c zkctl -n "__fish_zkctl_using_subcommand du" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand du" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand du" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand du" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand du" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -s a -l all -d 'Ask all members of the ensemble'
 complete -c zkctl -n "__fish_zkctl_using_subcommand sessions" -s h -l help -d 'Print help'
@@ -378,13 +378,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -l session -d 'O
 complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand ephemerals" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -l try-once -d 'Fail at once if another session holds the lock'
 complete -c zkctl -n "__fish_zkctl_using_subcommand lock" -s h -l help -d 'Print help'
@@ -392,14 +392,14 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -l value -d 'The valu
 complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -l who -d 'Print the current leader and do not take part'
 complete -c zkctl -n "__fish_zkctl_using_subcommand elect" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand health" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand health" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand health" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand health" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand health" -s a -l all -d 'All members of the ensemble, not only the servers of -s'
 complete -c zkctl -n "__fish_zkctl_using_subcommand health" -l synced -d 'Also require that the server has caught up with the leader'
@@ -410,13 +410,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -l wait -d 'Ho
 complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand safe-to-stop" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and not __fish_seen_subcommand_from init join admit remove save-list replace recover move-leader reset status help" -f -a "init" -d 'Make this host\'s server a member of a new ensemble; run the same command on each host'
@@ -442,7 +442,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l reconfig -d 'Let permitted clients change the members too. The server then rewrites its configuration, so /etc/zk-agent will belong to the user zk-agent'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from init" -l set-aside -d 'Set this host\'s znodes aside, and take those of the others'
@@ -462,7 +462,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l observer -d 'Join as an observer, without a vote'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from join" -l set-aside -d 'Set this host\'s znodes aside, and take those of the ensemble'
@@ -477,13 +477,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from admit" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -l force -d 'Skip zkctl\'s check that the remaining members are a quorum'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from remove" -s h -l help -d 'Print help'
@@ -492,7 +492,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from save-list" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from save-list" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from save-list" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from save-list" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from save-list" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l id -d 'The new member\'s id (default: the one that this host had, or the highest plus one)' -r
@@ -509,7 +509,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l observer -d 'Join as an observer, without a vote'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l set-aside -d 'Set this host\'s znodes aside, and take those of the ensemble'
@@ -530,7 +530,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s y -l yes -d 'Confirm that later writes are lost, and that the members which do not answer are off'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s n -l dry-run -d 'Only check, and print the settings'
@@ -538,7 +538,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from move-leader" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from move-leader" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from move-leader" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from move-leader" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from move-leader" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l conf -d 'The server\'s settings' -r -F
@@ -548,7 +548,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask for confirmation'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s n -l dry-run -d 'Only check, and print the settings'
@@ -556,7 +556,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_subcommand_from help" -f -a "init" -d 'Make this host\'s server a member of a new ensemble; run the same command on each host'
@@ -573,7 +573,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand cluster; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and not __fish_seen_subcommand_from up down status help" -f -a "up" -d 'Start the servers, and wait until they serve'
@@ -586,14 +586,14 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcom
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from up" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from up" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from up" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from up" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from up" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -l dir -d 'The demo\'s directory (default: zk-agent/demo in $XDG_STATE_HOME or ~/.local/state)' -r -F
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -l purge -d 'Also remove the data'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from down" -s h -l help -d 'Print help'
@@ -601,7 +601,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcom
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from status" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from status" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from status" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from status" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcommand_from help" -f -a "up" -d 'Start the servers, and wait until they serve'
@@ -611,7 +611,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand demo; and __fish_seen_subcom
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and not __fish_seen_subcommand_from from-zookeeper back-to-zookeeper in-place help" -f -a "from-zookeeper" -d 'Copy the settings and data of Apache\'s server, and start zk-agent in its place'
@@ -626,7 +626,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -l options-taken -d 'Java options that zkctl cannot read or convert have been written into zoo.cfg'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from from-zookeeper" -s n -l dry-run -d 'Only show what would be done'
@@ -640,7 +640,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s n -l dry-run -d 'Only show what would be done'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from back-to-zookeeper" -s y -l yes -d 'Do not ask for confirmation'
@@ -656,7 +656,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l leader-last -d 'Allow this member to be the leader, because all others are migrated'
 complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_subcommand_from in-place" -l force -d 'Continue even if this member is the leader, some members do not serve, or their release or a certificate is refused'
@@ -671,7 +671,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand migrate; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and not __fish_seen_subcommand_from init enable host client renew check help" -f -a "init" -d 'Create a CA, a certificate for each host and one for clients'
@@ -687,7 +687,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from init" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -l dir -d 'The directory that tls init has created' -r -F
@@ -699,7 +699,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -l sudo -d 'Become root on the hosts by sudo, which must not ask for a password'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from enable" -s n -l dry-run -d 'Only print the steps'
@@ -711,7 +711,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from host" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -l dir -d 'The folder of the CA' -r -F
@@ -719,7 +719,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from client" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -l dir -d 'The folder of the CA' -r -F
@@ -727,7 +727,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from renew" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l ca -d 'The CA\'s certificate' -r -F
@@ -737,7 +737,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcommand_from help" -f -a "init" -d 'Create a CA, a certificate for each host and one for clients'
@@ -750,7 +750,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand tls; and __fish_seen_subcomm
 complete -c zkctl -n "__fish_zkctl_using_subcommand members" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand members" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand members" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand members" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand members" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -l add -d 'Servers to add or change: N=host:port:port:role;port,...' -r
@@ -761,14 +761,14 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -s v -l version -d
 complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -s s -l stat -d 'Print the stat too'
 complete -c zkctl -n "__fish_zkctl_using_subcommand reconfig" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand config" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand config" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand config" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand config" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand config" -s c -l clients -d 'Print only the version and the client addresses'
 complete -c zkctl -n "__fish_zkctl_using_subcommand config" -s s -l stat -d 'Print the stat too'
@@ -779,26 +779,26 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand top" -s c -l count -d 'Stop 
 complete -c zkctl -n "__fish_zkctl_using_subcommand top" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand top" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand top" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand top" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand top" -s a -l all -d 'All members of the ensemble'
 complete -c zkctl -n "__fish_zkctl_using_subcommand top" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c zkctl -n "__fish_zkctl_using_subcommand ui" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand ui" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand ui" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand ui" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand ui" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand log-level" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand log-level" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand log-level" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand log-level" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand log-level" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_subcommand_from bundle help" -f -a "bundle" -d 'Pack settings, metrics, health, log and status into one file for a report'
@@ -806,7 +806,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and not __fish_seen_s
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from bundle" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from bundle" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from bundle" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from bundle" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from bundle" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subcommand_from help" -f -a "bundle" -d 'Pack settings, metrics, health, log and status into one file for a report'
@@ -814,13 +814,13 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand debug; and __fish_seen_subco
 complete -c zkctl -n "__fish_zkctl_using_subcommand backup" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand backup" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand backup" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand backup" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand backup" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -s y -l yes -d 'Do not ask for confirmation'
 complete -c zkctl -n "__fish_zkctl_using_subcommand restore" -s h -l help -d 'Print help'
@@ -837,37 +837,37 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -l below -d 'The pare
 complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand bench" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c zkctl -n "__fish_zkctl_using_subcommand word" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand word" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand word" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand word" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand word" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand srvr" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand srvr" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand srvr" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand srvr" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand srvr" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand sync" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand sync" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand sync" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand sync" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand sync" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand whoami" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand whoami" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand whoami" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand whoami" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand whoami" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen_subcommand_from list set use remove help" -f -a "list" -d 'List the contexts'
@@ -878,27 +878,27 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand context; and not __fish_seen
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from list" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from list" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from list" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from list" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -l unset -d 'Remove this option from the context' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -l none -d 'Use no context'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from use" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from remove" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from remove" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from remove" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from remove" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from remove" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_subcommand_from help" -f -a "list" -d 'List the contexts'
@@ -909,44 +909,44 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand context; and __fish_seen_sub
 complete -c zkctl -n "__fish_zkctl_using_subcommand version" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand version" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand version" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand version" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand version" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand completions" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand completions" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand completions" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand completions" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand completions" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand man" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand man" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand man" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand man" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand man" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand shell" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand shell" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand shell" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand shell" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand shell" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -s v -d 'Only delete it if it still has this version' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand delete" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand deleteall" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand deleteall" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand deleteall" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand deleteall" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand deleteall" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -s R -l recursive -d 'Include all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAcl" -s s -l stat -d 'Print the stat too'
@@ -955,7 +955,7 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -s v -l version -d '
 complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -s R -l recursive -d 'Include all descendants'
 complete -c zkctl -n "__fish_zkctl_using_subcommand setAcl" -s s -l stat -d 'Print the stat'
@@ -967,19 +967,19 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand setquota" -s B -l hard-bytes
 complete -c zkctl -n "__fish_zkctl_using_subcommand setquota" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand setquota" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand setquota" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand setquota" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand setquota" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand listquota" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand listquota" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand listquota" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand listquota" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand listquota" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -s n -l count -d 'The soft limit of znodes'
 complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -s b -l bytes -d 'The soft limit of bytes'
@@ -989,19 +989,19 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand delquota" -s h -l help -d 'P
 complete -c zkctl -n "__fish_zkctl_using_subcommand getEphemerals" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand getEphemerals" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand getEphemerals" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand getEphemerals" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand getEphemerals" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAllChildrenNumber" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand getAllChildrenNumber" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand getAllChildrenNumber" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAllChildrenNumber" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand getAllChildrenNumber" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand addauth" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand addauth" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand addauth" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand addauth" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand addauth" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -s m -l mode -d 'PERSISTENT or PERSISTENT_RECURSIVE' -r -f -a "PERSISTENT\t''
@@ -1009,13 +1009,13 @@ PERSISTENT_RECURSIVE\t''"
 complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand addWatch" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -s c -d 'Child watches'
 complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -s d -d 'Data watches'
@@ -1026,55 +1026,55 @@ complete -c zkctl -n "__fish_zkctl_using_subcommand removewatches" -s h -l help 
 complete -c zkctl -n "__fish_zkctl_using_subcommand close" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand close" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand close" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand close" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand close" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand connect" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand connect" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand connect" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand connect" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand connect" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand cd" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand cd" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand cd" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cd" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand cd" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand pwd" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand pwd" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand pwd" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand pwd" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand pwd" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand source" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand source" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand source" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand source" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand source" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand history" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand history" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand history" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand history" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand history" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand redo" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand redo" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand redo" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand redo" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand redo" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand printwatches" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand printwatches" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand printwatches" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand printwatches" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand printwatches" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand quit" -s o -l output -d 'Output format: table (default on a terminal), plain (default otherwise) or json' -r -f -a "table\t'Aligned columns with headings, for people'
 json\t'JSON; for watch and export one object per line'
 plain\t'Tab-separated fields, one record per line, for scripts'"
-complete -c zkctl -n "__fish_zkctl_using_subcommand quit" -l timeout -d 'Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
+complete -c zkctl -n "__fish_zkctl_using_subcommand quit" -l timeout -d 'Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quit" -l admin -d 'The admin port, for the commands that use it: host:port, a URL or a socket\'s path' -r
 complete -c zkctl -n "__fish_zkctl_using_subcommand quit" -s h -l help -d 'Print help'
 complete -c zkctl -n "__fish_zkctl_using_subcommand help; and not __fish_seen_subcommand_from ls tree find get set create edit rm stat acl quota watch wait multi export import cp mv diff du sessions ephemerals lock elect health safe-to-stop cluster demo migrate tls members reconfig config top ui log-level debug backup restore bench word srvr sync whoami context version completions man shell delete deleteall getAcl setAcl setquota listquota delquota getEphemerals getAllChildrenNumber addauth addWatch removewatches close connect cd pwd source history redo printwatches quit help" -f -a "ls" -d 'List the children of a znode'

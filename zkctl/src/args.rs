@@ -71,7 +71,7 @@ pub struct Globals {
     /// Output format: table (default on a terminal), plain (default otherwise) or json
     #[arg(short = 'o', long, value_enum, global = true, hide_possible_values = true)]
     pub output: Option<Output>,
-    /// Time limit for the command, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default
+    /// Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default
     #[arg(long, value_name = "DURATION", global = true, value_parser = duration::seconds)]
     pub timeout: Option<f64>,
     /// The admin port, for the commands that use it: host:port, a URL or a socket's path

@@ -1,18 +1,19 @@
 //! Commands on whole subtrees: export, cp, mv and diff.
 //!
 //! None of these is atomic: others may write meanwhile. mv deletes the source only after the whole
-//! copy was read back equal.
+//! copy was read back equal, and only the versions that it has compared.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
 
 use serde_json::{Value, json};
+use zk_wire::Code;
 use zkclient::calls::Mode;
 
 use crate::acl_text;
 use crate::conn::{Conn, Target};
-use crate::context::Context;
+use crate::context::{Context, join};
 use crate::counters::Counters;
 use crate::encoding::short;
 use crate::failure::{Failure, Result, exit};
@@ -194,6 +195,31 @@ fn survey(ctx: &Context<'_>, from: &Conn, args: &Copy) -> Result<(Counters, Opti
     Ok((counters, ephemeral))
 }
 
+fn is_inside(outer: &str, inner: &str) -> bool {
+    outer == "/" || inner == outer || inner.starts_with(&format!("{outer}/"))
+}
+
+/// Whether a copy would write into its own source. The sessions may have other addresses and chroots.
+fn overlaps((from, source): (&Conn, &str), (to, target): (&Conn, &str)) -> Result<bool> {
+    let full = |conn: &Conn, path: &str| join("/", &format!("{}/{path}", conn.chroot()));
+    let (outer, inner, chroot) = (full(from, source), full(to, target), full(to, "/"));
+    // A copy above its source reaches the source by the same relative path.
+    let reaches = is_inside(&outer, &inner)
+        || is_inside(&inner, &outer)
+            && from.exists(&at(source, relative(&inner, &outer)), false)?.is_some();
+    if !reaches {
+        return Ok(false);
+    }
+    // Both sessions see this znode. No other ensemble has made it with the same zxid at the same time.
+    let shared = if chroot.len() > outer.len() { &chroot } else { &outer };
+    let birth = |conn: &Conn| -> Result<_> {
+        conn.sync("/")?;
+        let stat = conn.exists(&at("/", relative(conn.chroot(), shared)), false)?;
+        Ok(stat.map(|stat| (stat.czxid, stat.ctime_ms)))
+    };
+    Ok(birth(from)?.is_some_and(|own| birth(to).map_or(true, |other| other == Some(own))))
+}
+
 /// Copies the subtree.
 fn transfer(
     ctx: &Context<'_>,
@@ -203,10 +229,7 @@ fn transfer(
     counters: Counters,
 ) -> Result<Counts> {
     let (source, target) = (ctx.path(&args.from)?, ctx.path(&args.to)?);
-    let inside = |outer: &str, inner: &str| {
-        outer == "/" || inner == outer || inner.starts_with(&format!("{outer}/"))
-    };
-    if args.to_servers.is_none() && inside(&source, &target) {
+    if args.to_servers.is_none() && is_inside(&source, &target) {
         let what = format!("{target} is inside {source}: the copy would copy itself");
         return Err(Failure::usage(what));
     }
@@ -248,22 +271,47 @@ pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
         return Err(Failure::new(exit::FAILED, what));
     }
     let to = other(ctx, args.to_servers.as_ref())?;
-    let counts = transfer(ctx, &from, &to, args, counters)?;
-    let mut lost = differences(ctx, (&from, &source), (&to, &target), false, false)?;
-    // Additional znodes in the target do no harm.
-    lost.retain(|difference| difference.kind != Kind::Added);
-    if let Some(first) = lost.first() {
-        let what = format!(
-            "mv {source}: {} changed while it was copied; nothing was deleted, mv again with \
-             --overwrite",
-            at(&source, &first.relative)
-        );
-        return Err(Failure::new(exit::FAILED, what));
+    if overlaps((&from, &source), (&to, &target))? {
+        return Err(Failure::usage(format!(
+            "mv {source}: the copy at {target} would overwrite it; move it to another path. Between \
+             two ensembles with one history, use cp and rm -R"
+        )));
     }
-    let paths = walk::paths(&from, &source)?;
+    let counts = transfer(ctx, &from, &to, args, counters)?;
+    let kept = |why: String| Failure::new(exit::FAILED, format!("mv {source}: {why}"));
+    if counts.has_low_counter {
+        return Err(kept(
+            "nothing was deleted, because sequential creates would fail in the copy".into(),
+        ));
+    }
+    let nodes = side(ctx, &from, &source, false, false)?;
+    let versions: BTreeMap<_, _> =
+        nodes.values().map(|it| (at(&source, &it.relative), it.version)).collect();
+    let mut lost = differences(ctx, nodes, (&to, &target), false, false)?;
+    // Znodes that the target had before do no harm; those that have left the source would come back.
+    lost.retain(|difference| {
+        difference.kind != Kind::Added || counts.written > versions.len() as u64
+    });
+    if let Some(first) = lost.first() {
+        return Err(kept(format!(
+            "{} changed while it was copied; nothing was deleted. Stop its writers, remove the copy, \
+             and mv again",
+            at(&source, &first.relative)
+        )));
+    }
+    let paths: Vec<String> = versions.keys().cloned().collect();
     let progress = Progress::start(ctx.shows_progress(), "deleting", paths.len() as u64);
-    walk::delete(&from, &paths, &progress, &|| ctx.go_on())?;
+    let deleted =
+        walk::delete_versions(&from, &paths, &|path| versions[path], &progress, &|| ctx.go_on());
     drop(progress);
+    deleted.map_err(|failure| match failure.code {
+        Some(Code::BAD_VERSION | Code::NOT_EMPTY) => kept(
+            "it changed while it was deleted, and what is left is newer than the copy; repeat the \
+             command with --overwrite"
+                .into(),
+        ),
+        _ => failure,
+    })?;
     close_other(args.to_servers.as_ref(), to)?;
     print_counts(ctx, counts)
 }
@@ -304,12 +352,11 @@ fn side(
 
 fn differences(
     ctx: &Context<'_>,
-    left: (&Conn, &str),
+    mut old: BTreeMap<String, Node>,
     right: (&Conn, &str),
     acl: bool,
     ephemerals: bool,
 ) -> Result<Vec<Difference>> {
-    let mut old = side(ctx, left.0, left.1, acl, ephemerals)?;
     let mut found = Vec::new();
     let shown = |node: &Node| match &node.data {
         Some(data) => json!(short(data, 80)),
@@ -349,7 +396,8 @@ pub fn diff(ctx: &mut Context<'_>, args: &Diff) -> Result<()> {
     let (left, right) = (ctx.path(&args.left)?, ctx.path(&args.right)?);
     let one = ctx.conn()?;
     let two = other(ctx, args.to_servers.as_ref())?;
-    let found = differences(ctx, (&one, &left), (&two, &right), args.acl, args.ephemerals)?;
+    let old = side(ctx, &one, &left, args.acl, args.ephemerals)?;
+    let found = differences(ctx, old, (&two, &right), args.acl, args.ephemerals)?;
     close_other(args.to_servers.as_ref(), two)?;
     if found.is_empty() {
         return ctx.printer.list(Vec::new()).map(|_| ());

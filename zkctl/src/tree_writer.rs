@@ -37,6 +37,8 @@ pub struct Counts {
     pub written: u64,
     /// Znodes that were left as they are.
     pub skipped: u64,
+    /// Whether a counter is so low that a sequential create can fail.
+    pub has_low_counter: bool,
 }
 
 /// A znode that waits in the batch, with the version and the counter that it is created with.
@@ -126,7 +128,7 @@ impl<'a> Writer<'a> {
 
     /// Writes what is left, unless `read` has failed, and sets the final ACLs in either case.
     pub fn finish(mut self, read: Result<()>) -> Result<Counts> {
-        let written = read.and_then(|()| self.flush()).and_then(|()| self.warn_of_losses());
+        let written = read.and_then(|()| self.flush()).and_then(|()| self.settle_counters());
         let due = std::mem::take(&mut self.acls_due);
         let closed = due.chunks(BATCH).try_for_each(|acls| {
             self.set_acls(acls.iter().map(|(path, acl)| (path.as_str(), acl.as_slice())))
@@ -140,17 +142,14 @@ impl<'a> Writer<'a> {
         }
     }
 
-    fn warn_of_losses(&self) -> Result<()> {
-        if self.can_restore {
-            let why = "only a new znode gets its counter; copy to a path that does not exist, from a \
-                       source that does not change";
-            return self.counters.check(self.conn, why);
+    fn settle_counters(&mut self) -> Result<()> {
+        if self.with_versions && !self.can_restore {
+            remark(
+                "--exact: versions are not kept; that needs zk-agent, with a leader of this version",
+            );
         }
-        let why = "that needs zk-agent of this version as the server and as its leader";
-        if self.with_versions {
-            remark(&format!("--exact: the versions are not kept; {why}"));
-        }
-        self.counters.check(self.conn, &format!("they cannot be set here: {why}"))
+        self.counts.has_low_counter = self.counters.settle(self.conn)?;
+        Ok(())
     }
 
     /// The root always exists, so it counts as new while it is empty and open. Its ACL is set last.

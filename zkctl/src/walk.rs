@@ -193,17 +193,28 @@ pub fn delete(
     progress: &Progress,
     go_on: &dyn Fn() -> Result<()>,
 ) -> Result<u64> {
+    delete_versions(conn, paths, &|_| -1, progress, go_on)
+}
+
+/// The same, but a znode that does not have the version for its path is an error too.
+pub fn delete_versions(
+    conn: &Conn,
+    paths: &[String],
+    version_of: &dyn Fn(&str) -> i32,
+    progress: &Progress,
+    go_on: &dyn Fn() -> Result<()>,
+) -> Result<u64> {
     let mut deleted = 0;
     for batch in paths.rchunks(BATCH) {
         go_on()?;
         let writes: Vec<Write<'_>> =
-            batch.iter().rev().map(|path| Write::Delete(path, -1)).collect();
+            batch.iter().rev().map(|path| Write::Delete(path, version_of(path))).collect();
         let outcomes = conn.multi(&writes)?;
         match outcomes.iter().all(|outcome| *outcome == Outcome::Deleted) {
             true => deleted += batch.len() as u64,
             false => {
                 for path in batch.iter().rev() {
-                    match conn.delete(path, -1) {
+                    match conn.delete(path, version_of(path)) {
                         Ok(()) => deleted += 1,
                         Err(failure) if failure.is_no_node() => {}
                         Err(failure) => return Err(failure),

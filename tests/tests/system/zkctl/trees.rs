@@ -1,19 +1,19 @@
 //! Many znodes: ls, tree, find, du, ephemerals, export, import, cp, mv, diff.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+
+use zk_tests::lossy::{Mishap, Proxy, for_each_message};
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Server};
 use zk_tests::tools::Release;
 
 use super::{bad, good, good_fed, server, zkctl};
 
-fn fill(server: &Server) {
+pub fn check(server: &Server) {
     good(server, &["create", "/t", "root"]);
     good(server, &["create", "-p", "/t/a/b", "12345"]);
     good(server, &["create", "/t/c", "-b", "/w=="]);
-}
-
-pub fn check(server: &Server) {
-    fill(server);
     lists(server);
     archives(server);
     copies(server);
@@ -83,10 +83,6 @@ fn archives(server: &Server) {
          {\"path\":\"/t/a/b\",\"data\":\"12345\",\"acl\":[\"world:anyone:cdrwa\"]}\n\
          {\"path\":\"/t/c\",\"data64\":\"/w==\",\"acl\":[\"world:anyone:cdra\"]}\n"
     );
-    // Apache's servers cannot set the counter of a parent that has lost children.
-    good(server, &["rm", "-R", "-y", "/t"]);
-    fill(server);
-    good(server, &["acl", "set", "/t/c", "world:anyone:cdra"]);
     let home = Scratch::new("zkctl");
     let file = home.path().join("t.jsonl").display().to_string();
     assert_eq!(good(server, &["export", "/t", "-f", &file]), "");
@@ -122,8 +118,7 @@ fn copies(server: &Server) {
         ran.out,
         "data\ta/b\t12345\tother\nremoved\tc\t(1 bytes, no text)\t-\nadded\tnew\t-\tn\n"
     );
-    let moved = zkctl(server.address(), &["mv", "/copy", "/moved/here"]);
-    assert_eq!((moved.exit, moved.out.as_str()), (0, "written\t4\nskipped\t0\n"), "{moved:?}");
+    assert_eq!(good(server, &["mv", "/copy", "/moved/here"]), "written\t4\nskipped\t0\n");
     bad(server, 3, &["stat", "/copy"]);
     assert_eq!(good(server, &["get", "/moved/here/new"]), "n");
     assert_eq!(
@@ -258,7 +253,49 @@ fn a_copied_queue_goes_on_with_its_next_number() {
     assert!(!good(&server, &["export", "/imported"]).contains("version"));
     good(&server, &["create", "/there"]);
     let ran = super::fed(server.address(), &["import", "--to", "/there", "--overwrite"], &export);
-    assert!(ran.exit == 0 && ran.error.contains(": /there (3, not 5); only a new"), "{ran:?}");
+    assert!(ran.exit == 0 && ran.error.ends_with("deleting a child: /there\n"), "{ran:?}");
+    assert_eq!(good(&server, &["create", "-s", "/there/n-"]), "/there/n-0000000005\n");
+    let old = "{\"path\":\"/old\"}\n{\"path\":\"/old/n-0000000001\"}\n";
+    assert!(super::fed(server.address(), &["import"], old).error.contains("fail below: /old;"));
+}
+
+#[test]
+fn a_move_never_writes_into_its_own_source() {
+    let server = server(Kind::Ours);
+    good_fed(&server, &["shell"], "create /o\ncreate /o/a A\ncreate /o/a/a B\n");
+    let (same, chroot) = (server.address().to_string(), format!("{}/o", server.address()));
+    let deeper = format!("{chroot}/a/a");
+    for (target, servers) in [("/o/a", &same), ("/o", &same), ("/a", &chroot), ("/x", &deeper)] {
+        let words = ["mv", "/o/a", target, "--overwrite", "--to-servers", servers];
+        assert!(bad(&server, 2, &words).contains("would overwrite it"), "{words:?}");
+    }
+    bad(&server, 2, &["mv", "/o/a", "/o", "--overwrite"]);
+    assert_eq!(good(&server, &["get", "/o/a"]), "A");
+    good(&server, &["mv", "/o/a/a", "/o/a", "--overwrite"]);
+    assert_eq!(good(&server, &["get", "/o/a"]), "B");
+}
+
+/// Goal: `mv` loses no write, at whichever of its steps that comes.
+#[test]
+fn a_move_keeps_what_is_written_meanwhile() {
+    let server = server(Kind::Ours);
+    let address = server.address();
+    for_each_message(false, |chosen| {
+        let top = format!("/{}", chosen.first().map_or(0, |it| it + 1));
+        let (from, to) = (format!("{top}/from"), format!("{top}/to"));
+        let item = format!("{from}/item");
+        good(&server, &["create", "-p", &item, "old"]);
+        let was_set = Arc::new(AtomicBool::new(false));
+        let flag = was_set.clone();
+        let set = move || flag.store(zkctl(address, &["set", &item, "new"]).exit == 0, SeqCst);
+        let proxy = Proxy::start(&[address], chosen, Mishap::Call(Arc::new(set)));
+        let ran = zkctl(proxy.address, &["mv", &from, &to]);
+        let data =
+            good(&server, &["get", &format!("{}/item", if ran.exit == 0 { to } else { from })]);
+        assert_eq!(data == "new", was_set.load(SeqCst), "{chosen:?}: {ran:?}");
+        // The last two are the close and its reply, at which the write may outlast the command.
+        proxy.count() - 2
+    });
 }
 
 #[test]
@@ -268,8 +305,9 @@ fn a_copy_to_apaches_server_names_the_parents_at_risk() {
     used_queue(&ours);
     let there = apache.address().to_string();
     let ran = zkctl(ours.address(), &["cp", "/q", "/q", "--to-servers", &there]);
-    assert!(ran.exit == 0 && ran.error.contains("/q (3, not 5), /q/ids (0, not 1)"), "{ran:?}");
+    assert!(ran.exit == 0 && ran.error.contains("fail: /q/ids (0, not 1);"), "{ran:?}");
     assert_eq!(good(&ours, &["diff", "/q", "/q", "--to-servers", &there]), "");
+    assert_eq!(good(&apache, &["create", "-s", "/q/n-"]), "/q/n-0000000005\n");
 }
 
 /// Goal: an import over existing znodes needs as few txns as the first one, not one per znode.
