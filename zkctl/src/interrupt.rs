@@ -11,7 +11,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::{SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::flag::{register, register_conditional_shutdown};
 
 use crate::failure::{Failure, Result, exit};
@@ -34,7 +34,6 @@ pub enum Second {
 
 /// From now on SIGINT and SIGTERM set the flag. A second SIGTERM always ends the process.
 pub fn listen(second: Second) -> Result<()> {
-    let failed = |error| Failure::new(exit::FAILED, format!("signals: {error}"));
     for signal in [SIGINT, SIGTERM] {
         if signal == SIGTERM || second == Second::Exits {
             register_conditional_shutdown(signal, exit::INTERRUPTED.into(), flag())
@@ -44,6 +43,28 @@ pub fn listen(second: Second) -> Result<()> {
     }
     LISTENS.store(true, Ordering::Relaxed);
     Ok(())
+}
+
+/// From now on the other signals that would end this process set the flag too, so that it leaves no command
+/// running. Those that are ignored, as under nohup, stay so.
+pub fn listen_to_all() -> Result<()> {
+    static IS_DONE: AtomicBool = AtomicBool::new(false);
+    if IS_DONE.swap(true, Ordering::Relaxed) {
+        return Ok(());
+    }
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
+    for signal in [SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGALRM] {
+        if ignored >> (signal - 1) & 1 == 0 {
+            register(signal, flag()).map_err(failed)?;
+        }
+    }
+    Ok(())
+}
+
+fn failed(error: std::io::Error) -> Failure {
+    Failure::new(exit::FAILED, format!("signals: {error}"))
 }
 
 /// The flag.

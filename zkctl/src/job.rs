@@ -14,8 +14,8 @@ use nix::unistd::Pid;
 
 use crate::failure::{Failure, Result};
 
-/// How long a command may take to end after SIGTERM before it gets SIGKILL.
-const GRACE: Duration = Duration::from_secs(5);
+/// How long a command may take at most to end after SIGTERM before it gets SIGKILL.
+pub const GRACE: Duration = Duration::from_secs(5);
 /// Pause between two looks at a command that is to end.
 const LOOK: Duration = Duration::from_millis(50);
 
@@ -29,6 +29,7 @@ pub struct Job {
 impl Job {
     /// Starts it, with these further variables.
     pub fn start(command: &[String], envs: &[(&str, String)]) -> Result<Job> {
+        crate::interrupt::listen_to_all()?;
         set_child_subreaper(true).map_err(std::io::Error::from)?;
         let (others, mut process) = (descendants(&[]), Command::new(&command[0]));
         process.args(&command[1..]).envs(envs.iter().map(|(name, value)| (name, value)));
@@ -49,14 +50,14 @@ impl Job {
         Ok(self.child.try_wait()?)
     }
 
-    /// Sends SIGTERM to all of its processes, and SIGKILL after [`GRACE`].
-    pub fn end(&mut self) -> Result<ExitStatus> {
+    /// Sends SIGTERM to all of its processes, and SIGKILL after `grace`.
+    pub fn end(&mut self, grace: Duration) -> Result<ExitStatus> {
         // A process may have ended just now, or belong to another user.
         let signal = |all: Vec<Pid>, signal| {
             all.into_iter().filter(|pid| kill(*pid, signal).is_ok()).count()
         };
         signal(descendants(&self.others), Some(Signal::SIGTERM));
-        let deadline = Instant::now() + GRACE;
+        let deadline = Instant::now() + grace;
         while signal(
             descendants(&self.others),
             (Instant::now() >= deadline).then_some(Signal::SIGKILL),

@@ -12,15 +12,19 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use zkclient::calls;
 use zkclient::recipes::{self, Held, Holding, Leader};
 
 use crate::conn::Conn;
 use crate::context::Context;
 use crate::failure::{Failure, Result, exit};
-use crate::job::Job;
+use crate::job::{GRACE, Job};
 
 /// Most candidates that `elect --who` counts.
 const CANDIDATES_MAX: usize = 1000;
+
+/// Requests in each session timeout that show that the session lives.
+const PROBES_PER_TIMEOUT: u32 = 10;
 
 /// Poll interval for the running command.
 const LOOK: Duration = Duration::from_millis(50);
@@ -118,27 +122,33 @@ fn run(
     won: &Acquired,
     mut job: Job,
 ) -> Result<ExitStatus> {
-    // The server expires a session after a full timeout of silence; the client notices a lost
-    // connection after two thirds of it.
-    let bearable = Duration::from_millis(conn.session_timeout_ms()) / 3;
-    let mut suspect: Option<Instant> = None;
+    // The session lives for a whole timeout after a request that was answered. The command gets SIGTERM
+    // after two thirds of that, and SIGKILL before its end.
+    let timeout = Duration::from_millis(conn.session_timeout_ms());
+    let (tell, answered) = channel();
+    let (mut asked_at, mut heard_at) = (Instant::now(), Instant::now());
     loop {
         if let Some(status) = job.status()? {
             return Ok(status);
         }
         if ctx.go_on().is_err() {
-            return job.end();
+            return job.end(GRACE);
         }
-        let lost = match won.holding() {
-            Holding::Held => {
-                suspect = None;
-                false
-            }
-            Holding::Suspect => suspect.get_or_insert_with(Instant::now).elapsed() >= bearable,
-            Holding::Lost => true,
-        };
-        if lost {
-            job.end()?;
+        if asked_at.elapsed() >= timeout / PROBES_PER_TIMEOUT {
+            asked_at = Instant::now();
+            let tell = tell.clone();
+            // This fails only if the session has ended, which `holding` detects.
+            let _ = conn.client().start(calls::exists(root, false), move |answer| {
+                if matches!(answer, Ok(_) | Err(zkclient::Error::Server(_))) {
+                    // The receiver is gone once the command has ended.
+                    let _ = tell.send(asked_at);
+                }
+            });
+        }
+        heard_at = answered.try_iter().last().unwrap_or(heard_at);
+        let is_lost = won.holding() == Holding::Lost;
+        if is_lost || heard_at.elapsed() >= timeout * 2 / 3 {
+            job.end(if is_lost { GRACE } else { GRACE.min(timeout / 4) })?;
             let what = format!("{root}: lost, the command was ended; see zkctl health");
             return Err(Failure::new(exit::FAILED, what));
         }

@@ -132,7 +132,14 @@ fn acquire_in_line(
 ) -> Result<Option<Held>> {
     let deadline = Deadline::new(wait);
     let node = OwnNode::take(client, dir, label, data, deadline)?;
-    match wait_turn(client, dir, &node, deadline, blocker) {
+    let turn = loop {
+        match wait_turn(client, dir, &node, deadline, &blocker) {
+            // No session expires while the ensemble is down, so the place in the line is kept.
+            Err(Error::Timeout { .. }) if !deadline.is_over() => {}
+            turn => break turn,
+        }
+    };
+    match turn {
         Ok(true) => Held::new(client, node).map(Some),
         Ok(false) => {
             node.leave(client)?;

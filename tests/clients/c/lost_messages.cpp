@@ -16,7 +16,7 @@ void must(bool holds, const std::string &what) {
 }
 
 void use_all(zkc::Client &client, const std::string &path) {
-  auto held = client.lock(path + "/lock", patience);
+  auto held = client.write_lock(path + "/lock", patience);
   must(held.has_value(), "a free lock is won");
   must(!client.read_lock(path + "/lock", std::chrono::seconds(0)), "a lock has one holder");
   auto leader = client.elect(path + "/election", "name", patience);

@@ -145,7 +145,7 @@ fn a_cache_comes_to_show_the_tree() {
 /// Uses every recipe until one fails. What it holds then must know that it is lost.
 fn use_all(client: &Client, path: &str) -> Result<(), Error> {
     let at = |name: &str| format!("{path}/{name}");
-    let held = Lock::new(client, &at("lock")).acquire(None)?.expect("it is free");
+    let held = RwLock::new(client, &at("lock")).write(None)?.expect("it is free");
     let rest = || {
         let _reader = RwLock::new(client, &at("lock")).read(NO_WAIT)?;
         let _leader = Election::new(client, &at("election")).campaign(b"", None)?;

@@ -1,5 +1,6 @@
 //! lock and elect.
 
+use zk_tests::lossy::{Mishap, Proxy, for_each_message};
 use zk_tests::server::{Kind, Server};
 use zk_tests::wait;
 
@@ -98,17 +99,53 @@ fn all_processes_of_a_command_end_with_its_lock() {
 /// Goal: `lock` runs its command once at most, and leaves no znode, whichever message is lost.
 #[test]
 fn a_lock_leaves_nothing_whichever_message_is_lost() {
-    use zk_tests::lossy::{Mishap, Proxy, for_each_message};
-    let server = super::server(zk_tests::server::Kind::Ours);
+    let server = server(Kind::Ours);
     for mishap in [Mishap::Loss, Mishap::Expiry] {
         for_each_message(false, |chosen| {
             let proxy = Proxy::start(&[server.address()], chosen, mishap.clone());
-            let ran = super::zkctl(proxy.address, &["lock", &proxy.path, "--", "echo", "held"]);
+            let ran = zkctl(proxy.address, &["lock", &proxy.path, "--", "echo", "held"]);
             let must_run = chosen.is_empty() || matches!(mishap, Mishap::Loss);
             assert!(ran.out == "held\n" || ran.out.is_empty() && !must_run, "{chosen:?}: {ran:?}");
-            let left = || super::zkctl(server.address(), &["ls", &proxy.path]).out;
-            zk_tests::wait::until(&proxy.path, || left().is_empty());
+            let left = || zkctl(server.address(), &["ls", &proxy.path]).out;
+            wait::until(&proxy.path, || left().is_empty());
             proxy.count()
         });
     }
+}
+
+#[test]
+fn other_signals_end_the_command_too() {
+    let server = server(Kind::Ours);
+    for name in ["USR1", "ALRM"] {
+        let script = format!("kill -{name} $PPID; exec sleep 60");
+        let ran = zkctl(server.address(), &["lock", "/l", "--", "sh", "-c", &script]);
+        assert_eq!(ran.exit, 143, "{name}: {ran:?}");
+    }
+}
+
+/// Goal: a holder that hears nothing ends its command, and a waiter keeps its place for longer than
+/// its requests may take.
+#[test]
+fn a_silent_server_ends_the_command_but_not_the_wait() {
+    let (server, home) = (server(Kind::Ours), zk_tests::scratch::Scratch::new("lock"));
+    let (address, file) = (server.address().to_string(), home.path().join("pid"));
+    let script = format!("trap '' TERM; echo $$ > {}; exec sleep 60", file.display());
+    let holder =
+        spawn(&address, &["--session-timeout", "6s", "lock", "/l", "--", "sh", "-c", &script]);
+    let pid =
+        wait::value("it runs", || std::fs::read_to_string(&file).ok()?.trim().parse::<u32>().ok());
+    let settings =
+        zkclient::Settings { servers: address, call_timeout_ms: 3000, ..Default::default() };
+    let client = zkclient::Client::connect(settings).unwrap();
+    let waiter =
+        std::thread::spawn(move || zkclient::recipes::Lock::new(&client, "/l").acquire(None));
+    wait::until("another waits", || good(&server, &["ls", "/l"]).lines().count() == 2);
+    let mut server = server;
+    server.signal("STOP");
+    wait::until("the command has ended", || std::fs::metadata(format!("/proc/{pid}")).is_err());
+    server.kill();
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    server.respawn();
+    assert!(matches!(waiter.join().unwrap(), Ok(Some(_))));
+    assert_eq!(ended(holder).exit, 1);
 }
