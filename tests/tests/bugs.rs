@@ -78,6 +78,11 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
         "ephemerals-of-others" => {
             Plan { clients: 5, pipeline: 8, think_ms: 5, ..faulty(&[Fault::SlowDisk]) }
         }
+        // Only a deposed leader without pending txns lets a returning client in too early.
+        "seen-ignored" => {
+            let faults = [&[Fault::IsolateLeader, Fault::Mend][..], &[Fault::Hangup; 3]].concat();
+            Plan { readers: 1, think_ms: 60, ..faulty(&faults) }
+        }
         "empty-disk-votes" => {
             let faults = [Fault::Wipe, Fault::Wipe, Fault::Cut, Fault::Mend, Fault::CrashLeader];
             Plan { wipes: true, ..faulty(&faults) }
