@@ -41,7 +41,6 @@ const FOUND: &[(&str, &str)] = &[
     ("session-reused", "i26_client_promises"),
     ("watch-lost", "i26_client_promises"),
     ("event-behind-reply", "i26_client_promises"),
-    ("seen-ignored", "i26_client_promises"),
     ("multi-in-part", "i26_client_promises"),
     ("read-overtakes", "i26_client_promises"),
     ("request-dropped", "i24_requests_are_answered_in_order"),
@@ -62,6 +61,7 @@ const FOUND: &[(&str, &str)] = &[
     ("leader-always-right", "i34_repairs_need_a_quorum"),
     ("reply-of-another", "i26_client_promises"),
     ("return-overtakes", "i26_client_promises"),
+    ("deposed-admits", "i26_client_promises"),
     ("ending-forgotten", "i26_client_promises"),
 ];
 
@@ -78,8 +78,7 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
         "ephemerals-of-others" => {
             Plan { clients: 5, pipeline: 8, think_ms: 5, ..faulty(&[Fault::SlowDisk]) }
         }
-        // Only a deposed leader without pending txns lets a returning client in too early.
-        "seen-ignored" => {
+        "deposed-admits" => {
             let faults = [&[Fault::IsolateLeader, Fault::Mend][..], &[Fault::Hangup; 3]].concat();
             Plan { readers: 1, think_ms: 60, ..faulty(&faults) }
         }

@@ -42,7 +42,6 @@ pub enum Bug {
     SessionReused,
     WatchLost,
     EventAfterReply,
-    SeenIgnored,
     MultiInPart,
     ReadOvertakes,
     RequestDropped,
@@ -63,6 +62,7 @@ pub enum Bug {
     LeaderAlwaysRight,
     ReplyOfAnother,
     ReturnOvertakes,
+    DeposedAdmits,
     EndingForgotten,
 }
 
@@ -101,7 +101,6 @@ pub const ALL: &[(Bug, &str, &str)] = &[
     (Bug::SessionReused, "session-reused", "session ids begin anew with each start"),
     (Bug::WatchLost, "watch-lost", "a client that moves does not get the events that it missed"),
     (Bug::EventAfterReply, "event-behind-reply", "a reply overtakes the event of its change"),
-    (Bug::SeenIgnored, "seen-ignored", "a server serves a client that has seen more than it has"),
     (Bug::MultiInPart, "multi-in-part", "a multi that fails is done up to where it fails"),
     (Bug::ReadOvertakes, "read-overtakes", "a read overtakes the writes of its session"),
     (Bug::RequestDropped, "request-dropped", "a write of a learner is dropped now and then"),
@@ -122,6 +121,7 @@ pub const ALL: &[(Bug, &str, &str)] = &[
     (Bug::LeaderAlwaysRight, "leader-always-right", "a tree is repaired on the leader's word"),
     (Bug::ReplyOfAnother, "reply-of-another", "a learner lets a returning client in at once"),
     (Bug::ReturnOvertakes, "return-overtakes", "a leader lets a returning client in at once"),
+    (Bug::DeposedAdmits, "deposed-admits", "a leader lets a returning client in without a quorum"),
     (
         Bug::EndingForgotten,
         "ending-forgotten",

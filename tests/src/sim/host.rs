@@ -361,8 +361,7 @@ impl World {
         if let Packet::ToServer(conn, mut frame) = packet {
             if server.conns.contains_key(&conn) {
                 let conn = ConnId(conn);
-                let status = || server.replica.as_ref()?.conn_status(conn);
-                planted::in_request(&mut frame, || status().is_some_and(|s| s.stats.received == 0));
+                planted::in_request(&mut frame);
                 self.step(to.server, Event::ClientRequest { conn, frame: &frame });
             }
             return;

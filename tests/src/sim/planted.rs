@@ -22,17 +22,16 @@ pub(super) fn at_start(config: &mut Config, now: &mut Now) {
     }
 }
 
-/// Falsifies the last zxid that a client has seen, in its connect request or in its setWatches.
-pub(super) fn in_request(frame: &mut [u8], is_connect: impl Fn() -> bool) {
+/// Falsifies the last zxid that a client has seen, in its setWatches.
+pub(super) fn in_request(frame: &mut [u8]) {
     let op = frame.get(4..).and_then(|rest| rest.first_chunk()).map(|op| i32::from_be_bytes(*op));
     let sets_watches = matches!(op.map(Op), Some(Op::SET_WATCHES | Op::SET_WATCHES2));
-    let (at, seen) = match () {
-        () if bugs::on(Bug::SeenIgnored) && is_connect() => (4, 0),
-        () if bugs::on(Bug::Zk1412) && sets_watches => (8, 0),
-        () if bugs::on(Bug::WatchLost) && sets_watches => (8, i64::MAX),
-        () => return,
+    let seen = match sets_watches {
+        true if bugs::on(Bug::Zk1412) => 0,
+        true if bugs::on(Bug::WatchLost) => i64::MAX,
+        _ => return,
     };
-    frame[at..at + 8].copy_from_slice(&seen.to_be_bytes());
+    frame[8..16].copy_from_slice(&seen.to_be_bytes());
 }
 
 /// Moves watch events after the replies that are sent with them.

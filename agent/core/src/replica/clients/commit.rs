@@ -153,10 +153,14 @@ impl Clients {
         }
     }
 
-    /// On a leader: answers the syncs that a quorum has confirmed.
+    /// On a leader: answers the syncs that a quorum has confirmed. Handshakes are left to
+    /// [`Clients::release_syncs`], because their first requests may be syncs again.
     pub fn answer_synced(&mut self, cx: &mut Cx, pipeline: &Pipeline, up: &mut dyn Upstream) {
         while let Some(client) = up.next_synced(cx, pipeline) {
-            self.finish_sync(cx, pipeline, client);
+            match self.conns.of(client).map(|conn| conn.phase) {
+                Some(Phase::Opening) => self.confirmed_syncs.push_back((Zxid::ZERO, client)),
+                _ => self.finish_sync(cx, pipeline, client),
+            }
         }
     }
 
@@ -173,7 +177,8 @@ impl Clients {
         self.release_syncs(cx, pipeline, up);
     }
 
-    fn release_syncs(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, up: &mut dyn Upstream) {
+    /// Answers the confirmed syncs and handshakes whose txns are applied.
+    pub fn release_syncs(&mut self, cx: &mut Cx, pipeline: &mut Pipeline, up: &mut dyn Upstream) {
         while let Some(&(zxid, client)) = self.confirmed_syncs.front()
             && zxid <= pipeline.applied()
         {

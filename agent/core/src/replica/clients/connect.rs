@@ -205,7 +205,8 @@ impl Clients {
         self.await_earlier(cx, pipeline, up, id);
     }
 
-    /// Has the handshake wait for all writes that are proposed. A learner knows them only by a sync.
+    /// Has the handshake wait for all writes that are proposed. In an ensemble that takes a sync, also on
+    /// the leader, which may have a successor by now.
     fn await_earlier(
         &mut self,
         cx: &mut Cx,
@@ -224,6 +225,10 @@ impl Clients {
             let mut path = Vec::new();
             path.put_string("/");
             up.forward(cx, request, session, &[], &path);
+        } else if up.duty() == Duty::Leads && !bugs::on(Bug::DeposedAdmits) {
+            up.begin_sync(cx, pipeline, client);
+            self.answer_synced(cx, pipeline, up);
+            self.release_syncs(cx, pipeline, up);
         } else if pipeline.pending().is_empty() {
             self.on_session_ready(cx, pipeline, up, id);
         } else {

@@ -68,6 +68,17 @@ fn a_returning_client_sees_its_write_and_gets_its_own_reply() {
 }
 
 #[test]
+fn a_leader_lets_a_returning_client_in_only_when_a_quorum_still_follows_it() {
+    let (mut bed, session) = open(1);
+    bed.held.extend([1, 2]);
+    connect(&mut bed, 3, NEW, session);
+    create(&mut bed, 3, NEW, "/a");
+    assert!(guest(&bed, 3, NEW).greeted.is_none());
+    bed.release(2);
+    assert_eq!(codes(&bed, 3, NEW), [Code::OK]);
+}
+
+#[test]
 fn the_earlier_connection_gets_no_reply_of_the_later_one() {
     for to in [2, 3] {
         let (mut bed, session) = open(1);

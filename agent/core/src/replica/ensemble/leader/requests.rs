@@ -141,11 +141,9 @@ impl Leader {
 
     /// Answers the syncs that are confirmed and whose txns are applied.
     pub(super) fn answer_syncs(&mut self, host: &mut Host) {
-        host.clients.answer_synced(
-            &mut host.cx,
-            host.pipeline,
-            &mut Leading { leader: self, peers: host.peers },
-        );
+        let up = &mut Leading { leader: self, peers: host.peers };
+        host.clients.answer_synced(&mut host.cx, host.pipeline, up);
+        host.clients.release_syncs(&mut host.cx, host.pipeline, up);
     }
 
     /// Answers such syncs of learners, up to the next one of a client, and returns that client.
