@@ -5,7 +5,6 @@ use zk_wire::{Code, Op, StatPersisted, Writer};
 
 use super::outstanding::View;
 use super::prepare::Preparer;
-use crate::tree::Kind;
 use crate::txn;
 
 /// A multi of deletes ends after this many bytes.
@@ -48,9 +47,7 @@ impl Preparer<'_> {
     ) -> i32 {
         let mut parts = Parts::begin(out);
         for number in znodes {
-            if !self.tree.node(number).live
-                || self.tree.kind(number) != Kind::Ephemeral(self.session)
-            {
+            if !self.tree.is_ephemeral_of(number, self.session) {
                 continue;
             }
             let path = self.tree.path(number);

@@ -6,8 +6,8 @@
 use zk_wire::Writer;
 use zk_wire::header::ReplyHeader;
 
+use crate::tree::DataTree;
 use crate::tree::znode::NIL;
-use crate::tree::{DataTree, Kind};
 
 /// Room for what precedes the first entry of a reply: its length, its header, and the count.
 const HEAD_BYTES: usize = 4 + ReplyHeader::BYTES + 4;
@@ -75,9 +75,7 @@ impl Listing {
             }
             Source::Ephemerals(session, prefix) => {
                 let number = self.left.pop()?;
-                let is_own =
-                    tree.node(number).live && tree.kind(number) == Kind::Ephemeral(*session);
-                match is_own.then(|| tree.path(number)) {
+                match tree.is_ephemeral_of(number, *session).then(|| tree.path(number)) {
                     Some(path) if path.starts_with(prefix) => self.bytes.put_string(&path),
                     _ => return Some(()),
                 }

@@ -11,6 +11,11 @@ impl DataTree {
         self.kind_by(number, self.nodes.get(number).stat.ephemeral_owner)
     }
 
+    /// Whether a number, which may be free by now, is that of an ephemeral of this session.
+    pub fn is_ephemeral_of(&self, number: u32, session: i64) -> bool {
+        self.node(number).live && self.kind(number) == Kind::Ephemeral(session)
+    }
+
     /// Whether it has held a TTL znode since it was loaded.
     pub fn has_had_ttl(&self) -> bool {
         self.ttls_seen > 0
