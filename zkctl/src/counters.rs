@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use zk_wire::{Acl, Stat};
+use zk_wire::{Acl, Code, Stat};
 use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
@@ -82,8 +82,11 @@ impl Counters {
             for (asked, (path, parent)) in
                 asked.collect::<Result<Vec<_>>>()?.into_iter().zip(parents)
             {
-                // A copy that this session may not read cannot be checked.
-                let Ok(found) = asked.wait().map(|stat| counter_of(&stat)) else { continue };
+                let found = match asked.wait() {
+                    // A copy that this session may not read, or that is deleted again, cannot be checked.
+                    Err(it) if matches!(it.code, Some(Code::NO_AUTH | Code::NO_NODE)) => continue,
+                    stat => counter_of(&stat?),
+                };
                 let (wanted, is_in_way) =
                     (parent.wanted.unwrap_or(0), parent.highest >= Some(found));
                 let may_raise =

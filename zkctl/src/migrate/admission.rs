@@ -82,7 +82,7 @@ impl Wanted {
         keys.map(|key| (key.clone(), decides(key) || opens(key))).collect()
     }
 
-    /// Returns the differences that change who is let in, as text for a message.
+    /// Lists the settings that decide which clients may connect and that differ.
     pub fn other_admission(&self, program: Program, has: &InForce) -> Option<String> {
         let keys = self.differences(program, has).into_iter().filter(|(_, decides)| *decides);
         let pair = |(key, _): (String, bool)| {
