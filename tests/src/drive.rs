@@ -5,6 +5,7 @@
 //! closes connections. [`chaos`] chooses events at random, [`model`] predicts their results.
 
 pub mod chaos;
+pub mod expansion;
 pub mod model;
 
 use std::collections::{BTreeMap, BTreeSet};

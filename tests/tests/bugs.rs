@@ -2,7 +2,8 @@
 //!
 //! Runs with `--features bugs` only. `zk-test sim --bugs 1 10000` shows what finds each first.
 
-use zk_core::bugs::{ALL, named};
+use zk_core::bugs::{ALL, Bug, named, switch};
+use zk_tests::drive::expansion;
 use zk_tests::sim::plan::{Fault, Plan};
 use zk_tests::sim::trial;
 
@@ -117,6 +118,13 @@ fn each_known_bug_is_found() {
     }
     drop(std::panic::take_hook());
     assert!(missing.is_empty(), "not found within {SEEDS_MAX} seeds: {missing:?}");
+}
+
+/// The simulator's requests are small, so this bug has a search of its own.
+#[test]
+fn a_txn_above_the_limit_is_found() {
+    switch(Some(Bug::TxnUnbounded));
+    assert!((1..=20).any(|seed| expansion::run(seed).is_err()));
 }
 
 /// Goal: no switch is forgotten.

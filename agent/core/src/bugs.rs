@@ -64,6 +64,8 @@ pub enum Bug {
     ReturnOvertakes,
     DeposedAdmits,
     EndingForgotten,
+    /// A request may expand to a txn of any size. Not in the table: the simulator's requests are small.
+    TxnUnbounded,
 }
 
 /// Every bug, with its name on the command line and what it does.

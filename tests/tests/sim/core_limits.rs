@@ -1,7 +1,7 @@
 //! Limits apply to what a request expands to: its txn, or its reply.
 
 use zk_core::{Config, Effect};
-use zk_tests::drive::{Driver, Portrait, Stimulus, chaos};
+use zk_tests::drive::{Driver, Portrait, Stimulus, chaos, expansion};
 use zk_tests::raw::{Reply, request};
 use zk_tests::record;
 use zk_wire::{Acl, Code, Op};
@@ -50,6 +50,13 @@ fn identities_do_not_grow_a_txn_without_bound() {
     let fits = record::multi(&vec![(Op::CREATE, create(1)); 100]);
     assert_eq!(call(&mut driver, Op::MULTI, &fits), Code::OK);
     assert!(driver.log.last().unwrap().1.len() > 1 << 20);
+}
+
+/// Goal: a write of any shape is refused if its txn is above the limit, and only then.
+#[test]
+fn txns_near_the_limit_stay_below_it() {
+    let accepted = (1..=20).filter(|seed| expansion::run(*seed).unwrap()).count();
+    assert!((1..20).contains(&accepted), "{accepted} are accepted");
 }
 
 /// Goal: a learner can send all identities of a client to its leader.

@@ -320,6 +320,7 @@ impl Pipeline {
 fn txn_bytes_max(config: &Config, apache: bool) -> usize {
     let own = TXN_BYTES_MIN.max(2 * config.request_bytes_max);
     match config.ensemble {
+        _ if bugs::on(Bug::TxnUnbounded) => usize::MAX / 2,
         _ if apache => APACHE_PACKET_BYTES_MAX - SPARE_BYTES,
         Some(_) => own.min(packet::DATA_BYTES_MAX),
         None => own,

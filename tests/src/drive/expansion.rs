@@ -1,0 +1,76 @@
+//! A search for writes whose txn is too large for a member, although their request is small.
+//!
+//! The ACL `auth` stands for all identities of a client, so a txn grows with the product of the
+//! identities, their length, the entries of each ACL, and the parts of a multi.
+
+use zk_core::Config;
+use zk_core::hash::Rng;
+use zk_wire::request::flags;
+use zk_wire::{Acl, Code, Op};
+
+use super::{Driver, Stimulus, chaos};
+use crate::raw::{Reply, request};
+use crate::record;
+
+/// The limit that the manual states for default settings.
+const TXN_BYTES_MAX: usize = 16 << 20;
+/// An identity's entry in an ACL has at most this many bytes beside the user's name.
+const ENTRY_BYTES: usize = 30;
+
+/// A number from 1 up to 2 to the power of `bits`, with all orders of magnitude equally likely.
+fn any_size(rng: &mut Rng, bits: u64) -> usize {
+    let magnitude = 1 << rng.below(bits);
+    (magnitude + rng.below(magnitude)) as usize
+}
+
+fn call(driver: &mut Driver, op: Op, record: &[u8]) -> Code {
+    driver.step(&Stimulus::Frame(0, request(1, op, record)));
+    driver.settle();
+    let (_, reply) = driver.sent.drain(..).next_back().expect("every request has a reply");
+    Reply::parse(&reply).header.code
+}
+
+/// A write whose ACL has this many entries `auth`.
+fn write(rng: &mut Rng, entries: usize) -> (Op, Vec<u8>) {
+    let acl: Vec<_> = (1..=entries as i32).map(|n| Acl::new(n, "auth", "")).collect();
+    let create = |acl| record::create_acl("/n", None, acl, flags::PERSISTENT_SEQUENTIAL);
+    match rng.below(4) {
+        0 => (Op::CREATE, create(&acl)),
+        1 => (Op::CREATE2, create(&acl)),
+        2 => (Op::SET_ACL, record::set_acl("/", &acl, -1)),
+        _ => {
+            let parts = any_size(rng, 10).min(entries);
+            let part = (Op::CREATE, create(&acl[..entries / parts]));
+            (Op::MULTI, record::multi(&vec![part; parts]))
+        }
+    }
+}
+
+/// Sends one write that expands to a size near the limit. Returns whether it was accepted.
+///
+/// # Errors
+/// If its txn is above the limit, or it is refused although it is below.
+pub fn run(seed: u64) -> Result<bool, String> {
+    let rng = &mut Rng::new(seed);
+    let password_digest = Some((|_| "hash".to_owned()) as fn(&[u8]) -> String);
+    let mut driver = Driver::new(Config { password_digest, ..Config::default() }, chaos::start());
+    driver.connect(0, 0);
+    driver.settle();
+    let (identities, name_bytes) = (any_size(rng, 9) + 50, any_size(rng, 7) + 3);
+    for number in 0..identities {
+        let login = format!("{number:0name_bytes$}:p");
+        assert_eq!(
+            call(&mut driver, Op::AUTH, &record::auth("digest", login.as_bytes())),
+            Code::OK
+        );
+    }
+    let bytes = TXN_BYTES_MAX / 2 + rng.below(TXN_BYTES_MAX as u64 * 2) as usize;
+    let (op, record) = write(rng, bytes / identities / (name_bytes + ENTRY_BYTES));
+    let code = call(&mut driver, op, &record);
+    let logged = driver.log.last().map_or(0, |(_, txn)| txn.len());
+    match code {
+        Code::OK if logged <= TXN_BYTES_MAX => Ok(true),
+        Code::BAD_ARGUMENTS if bytes > TXN_BYTES_MAX => Ok(false),
+        _ => Err(format!("seed {seed}: {op:?} of about {bytes} bytes: {code:?}, {logged} logged")),
+    }
+}
