@@ -1,7 +1,7 @@
-// Uses each recipe through a proxy that loses a message or ends the session, and checks by a second
+// Uses a recipe through a proxy that loses messages or ends the session, and checks by a second
 // client that nothing is left.
 //
-//   lost_messages PROXY SERVER PATH loss|expiry
+//   lost_messages PROXY SERVER PATH loss|expiry RECIPE
 #include <chrono>
 #include <iostream>
 #include <thread>
@@ -15,17 +15,25 @@ void must(bool holds, const std::string &what) {
   if (!holds) throw std::logic_error(what);
 }
 
-void use_all(zkc::Client &client, const std::string &path) {
-  auto held = client.write_lock(path + "/lock", patience);
-  must(held.has_value(), "a free lock is won");
-  must(!client.read_lock(path + "/lock", std::chrono::seconds(0)), "a lock has one holder");
-  auto leader = client.elect(path + "/election", "name", patience);
-  must(leader.has_value(), "the only candidate leads");
-  auto barrier = client.double_barrier(path + "/barrier", 1, patience);
-  must(barrier && barrier->leave(patience), "the only participant passes");
-  auto cache = client.cache(path + "/queue");
-  auto claim = client.queue_claim(path + "/queue", patience);
-  must(claim && claim->data() == "job", "the item is claimed");
+void use(zkc::Client &client, const std::string &path, const std::string &recipe) {
+  if (recipe == "lock") {
+    auto held = client.write_lock(path + "/lock", patience);
+    must(held.has_value(), "a free lock is won");
+    must(!client.read_lock(path + "/lock", std::chrono::seconds(0)), "a lock has one holder");
+  } else if (recipe == "read-lock") {
+    must(client.read_lock(path + "/lock", patience).has_value(), "a free lock is shared");
+  } else if (recipe == "election") {
+    must(client.elect(path + "/election", "name", patience).has_value(), "the only candidate leads");
+  } else if (recipe == "barrier") {
+    auto barrier = client.double_barrier(path + "/barrier", 1, patience);
+    must(barrier && barrier->leave(patience), "the only participant passes");
+  } else if (recipe == "cache") {
+    must(client.cache(path + "/queue").wait_ready(patience), "the cache is filled");
+  } else {
+    must(recipe == "queue", "the recipe is known");
+    auto claim = client.queue_claim(path + "/queue", patience);
+    must(claim && claim->data() == "job", "the item is claimed");
+  }
 }
 
 void wait_empty(zkc::Client &other, const std::string &path) {
@@ -44,7 +52,7 @@ int main(int, char **argv) try {
   zkc::Client other(argv[2]), client(argv[1]);
   other.queue_put(path + "/queue", "job");
   try {
-    use_all(client, path);
+    use(client, path, argv[5]);
   } catch (const zkc::Error &error) {
     // A call that does not wait does not outlast a lost connection either.
     const bool is_lost = error.code() == ZKC_CONNECTION_LOSS;

@@ -56,20 +56,31 @@ fn what_fails_is_an_exception_and_frees_once() {
     assert_eq!(text, "done\n");
 }
 
-/// Goal: the recipes of C++, and those of C below them, leave no znode and no memory behind, whichever
-/// message is lost and wherever the session ends.
-#[test]
-fn recipes_leave_nothing_after_any_loss() {
+/// Runs each recipe of C++, and that of C below it, with a mishap at each message, or at each pair.
+fn disturb_recipes(mishaps: &[(Mishap, &str)], pairs: bool) {
     let (server, scratch) = (fixture::server(), Scratch::new("client-cpp"));
     let program = build(&scratch, "lost_messages");
-    for (mishap, name) in [(Mishap::Loss, "loss"), (Mishap::Expiry, "expiry")] {
-        for_each_message(false, |chosen| {
-            let proxy = Proxy::start(&[server.address()], chosen, mishap.clone());
-            let [near, far] = [proxy.address, server.address()].map(|it| it.to_string());
-            let mut command = Command::new(&program);
-            command.env("ASAN_OPTIONS", "detect_leaks=1").args([&near, &far, &proxy.path, name]);
-            assert_eq!(run(&mut command), "done\n");
-            proxy.count()
-        });
+    for (mishap, name) in mishaps {
+        for recipe in ["lock", "read-lock", "election", "barrier", "cache", "queue"] {
+            for_each_message(pairs, |chosen| {
+                let proxy = Proxy::start(&[server.address()], chosen, mishap.clone());
+                let [near, far] = [proxy.address, server.address()].map(|it| it.to_string());
+                let mut command = Command::new(&program);
+                command.env("ASAN_OPTIONS", "detect_leaks=1");
+                assert_eq!(run(command.args([&near, &far, &proxy.path, *name, recipe])), "done\n");
+                proxy.count()
+            });
+        }
     }
+}
+
+/// Goal: no znode and no memory is left, whichever message is lost and wherever the session ends.
+#[test]
+fn recipes_leave_nothing_after_any_loss() {
+    disturb_recipes(&[(Mishap::Loss, "loss"), (Mishap::Expiry, "expiry")], false);
+}
+
+#[test]
+fn recipes_leave_nothing_after_two_losses() {
+    disturb_recipes(&[(Mishap::Loss, "loss")], true);
 }

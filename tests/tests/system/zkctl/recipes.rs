@@ -96,12 +96,12 @@ fn all_processes_of_a_command_end_with_its_lock() {
     }
 }
 
-/// Goal: `lock` runs its command once at most, and leaves no znode, whichever message is lost.
+/// Goal: `lock` runs its command once at most, and leaves no znode, whichever message or pair is lost.
 #[test]
 fn a_lock_leaves_nothing_whichever_message_is_lost() {
     let server = server(Kind::Ours);
     for mishap in [Mishap::Loss, Mishap::Expiry] {
-        for_each_message(false, |chosen| {
+        for_each_message(matches!(mishap, Mishap::Loss), |chosen| {
             let proxy = Proxy::start(&[server.address()], chosen, mishap.clone());
             let ran = zkctl(proxy.address, &["lock", &proxy.path, "--", "echo", "held"]);
             let must_run = chosen.is_empty() || matches!(mishap, Mishap::Loss);
