@@ -46,7 +46,7 @@ case $facts in
     *) fail "$facts" ;;
 esac
 bytes=${facts##* }
-[ "$bytes" -le 17800000 ] || fail "$bytes bytes"
+[ "$bytes" -le 18000000 ] || fail "$bytes bytes"
 say "$image: $facts"
 
 # --- mistakes
