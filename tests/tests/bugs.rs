@@ -79,10 +79,7 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
         "ephemerals-of-others" => {
             Plan { clients: 5, pipeline: 8, think_ms: 5, ..faulty(&[Fault::SlowDisk]) }
         }
-        "deposed-admits" => {
-            let faults = [&[Fault::IsolateLeader, Fault::Mend][..], &[Fault::Hangup; 3]].concat();
-            Plan { readers: 1, think_ms: 60, ..faulty(&faults) }
-        }
+        "deposed-admits" => Plan::deposed_leaders(),
         "empty-disk-votes" => {
             let faults = [Fault::Wipe, Fault::Wipe, Fault::Cut, Fault::Mend, Fault::CrashLeader];
             Plan { wipes: true, ..faulty(&faults) }

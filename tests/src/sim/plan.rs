@@ -344,6 +344,18 @@ impl Plan {
         self.voters + self.observers + self.spares
     }
 
+    /// Three servers whose leader is often cut off, while their clients often connect again.
+    pub fn deposed_leaders() -> Plan {
+        Plan {
+            faults: [&[Fault::IsolateLeader, Fault::Mend][..], &[Fault::Hangup; 3]].concat(),
+            faults_ms: 20_000,
+            fault_every_ms: 300,
+            readers: 1,
+            think_ms: 60,
+            ..Plan::quiet(3, 0)
+        }
+    }
+
     /// A quiet ensemble: what a scripted schedule begins with.
     pub fn quiet(voters: usize, observers: usize) -> Plan {
         Plan {

@@ -105,6 +105,13 @@ fn the_operator_does_not_list_the_only_voter_as_an_observer() {
     assert_eq!(trial::run(4_167_642, false).result.err().map(|failure| failure.text), None);
 }
 
+/// Goal: a client that returns to a deposed leader does not read past its own write.
+#[test]
+fn a_deposed_leader_lets_no_client_return() {
+    let failure = trial::run_plan(Plan::deposed_leaders(), 381, false).result.err();
+    assert_eq!(failure.map(|failure| failure.text), None);
+}
+
 /// Goal: the same seed gives the same run, to the byte.
 #[test]
 fn a_seed_is_a_run() {
