@@ -13,7 +13,9 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use zk_core::{Config, ConnId, Effect, Effects, Event, Loader, Now, Recovered, Replica};
 use zk_wire::frame::{self, Cut};
-use zk_wire::{Stat, Zxid};
+use zk_wire::{Code, Op, Stat, Zxid};
+
+use crate::raw::{Reply, request};
 
 /// An event that owns its bytes, so that it can be kept and given to two replicas.
 #[derive(Clone, Debug)]
@@ -179,6 +181,14 @@ impl Driver {
                 other => panic!("a server that is alone wants {other:?}"),
             }
         }
+    }
+
+    /// Sends a request on connection 0, and returns the code of its reply.
+    pub fn call(&mut self, op: Op, record: &[u8]) -> Code {
+        self.step(&Stimulus::Frame(0, request(1, op, record)));
+        self.settle();
+        let (_, reply) = self.sent.drain(..).next_back().expect("every request has a reply");
+        Reply::parse(&reply).header.code
     }
 
     /// Makes everything durable, and removes the connections that the replica closed.

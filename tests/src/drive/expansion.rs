@@ -1,15 +1,15 @@
 //! A search for writes whose txn is too large for a member, although their request is small.
 //!
-//! The ACL `auth` stands for all identities of a client, so a txn grows with the product of the
-//! identities, their length, the entries of each ACL, and the parts of a multi.
+//! The server replaces each ACL entry `auth` by one entry for each identity of the client. So a txn
+//! grows with the product of the identities, their length, the entries of each ACL, and the parts of
+//! a multi.
 
 use zk_core::Config;
 use zk_core::hash::Rng;
 use zk_wire::request::flags;
 use zk_wire::{Acl, Code, Op};
 
-use super::{Driver, Stimulus, chaos};
-use crate::raw::{Reply, request};
+use super::{Driver, chaos};
 use crate::record;
 
 /// The limit that the manual states for default settings.
@@ -21,13 +21,6 @@ const ENTRY_BYTES: usize = 30;
 fn any_size(rng: &mut Rng, bits: u64) -> usize {
     let magnitude = 1 << rng.below(bits);
     (magnitude + rng.below(magnitude)) as usize
-}
-
-fn call(driver: &mut Driver, op: Op, record: &[u8]) -> Code {
-    driver.step(&Stimulus::Frame(0, request(1, op, record)));
-    driver.settle();
-    let (_, reply) = driver.sent.drain(..).next_back().expect("every request has a reply");
-    Reply::parse(&reply).header.code
 }
 
 /// A write whose ACL has this many entries `auth`.
@@ -59,14 +52,11 @@ pub fn run(seed: u64) -> Result<bool, String> {
     let (identities, name_bytes) = (any_size(rng, 9) + 50, any_size(rng, 7) + 3);
     for number in 0..identities {
         let login = format!("{number:0name_bytes$}:p");
-        assert_eq!(
-            call(&mut driver, Op::AUTH, &record::auth("digest", login.as_bytes())),
-            Code::OK
-        );
+        assert_eq!(driver.call(Op::AUTH, &record::auth("digest", login.as_bytes())), Code::OK);
     }
     let bytes = TXN_BYTES_MAX / 2 + rng.below(TXN_BYTES_MAX as u64 * 2) as usize;
     let (op, record) = write(rng, bytes / identities / (name_bytes + ENTRY_BYTES));
-    let code = call(&mut driver, op, &record);
+    let code = driver.call(op, &record);
     let logged = driver.log.last().map_or(0, |(_, txn)| txn.len());
     match code {
         Code::OK if logged <= TXN_BYTES_MAX => Ok(true),

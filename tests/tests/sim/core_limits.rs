@@ -20,15 +20,8 @@ fn send(driver: &mut Driver, conn: u32, op: Op, record: &[u8]) {
     driver.step(&Stimulus::Frame(conn, request(1, op, record)));
 }
 
-fn call(driver: &mut Driver, op: Op, record: &[u8]) -> Code {
-    send(driver, 0, op, record);
-    driver.settle();
-    let (_, reply) = driver.sent.drain(..).next_back().unwrap();
-    Reply::parse(&reply).header.code
-}
-
 fn log_in(driver: &mut Driver, user: &str) -> Code {
-    call(driver, Op::AUTH, &record::auth("digest", user.as_bytes()))
+    driver.call(Op::AUTH, &record::auth("digest", user.as_bytes()))
 }
 
 #[test]
@@ -43,12 +36,12 @@ fn identities_do_not_grow_a_txn_without_bound() {
         (Op::CREATE, create(2_000)),
         (Op::SET_ACL, record::set_acl("/", &own(2_000), -1)),
     ] {
-        assert_eq!(call(&mut driver, op, &record), Code::BAD_ARGUMENTS, "{op:?}");
+        assert_eq!(driver.call(op, &record), Code::BAD_ARGUMENTS, "{op:?}");
         assert!(driver.log.last().unwrap().1.len() < 100);
     }
     assert_eq!(Portrait::of_replica(&driver.replica).digest, before);
     let fits = record::multi(&vec![(Op::CREATE, create(1)); 100]);
-    assert_eq!(call(&mut driver, Op::MULTI, &fits), Code::OK);
+    assert_eq!(driver.call(Op::MULTI, &fits), Code::OK);
     assert!(driver.log.last().unwrap().1.len() > 1 << 20);
 }
 
@@ -73,10 +66,10 @@ fn identities_are_limited_in_number_and_length() {
 #[test]
 fn a_multi_of_reads_has_a_bounded_reply() {
     let mut driver = driver(Config::default());
-    call(&mut driver, Op::CREATE, &record::create("/a", &[0; LARGE], 0));
+    driver.call(Op::CREATE, &record::create("/a", &[0; LARGE], 0));
     let reads =
         |count| record::multi(&vec![(Op::GET_DATA, record::path_watch("/a", false)); count]);
-    assert_eq!(call(&mut driver, Op::MULTI_READ, &reads(30)), Code::OK);
+    assert_eq!(driver.call(Op::MULTI_READ, &reads(30)), Code::OK);
     send(&mut driver, 0, Op::MULTI_READ, &reads(400));
     assert!(driver.effects.list.iter().any(|it| matches!(it, Effect::Refused { .. })));
     assert_eq!(Reply::parse(&driver.sent[0].1).header.code, Code::BAD_ARGUMENTS);
@@ -107,6 +100,6 @@ fn reads_that_wait_count_with_their_replies() {
         driver.settle();
         let replies = driver.sent.iter().filter(|(_, reply)| reply.len() > LARGE).count();
         assert_eq!((replies, driver.paused.len()), (reads, 0), "{case}");
-        assert_eq!(call(&mut driver, Op::SET_DATA, &small), Code::OK);
+        assert_eq!(driver.call(Op::SET_DATA, &small), Code::OK);
     }
 }
