@@ -3,9 +3,13 @@
 # half typed are completed as in an interactive shell.
 set -euo pipefail
 . "$(dirname "$0")/../lib/common.sh"
-completions=$(cd "$(dirname "$0")/../../packaging/completions" && pwd)
-need zsh fish
+need zsh fish "${ZKCTL_BIN:?the path of zkctl}"
 temp_dir
+completions=$work/completions
+cp -r "$(dirname "$0")/../../packaging/completions" "$completions"
+"$ZKCTL_BIN" completions bash > "$completions/zkctl.bash"
+"$ZKCTL_BIN" completions fish > "$completions/zkctl.fish"
+"$ZKCTL_BIN" completions zsh > "$completions/_zkctl"
 
 by_bash() { # by_bash PROGRAM WORD..: what the last word becomes
     bash --norc -c '

@@ -70,7 +70,8 @@ pub fn make(layout: &Layout, out: &Path, root: &Path, target: &Path) -> Result<(
         stage.put(&bin.join(name), "usr/bin")?;
     }
     stage.systemd()?;
-    stage.shells_and_manuals()?;
+    stage.completions(&bin.join("zkctl"))?;
+    stage.manuals(&bin.join("zkctl"))?;
     stage.put(&root.join("packaging/config/zoo.cfg"), "etc/zk-agent")?;
     stage.put(&root.join("packaging/lib/restart-after-upgrade"), "usr/lib/zk-agent")?;
     stage.documents()
@@ -142,23 +143,33 @@ impl Stage<'_> {
         Ok(())
     }
 
-    fn shells_and_manuals(&self) -> Result<(), String> {
-        let room = self.root.join("packaging");
-        for name in ["zk-agent", "zkctl"] {
-            let bash = host::read(&room.join(format!("completions/{name}.bash")))?;
-            self.text(&bash, &format!("usr/share/bash-completion/completions/{name}"))?;
-            self.put(&room.join(format!("completions/_{name}")), self.layout.zsh)?;
-            let fish = room.join(format!("completions/{name}.fish"));
-            self.put(&fish, "usr/share/fish/vendor_completions.d")?;
+    fn completions(&self, zkctl: &Path) -> Result<(), String> {
+        for (shell, folder, source, name) in [
+            ("bash", "usr/share/bash-completion/completions", "zk-agent.bash", "NAME"),
+            ("zsh", self.layout.zsh, "_zk-agent", "_NAME"),
+            ("fish", "usr/share/fish/vendor_completions.d", "zk-agent.fish", "NAME.fish"),
+        ] {
+            let of_agent = host::read(&self.root.join("packaging/completions").join(source))?;
+            let of_zkctl =
+                host::output(Command::new(zkctl).env_clear().args(["completions", shell]))?;
+            for (program, text) in [("zk-agent", of_agent), ("zkctl", of_zkctl)] {
+                self.text(&text, &format!("{folder}/{}", name.replace("NAME", program)))?;
+            }
         }
+        Ok(())
+    }
+
+    fn manuals(&self, zkctl: &Path) -> Result<(), String> {
         let settings = host::read(&self.root.join("docs/SETTINGS.md"))?;
-        for name in ["zkctl.1", "libzkclient.3", "zk-agent.cfg.5", "zk-agent.8"] {
-            let file = room.join("man").join(name);
-            let template = room.join("man").join(format!("{name}.in"));
-            let text = host::read(if template.is_file() { &template } else { &file })?;
+        let source = |name: &str| host::read(&self.root.join("packaging/man").join(name));
+        for (file, text) in [
+            ("man1/zkctl.1", host::output(Command::new(zkctl).env_clear().arg("man"))?),
+            ("man3/libzkclient.3", source("libzkclient.3")?),
+            ("man5/zk-agent.cfg.5", source("zk-agent.cfg.5.in")?),
+            ("man8/zk-agent.8", source("zk-agent.8")?),
+        ] {
             let text = crate::manual::filled(&text, &settings, &self.layout.date)?;
-            let section = name.rsplit('.').next().unwrap_or_default();
-            self.text(&text, &format!("usr/share/man/man{section}/{name}"))?;
+            self.text(&text, &format!("usr/share/man/{file}"))?;
         }
         Ok(())
     }

@@ -1,18 +1,9 @@
-//! Completions and the man page: what is committed is what the binary prints.
+//! Completions and the man page, which the packages take from the program.
 //!
 //! Cargo builds a program for the integration tests of its own package only. This one has the name of
 //! the tests in `tests/tests/system`, so that `cargo test --test system` builds zkctl for those too.
 
-use std::path::Path;
 use std::process::Command;
-
-/// What is generated, and by which words.
-const GENERATED: &[(&str, &[&str])] = &[
-    ("packaging/completions/zkctl.bash", &["completions", "bash"]),
-    ("packaging/completions/_zkctl", &["completions", "zsh"]),
-    ("packaging/completions/zkctl.fish", &["completions", "fish"]),
-    ("packaging/man/zkctl.1", &["man"]),
-];
 
 fn printed(words: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_zkctl"));
@@ -20,19 +11,6 @@ fn printed(words: &[&str]) -> String {
     let output = command.output().expect("it runs");
     assert!(output.status.success(), "{words:?}: {output:?}");
     String::from_utf8(output.stdout).expect("text")
-}
-
-#[test]
-fn what_is_committed_is_what_the_binary_prints() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
-    for (file, words) in GENERATED {
-        let committed = std::fs::read_to_string(root.join(file)).unwrap_or_default();
-        let words_of = words.join(" ");
-        assert!(
-            committed == printed(words),
-            "{file} is stale; make it anew: zkctl {words_of} > {file}"
-        );
-    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
 
-use zk_tests::program::{our_binary, zkctl_binary};
+use zk_tests::program::{our_binary, run, zkctl_binary};
 use zk_tests::server::Server;
 
 use super::offers::{Names, check, check_with, read, released, sources};
@@ -41,8 +41,10 @@ fn words(completions: &str) -> Names {
 
 #[test]
 fn commands_and_flags_stay() {
-    for program in ["zkctl", "zk-agent"] {
-        let today = words(&read(format!("packaging/completions/{program}.fish")));
+    let of_zkctl = run(Command::new(zkctl_binary()).env_clear().args(["completions", "fish"]));
+    let of_agent = read("packaging/completions/zk-agent.fish");
+    for (program, completions) in [("zkctl", of_zkctl), ("zk-agent", of_agent)] {
+        let today = words(&completions);
         check(&format!("{program}.txt"), &today);
         check_with(&format!("{program}.fish"), &today, words);
     }
