@@ -183,7 +183,7 @@ everything() {
     packages "${clients[@]}" "${faults[@]}" "${packaging[@]}" "${hosts[@]}" "${console[@]}"
     folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.6
     folder kazoo-venv venv "$here/clients/kazoo-requirements.txt"
-    folder examples-venv venv "$here/../examples/python/requirements.txt"
+    folder examples-venv venv "$here/../docs/examples/python/requirements.txt"
     folder root-bookworm host_root bookworm locales
     folder root-trixie host_root trixie locales
     folder root-rpm host_root bookworm rpm,dnf,python3-dnf

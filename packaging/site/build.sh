@@ -15,4 +15,4 @@ if ! cmp -s "$here/requirements.txt" "$venv/requirements.txt"; then
     cp "$here/requirements.txt" "$venv"
 fi
 [ "${1-}" = serve ] || set -- build "$@"
-exec "$venv/bin/mkdocs" "$@" --config-file "$top/mkdocs.yml"
+exec "$venv/bin/mkdocs" "$@" --config-file "$here/mkdocs.yml"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# examples.sh ours|apache [LANGUAGE..] - builds the programs of examples/python, java, go and node, and runs
+# examples.sh ours|apache [LANGUAGE..] - builds the programs of docs/examples/python, java, go and node, and runs
 # examples.py with them against one server. Needs what tests/setup.sh installs.
 #   ZK_AGENT_BIN  our server (ours)          ZKCTL_BIN  zkctl (beside ZK_AGENT_BIN)
 #   CLIENTS_OUT   where the programs go      ZKPEER     directory above zk39/ and node/, /opt/zkpeer
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../lib/common.sh"
-examples=$(realpath "$here/../../examples")
+examples=$(realpath "$here/../../docs/examples")
 target=${1:?ours or apache}
 shift
 [ $# -gt 0 ] || set -- python java go node
@@ -38,7 +38,7 @@ for language in "$@"; do
         # The examples must name the version that runs here.
         version=$(node -p 'require("node-zookeeper-client/package.json").version')
         grep -qF "\"node-zookeeper-client\": \"$version\"" "$examples/node/package.json" ||
-            { echo "examples.sh: examples/node/package.json does not name version $version" >&2; exit 1; }
+            { echo "examples.sh: docs/examples/node/package.json does not name version $version" >&2; exit 1; }
         ;;
     *) echo "examples.sh: no language $language; there are python, java, go and node" >&2; exit 2 ;;
     esac

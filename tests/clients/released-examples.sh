@@ -27,7 +27,7 @@ compile() { # compile SOURCE PROGRAM
 
 for folder in tests/fixtures/offers/*/; do
     release=$(basename "$folder")
-    git ls-tree -r --name-only "$release" examples/c examples/cpp examples/rust > "$work/list" ||
+    git ls-tree -r --name-only "$release" {,docs/}examples/{c,cpp,rust} > "$work/list" ||
         fail "git does not have the release $release; fetch the whole history"
     mapfile -t files < "$work/list"
     [ ${#files[@]} -gt 0 ] || fail "the release $release has no examples"

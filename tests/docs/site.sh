@@ -21,7 +21,7 @@ sys.exit(not any(word in part["text"] and part["location"].startswith(page) for 
 
 check "the site is built without a dead link or anchor" packaging/site/build.sh --site-dir "$work/site"
 check "the search finds a setting" finds maxClientCnxns docs/SETTINGS.html
-check "a linked source file is a page" grep -q KazooClient "$work/site/examples/python/session.py.html"
+check "a linked source file is a page" grep -q KazooClient "$work/site/docs/examples/python/session.py.html"
 refuses "nothing is loaded from another host" \
     grep -rE --include='*.html' '<(script|link|img)[^>]*(src|href)="(https?:)?//' "$work/site"
 unlisted=$(for page in docs/*.md; do grep -qF "]($page)" README.md || echo "$page"; done)
@@ -30,8 +30,8 @@ check "the README lists each page${unlisted:+, but not $unlisted}" test -z "$unl
 # A small manual is enough for the faults.
 mkdir -p "$work"/faulty/{docs,packaging}
 cp -r packaging/site "$work/faulty/packaging"
-sed '/^nav:/,$d' mkdocs.yml > "$work/faulty/mkdocs.yml"
-echo 'nav: [README.md]' >> "$work/faulty/mkdocs.yml"
+sed '/^nav:/,$d' packaging/site/mkdocs.yml > "$work/faulty/packaging/site/mkdocs.yml"
+echo 'nav: [README.md]' >> "$work/faulty/packaging/site/mkdocs.yml"
 echo '[a](docs/GONE.md) [b](docs/NEW.md#nowhere) [c](gone/folder) [d](gone.rs) [e](#lost)' > "$work/faulty/README.md"
 echo '# New' > "$work/faulty/docs/NEW.md"
 refuses "a manual with faults fails" "$work/faulty/packaging/site/build.sh"

@@ -28,7 +28,7 @@ serve() { # the packaged server; its unit is deb.sh's matter
 is_installed() {
     cp /etc/resolv.conf "$root/etc/resolv.conf"
     cp "$first"/libzkclient{1,-dev,-compat}_*.deb "$root/srv"
-    cp -r "$packages_top/examples" "$root/srv/examples"
+    cp -r "$packages_top/docs/examples" "$root/srv/examples"
     check "a compiler, pkg-config and Debian's shell for C" in_root sh -c 'apt-get update -q &&
         apt-get -o Acquire::Retries=5 install -q -y --no-install-recommends gcc g++ libc6-dev pkg-config zookeeper-bin'
     check "apt install of the libraries" in_root sh -c 'apt-get install -q -y /srv/libzkclient*.deb'

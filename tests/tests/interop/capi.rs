@@ -244,7 +244,7 @@ fn examples_are_what_they_show() {
     ] {
         for name in names {
             let server = fixture::server();
-            let source = root().join("examples").join(folder).join(format!("{name}.{folder}"));
+            let source = root().join("docs/examples").join(folder).join(format!("{name}.{folder}"));
             let path = compile(&scratch, &[source], &[]);
             let text = run(Command::new(path).arg(server.address().to_string()));
             let last = text.lines().last().unwrap_or_default();

@@ -12,8 +12,8 @@ const DAEMON_CRATES_MAX: usize = 60;
 
 /// The crates of the house: folder, name, and which of ours it may import.
 const CRATES: &[(&str, &str, &[&str])] = &[
-    ("wire", "zk-wire", &[]),
-    ("secure", "zk-secure", &[]),
+    ("common/wire", "zk-wire", &[]),
+    ("common/secure", "zk-secure", &[]),
     ("agent/core", "zk-core", &["zk-wire"]),
     ("agent", "zk-agent", &["zk-core", "zk-secure", "zk-wire"]),
     ("libzkclient", "zkclient", &["zk-secure", "zk-wire"]),
@@ -21,12 +21,12 @@ const CRATES: &[(&str, &str, &[&str])] = &[
     ("libzkclient/dropin", "zkclient-dropin", &["zkclient"]),
     ("zkctl", "zkctl", &["zkclient", "zk-secure", "zk-wire"]),
     ("tests", "zk-tests", &["zk-wire", "zk-secure", "zk-core", "zk-agent", "zkclient"]),
-    ("xtask", "xtask", &["zkclient", "zk-wire"]),
+    ("packaging/xtask", "xtask", &["zkclient", "zk-wire"]),
 ];
 
 /// Folders in which `unsafe` is allowed.
 const UNSAFE_ROOMS: &[&str] =
-    &["secure/src/sys", "agent/src/sys", "libzkclient/src/ffi", "libzkclient/src/compat"];
+    &["common/secure/src/sys", "agent/src/sys", "libzkclient/src/ffi", "libzkclient/src/compat"];
 
 /// Every file under a folder of the workspace, with its path from the root and its text. Without git,
 /// as in a source archive, that is all but what was built.
@@ -393,7 +393,8 @@ fn lines_where(is_wrong: impl Fn(&str, &str) -> bool) -> Vec<String> {
 
 #[test]
 fn every_file_of_tests_is_compiled() {
-    let files = [sources("tests/tests"), sources("agent/tests"), sources("wire/tests")].concat();
+    let files =
+        [sources("tests/tests"), sources("agent/tests"), sources("common/wire/tests")].concat();
     let mut faults = Vec::new();
     for (path, _) in &files {
         let module =

@@ -1,18 +1,18 @@
 //! The examples of the Rust library.
 //!
-//! Goal: each of `examples/rust` works, also a second time, and leaves behind what it should.
+//! Goal: each of `docs/examples/rust` works, also a second time, and leaves behind what it should.
 //! Method: they are compiled as modules of this test, so that no second build is needed.
 #![allow(dead_code, reason = "the test calls `run` of each example, not its `main`")]
 
-#[path = "../../../../examples/rust/config.rs"]
+#[path = "../../../../docs/examples/rust/config.rs"]
 mod config;
-#[path = "../../../../examples/rust/election.rs"]
+#[path = "../../../../docs/examples/rust/election.rs"]
 mod election;
-#[path = "../../../../examples/rust/lock.rs"]
+#[path = "../../../../docs/examples/rust/lock.rs"]
 mod lock;
-#[path = "../../../../examples/rust/queue.rs"]
+#[path = "../../../../docs/examples/rust/queue.rs"]
 mod queue;
-#[path = "../../../../examples/rust/registry.rs"]
+#[path = "../../../../docs/examples/rust/registry.rs"]
 mod registry;
 
 use zk_tests::fixture;

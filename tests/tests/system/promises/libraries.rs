@@ -121,7 +121,7 @@ fn public_names_of_the_cpp_header_stay() {
 #[test]
 fn public_members_of_rust_types_stay() {
     let (mut today, mut owner) = (Names::new(), None);
-    for line in (sources("libzkclient/src") + &sources("wire/src")).lines() {
+    for line in (sources("libzkclient/src") + &sources("common/wire/src")).lines() {
         let words: Vec<&str> = identifiers(line).collect();
         if let (Some((kind, owner)), Some(member)) = (owner, line.strip_prefix("    ")) {
             let name = match kind {

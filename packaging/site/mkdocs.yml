@@ -2,11 +2,12 @@
 # pages outside docs/ and the files that pages link to.
 site_name: zk-agent
 site_description: A ZooKeeper-compatible coordination server
-site_dir: target/site
+docs_dir: ../../docs
+site_dir: ../../target/site
 use_directory_urls: false
 strict: true
 hooks:
-  - packaging/site/hooks.py
+  - hooks.py
 theme:
   name: readthedocs
   # It would be loaded from another host.
@@ -23,7 +24,7 @@ nav:
   - Overview: README.md
   - First steps:
       - Tutorial: docs/TUTORIAL.md
-      - Examples: examples/README.md
+      - Examples: docs/examples/README.md
       - Glossary: docs/GLOSSARY.md
   - How to:
       - Operate: docs/OPERATING.md
@@ -50,7 +51,7 @@ nav:
       - The disk: docs/DISK.md
       - The client protocol: docs/WIRE.md
   - For contributors:
-      - Contributing: CONTRIBUTING.md
+      - Contributing: .github/CONTRIBUTING.md
       - Conventions: docs/CONVENTIONS.md
       - Releasing: docs/RELEASING.md
-      - Reporting a vulnerability: SECURITY.md
+      - Reporting a vulnerability: .github/SECURITY.md

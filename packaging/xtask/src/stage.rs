@@ -190,7 +190,7 @@ impl Stage<'_> {
         let readme = readme.replace("@LIBDIR@", &self.layout.libdir);
         self.text(&readme, &format!("usr/share/doc/libzkclient-compat/{}", self.layout.readme))?;
         for language in ["c", "cpp"] {
-            for file in files(&self.root.join("examples").join(language))? {
+            for file in files(&self.root.join("docs/examples").join(language))? {
                 self.put(&file, &format!("{development}/examples/{language}"))?;
             }
         }

@@ -78,7 +78,7 @@ cargo xtask bench --help describes the options.
 
 /// The root of the workspace.
 fn root() -> PathBuf {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2);
     root.expect("xtask is in the workspace").to_owned()
 }
 
