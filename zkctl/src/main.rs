@@ -5,96 +5,43 @@
 //! it is asked to, and deletes large subtrees only after confirmation.
 #![forbid(unsafe_code)]
 
-mod reasons;
-mod failure;
-mod duration;
-mod interrupt;
-mod interruptible;
-mod host;
-mod zoo_cfg;
-mod quoting;
-mod suggest;
-mod lines;
-mod style;
+mod base;
 mod output;
-mod encoding;
-mod acl_text;
-mod progress;
-mod secure;
-mod fourletter;
-mod no_session;
-mod diagnosis;
-mod conn;
-mod context;
-mod contexts;
-mod walk;
-mod node;
-mod get;
-mod edit;
-mod acl;
-mod quota;
-mod list;
-mod follow;
-mod batch;
-mod counters;
-mod subtree;
-mod tree_writer;
-mod copy;
-mod import;
-mod client_addresses;
-mod survey;
-mod cluster;
-mod health;
-mod quorum;
-mod admin;
-mod safe;
-mod sessions;
-mod demo;
-mod tls;
-mod migrate;
-mod status;
-mod setup;
-mod screen;
-mod top;
-mod ui;
-mod job;
-mod recipes;
-mod bench;
-mod args;
-mod help;
-mod words;
-mod manual;
-mod run;
-mod prompt;
-mod shell;
+mod session;
+mod tree;
+mod ensemble;
+mod commands;
+mod cli;
 mod zkcli;
 
 use std::ffi::OsString;
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
-use args::{Cli, Command, limit};
-use context::Context;
-use failure::{Failure, Result};
-use output::{Output, Printer};
-use words::Parsed;
+use base::failure::{Failure, Result};
+use cli::args::{Cli, Command, limit};
+use cli::parse::Parsed;
+use output::printer::{Output, Printer};
+use session::context::Context;
 
 fn main() -> ExitCode {
     let Ok(words) =
         std::env::args_os().map(OsString::into_string).collect::<std::result::Result<Vec<_>, _>>()
     else {
-        output::complain("an argument is not UTF-8; give other data with --file or --base64");
-        return ExitCode::from(failure::exit::USAGE);
+        output::printer::complain(
+            "an argument is not UTF-8; give other data with --file or --base64",
+        );
+        return ExitCode::from(base::failure::exit::USAGE);
     };
-    let (words, zkcli_words) = match args::split_zkcli(&words) {
+    let (words, zkcli_words) = match cli::args::split_zkcli(&words) {
         Some((globals, words)) => (globals, Some(words)),
         None => (words, None),
     };
     let mut out = std::io::BufWriter::with_capacity(64 << 10, std::io::stdout());
-    let done = words::of_process(words).and_then(|parsed| match (parsed, zkcli_words) {
+    let done = cli::parse::of_process(words).and_then(|parsed| match (parsed, zkcli_words) {
         (Parsed::Text(text), _) => Ok(out.write_all(text.as_bytes())?),
         (Parsed::Run(cli), None) => call(&cli, &mut out),
-        (Parsed::Run(mut cli), Some(args::OfZkcli { words, by_name, configuration })) => {
+        (Parsed::Run(mut cli), Some(cli::args::OfZkcli { words, by_name, configuration })) => {
             if by_name {
                 cli.globals.secure.of_java = zkcli::security(configuration.as_deref())?;
             }
@@ -105,7 +52,7 @@ fn main() -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            output::report(&failure);
+            output::printer::report(&failure);
             ExitCode::from(failure.exit)
         }
     }
@@ -114,10 +61,10 @@ fn main() -> ExitCode {
 fn call(cli: &Cli, out: &mut dyn Write) -> Result<()> {
     let command = match &cli.command {
         Some(command) => command.clone(),
-        None => run::default_command()?,
+        None => cli::dispatch::default_command()?,
     };
-    if let Some(second) = run::listens(&command) {
-        interrupt::listen(second)?;
+    if let Some(second) = cli::dispatch::listens(&command) {
+        base::interrupt::listen(second)?;
     }
     let usual = if std::io::stdout().is_terminal() { Output::Table } else { Output::Plain };
     let printer = Printer::of_stdout(cli.globals.output.unwrap_or(usual), out);
@@ -127,12 +74,12 @@ fn call(cli: &Cli, out: &mut dyn Write) -> Result<()> {
         Command::Context(_) => cli.globals.anonymous_target(),
         _ => cli.globals.target()?,
     };
-    let mut ctx = Context::new(target, limit, printer, interrupt::flag());
+    let mut ctx = Context::new(target, limit, printer, base::interrupt::flag());
     ctx.admin = cli.globals.admin.clone();
     ctx.usual_admin = cli.globals.usual_admin.clone();
     let done = match command {
-        Command::Shell => shell::shell(&mut ctx, cli.globals.context.clone()),
-        command => run::run(&mut ctx, &command),
+        Command::Shell => cli::shell::shell(&mut ctx, cli.globals.context.clone()),
+        command => cli::dispatch::run(&mut ctx, &command),
     };
     // The command's error takes precedence over an error in closing the session.
     let closed = ctx.close();

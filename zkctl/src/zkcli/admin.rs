@@ -7,10 +7,10 @@ use zkclient::calls::Mode;
 
 use super::options::Options;
 use super::{Done, Stop, Zkcli, path, said, stop, text};
-use crate::context::child;
-use crate::failure::Failure;
-use crate::quota::{LIMITS, Quota, ROOT, SUMS, quota_path};
-use crate::walk;
+use crate::base::failure::Failure;
+use crate::commands::quota::{LIMITS, Quota, ROOT, SUMS, quota_path};
+use crate::session::context::child;
+use crate::tree::walk;
 
 /// The znode with the ensemble's configuration.
 const CONFIG: &str = "/zookeeper/config";
@@ -234,7 +234,7 @@ impl Zkcli<'_> {
             return Ok(writeln!(self.out, "Quota does not exist for {given}")?);
         }
         let which = ["n", "b", "N", "B"].map(|name| options.has(name));
-        match crate::quota::remove(self.conn(), given, which) {
+        match crate::commands::quota::remove(self.conn(), given, which) {
             Err(failure) if failure.is_no_node() => {
                 eprintln!("quota for {given} does not exist.");
                 Ok(())
@@ -309,7 +309,7 @@ impl Zkcli<'_> {
 /// The members that a dynamic configuration file names.
 fn members_of(file: &str) -> Result<String, Stop> {
     let wrong = |error: String| Stop { said: format!("Error processing {file}{error}"), code: 1 };
-    let text = crate::node::read_file(file).map_err(|failure| wrong(failure.what))?;
+    let text = crate::tree::znode::read_file(file).map_err(|failure| wrong(failure.what))?;
     let rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
     let ensemble = Ensemble::parse(&String::from_utf8_lossy(&text), &rules);
     Ok(ensemble.map_err(|error| wrong(error.to_string()))?.to_string())

@@ -7,12 +7,12 @@ use zkclient::calls::{AddWatchMode, Mode, WatcherType};
 
 use super::options::Options;
 use super::{Done, Stop, Zkcli, path, said, stop, text};
-use crate::acl_text;
-use crate::context::child;
-use crate::encoding::{from_base64, to_base64};
-use crate::output::printable;
-use crate::progress::Progress;
-use crate::walk;
+use crate::output::acl_text;
+use crate::output::encoding::{from_base64, to_base64};
+use crate::output::printer::printable;
+use crate::output::progress::Progress;
+use crate::session::context::child;
+use crate::tree::walk;
 
 /// The longest TTL, in ms: 40 bits.
 const TTL_MS_MAX: i64 = 0xff_ffff_ffff;

@@ -9,9 +9,9 @@ use zk_wire::keys;
 use zk_wire::properties::Document;
 use zkclient::{Sasl, Tls};
 
-use crate::failure::{Failure, Result};
-use crate::secure::{password, system_cas};
-use crate::{host, zoo_cfg};
+use crate::base::failure::{Failure, Result};
+use crate::base::{host, zoo_cfg};
+use crate::session::secure::{password, system_cas};
 
 /// The variables that zkCli.sh passes to Java, in its order.
 const VARIABLES: [&str; 2] = ["CLIENT_JVMFLAGS", "JVMFLAGS"];

@@ -5,11 +5,11 @@
 //! where zkCli.sh dies with a stack trace this prints an error; the session is closed when the
 //! input ends. On a terminal it has zkCli's prompt, and the editing of zkctl's shell.
 
+mod options;
+mod text;
 mod admin;
 mod data;
 mod java;
-mod options;
-mod text;
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal, Write};
@@ -19,11 +19,11 @@ use zk_wire::Code;
 use zk_wire::watch::event;
 use zkclient::State;
 
-use crate::conn::{Conn, Event, Target};
-use crate::failure::{Failure, Result, exit};
-use crate::interrupt::{self, Second};
-use crate::output::Harmless;
-use crate::prompt::{Prompt, is_interactive};
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::interrupt::{self, Second};
+use crate::cli::prompt::{Prompt, is_interactive};
+use crate::output::printer::Harmless;
+use crate::session::conn::{Conn, Event, Target};
 pub use java::security;
 use options::{Options, Spec};
 

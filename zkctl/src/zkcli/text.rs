@@ -5,7 +5,7 @@ use zk_wire::{Acl, Code, Stat};
 
 /// `Date.toString`, in the local time zone.
 pub fn date(ms: i64) -> String {
-    crate::output::date_as(ms, "%a %b %d %H:%M:%S %Z %Y")
+    crate::output::printer::date_as(ms, "%a %b %d %H:%M:%S %Z %Y")
 }
 
 /// A stat as `StatPrinter` prints it.

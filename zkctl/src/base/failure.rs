@@ -1,0 +1,196 @@
+//! Errors: one line for people, and an exit code for programs.
+//!
+//! The line names the operation, the value and the remedy. Scripts rely on the exit codes: a number
+//! never changes its meaning. The words for servers' errors are in [`reasons`].
+
+use zk_wire::Code;
+use zk_wire::path::PathError;
+use zk_wire::wording::without_errno;
+use zkclient::Error;
+
+use crate::base::reasons;
+
+/// The exit codes.
+pub mod exit {
+    /// A failure without a more specific code.
+    pub const FAILED: u8 = 1;
+    /// Invalid arguments.
+    pub const USAGE: u8 = 2;
+    /// There is no such znode.
+    pub const NO_NODE: u8 = 3;
+    /// The znode exists already.
+    pub const EXISTS: u8 = 4;
+    /// The version differs.
+    pub const VERSION: u8 = 5;
+    /// Not permitted.
+    pub const NO_AUTH: u8 = 6;
+    /// No server was reached, or the connection was lost.
+    pub const NOT_REACHED: u8 = 7;
+    /// Timed out.
+    pub const TIMEOUT: u8 = 8;
+    /// Not done, because it was not confirmed.
+    pub const UNCONFIRMED: u8 = 9;
+    /// A check failed: trees differ, a server is unhealthy.
+    pub const NO: u8 = 10;
+    /// The znode has children.
+    pub const NOT_EMPTY: u8 = 11;
+    /// The server runs, and has no quorum.
+    pub const NO_QUORUM: u8 = 12;
+    /// The server serves, but lags behind the leader.
+    pub const BEHIND: u8 = 13;
+    /// Ended by an interrupt.
+    pub const INTERRUPTED: u8 = 130;
+    /// Broken pipe on standard output.
+    pub const PIPE: u8 = 141;
+}
+
+/// The table of exit codes, as `--help` and the man page show it.
+pub const EXIT_CODES: &str = "\
+Exit codes:
+  0    done
+  1    failed
+  2    invalid arguments
+  3    no such znode
+  4    the znode exists already
+  5    the version differs
+  6    not permitted
+  7    no server reached, or the connection was lost
+  8    timed out
+  9    not done, because it was not confirmed
+  10   a check failed: trees differ, a server is unhealthy, there is no leader
+  11   the znode has children
+  12   the server runs without a quorum
+  13   the server serves and lags behind the leader
+  130  interrupted
+  141  broken pipe
+lock and elect end with the exit code of their command.";
+
+/// The result of a command or of one of its steps.
+pub type Result<T> = std::result::Result<T, Failure>;
+
+/// Why a command failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    /// One line; empty if nothing should be printed.
+    pub what: String,
+    /// The exit code.
+    pub exit: u8,
+    /// The server's error number, when that is the reason.
+    pub code: Option<Code>,
+}
+
+impl Failure {
+    /// A failure with an exit code.
+    pub fn new(exit: u8, what: impl Into<String>) -> Failure {
+        Failure { what: without_errno(&what.into()).into_owned(), exit, code: None }
+    }
+
+    /// Invalid arguments.
+    pub fn usage(what: impl Into<String>) -> Failure {
+        Failure::new(exit::USAGE, what)
+    }
+
+    /// An error of the client library during `verb` on `path`.
+    pub fn of(verb: &str, path: &str, error: &Error) -> Failure {
+        let exit = match error {
+            Error::Server(code) => return Failure::server(verb, path, *code),
+            Error::Timeout { .. } => exit::TIMEOUT,
+            Error::ConnectionLoss { .. } | Error::SessionExpired => exit::NOT_REACHED,
+            Error::Io { .. } | Error::Closing => exit::NOT_REACHED,
+            Error::BadArgument { .. } => exit::USAGE,
+            Error::AuthFailed => exit::NO_AUTH,
+            Error::Cancelled { .. } => exit::INTERRUPTED,
+            _ => exit::FAILED,
+        };
+        let why = match error {
+            Error::SessionExpired => reasons::EXPIRED.to_owned(),
+            Error::Cancelled { maybe_executed: false } => "interrupted".to_owned(),
+            Error::Cancelled { .. } => "interrupted; the server may still apply it".to_owned(),
+            Error::BadArgument { .. } | Error::AuthFailed => error.to_string(),
+            _ => format!("{error}; check the server with zkctl health"),
+        };
+        Failure::new(exit, "").because(verb, path, &why)
+    }
+
+    /// An error code that the server returned for `verb` on `path`.
+    pub fn server(verb: &str, path: &str, code: Code) -> Failure {
+        let exit = match code {
+            Code::NO_NODE => exit::NO_NODE,
+            Code::NODE_EXISTS => exit::EXISTS,
+            Code::BAD_VERSION => exit::VERSION,
+            Code::NO_AUTH | Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => exit::NO_AUTH,
+            Code::NOT_EMPTY => exit::NOT_EMPTY,
+            Code::INVALID_ACL => exit::USAGE,
+            _ => exit::FAILED,
+        };
+        let failure = Failure { what: String::new(), exit, code: Some(code) };
+        failure.because(verb, path, &reasons::of_code(verb, path, code))
+    }
+
+    /// The same failure with another reason.
+    pub fn because(self, verb: &str, path: &str, why: &str) -> Failure {
+        let asked = format!("{verb} {path}");
+        Failure { what: format!("{}: {}", asked.trim_end(), without_errno(why)), ..self }
+    }
+
+    /// The same failure, after the name of the larger step that it belongs to.
+    pub fn within(self, step: impl std::fmt::Display) -> Failure {
+        Failure { what: format!("{step}: {}", self.what), ..self }
+    }
+
+    /// An invalid path.
+    pub fn path(path: &str, error: PathError) -> Failure {
+        Failure::usage(match error {
+            PathError::Relative => format!("{path:?} does not start with /; write /{path}"),
+            _ => format!("{path:?}: {error}; a path looks like /a/b"),
+        })
+    }
+
+    /// True if the server returned NONODE.
+    pub fn is_no_node(&self) -> bool {
+        self.code == Some(Code::NO_NODE)
+    }
+
+    /// True if the server returned NODEEXISTS.
+    pub fn is_exists(&self) -> bool {
+        self.code == Some(Code::NODE_EXISTS)
+    }
+}
+
+impl From<std::io::Error> for Failure {
+    fn from(error: std::io::Error) -> Failure {
+        match error.kind() {
+            std::io::ErrorKind::BrokenPipe => Failure::new(exit::PIPE, ""),
+            _ => Failure::new(exit::FAILED, format!("standard output: {error}")),
+        }
+    }
+}
+
+impl std::fmt::Display for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.what)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_names_the_value_and_the_remedy() {
+        let failure = Failure::of("get", "/a/b", &Error::Server(Code::NO_NODE));
+        assert_eq!(failure.exit, exit::NO_NODE);
+        assert_eq!(failure.what, "get /a/b: no such znode; see what is there: zkctl ls /a");
+        let failure = Failure::of("set", "/a", &Error::ConnectionLoss { maybe_executed: true });
+        assert_eq!(failure.exit, exit::NOT_REACHED);
+        assert!(failure.what.starts_with("set /a: "), "{failure}");
+        let failure = Failure::path("a", zk_wire::path::check("a").unwrap_err());
+        assert_eq!(failure.exit, exit::USAGE);
+    }
+
+    #[test]
+    fn a_broken_pipe_prints_nothing() {
+        let gone = Failure::from(std::io::Error::from(std::io::ErrorKind::BrokenPipe));
+        assert_eq!((gone.exit, gone.what.as_str()), (exit::PIPE, ""));
+    }
+}

@@ -1,0 +1,355 @@
+//! This machine, for the commands that set servers up on it: programs, processes, names, files.
+//!
+//! The commands run other programs through this module. It signals a process only by an id that
+//! zkctl has recorded, and only if that id still belongs to the same process.
+
+use std::fs::File;
+use std::io::Write;
+use std::net::{IpAddr, TcpListener};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::base::failure::{Failure, Result, exit};
+
+/// Pause between two polls.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// An error of a file.
+pub fn of_file(path: &Path, error: &std::io::Error) -> Failure {
+    let code = match error.kind() {
+        std::io::ErrorKind::PermissionDenied => exit::NO_AUTH,
+        _ => exit::FAILED,
+    };
+    let remedy = match error.kind() {
+        std::io::ErrorKind::PermissionDenied => "; run it as root",
+        _ => "",
+    };
+    Failure::new(code, format!("{}: {error}{remedy}", path.display()))
+}
+
+/// Reads a text.
+pub fn read(path: &Path) -> Result<String> {
+    std::fs::read_to_string(path).map_err(|error| of_file(path, &error))
+}
+
+/// Replaces a file, or the target of a link, atomically and durably. Owner and mode stay.
+pub fn write(path: &Path, text: &str) -> Result<()> {
+    write_like(path, text.as_bytes(), path)
+}
+
+/// The same for any bytes, with the owner and mode of the file `model` if that exists.
+pub fn write_like(path: &Path, bytes: &[u8], model: &Path) -> Result<()> {
+    let model = std::fs::metadata(model).ok();
+    // A link counts only if its owner owns the target too, or is root: the server's user may own
+    // the folder, and must not have root write elsewhere.
+    let owner = |meta: std::io::Result<std::fs::Metadata>| meta.ok().map(|meta| meta.uid());
+    let follows = [Some(0), owner(path.metadata())].contains(&owner(path.symlink_metadata()));
+    let target = path.canonicalize().ok().filter(|_| follows).unwrap_or_else(|| path.to_owned());
+    let fresh = with_suffix(&target, ".new");
+    remove(&fresh)?;
+    let replace = || {
+        let mode = if model.is_some() { 0o600 } else { 0o666 };
+        let mut file = File::options().write(true).create_new(true).mode(mode).open(&fresh)?;
+        if let Some(model) = &model {
+            fchown(&file, Some(model.uid()), Some(model.gid()))?;
+            file.set_permissions(model.permissions())?;
+        }
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        std::fs::rename(&fresh, &target)?;
+        match File::open(parent(&target))?.sync_all() {
+            // Some file systems cannot sync a directory.
+            Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => Ok(()),
+            synced => synced,
+        }
+    };
+    replace().map_err(|error| of_file(path, &error))
+}
+
+/// Removes a file if it exists.
+pub fn remove(path: &Path) -> Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(of_file(path, &error)),
+        _ => Ok(()),
+    }
+}
+
+/// The path of a file beside this one.
+pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    PathBuf::from(name)
+}
+
+/// The directory that holds a file.
+pub fn parent(path: &Path) -> &Path {
+    path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."))
+}
+
+/// Finds the dynamic file. Apache's server resolves a relative path against its working directory,
+/// which is usually the parent of the settings' directory.
+pub fn dynamic_file(path: &Path, folder: &Path) -> Result<Option<PathBuf>> {
+    let folder = std::path::absolute(folder).map_err(|error| of_file(folder, &error))?;
+    let above = folder.parent().unwrap_or(&folder);
+    let beside = path.file_name().map(|name| folder.join(name));
+    // `join` leaves an absolute path unchanged.
+    let places = [Some(folder.join(path)), Some(above.join(path)), beside];
+    Ok(places.into_iter().flatten().find(|place| place.is_file()))
+}
+
+/// Creates a directory and its parents.
+pub fn folder(path: &Path) -> Result<()> {
+    std::fs::create_dir_all(path).map_err(|error| of_file(path, &error))
+}
+
+/// Gives paths to a user and its group. Does nothing if the user does not exist, as on a host
+/// without the packages.
+pub fn give_to(user: &str, paths: &[&Path]) -> Result<()> {
+    let Ok(Some(user)) = nix::unistd::User::from_name(user) else { return Ok(()) };
+    for path in paths {
+        nix::unistd::chown(*path, Some(user.uid), Some(user.gid))
+            .map_err(|error| of_file(path, &error.into()))?;
+    }
+    Ok(())
+}
+
+/// The server's program: beside this one, or in the PATH.
+pub fn agent() -> Result<PathBuf> {
+    let beside = std::env::current_exe().ok().map(|path| path.with_file_name("zk-agent"));
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let places = std::env::split_paths(&path).map(|folder| folder.join("zk-agent"));
+    let found = beside.into_iter().chain(places).find(|path| path.is_file());
+    found.ok_or_else(|| {
+        let what = "zk-agent is neither beside zkctl nor in the PATH; install the package zk-agent";
+        Failure::new(exit::FAILED, what)
+    })
+}
+
+/// What a program printed, and with which code it ended.
+#[derive(Clone, Debug)]
+pub struct Ran {
+    /// The exit code; 128 plus the signal if it was killed.
+    pub code: i32,
+    /// Standard output.
+    pub out: String,
+    /// Standard error, without blanks around it.
+    pub error: String,
+}
+
+/// Runs a program to its end.
+pub fn run(command: &mut Command) -> Result<Ran> {
+    use std::os::unix::process::ExitStatusExt;
+    let name = command.get_program().to_string_lossy().into_owned();
+    let output = command.stdin(Stdio::null()).output();
+    let output = output.map_err(|error| Failure::new(exit::FAILED, format!("{name}: {error}")))?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let code = output.status.code().unwrap_or_else(|| 128 + output.status.signal().unwrap_or(0));
+    Ok(Ran { code, out: text(&output.stdout), error: text(&output.stderr).trim().to_owned() })
+}
+
+/// Runs a program that must succeed, and returns its standard output.
+pub fn must(command: &mut Command) -> Result<String> {
+    let shown = shown(command);
+    let ran = run(command)?;
+    match ran.code {
+        0 => Ok(ran.out),
+        code => {
+            let why = if ran.error.is_empty() { ran.out.trim().to_owned() } else { ran.error };
+            Err(Failure::new(exit::FAILED, format!("{shown}: exit code {code}: {why}")))
+        }
+    }
+}
+
+/// A command as it would be typed.
+fn shown(command: &Command) -> String {
+    let words = std::iter::once(command.get_program()).chain(command.get_args());
+    let words: Vec<String> = words.map(|word| word.to_string_lossy().into_owned()).collect();
+    words.join(" ")
+}
+
+/// Polls until `holds` is true. Returns false after `limit`.
+pub fn wait_for(limit: Duration, mut holds: impl FnMut() -> bool) -> bool {
+    let until = Instant::now() + limit;
+    while !holds() {
+        if Instant::now() >= until {
+            return false;
+        }
+        std::thread::sleep(PAUSE);
+    }
+    true
+}
+
+/// A process that zkctl has started, identified by its id and its start time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Process {
+    pid: i32,
+    began: String,
+}
+
+impl Process {
+    /// Starts a program that outlives this one, with its output in a file.
+    pub fn start(command: &mut Command, log: &Path) -> Result<Process> {
+        let out = std::fs::OpenOptions::new().create(true).append(true).open(log);
+        let out = out.map_err(|error| of_file(log, &error))?;
+        let error = out.try_clone().map_err(|error| of_file(log, &error))?;
+        let name = command.get_program().to_string_lossy().into_owned();
+        // Its own process group, so that Ctrl-C on the terminal does not reach it.
+        command.stdin(Stdio::null()).stdout(out).stderr(error).process_group(0);
+        let child = command.spawn();
+        let child = child.map_err(|e| Failure::new(exit::FAILED, format!("{name}: {e}")))?;
+        let pid = i32::try_from(child.id()).expect("ids of processes are positive");
+        Ok(Process { pid, began: began(pid).unwrap_or_default() })
+    }
+
+    /// Reads what [`Process::line`] wrote.
+    pub fn parse(line: &str) -> Option<Process> {
+        let (pid, began) = line.trim().split_once(' ')?;
+        Some(Process { pid: pid.parse().ok().filter(|pid| *pid > 1)?, began: began.to_owned() })
+    }
+
+    /// The line for the pid file.
+    pub fn line(&self) -> String {
+        format!("{} {}\n", self.pid, self.began)
+    }
+
+    /// Whether the process runs, and its id has not been reused.
+    pub fn runs(&self) -> bool {
+        began(self.pid).is_some_and(|began| began == self.began)
+    }
+
+    /// Sends SIGTERM, and SIGKILL after `limit`.
+    pub fn end(&self, limit: Duration) {
+        for (signal, limit) in [(Signal::SIGTERM, limit), (Signal::SIGKILL, Duration::from_secs(5))]
+        {
+            if !self.runs() {
+                return;
+            }
+            // It may have ended meanwhile.
+            let _ = kill(Pid::from_raw(self.pid), signal);
+            if wait_for(limit, || !self.runs()) {
+                return;
+            }
+        }
+    }
+}
+
+/// The start time of a process, in ticks since boot; `None` if it does not exist or is a zombie.
+fn began(pid: i32) -> Option<String> {
+    let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    // The name is in parentheses and may contain any character.
+    let (_, rest) = text.rsplit_once(')')?;
+    let mut fields = rest.split_whitespace();
+    if fields.next()? == "Z" {
+        return None;
+    }
+    fields.nth(18).map(str::to_owned)
+}
+
+/// Free loopback ports: the `wished` ones, each replaced if it is taken, and `more` others.
+pub fn free_ports(wished: &[u16], more: usize) -> Result<(Vec<u16>, Vec<u16>)> {
+    let bind = |port: u16| TcpListener::bind(("127.0.0.1", port));
+    let mut held = Vec::new();
+    let mut take = |port: u16| -> Result<u16> {
+        let listener = bind(port).or_else(|_| bind(0));
+        let listener = listener.and_then(|l| Ok((l.local_addr()?.port(), l)));
+        let (port, listener) =
+            listener.map_err(|e| Failure::new(exit::FAILED, format!("127.0.0.1: {e}")))?;
+        held.push(listener);
+        Ok(port)
+    };
+    let first = wished.iter().map(|port| take(*port)).collect::<Result<Vec<u16>>>()?;
+    let rest = (0..more).map(|_| take(0)).collect::<Result<Vec<u16>>>()?;
+    Ok((first, rest))
+}
+
+/// Whether a name or address in a list of servers is this machine.
+pub fn is_here(host: &str) -> bool {
+    if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
+        return addresses().contains(&ip);
+    }
+    let name = name().to_lowercase();
+    let host = host.to_lowercase();
+    let first = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
+    !name.is_empty() && (host == name || first(&host) == first(&name))
+}
+
+/// The addresses of this machine.
+fn addresses() -> Vec<IpAddr> {
+    let found = nix::ifaddrs::getifaddrs().into_iter().flatten();
+    let found = found.filter_map(|interface| {
+        let address = interface.address?;
+        let v4 = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
+        v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))
+    });
+    found.collect()
+}
+
+/// Asks on the terminal; without one the answer is no.
+pub fn confirmed(question: &str) -> Result<bool> {
+    Ok(matches!(answer(&format!("{question} [y/N]"))?.as_deref(), Some("y" | "Y" | "yes")))
+}
+
+/// The line that is typed after a prompt; `None` without a terminal.
+pub fn answer(prompt: &str) -> Result<Option<String>> {
+    use std::io::IsTerminal;
+    if !std::io::stdin().is_terminal() {
+        return Ok(None);
+    }
+    let mut error = std::io::stderr();
+    write!(error, "{prompt} ")?;
+    error.flush()?;
+    crate::base::interrupt::await_line()?;
+    let mut line = String::new();
+    std::io::stdin().read_line(&mut line)?;
+    Ok(Some(line.trim().to_owned()))
+}
+
+/// The name of this machine.
+pub fn name() -> String {
+    nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_is_known_again_and_ended() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("log");
+        let process = Process::start(Command::new("sleep").arg("120"), &log).unwrap();
+        let again = Process::parse(&process.line()).unwrap();
+        assert_eq!(again, process);
+        assert!(again.runs());
+        // Another process that reuses the id.
+        let other = Process { began: "1".to_owned(), ..process.clone() };
+        assert!(!other.runs());
+        other.end(Duration::ZERO);
+        assert!(process.runs());
+        again.end(Duration::from_secs(60));
+        assert!(!process.runs());
+        assert_eq!(Process::parse("1 5"), None);
+        assert_eq!(Process::parse("nonsense"), None);
+    }
+
+    #[test]
+    fn programs_tell_how_they_ended() {
+        assert_eq!(must(Command::new("echo").arg("a")).unwrap(), "a\n");
+        let failure = must(Command::new("sh").args(["-c", "echo why >&2; exit 3"])).unwrap_err();
+        assert!(failure.what.contains("exit code 3: why"), "{failure}");
+        assert!(is_here("127.0.0.1") && !is_here("192.0.2.1"));
+    }
+
+    #[test]
+    fn ports_are_not_the_same() {
+        let (first, rest) = free_ports(&[0, 0], 4).unwrap();
+        let all: std::collections::BTreeSet<u16> = first.iter().chain(&rest).copied().collect();
+        assert_eq!(all.len(), 6);
+    }
+}

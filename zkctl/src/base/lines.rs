@@ -1,0 +1,143 @@
+//! Reads the files of `import`, `multi` and `reconfig` line by line, as people save them.
+//!
+//! A byte order mark and all three kinds of line ends are accepted. Other encodings and unknown
+//! JSON fields are refused, with the number of the line.
+
+use std::io::{BufRead, Read};
+
+use serde_json::{Map, Value};
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::suggest;
+
+/// Longest line, in bytes: the largest data as base64, and its path and ACL.
+const LINE_BYTES_MAX: u64 = 400 << 20;
+
+/// How a file is named in messages.
+pub fn file_name(given: &str) -> &str {
+    if given == "-" { "standard input" } else { given }
+}
+
+/// Passes each line to `each`, trimmed, except empty lines and comments (`#`). A usage error of
+/// `each` gets the number of its line.
+pub fn each_line(mut input: impl BufRead, mut each: impl FnMut(&str) -> Result<()>) -> Result<()> {
+    let (mut bytes, mut number) = (Vec::new(), 0u64);
+    loop {
+        bytes.clear();
+        let read = input.by_ref().take(LINE_BYTES_MAX + 1).read_until(b'\n', &mut bytes);
+        if read.map_err(|error| Failure::new(exit::FAILED, error.to_string()))? == 0 {
+            return Ok(());
+        }
+        if bytes.len() as u64 > LINE_BYTES_MAX {
+            let what = format!("longer than {LINE_BYTES_MAX} bytes; write one znode per line");
+            return Err(Failure::usage(what).within(format_args!("line {}", number + 1)));
+        }
+        let text = match (number, &bytes[..]) {
+            (0, [0xef, 0xbb, 0xbf, text @ ..]) => text,
+            (0, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=255, ..] | [1..=255, 0, ..]) => {
+                return Err(Failure::usage("the text is UTF-16; save it as UTF-8"));
+            }
+            (_, text) => text,
+        };
+        let text = text.strip_suffix(b"\n").unwrap_or(text);
+        for line in text.strip_suffix(b"\r").unwrap_or(text).split(|byte| *byte == b'\r') {
+            number += 1;
+            let taken = match std::str::from_utf8(line).map(str::trim) {
+                Ok(line) if line.is_empty() || line.starts_with('#') => Ok(()),
+                Ok(line) => each(line),
+                Err(error) => Err(Failure::usage(format!(
+                    "byte {} is not UTF-8; save the file as UTF-8, and write binary data as data64",
+                    error.valid_up_to() + 1
+                ))),
+            };
+            taken.map_err(|failure| match (failure.exit, failure.code) {
+                (exit::USAGE, None) => failure.within(format_args!("line {number}")),
+                _ => failure,
+            })?;
+        }
+    }
+}
+
+/// Parses a line as a JSON object that has no other fields than `known`.
+pub fn object(line: &str, known: &[&str]) -> Result<Map<String, Value>> {
+    if line.starts_with('[') {
+        return Err(Failure::usage("a JSON array; write one object per line (jq -c '.[]')"));
+    }
+    if !line.starts_with('{') {
+        let what = r#"not a JSON object; a line looks like {"path":"/a","data":"text"}"#;
+        return Err(Failure::usage(what));
+    }
+    let object: Map<String, Value> = serde_json::from_str(line).map_err(|error| {
+        if error.is_eof() {
+            return Failure::usage("the object does not end; write it on one line (jq -c .)");
+        }
+        // The parser counts lines too, but sees only one.
+        let text = error.to_string();
+        let why = text.split(" at line ").next().unwrap_or(&text);
+        Failure::usage(format!("invalid JSON at column {}: {why}", error.column()))
+    })?;
+    match object.keys().find(|name| !known.contains(&name.as_str())) {
+        None => Ok(object),
+        Some(name) => Err(Failure::usage(match nearest(name, known) {
+            Some(near) => format!("unknown field {name:?}; did you mean {near}?"),
+            None => format!("unknown field {name:?}; the fields are {}", known.join(", ")),
+        })),
+    }
+}
+
+fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
+    let name = match name.trim().to_lowercase().as_str() {
+        "value" | "content" | "text" => "data",
+        "key" | "name" | "znode" => "path",
+        _ => name.trim(),
+    };
+    suggest::nearest(name, known.iter().copied())
+}
+
+/// The text of a field; `None` if it is missing.
+pub fn text<'a>(object: &'a Map<String, Value>, name: &str) -> Result<Option<&'a str>> {
+    match object.get(name) {
+        None => Ok(None),
+        Some(Value::String(text)) => Ok(Some(text)),
+        Some(_) => Err(Failure::usage(format!("the field {name} is no string; put it in quotes"))),
+    }
+}
+
+/// The integer of a field; `None` if it is missing.
+pub fn integer(object: &Map<String, Value>, name: &str) -> Result<Option<i64>> {
+    let wrong = || Failure::usage(format!("the field {name} is no integer; write only digits"));
+    object.get(name).map(|value| value.as_i64().ok_or_else(wrong)).transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(bytes: &[u8]) -> Result<Vec<String>> {
+        let mut found = Vec::new();
+        each_line(bytes, |line| match line {
+            "wrong" => Err(Failure::usage("no")),
+            _ => {
+                found.push(line.to_owned());
+                Ok(())
+            }
+        })?;
+        Ok(found)
+    }
+
+    #[test]
+    fn files_as_people_save_them_give_the_same_lines() {
+        for text in ["a\nb", "\u{feff}a\r\nb\r\n", "a\rb\r", " a \n\n# c\nb\n"] {
+            assert_eq!(lines(text.as_bytes()).unwrap(), ["a", "b"], "{text:?}");
+        }
+    }
+
+    #[test]
+    fn errors_name_the_line() {
+        for text in ["a\n\nwrong", "a\r\n\r\nwrong\r\n", "a\r\rwrong"] {
+            assert_eq!(lines(text.as_bytes()).unwrap_err().what, "line 3: no");
+        }
+        assert!(lines(b"a\nb\xe4").unwrap_err().what.starts_with("line 2: byte 2 is not UTF-8"));
+        assert!(lines(b"\xff\xfea\0").unwrap_err().what.contains("UTF-16"));
+    }
+}

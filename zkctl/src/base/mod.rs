@@ -1,0 +1,12 @@
+//! What every part uses: errors, interrupts, this host, and the parsing of small texts.
+
+pub mod reasons;
+pub mod failure;
+pub mod duration;
+pub mod interrupt;
+pub mod host;
+pub mod zoo_cfg;
+pub mod quoting;
+pub mod suggest;
+pub mod lines;
+pub mod job;

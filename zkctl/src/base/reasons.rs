@@ -1,0 +1,199 @@
+//! The words for what goes wrong between zkctl and a server: the cause, and the remedy.
+//!
+//! Pure. [`Conn`](crate::session::conn::Conn) collects the facts, and `tests/tests/system/zkctl/messages.rs`
+//! provokes each message.
+
+use std::io::{Error, ErrorKind};
+use std::net::IpAddr;
+
+use zk_wire::{Acl, Code};
+
+/// The default of `jute.maxbuffer`.
+pub const REQUEST_BYTES_MAX: usize = 0xfffff;
+
+/// The znode that holds the servers' own data.
+pub const SERVERS_OWN: &str = "/zookeeper";
+
+/// The schemes of ACLs that servers have without a plug-in.
+const SCHEMES: [&str; 6] = ["world", "auth", "digest", "ip", "x509", "sasl"];
+
+/// Whether a path on the server is [`SERVERS_OWN`] or below it.
+pub fn is_servers_own(path: &str) -> bool {
+    path.strip_prefix(SERVERS_OWN).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// The parent of a path; the root for the root.
+pub fn parent(path: &str) -> &str {
+    zk_wire::path::parent(path).filter(|up| !up.is_empty()).unwrap_or("/")
+}
+
+/// An error code that a server returned for an operation on `path`.
+pub fn of_code(verb: &str, path: &str, code: Code) -> String {
+    let up = parent(path);
+    let fixed = match code {
+        Code::NO_NODE if verb == "create" => {
+            return format!("its parent {up} does not exist; create -p creates parents too");
+        }
+        Code::NO_NODE => return format!("no such znode; see what is there: zkctl ls {up}"),
+        Code::BAD_VERSION => {
+            return format!("the version differs; see the current one: zkctl stat {path}");
+        }
+        Code::BAD_ARGUMENTS if is_servers_own(path) => {
+            return format!("{SERVERS_OWN} belongs to the server and cannot be changed this way");
+        }
+        Code::NODE_EXISTS => "the znode exists already; use set, or rm it first",
+        Code::NO_AUTH => "not permitted; give an identity that may do it with --auth",
+        Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => {
+            "the server requires a login: --user NAME --password-file FILE (--user NAME:PASSWORD \
+             is only for digest ACLs), or an identity of its enforce.auth.schemes"
+        }
+        Code::NOT_EMPTY => "the znode has children; rm -R deletes them too",
+        Code::NO_CHILDREN_FOR_EPHEMERALS => "its parent is ephemeral and cannot have children",
+        Code::INVALID_ACL => "the server refuses this ACL; check its schemes and ids",
+        Code::QUOTA_EXCEEDED => "a hard quota is exceeded; see zkctl quota list",
+        Code::UNIMPLEMENTED => "the server does not know this operation, or it is switched off",
+        Code::RECONFIG_DISABLED => {
+            "reconfiguration is switched off; set reconfigEnabled=true on the servers"
+        }
+        Code::RECONFIG_IN_PROGRESS => "another reconfiguration is running; try again",
+        Code::NEW_CONFIG_NO_QUORUM => "the new members would have no quorum; start them first",
+        Code::NO_WATCHER => "this session has no such watch there",
+        Code::NOT_READ_ONLY => "the server has no quorum and only reads; see zkctl health",
+        Code::THROTTLED_OP => "the server is overloaded and dropped the request; try again",
+        Code::BAD_ARGUMENTS => "the server refuses the arguments; check them with --help",
+        Code::SYSTEM_ERROR => {
+            "the server could not do it, for example because its disk is full or its memory limit \
+             is near; see zkctl health and its log"
+        }
+        code => return format!("the server refused it with {code}; see the server's log"),
+    };
+    fixed.to_owned()
+}
+
+/// A server resets a new connection.
+pub const AT_LIMIT: &str = "closes new connections at once: this host may have maxClientCnxns of \
+    them, or the port needs TLS (--ca); the server's log has the reason";
+
+/// A session has expired.
+pub const EXPIRED: &str = "the session has expired; its ephemeral znodes and watches are gone";
+
+/// A request of `bytes` that the server refused for its size.
+pub fn too_large(bytes: usize) -> String {
+    format!(
+        "{bytes} bytes are more than the server accepts (jute.maxbuffer, {REQUEST_BYTES_MAX} by \
+         default, for the whole request); send less, or raise it on all servers and clients"
+    )
+}
+
+/// A create with a TTL that the server refused with `code`.
+pub fn of_ttl(ttl_ms: i64, code: Code) -> Option<String> {
+    match code {
+        Code::BAD_ARGUMENTS => {
+            Some(format!("the TTL {ttl_ms} ms is out of range; give 1 ms or more, up to 34 years"))
+        }
+        Code::UNIMPLEMENTED => {
+            Some("TTLs are switched off; set extendedTypesEnabled=true on all servers".to_owned())
+        }
+        _ => None,
+    }
+}
+
+/// The chroot of the servers does not exist.
+pub fn no_chroot(servers: &str, chroot: &str) -> String {
+    let hosts = servers.split('/').next().unwrap_or(servers);
+    format!("the chroot {chroot} does not exist; create it: zkctl -s {hosts} create -p {chroot}")
+}
+
+/// An operation was not permitted. `guard` is the znode whose ACL decides, `acl` that ACL as text
+/// if this session may read it, and `users` are the identities that were given.
+pub fn not_permitted(guard: &str, acl: Option<&str>, users: &[String]) -> String {
+    let by = match acl {
+        Some(acl) => format!("not permitted by the ACL of {guard} ({acl})"),
+        None => format!("not permitted by the ACL of {guard}"),
+    };
+    match users {
+        [] => format!("{by}; give an identity, such as --auth digest:USER:PASSWORD"),
+        _ => format!("{by} for {}; check the password, or use another --auth", users.join(", ")),
+    }
+}
+
+/// Why a server refused an ACL, if one of its entries shows that.
+pub fn of_acl(acl: &[Acl]) -> Option<String> {
+    let is_address = |id: &str| {
+        let (address, bits) = id.split_once('/').unwrap_or((id, "0"));
+        let widest = |ip: IpAddr| if ip.is_ipv4() { 32 } else { 128 };
+        address.parse().is_ok_and(|ip| bits.parse::<u8>().is_ok_and(|bits| bits <= widest(ip)))
+    };
+    let wrong = acl.iter().find_map(|entry| match (entry.id.scheme(), entry.id.id()) {
+        (scheme, _) if !SCHEMES.contains(&scheme) => {
+            Some(format!("the server has no scheme {scheme:?}; use {}", SCHEMES.join(", ")))
+        }
+        ("world", id) if id != "anyone" => {
+            Some(format!("the scheme world has no id {id:?}; write world:anyone"))
+        }
+        ("ip", id) if !is_address(id) => {
+            Some(format!("{id:?} is not an IP address; write 10.0.0.1, or 10.0.0.0/8"))
+        }
+        _ => None,
+    });
+    wrong.or_else(|| {
+        let what = "auth:: means the identities of this session, and it has none; add --auth";
+        acl.iter().any(|entry| entry.id.scheme() == "auth").then(|| what.to_owned())
+    })
+}
+
+/// A server refused an identity. The scheme is shown, never the credentials.
+pub fn of_identity(scheme: &str) -> String {
+    match scheme {
+        "digest" => "the server refuses it; write --auth digest:USER:PASSWORD".to_owned(),
+        _ if SCHEMES.contains(&scheme) => "the server refuses this identity".to_owned(),
+        _ => format!("the server has no such scheme; for a user write digest:{scheme}:PASSWORD"),
+    }
+}
+
+/// The usual mistakes in a list of servers.
+pub fn of_list(servers: &str) -> Option<String> {
+    if let Some((scheme, rest)) = servers.split_once("://") {
+        return Some(format!("leave out {scheme}://, and write {}", rest.trim_end_matches('/')));
+    }
+    let hosts = servers.split('/').next().unwrap_or(servers);
+    let is_several = |part: &str| part.trim().contains([' ', '\t', ';']);
+    hosts.split(',').any(is_several).then(|| "separate servers by commas: a:2181,b:2181".to_owned())
+}
+
+/// Why a connection to `server` was not made.
+pub fn of_connect(server: &str, error: &Error) -> String {
+    match error.kind() {
+        ErrorKind::ConnectionRefused => format!("nothing listens on {server}"),
+        ErrorKind::TimedOut | ErrorKind::WouldBlock => format!("{server} does not answer"),
+        _ if error.raw_os_error().is_none() => format!("{server}: {error}"),
+        _ => format!("{server}: {}", error.to_string().to_lowercase()),
+    }
+}
+
+/// The remedy when no server is reached; `option` names where the servers were given.
+pub fn other_servers(option: &str) -> String {
+    format!(
+        "check that a server runs (systemctl status zk-agent; zkctl demo up starts one), or name \
+         another with {option}"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_zookeeper_and_its_descendants_belong_to_the_servers() {
+        assert!(is_servers_own("/zookeeper") && is_servers_own("/zookeeper/quota"));
+        assert!(!is_servers_own("/zookeepers") && !is_servers_own("/a/zookeeper"));
+    }
+
+    #[test]
+    fn right_lists_and_acls_get_no_remark() {
+        assert_eq!(of_list("a:1, b:2/with blank;"), None);
+        let acl = ["10.0.0.0/8", "::1/128"].map(|id| Acl::new(1, "ip", id));
+        assert_eq!(of_acl(&acl), None);
+        assert!(of_acl(&[Acl::new(1, "ip", "10.0.0.0/33")]).is_some());
+    }
+}

@@ -1,0 +1,535 @@
+//! The command line: global options and the table of commands.
+//!
+//! Help, completions, the man page and the shell's commands are all generated from this table.
+
+use clap::{Parser, Subcommand};
+
+use crate::base::duration;
+use crate::base::failure::{EXIT_CODES, Failure, Result};
+use crate::commands::{
+    acl, backup, bench, cluster, config, context, create, debug, demo, diff, du, edit, elect,
+    ephemerals, export, find, get, health, import, lock, log_level, ls, migrate, multi, quota,
+    reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui, wait, watch,
+    word,
+};
+use crate::output::printer::Output;
+use crate::session::conn::{SERVERS, Target};
+use crate::session::secure::{Secure, WITH_VALUE};
+use crate::tree::{copy, znode};
+
+/// The command line for ZooKeeper servers.
+#[derive(Clone, Debug, Parser)]
+#[command(name = "zkctl", version, about, after_help = EXIT_CODES, max_term_width = 100)]
+pub struct Cli {
+    #[command(flatten)]
+    pub globals: Globals,
+    #[command(subcommand)]
+    pub command: Option<Command>,
+}
+
+/// The shell runs these commands in one session. Paths may be relative.
+#[derive(Clone, Debug, Parser)]
+#[command(name = "", no_binary_name = true, disable_version_flag = true, max_term_width = 100)]
+pub struct Line {
+    /// Output format: table, plain or json
+    #[arg(short = 'o', long, value_enum, global = true, hide_possible_values = true)]
+    pub output: Option<Output>,
+    /// Time limit for the command
+    #[arg(long, value_name = "DURATION", global = true, value_parser = duration::seconds)]
+    pub timeout: Option<f64>,
+    /// The admin port, for the commands that use it
+    #[arg(long, value_name = "ADDRESS", global = true)]
+    pub admin: Option<String>,
+    #[command(subcommand)]
+    pub command: Command,
+}
+
+/// Whose commands and output to use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Format {
+    /// Those of zkctl.
+    Zkctl,
+    /// Those of Apache's zkCli.sh, byte for byte.
+    Zkcli,
+}
+
+/// The global options.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Globals {
+    /// The servers: host:port,...; after the command, only the long form works
+    #[arg(
+        short = 's',
+        long = "servers",
+        alias = "server",
+        env = "ZKCTL_SERVERS",
+        default_value = SERVERS,
+        value_name = "SERVERS"
+    )]
+    pub servers: String,
+    /// Use the servers and credentials of this context; see zkctl help context
+    #[arg(long, value_name = "NAME", env = "ZKCTL_CONTEXT")]
+    pub context: Option<String>,
+    /// The admin port of the context, or else of `ZKCTL_ADMIN`.
+    #[arg(skip)]
+    pub usual_admin: Option<String>,
+    /// Output format: table (default on a terminal), plain (default otherwise) or json
+    #[arg(short = 'o', long, value_enum, global = true, hide_possible_values = true)]
+    pub output: Option<Output>,
+    /// Time limit for the command, or for each request of one on a subtree, such as 5 (seconds), 500ms or 2m; for lock and elect, the wait for their turn. These two, watch and wait have none by default
+    #[arg(long, value_name = "DURATION", global = true, value_parser = duration::seconds)]
+    pub timeout: Option<f64>,
+    /// The admin port, for the commands that use it: host:port, a URL or a socket's path
+    // clap does not read the variable, because health must ignore it.
+    #[arg(long, value_name = "ADDRESS", global = true)]
+    pub admin: Option<String>,
+    /// The session timeout to request; a bare number means milliseconds
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = session_timeout)]
+    pub session_timeout: i32,
+    /// An identity, such as digest:user:password; digest:@FILE reads user:password from a file,
+    /// which keeps it out of the process list
+    #[arg(long, value_name = "SCHEME:AUTH", env = "ZKCTL_AUTH", hide_env_values = true)]
+    pub auth: Vec<String>,
+    #[command(flatten)]
+    pub secure: Secure,
+    /// zkcli: use the commands and output of Apache's zkCli.sh
+    #[arg(
+        long,
+        value_enum,
+        default_value = "zkctl",
+        value_name = "PROGRAM",
+        hide_possible_values = true
+    )]
+    pub format: Format,
+}
+
+/// Seconds that a call may take when no limit was given.
+const CALL_SECONDS: f64 = 10.0;
+
+/// Longest limit, in seconds: a year.
+const LIMIT_SECONDS_MAX: f64 = 31_536_000.0;
+
+/// A limit as a duration.
+pub fn limit(seconds: Option<f64>) -> Result<Option<std::time::Duration>> {
+    match seconds {
+        Some(s) if !(0.0..=LIMIT_SECONDS_MAX).contains(&s) => {
+            let what = format!("--timeout {s}: give seconds from 0 to {LIMIT_SECONDS_MAX}");
+            Err(Failure::usage(what))
+        }
+        seconds => Ok(seconds.map(std::time::Duration::from_secs_f64)),
+    }
+}
+
+fn session_timeout(text: &str) -> std::result::Result<i32, String> {
+    let ms = i32::try_from(duration::millis(text)?).ok().filter(|ms| *ms > 0);
+    ms.ok_or_else(|| "give a duration from 1ms to 24d".to_owned())
+}
+
+impl Globals {
+    /// The settings for opening sessions.
+    pub fn target(&self) -> Result<Target> {
+        let (tls, sasl) = self.secure.open()?;
+        let mut auth: Vec<_> =
+            self.auth.iter().map(|text| identity(text)).collect::<Result<_>>()?;
+        auth.extend(self.secure.login().map(|login| ("digest".to_owned(), login.into())));
+        Ok(Target { auth, tls, sasl, ..self.anonymous_target() })
+    }
+
+    /// The same without credentials, for which no file is read.
+    pub fn anonymous_target(&self) -> Target {
+        let seconds = self.timeout.unwrap_or(CALL_SECONDS).clamp(0.001, LIMIT_SECONDS_MAX);
+        Target {
+            // An empty variable counts as unset.
+            servers: match self.servers.trim() {
+                "" => SERVERS.to_owned(),
+                servers => servers.to_owned(),
+            },
+            session_timeout_ms: self.session_timeout,
+            call_timeout_ms: (seconds * 1000.0) as u64,
+            auth: Vec::new(),
+            tls: None,
+            sasl: None,
+        }
+    }
+}
+
+/// Parses `scheme:auth` or `scheme:@FILE`. Errors never repeat the text: it may be a password.
+fn identity(text: &str) -> Result<(String, Vec<u8>)> {
+    let Some((scheme, proof)) = text.split_once(':') else {
+        return Err(Failure::usage("--auth: expected scheme:auth, such as digest:user:password"));
+    };
+    let proof = match proof.strip_prefix('@') {
+        None => proof.as_bytes().to_vec(),
+        Some(file) => {
+            let mut bytes = znode::read_file(file)?;
+            while bytes.last().is_some_and(|byte| matches!(byte, b'\n' | b'\r')) {
+                bytes.pop();
+            }
+            bytes
+        }
+    };
+    Ok((scheme.to_owned(), proof))
+}
+
+/// The commands. Those of zkCli.sh keep its names and options, even where zkctl has its own form.
+#[derive(Clone, Debug, Subcommand)]
+pub enum Command {
+    /// List the children of a znode
+    Ls(ls::Ls),
+    /// Show a subtree
+    Tree(tree::Tree),
+    /// Find znodes by name, data, kind or size
+    Find(find::Find),
+    /// Print the data of a znode
+    #[command(alias = "cat")]
+    Get(get::Get),
+    /// Set the data of a znode
+    #[command(alias = "put")]
+    Set(set::Set),
+    /// Create a znode
+    #[command(aliases = ["mkdir", "touch"])]
+    Create(create::Create),
+    /// Change the data of a znode in $VISUAL or $EDITOR
+    Edit(edit::Edit),
+    /// Delete znodes; with -R also their descendants
+    #[command(alias = "del")]
+    Rm(rm::Rm),
+    /// Print the stat of a znode
+    #[command(alias = "exists")]
+    Stat(stat::StatOf),
+    /// Show and set ACLs
+    #[command(subcommand)]
+    Acl(acl::AclCommand),
+    /// Show and set quotas
+    #[command(subcommand)]
+    Quota(quota::QuotaCommand),
+    /// Follow changes below a znode
+    Watch(watch::Watch),
+    /// Wait until a znode exists, is gone or has given data; or for a quorum
+    Wait(wait::Wait),
+    /// Run the writes of a file in one transaction
+    Multi(multi::Multi),
+    /// Write a subtree as JSON lines
+    Export(export::Export),
+    /// Create the znodes of an export
+    Import(import::Import),
+    /// Copy a subtree, also to other servers
+    Cp(copy::Copy),
+    /// Move a subtree, also to other servers
+    Mv(copy::Copy),
+    /// Compare two subtrees, also of other servers
+    Diff(diff::Diff),
+    /// Add up the znodes and bytes of subtrees
+    Du(du::Du),
+    /// List connected sessions
+    Sessions(sessions::Sessions),
+    /// List ephemerals with their sessions
+    Ephemerals(ephemerals::Ephemerals),
+    /// Run a command while holding a lock
+    Lock(lock::Lock),
+    /// Run a command while being the elected leader
+    Elect(elect::Elect),
+    /// Check the health of each server
+    #[command(aliases = ["ping", "status"])]
+    Health(health::Health),
+    /// Check that the ensemble keeps its quorum without a server
+    SafeToStop(safe_to_stop::SafeToStop),
+    /// Set up, change and recover an ensemble
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
+    /// Run an ensemble on this machine, to try things
+    #[command(subcommand)]
+    Demo(demo::DemoCommand),
+    /// Migrate this machine's server from Apache ZooKeeper, or back
+    #[command(subcommand)]
+    Migrate(migrate::MigrateCommand),
+    /// Create and check TLS certificates, and enable TLS
+    #[command(subcommand)]
+    Tls(tls::TlsCommand),
+    /// List the members of the ensemble
+    Members,
+    /// Change the members of the ensemble
+    Reconfig(reconfig::Reconfig),
+    /// Print the configuration of the ensemble
+    Config(config::Config),
+    /// Show the load of the servers, busy paths and clients, or slow requests
+    Top(top::Top),
+    /// Browse the tree, the sessions and the ensemble on a full screen
+    Ui(ui::Ui),
+    /// Show or change the log level of running servers
+    LogLevel(log_level::LogLevel),
+    /// Collect what a report of a problem needs
+    #[command(subcommand)]
+    Debug(debug::DebugCommand),
+    /// Save all data of a running server or ensemble into a file
+    Backup(backup::Backup),
+    /// Replace all data of a standalone server by a backup
+    Restore(restore::Restore),
+    /// Measure throughput and latency
+    Bench(bench::Bench),
+    /// Send a four-letter word
+    Word(word::Word),
+    /// Print the servers' statistics: word srvr
+    #[command(alias = "info")]
+    Srvr,
+    /// Wait until the server has caught up with the leader
+    Sync(stat::StatOf),
+    /// Print the identities of the session
+    Whoami,
+    /// Keep the servers and credentials of ensembles under names
+    #[command(subcommand)]
+    Context(context::ContextCommand),
+    /// Print the version
+    Version,
+    /// Print completions for a shell
+    Completions(Completions),
+    /// Print the man page
+    Man,
+    /// Start the interactive shell
+    Shell,
+    /// Delete a znode without children
+    Delete(rm::Delete),
+    /// Delete a znode and its descendants, without confirmation
+    Deleteall(stat::StatOf),
+    /// Print the ACL of a znode: acl get
+    #[command(name = "getAcl")]
+    GetAcl(acl::GetAcl),
+    /// Set the ACL of a znode: acl set
+    #[command(name = "setAcl")]
+    SetAcl(acl::SetAcl),
+    /// Limit a subtree: quota set
+    Setquota(quota::SetQuota),
+    /// Print limits and usage: quota list
+    Listquota(quota::ListQuota),
+    /// Remove limits: quota del
+    Delquota(quota::DelQuota),
+    /// List this session's ephemerals
+    #[command(name = "getEphemerals")]
+    GetEphemerals(OptionalPath),
+    /// Print the number of descendants of a znode
+    #[command(name = "getAllChildrenNumber")]
+    GetAllChildrenNumber(stat::StatOf),
+    /// Add an identity to the session
+    Addauth(acl::AddAuth),
+    /// Set a persistent watch; the shell prints its events
+    #[command(name = "addWatch")]
+    AddWatch(watch::AddWatch),
+    /// Remove watches of the session
+    Removewatches(watch::RemoveWatches),
+    /// Close the session; the next command of the shell opens a new one
+    Close,
+    /// Connect to other servers (shell)
+    Connect(Connect),
+    /// Change the working znode, where relative paths start (shell)
+    Cd(OptionalPath),
+    /// Print the working znode (shell)
+    Pwd,
+    /// Run the commands of a file, up to the first one that fails (shell)
+    #[command(alias = "run")]
+    Source(Script),
+    /// Print the recent commands (shell)
+    History,
+    /// Repeat a command from the history (shell)
+    Redo(Redo),
+    /// Turn the printing of watch events on or off (shell)
+    Printwatches(Switch),
+    /// Leave the shell
+    #[command(alias = "exit")]
+    Quit,
+}
+
+/// Prints completions for a shell.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Completions {
+    /// bash, zsh, fish, elvish or powershell
+    #[arg(value_enum)]
+    pub shell: clap_complete::Shell,
+}
+
+/// A path that may be left out.
+#[derive(Clone, Debug, clap::Args)]
+pub struct OptionalPath {
+    /// The znode
+    #[arg(default_value = "/")]
+    pub path: String,
+}
+
+/// Where to connect.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Connect {
+    /// host:port,... (default: the current servers)
+    pub servers: Option<String>,
+}
+
+/// A file of commands.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Script {
+    /// The file, with one command per line
+    pub file: String,
+}
+
+/// A line of the history.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Redo {
+    /// Its number in the history
+    pub number: usize,
+}
+
+/// On or off.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Switch {
+    /// on or off; omit it to print the current setting
+    #[arg(value_parser = ["on", "off"])]
+    pub to: Option<String>,
+}
+
+/// Converts the long options that zkCli.sh writes with one dash.
+pub fn double_dash(words: Vec<String>) -> Vec<String> {
+    let of_reconfig = words.iter().any(|word| word == "reconfig");
+    words
+        .into_iter()
+        .map(|word| match word.as_str() {
+            "-add" | "-remove" | "-members" | "-file" if of_reconfig => format!("-{word}"),
+            _ => word,
+        })
+        .collect()
+}
+
+/// The arguments that are zkCli's own.
+pub struct OfZkcli {
+    /// The command.
+    pub words: Vec<String>,
+    /// The program is called `zkCli.sh`, and takes the settings of Java's client.
+    pub by_name: bool,
+    /// The file of `-client-configuration`.
+    pub configuration: Option<std::path::PathBuf>,
+}
+
+/// In zkCli mode, splits the arguments into zkctl's options and zkCli's command, which clap must
+/// not parse. When the program is called `zkCli.sh`, zkCli's connection options are accepted too.
+pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, OfZkcli)> {
+    let program = words.first()?;
+    let by_name = program.rsplit('/').next().is_some_and(|name| name.starts_with("zkCli"));
+    let (mut wanted, mut configuration) = (by_name, None);
+    let mut ours = vec![program.clone()];
+    let mut words = words[1..].iter();
+    while let Some(word) = words.as_slice().first() {
+        let (name, inline) = match word.split_once('=') {
+            Some((name, value)) if name.starts_with("--") => (name, Some(value)),
+            _ => (word.as_str(), None),
+        };
+        let name = match name {
+            "-server" => "--servers",
+            "-timeout" if by_name => "--session-timeout",
+            // zkctl always waits for the connection, and a read-only server shows by its errors.
+            "-r" | "-waitforconnection" if by_name => {
+                words.next();
+                continue;
+            }
+            "-client-configuration" if by_name => {
+                // Without a value there is no such file.
+                configuration = Some(words.nth(1).cloned().unwrap_or_default().into());
+                continue;
+            }
+            name => name,
+        };
+        if !name.starts_with('-') {
+            break;
+        }
+        words.next();
+        let has_value = matches!(
+            name,
+            "-s" | "--servers"
+                | "--server"
+                | "-o"
+                | "--output"
+                | "--timeout"
+                | "--session-timeout"
+                | "--auth"
+                | "--admin"
+                | "--context"
+                | "--format"
+        ) || WITH_VALUE.contains(&name);
+        ours.push(name.to_owned());
+        let value = match (inline, has_value) {
+            (Some(value), _) => Some(value.to_owned()),
+            (None, true) => words.next().cloned(),
+            (None, false) => None,
+        };
+        wanted |= name == "--format" && value.as_deref() == Some("zkcli");
+        ours.extend(value);
+    }
+    wanted.then(|| (ours, OfZkcli { words: words.cloned().collect(), by_name, configuration }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::CommandFactory;
+
+    fn parse(words: &[&str]) -> std::result::Result<Cli, clap::Error> {
+        Cli::try_parse_from([&["zkctl"], words].concat())
+    }
+
+    #[test]
+    fn the_table_contradicts_itself_nowhere() {
+        Cli::command().debug_assert();
+        Line::command().debug_assert();
+    }
+
+    #[test]
+    fn calls_are_understood() {
+        let cli = parse(&["-s", "h:1", "get", "/a", "-o", "json"]).unwrap();
+        assert_eq!((cli.globals.servers.as_str(), cli.globals.output), ("h:1", Some(Output::Json)));
+        let Some(Command::Set(set)) = parse(&["set", "/a", "-v", "3", "--", "-x"]).unwrap().command
+        else {
+            panic!("no set")
+        };
+        assert_eq!((set.version, set.data.data.as_deref()), (3, Some("-x")));
+        assert!(parse(&[]).unwrap().command.is_none());
+        assert!(parse(&["lock", "/a", "--", "true", "-x"]).is_ok());
+    }
+
+    #[test]
+    fn wrong_calls_are_refused() {
+        for words in [
+            &["get"][..],
+            &["fly", "/a"],
+            &["get", "/a", "--output", "xml"],
+            &["create", "/a", "-e", "-c"],
+            &["lock", "/a"],
+            &["bench", "read", "--rate", "-1"],
+        ] {
+            assert!(parse(words).is_err(), "{words:?}");
+        }
+    }
+
+    #[test]
+    fn identities_are_not_repeated_in_errors() {
+        assert_eq!(identity("digest:a:b").unwrap(), ("digest".to_owned(), b"a:b".to_vec()));
+        assert!(!identity("secret").unwrap_err().what.contains("secret"));
+    }
+
+    #[test]
+    fn commands_of_zkcli_are_left_alone() {
+        let of = |line: &str| {
+            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            split_zkcli(&words).map(|(ours, theirs)| (ours, theirs.words))
+        };
+        let (ours, theirs) = of("zkctl -s h:1 --format zkcli get -s /a").unwrap();
+        assert_eq!(ours, ["zkctl", "-s", "h:1", "--format", "zkcli"]);
+        assert_eq!(theirs, ["get", "-s", "/a"]);
+        let (ours, theirs) = of("/bin/zkCli.sh -server h:1 -r ls -R /").unwrap();
+        assert_eq!(ours, ["/bin/zkCli.sh", "--servers", "h:1"]);
+        assert_eq!(theirs, ["ls", "-R", "/"]);
+        assert!(of("zkctl --format=zkcli").is_some());
+        assert!(of("zkctl -s h:1 get /a --format zkcli").is_none());
+    }
+
+    #[test]
+    fn options_of_zkcli_are_taken() {
+        let words = ["reconfig", "-add", "x"].map(str::to_owned).to_vec();
+        assert_eq!(double_dash(words), ["reconfig", "--add", "x"]);
+        let words = ["set", "/a", "-add"].map(str::to_owned).to_vec();
+        assert_eq!(double_dash(words)[2], "-add");
+    }
+}

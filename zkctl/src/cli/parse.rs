@@ -1,0 +1,249 @@
+//! From the words of a command line, or of a line of the shell, to a command.
+//!
+//! Moves global options before the command, adds the options of a context, and words clap's errors
+//! like zkctl's own. The first of these decides on the servers: `--context` (with `-s`, which then
+//! replaces only the context's servers), `-s`, the variables, the current context, the default.
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches};
+
+use crate::base::failure::{Failure, Result};
+use crate::base::suggest::nearest;
+use crate::cli::args::{Cli, Command, Line, double_dash};
+use crate::cli::help;
+use crate::commands::context::{self, ContextCommand, Options};
+
+/// The meaning of valid words.
+pub enum Parsed<T> {
+    /// A command.
+    Run(T),
+    /// The help or the version, for standard output.
+    Text(String),
+}
+
+/// Parses the arguments of the process, the first of which is the program's name.
+pub fn of_process(words: Vec<String>) -> Result<Parsed<Cli>> {
+    let mut table = help::grouped(Cli::command(), "zkctl [OPTIONS] [COMMAND]");
+    let mut words = double_dash(words);
+    let program: Vec<String> = words.drain(..words.len().min(1)).collect();
+    let (words, path) = hoisted(&table, words);
+    let mut parse = |added: Vec<String>| {
+        let matches = table.try_get_matches_from_mut([&program[..], &added, &words].concat());
+        let parsed = matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
+        parsed.map_err(|error| explained(&table, &path, &error))
+    };
+    let (mut cli, matches) = match parse(Vec::new()) {
+        Ok(parsed) => parsed,
+        Err(text) => return text.map(Parsed::Text),
+    };
+    let given = given(&matches);
+    if let Some(Command::Context(ContextCommand::Set(set))) = &mut cli.command {
+        set.options = given.clone();
+    }
+    let Some((name, mut options)) = context(&cli, &matches)? else {
+        cli.globals.context = None;
+        cli.globals.usual_admin = std::env::var("ZKCTL_ADMIN").ok();
+        return Ok(Parsed::Run(cli));
+    };
+    // As an option, the admin port would change what health checks.
+    let admin = options.iter().position(|(key, _)| key == "admin").map(|at| options.remove(at).1);
+    options.retain(|(key, _)| !given.iter().any(|(given, _)| given == key));
+    let added = options.iter().filter_map(|(key, value)| context::word(key, value));
+    let mut cli = match parse(added.collect()) {
+        Ok((cli, _)) => cli,
+        Err(Ok(text)) => return Ok(Parsed::Text(text)),
+        Err(Err(failure)) => return Err(Failure::usage(format!("context {name}: {failure}"))),
+    };
+    (cli.globals.context, cli.globals.usual_admin) = (Some(name), admin);
+    Ok(Parsed::Run(cli))
+}
+
+/// Parses a line of the shell.
+pub fn of_shell(words: Vec<String>) -> Result<Parsed<Line>> {
+    let mut table = help::grouped(Line::command(), "COMMAND [OPTIONS]");
+    let (words, path) = hoisted(&table, double_dash(words));
+    let matches = table.try_get_matches_from_mut(words);
+    match matches.and_then(|matches| Line::from_arg_matches(&matches)) {
+        Ok(line) => Ok(Parsed::Run(line)),
+        Err(error) => explained(&table, &path, &error).map(Parsed::Text),
+    }
+}
+
+/// The options on the command line that a context can hold.
+fn given(matches: &ArgMatches) -> Options {
+    let mut options = Options::new();
+    for (key, _) in context::KEYS {
+        let id = key.replace('-', "_");
+        if matches.value_source(&id) == Some(ValueSource::CommandLine) {
+            let values = matches.get_raw(&id).into_iter().flatten();
+            options.extend(values.map(|value| (key.into(), value.to_string_lossy().into())));
+        }
+    }
+    options
+}
+
+/// The context of a command, if it has one.
+fn context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Options)>> {
+    use Command::{Completions, Context, Demo, Man, Version};
+    use ValueSource::{CommandLine, EnvVariable};
+    if matches!(cli.command, Some(Completions(_) | Context(_) | Demo(_) | Man | Version)) {
+        return Ok(None);
+    }
+    let name = cli.globals.context.as_deref();
+    // An empty variable counts as unset.
+    let source = |id: &str, value: &str| {
+        matches.value_source(id).filter(|source| *source == CommandLine || !value.trim().is_empty())
+    };
+    match (source("context", name.unwrap_or_default()), source("servers", &cli.globals.servers)) {
+        (Some(CommandLine), _) => context::chosen(name),
+        (_, Some(CommandLine)) => Ok(None),
+        (Some(EnvVariable), Some(EnvVariable)) => Err(Failure::usage(
+            "both ZKCTL_CONTEXT and ZKCTL_SERVERS are set; unset one, or give --context or -s",
+        )),
+        (Some(EnvVariable), _) => context::chosen(name),
+        (_, Some(EnvVariable)) => Ok(None),
+        _ => context::chosen(None),
+    }
+}
+
+/// The option of a command that a word such as `--name` or `-n` means.
+fn option<'a>(command: &'a clap::Command, word: &str) -> Option<&'a Arg> {
+    command.get_arguments().find(|arg| match word.strip_prefix("--") {
+        Some(name) => {
+            arg.get_long() == Some(name) || arg.get_all_aliases().is_some_and(|a| a.contains(&name))
+        }
+        None => arg.get_short().is_some_and(|short| word == format!("-{short}")),
+    })
+}
+
+/// Moves long global options before the command, unless the command has its own of that name.
+/// Also returns the names of the command and its subcommand.
+///
+/// clap's own global options cannot do this: `-s` has other meanings after `get` and `create`.
+fn hoisted(table: &clap::Command, words: Vec<String>) -> (Vec<String>, Vec<String>) {
+    let (mut front, mut rest, mut path) = (Vec::new(), Vec::new(), Vec::new());
+    let mut command = table;
+    let mut words = words.into_iter().peekable();
+    while let Some(word) = words.next_if(|word| word != "--") {
+        let word = if word == "-server" { "--servers".to_owned() } else { word };
+        if !word.starts_with('-') {
+            let below = command.find_subcommand(&word);
+            rest.push(word);
+            match below {
+                Some(below) => command = below,
+                None if command.has_subcommands() => break,
+                None => continue,
+            }
+            path.push(command.get_name().to_owned());
+            continue;
+        }
+        let name = word.split('=').next().unwrap_or(&word);
+        let (own, global) = (option(command, name), option(table, name));
+        let moves = own.is_none()
+            && name.starts_with("--")
+            && global.is_some_and(|arg| !arg.is_global_set());
+        let needs_value =
+            name == word && own.or(global).is_some_and(|arg| arg.get_action().takes_values());
+        let value = words.next_if(|next| needs_value && (next == "-" || !next.starts_with('-')));
+        if moves && needs_value && value.is_none() {
+            // In front, the option would take the command as its value.
+            return (vec![word], Vec::new());
+        }
+        let to = if moves { &mut front } else { &mut rest };
+        to.extend(std::iter::once(word).chain(value));
+    }
+    (front.into_iter().chain(rest).chain(words).collect(), path)
+}
+
+/// The text of a help that was asked for, or the failure. `path` leads to the command.
+fn explained(table: &clap::Command, path: &[String], error: &clap::Error) -> Result<String> {
+    let text = error.to_string();
+    if !error.use_stderr() {
+        return Ok(text);
+    }
+    let command =
+        path.iter().fold(table, |above, name| above.find_subcommand(name).unwrap_or(above));
+    let named = |kind| match error.get(kind) {
+        Some(ContextValue::String(word)) => word.as_str(),
+        _ => "",
+    };
+    let is_shell = table.get_name().is_empty();
+    let help = [if is_shell { "help" } else { "zkctl help" }.to_owned()];
+    let help = [&help[..], path].concat().join(" ");
+    let word = named(ContextKind::InvalidArg);
+    let is_unknown = error.kind() == ErrorKind::UnknownArgument;
+    Err(Failure::usage(match error.kind() {
+        ErrorKind::InvalidSubcommand => {
+            let typed = named(ContextKind::InvalidSubcommand);
+            let names = command.get_subcommands().map(clap::Command::get_name);
+            let aliases = command.get_subcommands().flat_map(clap::Command::get_all_aliases);
+            let near =
+                nearest(typed, names.chain(aliases)).and_then(|n| command.find_subcommand(n));
+            match near {
+                Some(near) => {
+                    format!("unknown command '{typed}'; did you mean {}?", near.get_name())
+                }
+                None => format!("unknown command '{typed}'; see {help}"),
+            }
+        }
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            format!("{}: a command is missing\n\n{}", path.join(" "), text.trim_end())
+        }
+        _ if is_unknown && is_shell && option(&Cli::command(), word).is_some() => {
+            format!("{word} is given when the shell starts; see also connect and addauth")
+        }
+        _ if is_unknown && word == "-s" => "after the command, write --servers for -s".to_owned(),
+        _ => reworded(&text, command, &help),
+    }))
+}
+
+/// clap's message with its tips and usage line, but without advice that does not apply.
+fn reworded(text: &str, command: &clap::Command, help: &str) -> String {
+    let text = text.strip_prefix("error: ").unwrap_or(text);
+    let text = text.replace("invalid digit found in string", "give a whole number");
+    // Only data and commands may begin with a dash.
+    let has_data = command.get_positionals().any(|arg| arg.get_id() == "data" || arg.is_last_set());
+    let applies = |line: &&str| {
+        !line.is_empty() && !line.starts_with("For more") && (has_data || !line.contains("'-- "))
+    };
+    let lines: Vec<&str> = text.lines().filter(applies).collect();
+    format!("{}\nSee {help}", lines.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn words(line: &str) -> Vec<String> {
+        line.split(' ').map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn global_options_move_before_the_command() {
+        for (line, moved) in [
+            ("get -s /a --servers h --tls", "--servers h --tls get -s /a"),
+            ("-server h ls", "--servers h ls"),
+            (
+                "-o json acl get --auth=a:b /a -server h",
+                "--auth=a:b --servers h -o json acl get /a",
+            ),
+            ("-s ls put /a x --context c", "--context c -s ls put /a x"),
+            ("ls --servers", "--servers"),
+        ] {
+            assert_eq!(hoisted(&Cli::command(), words(line)).0, words(moved), "{line}");
+        }
+        for line in ["demo up --servers 5", "tls check f --ca c", "lock /a -- x --user u -server"] {
+            assert_eq!(hoisted(&Cli::command(), words(line)).0, words(line));
+        }
+    }
+
+    #[test]
+    fn each_key_of_a_context_is_a_global_option() {
+        let table = Cli::command();
+        for (key, _) in context::KEYS {
+            let arg = option(&table, &format!("--{key}")).expect(key);
+            assert_eq!(*arg.get_id(), key.replace('-', "_"));
+        }
+    }
+}

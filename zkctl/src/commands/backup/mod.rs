@@ -1,0 +1,118 @@
+//! backup: saves a server's whole state as one file, through its admin port.
+
+pub mod checked;
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufWriter, IsTerminal};
+use std::os::fd::AsFd;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+
+use super::backup::checked::Checked;
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host::of_file;
+use crate::base::interrupt;
+use crate::ensemble::admin::client::Client;
+use crate::session::context::Context;
+
+/// How long a server may be silent without `--timeout`: it first writes or loads all its data.
+const SILENCE_MAX: Duration = Duration::from_secs(600);
+
+/// Saves all data of a running server or ensemble.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Backup {
+    /// The file to write, which must not exist, or - for standard output
+    pub file: PathBuf,
+}
+
+pub fn clients(ctx: &mut Context<'_>) -> Result<Vec<Client>> {
+    let limit = ctx.limit.unwrap_or(SILENCE_MAX);
+    Ok(Client::each(ctx, false)?.into_iter().map(|client| client.with_limit(limit)).collect())
+}
+
+/// backup
+pub fn backup(ctx: &mut Context<'_>, args: &Backup) -> Result<()> {
+    if args.file == Path::new("-") {
+        if io::stdout().is_terminal() {
+            return Err(Failure::usage("backup: - needs a file or a pipe as standard output"));
+        }
+        return from_any(ctx, args, None).map(drop);
+    }
+    if args.file.symlink_metadata().is_ok() {
+        let what = format!("backup: {} exists already; give another name", args.file.display());
+        return Err(Failure::new(exit::FAILED, what));
+    }
+    let mut part = args.file.clone().into_os_string();
+    part.push(format!(".part-{}", std::process::id()));
+    let done = from_any(ctx, args, Some(Path::new(&part)));
+    // After a success there is no such file.
+    let _ = std::fs::remove_file(part);
+    ctx.printer.record(done?)
+}
+
+/// Downloads through the file `part`, or to standard output. Every member has all data, so the first
+/// one that serves will do.
+fn from_any(
+    ctx: &mut Context<'_>,
+    args: &Backup,
+    part: Option<&Path>,
+) -> Result<Map<String, Value>> {
+    let failed = |error: io::Error| of_file(&args.file, &error);
+    let mut last = Failure::usage("backup: no admin port is named; give --admin");
+    for client in clients(ctx)? {
+        let file = match part {
+            Some(part) => {
+                OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(part)
+            }
+            None => io::stdout().as_fd().try_clone_to_owned().map(File::from),
+        };
+        let (sender, mut file) =
+            (client.clone(), Checked::new(BufWriter::new(file.map_err(failed)?)));
+        let (zxid, mut saved) = interrupt::aside(move || {
+            (sender.download("/commands/snapshot?streaming=true", &mut file), file)
+        })?;
+        saved.error.take().map_or(Ok(()), |error| Err(failed(error)))?;
+        let bytes = saved.bytes;
+        last = match (zxid, saved.fault()) {
+            (Ok(zxid), None) => {
+                let file = saved.finish().map_err(failed)?;
+                if let Some(part) = part {
+                    file.get_ref().sync_all().map_err(failed)?;
+                    std::fs::rename(part, &args.file).map_err(failed)?;
+                }
+                return Ok(fields(&client, &args.file, json!(zxid), bytes));
+            }
+            (Ok(_), Some(fault)) => no_backup(&client, &saved.head, fault),
+            // What has gone to standard output cannot be taken back.
+            (Err(failure), _) if part.is_none() && bytes > 0 => return Err(failure),
+            (Err(failure), _) => failure,
+        };
+        if ![exit::NOT_REACHED, exit::NO_QUORUM].contains(&last.exit) {
+            break;
+        }
+    }
+    Err(last)
+}
+
+/// A server without a quorum answers with status 200 and an error, as Apache's does.
+fn no_backup(client: &Client, answer: &[u8], fault: &str) -> Failure {
+    let server = &client.address;
+    if String::from_utf8_lossy(answer).contains("is not currently serving requests") {
+        let what = format!("backup: {server} has no quorum; run `zk-agent backup` on its host");
+        return Failure::new(exit::NO_QUORUM, what);
+    }
+    Failure::new(exit::FAILED, format!("backup: the answer of {server} {fault}; check --admin"))
+}
+
+pub fn fields(client: &Client, file: &Path, zxid: Value, bytes: u64) -> Map<String, Value> {
+    let fields = [
+        ("server", json!(client.address.to_string())),
+        ("file", json!(file.to_string_lossy())),
+        ("zxid", zxid),
+        ("bytes", json!(bytes)),
+    ];
+    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+}

@@ -1,0 +1,302 @@
+//! One connection of the load generator.
+//!
+//! It bypasses the client library, because the generator must be cheaper than the server it
+//! measures: a request is appended to a buffer, and of a reply only the header is checked.
+
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind, Read, Write};
+use std::time::Duration;
+
+use zk_wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_BYTES};
+use zk_wire::frame::{self, Cut};
+use zk_wire::header::{ReplyHeader, RequestHeader, xid};
+use zk_wire::request::encode_auth;
+use zk_wire::{Code, Op, Reader, Writer};
+use zkclient::security::{ClientStep, Exchange, Sealed};
+use zkclient::session::KEEPER_REFUSES;
+use zkclient::transport::Stream;
+
+use crate::session::conn::Target;
+use crate::session::four_letter::{host, open};
+use crate::session::secure;
+
+/// Largest reply, in bytes. A longer one is an error: no benchmark writes that much data.
+const REPLY_BYTES_MAX: usize = 16 << 20;
+
+/// Bytes that one read takes.
+pub const CHUNK: usize = 64 << 10;
+
+/// An outstanding request.
+#[derive(Clone, Copy, Debug)]
+pub struct Sent {
+    /// The xid.
+    pub xid: i32,
+    /// Which histogram.
+    pub class: usize,
+    /// When it was due, in ns since the start of the run.
+    pub intended_ns: u64,
+}
+
+/// An answer.
+#[derive(Clone, Copy, Debug)]
+pub struct Done {
+    /// The request.
+    pub sent: Sent,
+    /// The result.
+    pub code: Code,
+}
+
+/// A session on a connection.
+pub struct Link {
+    /// The non-blocking socket.
+    pub stream: mio::net::TcpStream,
+    sealed: Option<Box<Sealed>>,
+    /// Bytes that are still to be written.
+    out: Vec<u8>,
+    written: usize,
+    input: Vec<u8>,
+    /// Outstanding requests, oldest first.
+    pub pending: VecDeque<Sent>,
+    next_xid: i32,
+    timeout_ms: i32,
+    /// When the last request went out, in ns of the run.
+    pub sent_ns: u64,
+    /// Why the connection failed.
+    pub fault: Option<String>,
+}
+
+fn exactly(stream: &mut Stream, bytes: &mut Vec<u8>) -> io::Result<()> {
+    let mut head = [0; 4];
+    stream.read_exact(&mut head)?;
+    let length = u32::from_be_bytes(head) as usize;
+    if length > 4096 {
+        return Err(io::Error::other("a handshake of more than 4096 bytes"));
+    }
+    bytes.resize(length, 0);
+    stream.read_exact(bytes)
+}
+
+/// SASL, with a packet for each token.
+fn authenticate(stream: &mut Stream, mut exchange: Exchange) -> io::Result<()> {
+    let (mut body, mut token) = (Vec::new(), Vec::new());
+    for xid in 1.. {
+        let next = match exchange.step(&token) {
+            ClientStep::Continue(next) => next,
+            ClientStep::Done => break,
+            ClientStep::Refused(why) => return Err(io::Error::other(why)),
+        };
+        let mut out = Vec::new();
+        let at = frame::begin(&mut out);
+        RequestHeader { xid, op: Op::SASL }.encode(&mut out);
+        out.put_buffer(Some(&next));
+        frame::end(&mut out, at);
+        stream.write_all(&out)?;
+        exactly(stream, &mut body)?;
+        let mut reader = Reader::new(&body);
+        let answer = ReplyHeader::decode(&mut reader).and_then(|header| match header.code {
+            Code::OK => reader.buffer("SetSASLResponse.token").map(Ok),
+            code => Ok(Err(code)),
+        });
+        let answer = answer.map_err(|error| io::Error::other(error.to_string()))?;
+        let refused = |code| io::Error::other(format!("the server refuses the identity: {code}"));
+        token = answer.map_err(refused)?.unwrap_or_default().to_vec();
+    }
+    Ok(())
+}
+
+impl Link {
+    /// Connects, makes a session and authenticates.
+    pub fn open(address: &str, target: &Target) -> io::Result<Link> {
+        let limit = Duration::from_millis(target.call_timeout_ms.max(1));
+        let security = secure::security();
+        let mut stream = open(address, &security, limit)?;
+        stream.socket.set_nodelay(true)?;
+        let mut out = Vec::new();
+        let at = frame::begin(&mut out);
+        ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen: 0,
+            timeout_ms: target.session_timeout_ms,
+            session_id: 0,
+            password: Some(&[0; PASSWORD_BYTES]),
+            read_only: Some(false),
+        }
+        .encode(&mut out);
+        frame::end(&mut out, at);
+        stream.write_all(&out)?;
+        let mut body = Vec::new();
+        exactly(&mut stream, &mut body)?;
+        let session = ConnectResponse::decode(&mut Reader::new(&body))
+            .map_err(|error| io::Error::other(error.to_string()))?;
+        if session.timeout_ms <= 0 || session.protocol_version == KEEPER_REFUSES {
+            return Err(io::Error::other("the server refuses a session"));
+        }
+        if let Some(exchange) = security.exchange(host(address)) {
+            authenticate(&mut stream, exchange)?;
+        }
+        for (scheme, proof) in &target.auth {
+            out.clear();
+            let at = frame::begin(&mut out);
+            RequestHeader { xid: xid::AUTH, op: Op::AUTH }.encode(&mut out);
+            encode_auth(&mut out, scheme, proof);
+            frame::end(&mut out, at);
+            stream.write_all(&out)?;
+            exactly(&mut stream, &mut body)?;
+        }
+        out.clear();
+        let Stream { socket, sealed } = stream;
+        socket.set_nonblocking(true)?;
+        Ok(Link {
+            stream: mio::net::TcpStream::from_std(socket),
+            sealed,
+            out,
+            written: 0,
+            input: Vec::new(),
+            pending: VecDeque::new(),
+            next_xid: 1,
+            timeout_ms: session.timeout_ms,
+            sent_ns: 0,
+            fault: None,
+        })
+    }
+
+    /// Appends a request; [`Link::flush`] sends it.
+    pub fn put(
+        &mut self,
+        op: Op,
+        class: usize,
+        intended_ns: u64,
+        now_ns: u64,
+        body: impl FnOnce(&mut Vec<u8>),
+    ) {
+        let xid = self.next_xid;
+        self.next_xid = if xid == i32::MAX { 1 } else { xid + 1 };
+        self.frame(xid, op, body);
+        self.pending.push_back(Sent { xid, class, intended_ns });
+        self.sent_ns = now_ns;
+    }
+
+    fn frame(&mut self, xid: i32, op: Op, body: impl FnOnce(&mut Vec<u8>)) {
+        let at = frame::begin(&mut self.out);
+        RequestHeader { xid, op }.encode(&mut self.out);
+        body(&mut self.out);
+        frame::end(&mut self.out, at);
+    }
+
+    /// Keeps the session alive when nothing was sent for long.
+    pub fn ping_if_due(&mut self, now_ns: u64) {
+        let third_ns = self.timeout_ms as u64 * 1_000_000 / 3;
+        if self.fault.is_none() && now_ns.saturating_sub(self.sent_ns) > third_ns {
+            self.frame(xid::PING, Op::PING, |_| ());
+            self.sent_ns = now_ns;
+            self.flush();
+        }
+    }
+
+    fn write(&mut self) -> io::Result<usize> {
+        let rest = &self.out[self.written..];
+        match &mut self.sealed {
+            None => self.stream.write(rest),
+            Some(sealed) => sealed.write(&mut self.stream, rest),
+        }
+    }
+
+    /// Reads once. Returns the byte count, and whether more may be available.
+    fn read(&mut self, to: &mut [u8]) -> io::Result<(usize, bool)> {
+        let Some(sealed) = &mut self.sealed else {
+            return self.stream.read(to).map(|count| (count, count == to.len()));
+        };
+        let count = sealed.read(&mut self.stream, to)?;
+        Ok((count, sealed.has_more() || !sealed.is_drained()))
+    }
+
+    /// Writes as much as the socket accepts.
+    pub fn flush(&mut self) {
+        while self.written < self.out.len() && self.fault.is_none() {
+            match self.write() {
+                Ok(0) => self.fault = Some("the server closed the connection".to_owned()),
+                Ok(count) => self.written += count,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => self.fault = Some(error.to_string()),
+            }
+        }
+        self.out.clear();
+        self.written = 0;
+        if let Some(sealed) = self.sealed.as_mut().filter(|sealed| sealed.owed() > 0) {
+            // The next read detects a broken socket.
+            let _ = sealed.flush(&mut self.stream);
+        }
+    }
+
+    /// Reads the available replies, through a buffer that all links of a thread share.
+    pub fn receive(&mut self, shared: &mut [u8], done: &mut Vec<Done>) {
+        loop {
+            match self.read(shared) {
+                Ok((0, _)) => {
+                    self.fault = Some("the server closed the connection".to_owned());
+                    break;
+                }
+                Ok((count, may_have_more)) => {
+                    self.input.extend_from_slice(&shared[..count]);
+                    self.cut(done);
+                    if !may_have_more {
+                        return;
+                    }
+                }
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => {
+                    self.fault = Some(error.to_string());
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Parses the complete replies in the input buffer.
+    fn cut(&mut self, done: &mut Vec<Done>) {
+        let mut from = 0;
+        while self.fault.is_none() {
+            let length = match frame::cut(&self.input[from..], REPLY_BYTES_MAX) {
+                Cut::Frame { length } => length,
+                Cut::Wait { .. } => break,
+                Cut::TooLong { length } => {
+                    self.fault = Some(format!("a reply of {length} bytes"));
+                    break;
+                }
+            };
+            let body = &self.input[from + 4..from + 4 + length];
+            from += 4 + length;
+            let header = match ReplyHeader::decode(&mut Reader::new(body)) {
+                Ok(header) => header,
+                Err(error) => {
+                    self.fault = Some(error.to_string());
+                    break;
+                }
+            };
+            if matches!(header.xid, xid::PING | xid::NOTIFICATION) {
+                continue;
+            }
+            match self.pending.pop_front() {
+                Some(sent) if sent.xid == header.xid => {
+                    done.push(Done { sent, code: header.code });
+                }
+                sent => {
+                    let due = sent.map(|sent| sent.xid);
+                    self.fault = Some(format!("reply {} where {due:?} was due", header.xid));
+                }
+            }
+        }
+        self.input.drain(..from);
+    }
+
+    /// Sends closeSession without waiting for the reply.
+    pub fn close(mut self) {
+        if self.fault.is_some() {
+            return;
+        }
+        self.frame(0, Op::CLOSE_SESSION, |_| ());
+        self.flush();
+    }
+}

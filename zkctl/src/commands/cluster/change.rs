@@ -1,0 +1,308 @@
+//! Gives this host's server other settings, another id or other data, and starts it.
+//!
+//! The order is: check, stop, data, `myid`, settings, start. So the old data never starts with the
+//! new list, and a job that is repeated still finds the settings from which it began.
+
+use std::ffi::OsString;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use zk_wire::ensemble::{Ensemble, HostPort, Server};
+use zk_wire::keys::is_server_list_key;
+use zk_wire::properties::Document;
+
+use super::args::{START, STOP};
+use super::local::{Local, is_loopback, is_wildcard};
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host::{self, of_file};
+use crate::base::zoo_cfg;
+use crate::output::printer::remark;
+use crate::session::context::Context;
+
+/// The user of the packages.
+const USER: &str = "zk-agent";
+
+pub const RECONFIG: &str = "reconfigEnabled";
+const SECURE_ADDRESS: &str = "secureClientPortAddress";
+const CLOSED: &str = "# zkctl cluster reset: until this server is a member again";
+pub const LOOPBACK: &str = "127.0.0.1";
+
+/// What happens to the server's data.
+#[derive(PartialEq, Eq)]
+pub enum Data {
+    Keep,
+    SetAside,
+    /// By `zk-agent recover` with these options.
+    Recover(Vec<OsString>),
+}
+
+/// The next state of the server.
+pub struct Change {
+    pub settings: Document,
+    /// `None` for a standalone server.
+    pub id: Option<i64>,
+    pub data: Data,
+}
+
+/// Reports what a job has done.
+pub fn tell(ctx: &Context<'_>, text: &str) {
+    if !ctx.printer.json() {
+        remark(text);
+    }
+}
+
+/// Has the operator type the host's name, unless `--yes` was given.
+pub fn confirm(yes: bool) -> Result<()> {
+    let name = host::name();
+    match yes || host::answer(&format!("To go on, type this host's name ({name}):"))? == Some(name)
+    {
+        true => Ok(()),
+        false => Err(Failure::new(exit::UNCONFIRMED, "nothing was changed; to confirm, add --yes")),
+    }
+}
+
+pub fn shell(command: &str) -> Result<()> {
+    host::must(Command::new("/bin/sh").args(["-c", command])).map(|_| ())
+}
+
+fn without_list(local: &Local<'_>) -> Document {
+    let mut settings = local.settings.clone();
+    settings.remove(|key| is_server_list_key(key) || [zoo_cfg::DYNAMIC, "peerType"].contains(&key));
+    if settings.value("dataDir").is_none() {
+        settings.set("dataDir", &local.data.to_string_lossy());
+    }
+    settings
+}
+
+fn add_list(settings: &mut Document, list: &Ensemble) {
+    for (key, value) in list.to_string().lines().filter_map(|line| line.split_once('=')) {
+        if is_server_list_key(key) {
+            settings.set(key, &value.replace(";0.0.0.0:", ";"));
+        }
+    }
+}
+
+/// A member's settings with the list in force, which an empty server knows only from its file. Its
+/// own line and the addresses of known members stay.
+pub fn with_list(local: &Local<'_>, in_force: &Ensemble) -> Document {
+    let (mut list, old) = (in_force.clone(), local.list.clone().unwrap_or_default());
+    for (id, server) in &mut list.servers {
+        if let Some(known) = old.servers.get(id) {
+            *server = Server { observer: server.observer, ..known.clone() };
+        }
+    }
+    let is_listed = local.id.is_some_and(|id| list.servers.contains_key(&id));
+    // With reconfigEnabled the server keeps its files current.
+    if !is_listed || list.same_members(&old) || local.settings.is_on(RECONFIG) {
+        return local.settings.clone();
+    }
+    let mut settings = without_list(local);
+    if list.voters().count() == 1 {
+        settings.set("standaloneEnabled", "false");
+    }
+    add_list(&mut settings, &list);
+    settings
+}
+
+impl Change {
+    /// The server becomes the member `id` of a list. Its other settings stay.
+    pub fn member(local: &Local<'_>, list: &Ensemble, id: i64, data: Data) -> Change {
+        let mut settings = without_list(local);
+        settings.remove(|key| ["clientPort", "clientPortAddress"].contains(&key));
+        if settings.has_comment(CLOSED) && settings.value(SECURE_ADDRESS) == Some(LOOPBACK) {
+            settings.remove_comment(CLOSED);
+            settings.remove(|key| key == SECURE_ADDRESS);
+        }
+        for (key, value) in [("tickTime", "2000"), ("initLimit", "10"), ("syncLimit", "5")] {
+            if settings.value(key).is_none() {
+                settings.set(key, value);
+            }
+        }
+        add_list(&mut settings, list);
+        Change { settings, id: Some(id), data }
+    }
+
+    /// The server becomes standalone, or stays so. A member keeps its client port, on `host` if given.
+    pub fn standalone(local: &Local<'_>, host: Option<&str>, data: Data) -> Change {
+        let mut settings = without_list(local);
+        settings.remove(|key| [RECONFIG, "standaloneEnabled"].contains(&key));
+        let has_port = local.list.is_none() && settings.value("clientPort").is_some();
+        if !has_port && local.is_plain() {
+            let usual = HostPort { host: LOOPBACK.to_owned(), port: 2181 };
+            let place = local.plain_port().unwrap_or(usual);
+            let host = host.filter(|_| !is_loopback(&place.host));
+            settings.set("clientPort", &place.port.to_string());
+            settings.set("clientPortAddress", host.unwrap_or(&place.host));
+        }
+        let is_open = local.secure_port().is_some() && settings.value(SECURE_ADDRESS).is_none();
+        if let Some(host) = host.filter(|_| local.list.is_some() && is_open) {
+            settings.add_comment(CLOSED);
+            settings.set(SECURE_ADDRESS, host);
+        }
+        Change { settings, id: None, data }
+    }
+
+    /// Fails if the change could not be completed.
+    pub fn check(&self, local: &Local<'_>) -> Result<()> {
+        if let (Data::Keep, Some(id), Some(other)) =
+            (&self.data, self.id, zoo_cfg::my_id(&local.data))
+            && id != other
+        {
+            let what = format!(
+                "{}: the data belongs to another member, {other} and not {id}; give --id {other}, \
+                 or --set-aside",
+                local.data.join("myid").display()
+            );
+            return Err(Failure::new(exit::FAILED, what));
+        }
+        if local.args.dry_run {
+            return Ok(());
+        }
+        if self.data != Data::Keep && stop_command(local).is_none() && local.running().is_some() {
+            return Err(Failure::usage(
+                "the server runs; stop it, or give --stop as well as --start",
+            ));
+        }
+        // The trial is beside the settings, for their relative paths, and has a `myid` of its own.
+        let folder = host::parent(&local.args.conf);
+        host::folder(folder)?;
+        let trial = tempfile::NamedTempFile::new_in(folder).map_err(|e| of_file(folder, &e))?;
+        let data = tempfile::tempdir_in(folder).map_err(|error| of_file(folder, &error))?;
+        let mut settings = self.settings.clone();
+        settings.set("dataDir", &data.path().to_string_lossy());
+        host::write(&data.path().join("myid"), &self.id.unwrap_or(1).to_string())?;
+        std::fs::write(&trial, settings.bytes()).map_err(|error| of_file(folder, &error))?;
+        let judged = host::run(Command::new(host::agent()?).arg("check-config").arg(trial.path()))?;
+        let why = judged.error.replace(&*trial.path().to_string_lossy(), "the new zoo.cfg");
+        match judged.code {
+            0 => self.check_certificate(&judged.out),
+            _ => Err(Failure::new(exit::FAILED, format!("the server refuses the settings: {why}"))),
+        }
+    }
+
+    /// Fails if `check-config` warns that the members would refuse this server's certificate.
+    fn check_certificate(&self, report: &str) -> Result<()> {
+        let is_warned = |it: &str| it.eq_ignore_ascii_case("warn");
+        let is_checked = self.settings.is_on("sslQuorum")
+            && !self.settings.value("ssl.quorum.members").is_some_and(is_warned);
+        let refused = |line: &str| Some(line[line.find("other servers refuse this")?..].to_owned());
+        match report.lines().find_map(refused).filter(|_| is_checked) {
+            Some(what) => Err(Failure::new(exit::NO, what)),
+            None => Ok(()),
+        }
+    }
+
+    /// Carries out a change that has passed [`Self::check`], and returns the server as it is then.
+    /// A dry run prints the settings and returns `None`.
+    pub fn apply<'a>(&self, ctx: &mut Context<'_>, local: &Local<'a>) -> Result<Option<Local<'a>>> {
+        if local.args.dry_run {
+            if self.data != Data::Keep {
+                tell(ctx, &format!("the data in {} would be set aside", local.data.display()));
+            }
+            return ctx
+                .printer
+                .text(&String::from_utf8_lossy(&self.settings.bytes()))
+                .map(|()| None);
+        }
+        let conf = &local.args.conf;
+        let is_packaged = conf.parent() == Path::new(zoo_cfg::PACKAGED).parent();
+        if !local.data.exists() {
+            host::folder(&local.data)?;
+            if is_packaged {
+                host::give_to(USER, &[&local.data])?;
+            }
+        }
+        self.change_data(ctx, local)?;
+        self.write_id(&local.data.join("myid"))?;
+        if self.settings != local.settings {
+            if let Ok(before) = std::fs::read(conf) {
+                host::write_like(&host::with_suffix(conf, ".before-cluster"), &before, conf)?;
+            }
+            host::write_like(conf, &self.settings.bytes(), conf)?;
+        }
+        if is_packaged && self.settings.is_on(RECONFIG) {
+            host::give_to(USER, &[host::parent(conf), conf])?;
+        }
+        start(ctx, &local.args.start)?;
+        let next = Local::read(ctx, local.args)?;
+        if let Some(place) = next.plain_port().filter(|_| next.list.is_some())
+            && local.plain_port().as_ref() != Some(&place)
+        {
+            warn_of_port(ctx, &place);
+        }
+        if let (Some(HostPort { port, .. }), None) = (local.plain_port(), next.plain_port()) {
+            tell(ctx, &format!("port {port} is closed, because the members have no plain port"));
+        }
+        Ok(Some(next))
+    }
+
+    fn change_data(&self, ctx: &Context<'_>, local: &Local<'_>) -> Result<()> {
+        let (tool, options) = match &self.data {
+            Data::Keep => return Ok(()),
+            Data::SetAside => ("set-aside", &[][..]),
+            Data::Recover(options) => ("recover", &options[..]),
+        };
+        stop_command(local).map_or(Ok(()), shell)?;
+        let out = local.tool(tool, options).map_err(|it| it.within("after the stop"))?;
+        if let Some((_, folder)) = out.split_once("aside=") {
+            let folder = folder.lines().next().unwrap_or_default();
+            tell(ctx, &format!("the old data is set aside in {folder}"));
+        }
+        Ok(())
+    }
+
+    fn write_id(&self, file: &Path) -> Result<()> {
+        let Some(id) = self.id else { return host::remove(file) };
+        let is_new = !file.exists();
+        host::write(file, &format!("{id}\n"))?;
+        if is_new {
+            // The server must read it, whatever root's umask is.
+            let readable = std::fs::Permissions::from_mode(0o644);
+            std::fs::set_permissions(file, readable).map_err(|error| of_file(file, &error))?;
+        }
+        Ok(())
+    }
+}
+
+/// Starts the server. Of the package's service it also reports why it fails, and if a boot would not start it.
+fn start(ctx: &Context<'_>, command: &str) -> Result<()> {
+    if command != START {
+        return shell(command);
+    }
+    let out =
+        |program, words: &[&str]| host::run(Command::new(program).args(words)).map(|it| it.out);
+    let since =
+        format!("--since=@{}", std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
+    shell(command).map_err(|failure| {
+        let words = ["_SYSTEMD_UNIT=zk-agent.service", &since, "-q", "-p3", "-n1", "-ocat"];
+        match out("journalctl", &words).unwrap_or_default().trim() {
+            "" => failure,
+            why => {
+                let what = format!("the server does not start: {why}. The same command continues");
+                Failure::new(exit::FAILED, what)
+            }
+        }
+    })?;
+    if out("systemctl", &["is-enabled", "zk-agent"]).is_ok_and(|it| it.trim() == "disabled") {
+        tell(ctx, "the service would not start at boot; run: systemctl enable zk-agent");
+    }
+    Ok(())
+}
+
+/// With another `--start`, the service may be another server, which must not be stopped.
+fn stop_command<'a>(local: &Local<'a>) -> Option<&'a str> {
+    local.args.stop.as_deref().or((local.args.start == START).then_some(STOP))
+}
+
+fn warn_of_port(ctx: &Context<'_>, HostPort { host, port }: &HostPort) {
+    let (networks, less) = match is_wildcard(host) {
+        true => ("every network of this host", "--listen host, "),
+        false => ("the members' network", ""),
+    };
+    let text = format!(
+        "port {port} is open to {networks}, and any client that is let in can change znodes with \
+         the default ACL; restrict it with {less}a firewall, or logins"
+    );
+    tell(ctx, &text);
+}

@@ -1,0 +1,89 @@
+//! cluster replace without an id, and cluster reset: the jobs that empty this host's server.
+
+use zk_wire::ensemble::Ensemble;
+
+use super::args::{Join, Reset};
+use super::change::{Change, Data, LOOPBACK, confirm, tell, with_list};
+use super::local::Local;
+use super::others::overlap;
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::quorum::is_quorum;
+use crate::ensemble::servers::configuration;
+use crate::ensemble::states::states;
+use crate::ensemble::survey::serving;
+use crate::output::printer::remark;
+use crate::session::conn::SERVERS;
+use crate::session::context::Context;
+
+/// cluster replace
+pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
+    if args.id.is_some() || args.host.is_some() || args.observer {
+        return Err(Failure::usage("--id, --host and --observer need the id of a dead member"));
+    }
+    let local = Local::read(ctx, &args.local)?;
+    let list = match local.in_force() {
+        // A server that is down has only its file, which may lack the members that joined later.
+        Some(own) if ctx.target.servers != SERVERS && local.running().is_none() => {
+            let has_it = |list: &Ensemble| overlap(&own, None, list);
+            configuration(ctx).ok().flatten().filter(has_it).or(Some(own))
+        }
+        own => own,
+    };
+    let (Some(list), Some(id)) = (list, local.id) else {
+        let what = "by its settings this host is no member; to add it run zkctl -s MEMBER cluster join, \
+                    to take a dead member's place give its id and -s, and to restore a backup see \
+                    zkctl cluster recover";
+        return Err(Failure::new(exit::NO, what));
+    };
+    if !list.servers.contains_key(&id) && local.checks_names() {
+        let what = format!(
+            "server {id} was removed, and the members accept only hosts of their list; to return, \
+             run zkctl -s MEMBER cluster join --set-aside"
+        );
+        return Err(Failure::new(exit::NO, what));
+    }
+    let mut seen = states(&local.survey(ctx, &list)?, &list, local.report().as_ref());
+    let own_mode = seen.iter().find(|seen| seen.id == id).and_then(|seen| seen.status.mode());
+    let may_vote = own_mode.is_some() || local.running().is_some_and(|it| it.serves);
+    seen.retain(|seen| seen.id != id);
+    // This host's list may be old. A leader that serves without this server has a quorum.
+    let has_leader = seen.iter().any(|seen| seen.status.mode() == Some("leader"));
+    if !is_quorum(&list, &serving(&seen)) && (may_vote || !has_leader || local.socket.is_none()) {
+        let faults =
+            seen.iter().filter_map(|it| Some(format!("; {} {}", it.id, it.status.fault()?)));
+        let what = format!(
+            "the others are no quorum that serves, so this host's data may be needed{}. Start \
+             them, check the network, or name one with -s. If they are lost, see zkctl cluster recover",
+            faults.collect::<String>()
+        );
+        return Err(Failure::new(exit::NO, what));
+    }
+    let change = Change { settings: with_list(&local, &list), id: Some(id), data: Data::SetAside };
+    change.check(&local)?;
+    let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
+    local.must_serve(ctx)?;
+    tell(ctx, &format!("server {id} has the leader's data, and serves"));
+    Ok(())
+}
+
+/// cluster reset
+pub fn reset(ctx: &mut Context<'_>, args: &Reset) -> Result<()> {
+    let local = Local::read(ctx, &args.local)?;
+    // Clients of the ensemble must not find an empty server at a member's address.
+    let change = Change::standalone(&local, Some(LOOPBACK), Data::SetAside);
+    change.check(&local)?;
+    remark(&format!("the server starts empty; its data in {} is set aside", local.data.display()));
+    if let (Some(list), Some(id)) = (local.in_force(), local.id)
+        && list.servers.contains_key(&id)
+    {
+        remark(&format!(
+            "it is server {id} of an ensemble, which may lose its quorum; if that is to go on \
+             and still lists it, first run zkctl cluster remove {id}"
+        ));
+    }
+    confirm(args.yes || args.local.dry_run)?;
+    let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
+    local.must_serve(ctx)?;
+    tell(ctx, "the server is empty and standalone");
+    Ok(())
+}

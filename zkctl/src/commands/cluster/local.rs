@@ -1,0 +1,306 @@
+//! This host's server as a job finds it: its settings, its data and its process. Changes nothing.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::Value;
+use zk_wire::ensemble::{Ensemble, HostPort};
+use zk_wire::properties::Document;
+
+use super::args::LocalServer;
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::{host, zoo_cfg};
+use crate::ensemble::admin::{Client, Report};
+use crate::ensemble::client_addresses::joined;
+use crate::ensemble::servers::limit;
+use crate::ensemble::stores;
+use crate::ensemble::survey::{Status, Survey, UNHEALTHY};
+use crate::session::context::Context;
+use crate::session::four_letter::{ask_plain, hex};
+
+/// Time limit for one answer.
+const ANSWER: Duration = Duration::from_secs(3);
+
+/// This host's server.
+pub struct Local<'a> {
+    pub args: &'a LocalServer,
+    pub settings: Document,
+    pub data: PathBuf,
+    /// The members in its file; `None` if it is standalone.
+    pub list: Option<Ensemble>,
+    /// The number in `myid`, or else that of the only line with this host.
+    pub id: Option<i64>,
+    /// Where its socket is while it runs.
+    pub socket: Option<Client>,
+}
+
+/// The state of the running server.
+pub struct Running {
+    pub is_member: bool,
+    pub serves: bool,
+    /// Why its data cannot be trusted.
+    pub trouble: Option<String>,
+}
+
+/// What a data directory or a backup holds.
+#[derive(Clone, Debug, Default)]
+pub struct Stored {
+    pub zxid: i64,
+    /// The time of the newest txn.
+    pub time_ms: i64,
+    /// Those of clients, counted as the server does to decide whether it joins as an empty one.
+    pub znodes: i64,
+    /// Those that a recovery keeps: no ephemerals.
+    pub kept_znodes: i64,
+    /// Which files of a folder that was named as the backup are missing.
+    pub warning: Option<String>,
+    /// The highest that this host knows, also from data that was set aside.
+    pub epoch: i64,
+    /// The list that was last in force on this host.
+    pub members: Option<Ensemble>,
+    /// The id of this host's ensemble, once all voters have it.
+    pub ensemble: Option<String>,
+}
+
+impl Stored {
+    /// From the JSON of `zk-agent recover`.
+    fn of(said: &Value) -> Option<Stored> {
+        let members = said["members"].as_str().map(zoo_cfg::parse_members);
+        Some(Stored {
+            zxid: hex(said["zxid"].as_str()?)?,
+            time_ms: said["time_ms"].as_i64()?,
+            znodes: said["found_znodes"].as_i64()?,
+            kept_znodes: said["znodes"].as_i64()?,
+            warning: said["warning"].as_str().map(str::to_owned),
+            epoch: said["epoch"].as_i64()?,
+            members: members.transpose().ok()?.flatten(),
+            ensemble: said["ensemble"].as_str().map(str::to_owned),
+        })
+    }
+}
+
+/// How long a job waits for a server.
+pub fn patience(ctx: &Context<'_>) -> Duration {
+    ctx.limit.unwrap_or(Duration::from_secs(60))
+}
+
+/// Whether the host of a server line is `0.0.0.0` or `::`.
+pub fn is_wildcard(host: &str) -> bool {
+    host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+}
+
+pub fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
+}
+
+impl<'a> Local<'a> {
+    /// Reads the settings and `myid`; neither has to exist.
+    pub fn read(ctx: &Context<'_>, args: &'a LocalServer) -> Result<Local<'a>> {
+        let conf = &args.conf;
+        let exists = conf.try_exists().map_err(|error| host::of_file(conf, &error))?;
+        let settings = if exists { zoo_cfg::read(conf)? } else { Document::default() };
+        let list = match settings.path(zoo_cfg::DYNAMIC) {
+            // Settings that were copied from a member name a file of that host.
+            Some(path) if host::dynamic_file(path.as_ref(), host::parent(conf))?.is_none() => None,
+            _ if exists => zoo_cfg::members(conf)?,
+            _ => None,
+        };
+        let is_always_member =
+            settings.value("standaloneEnabled").is_some_and(|it| it.eq_ignore_ascii_case("false"));
+        let list = list.filter(|list| list.servers.len() > 1 || is_always_member);
+        let data = data_dir(&settings, args)?;
+        let id = zoo_cfg::my_id(&data).or_else(|| {
+            let servers = list.as_ref()?.servers.iter();
+            let mut here = servers.filter(|(_, server)| host::is_here(&server.addresses[0].host));
+            here.next().filter(|_| here.next().is_none()).map(|(id, _)| *id)
+        });
+        Ok(Local { args, socket: socket(ctx, &settings, conf), settings, data, list, id })
+    }
+
+    /// The port for clients without TLS.
+    pub fn plain_port(&self) -> Option<HostPort> {
+        // Copied settings have no line for this host yet; the others show what is meant.
+        let list = self.list.clone().or_else(|| zoo_cfg::listed(&self.settings).ok()?);
+        let servers = list.unwrap_or_default().servers;
+        let own = self.id.and_then(|id| servers.get(&id));
+        own.and_then(|own| own.client.clone()).or_else(|| {
+            let host = self.settings.value("clientPortAddress").unwrap_or("0.0.0.0");
+            let usual =
+                || Some(servers.values().next()?.client.as_ref()?.port).filter(|_| own.is_none());
+            let port = self.settings.value("clientPort").and_then(|port| port.parse().ok());
+            Some(HostPort {
+                host: host.trim_matches(['[', ']']).to_owned(),
+                port: port.or_else(usual)?,
+            })
+        })
+    }
+
+    /// The port for clients with TLS.
+    pub fn secure_port(&self) -> Option<&str> {
+        self.settings.value("secureClientPort").filter(|port| *port != "0")
+    }
+
+    /// False if clients must use TLS. No job opens a plain port then.
+    pub fn is_plain(&self) -> bool {
+        self.secure_port().is_none() || self.plain_port().is_some()
+    }
+
+    /// Whether members with these settings accept only the hosts of their list.
+    pub fn checks_names(&self) -> bool {
+        let settings = &self.settings;
+        let switch = settings
+            .value("ssl.quorum.members")
+            .or(settings.value("ssl.quorum.hostnameVerification"));
+        let principal = settings.value("quorum.auth.kerberos.servicePrincipal").unwrap_or_default();
+        (settings.is_on("sslQuorum") && switch.is_none_or(|it| it.eq_ignore_ascii_case("true")))
+            || (settings.is_on("quorum.auth.enableSasl") && principal.contains("_HOST"))
+    }
+
+    /// The way to the other members of a list, which have the ports and the CA of this server.
+    pub fn survey(&self, ctx: &Context<'_>, list: &Ensemble) -> Result<Survey> {
+        let mut survey = Survey::new(ctx)?;
+        let mut port = self.plain_port().map(|place| place.port.to_string());
+        if !self.is_plain() || ctx.target.tls.is_some() {
+            port = self.secure_port().map(str::to_owned).or(port);
+            if ctx.target.tls.is_none()
+                && let Some(tls) = stores::as_client(&self.settings)?
+            {
+                survey = survey.with_tls(tls)?;
+            }
+        }
+        Ok(match (port, list.servers.values().next()) {
+            (Some(port), Some(first)) if ctx.target.servers == crate::session::conn::SERVERS => {
+                survey.near(&[joined(&first.addresses[0].host, &port)])
+            }
+            _ => survey,
+        })
+    }
+
+    /// `None` unless the server runs with a socket.
+    pub fn report(&self) -> Option<Report> {
+        self.socket.as_ref()?.report().ok()?
+    }
+
+    /// The list in force as far as this host knows it. That of the file may be older.
+    pub fn in_force(&self) -> Option<Ensemble> {
+        self.report().and_then(|report| report.list).or_else(|| self.list.clone())
+    }
+
+    /// `None` if the server does not answer.
+    pub fn running(&self) -> Option<Running> {
+        if let Some(Report { list, serves, trouble, .. }) = self.report() {
+            return Some(Running { is_member: list.is_some(), serves, trouble });
+        }
+        let HostPort { host, port } = self.plain_port()?;
+        let host = if is_wildcard(&host) { "localhost" } else { &host };
+        match Status::of(&ask_plain(&joined(host, &port.to_string()), "srvr", ANSWER)) {
+            Status::Serves { mode, .. } => {
+                Some(Running { is_member: mode != "standalone", serves: true, trouble: None })
+            }
+            Status::Not(why) => {
+                let trouble = why.strip_prefix(UNHEALTHY).map(str::to_owned);
+                Some(Running { is_member: true, serves: false, trouble })
+            }
+            Status::Silent(_) => None,
+        }
+    }
+
+    /// Whether it serves in an ensemble.
+    pub fn serves_as_member(&self) -> bool {
+        self.running().is_some_and(|it| it.is_member && it.serves)
+    }
+
+    /// Waits until the server serves; returns false after `limit`. Fails if its data is refused.
+    pub fn wait(&self, limit: Duration) -> Result<bool> {
+        let mut last = None;
+        let has_ended = host::wait_for(limit, || {
+            last = self.running().filter(|it| it.is_member == self.list.is_some());
+            last.as_ref().is_some_and(|it| it.serves || it.trouble.is_some())
+        });
+        match last.and_then(|it| it.trouble) {
+            Some(trouble) => {
+                Err(Failure::new(exit::NO, format!("the server {UNHEALTHY}{trouble}")))
+            }
+            None => Ok(has_ended),
+        }
+    }
+
+    /// Like [`Self::wait`], and fails after the command's time limit.
+    pub fn must_serve(&self, ctx: &Context<'_>) -> Result<()> {
+        let what = "the server is started and does not serve yet; its log has the reason \
+                    (journalctl -u zk-agent). The same command continues";
+        self.wait(patience(ctx))?.then_some(()).ok_or_else(|| Failure::new(exit::TIMEOUT, what))
+    }
+
+    /// Runs a command of `zk-agent` on the server's files, and returns its output.
+    pub fn tool(&self, name: &str, options: &[OsString]) -> Result<String> {
+        let mut command = Command::new(host::agent()?);
+        command.arg(name).args(options);
+        if self.args.conf.exists() {
+            command.arg("--config").arg(&self.args.conf);
+        }
+        if self.settings.value("dataDir").is_none() {
+            command.arg(format!("-DdataDir={}", self.data.display()));
+        }
+        let ran = host::run(&mut command)?;
+        let why = ran.error.trim_start_matches("zk-agent: ");
+        match ran.code {
+            0 => Ok(ran.out),
+            code => Err(Failure::new(exit::FAILED, format!("{why} (zk-agent: exit code {code})"))),
+        }
+    }
+
+    /// What the server has stored, also while it runs; `options` are those of `zk-agent recover`.
+    pub fn stored(&self, options: &[OsString]) -> Result<Stored> {
+        let out =
+            self.tool("recover", &[options, &["--dry-run".into(), "--json".into()]].concat())?;
+        let said = serde_json::from_str(&out).unwrap_or_default();
+        let what = "zk-agent recover has an unknown output; install the version of this zkctl";
+        Stored::of(&said).ok_or_else(|| Failure::new(exit::FAILED, what))
+    }
+
+    /// The server's own data. With `is_given_up`, data that cannot be read counts as none.
+    pub fn own_data(&self, is_given_up: bool) -> Result<Stored> {
+        match self.stored(&[]) {
+            Err(_) if is_given_up || self.args.dry_run || !self.data.exists() => {
+                Ok(Stored::default())
+            }
+            stored => stored.map_err(|failure| {
+                failure.within("this host's data cannot be read; to give it up, add --set-aside")
+            }),
+        }
+    }
+}
+
+fn data_dir(settings: &Document, args: &LocalServer) -> Result<PathBuf> {
+    let (Some(by_java), Some(meant)) = (settings.value("dataDir"), settings.path("dataDir")) else {
+        return std::path::absolute(&args.data_dir).map_err(|e| host::of_file(&args.data_dir, &e));
+    };
+    // The server keeps a directory whose name Java has read in another encoding.
+    let has_data =
+        ["zk-agent", "version-2"].iter().any(|name| Path::new(by_java).join(name).exists());
+    let data = PathBuf::from(if has_data { by_java } else { &meant });
+    if data.is_relative() && !data.is_dir() {
+        let what = format!("dataDir={meant} is not in this directory; write its absolute path");
+        return Err(Failure::new(exit::FAILED, what));
+    }
+    Ok(data)
+}
+
+/// The socket that the settings or the command name, or else that of the unit for this file.
+fn socket(ctx: &Context<'_>, settings: &Document, conf: &Path) -> Option<Client> {
+    let packaged = Path::new(zoo_cfg::PACKAGED);
+    let path = match settings.path("agent.adminSocket") {
+        Some(path) => PathBuf::from(path),
+        None if conf == packaged || ctx.admin.is_some() || ctx.usual_admin.is_some() => {
+            return Client::of_host(ctx);
+        }
+        None if conf.parent() == packaged.parent() => {
+            Path::new("/run/zk-agent").join(conf.file_stem()?).join("admin.sock")
+        }
+        None => return None,
+    };
+    Some(Client::of_socket(&path, limit(ctx)))
+}

@@ -1,0 +1,45 @@
+//! cluster: the jobs that set up, change and recover an ensemble.
+//!
+//! A job changes the files of this host's server only. It checks before it changes anything, sets
+//! data aside instead of deleting it, and keeps no state of its own: repeating it continues it.
+
+mod args;
+mod status;
+mod local;
+mod change;
+mod others;
+mod alike;
+mod init;
+mod save;
+mod orders;
+mod join;
+mod recover;
+mod empty;
+
+pub use args::ClusterCommand;
+
+use crate::base::failure::Result;
+use crate::session::context::Context;
+
+/// cluster
+pub fn run(ctx: &mut Context<'_>, command: &ClusterCommand) -> Result<()> {
+    let (name, done) = match command {
+        ClusterCommand::Init(args) => ("init", init::init(ctx, args)),
+        ClusterCommand::Join(args) => ("join", join::join(ctx, args, None)),
+        ClusterCommand::Admit(args) => ("admit", orders::admit(ctx, args)),
+        ClusterCommand::Remove(args) => ("remove", orders::remove(ctx, args)),
+        ClusterCommand::SaveList(args) => ("save-list", save::save_list(ctx, args)),
+        ClusterCommand::Replace(args) => match args.dead {
+            Some(id) => ("replace", join::join(ctx, &args.join, Some(id))),
+            None => ("replace", empty::replace(ctx, &args.join)),
+        },
+        ClusterCommand::Recover(args) => ("recover", recover::recover(ctx, args)),
+        ClusterCommand::MoveLeader(args) => ("move-leader", orders::move_leader(ctx, args)),
+        ClusterCommand::Reset(args) => ("reset", empty::reset(ctx, args)),
+        ClusterCommand::Status => return crate::commands::cluster::status::status(ctx),
+    };
+    done.map_err(|failure| match failure.what.is_empty() {
+        true => failure,
+        false => failure.within(format_args!("cluster {name}")),
+    })
+}

@@ -1,0 +1,170 @@
+//! cluster admit, remove and move-leader: jobs that the leader carries out.
+//!
+//! Root on a member's host gives the order through the local socket. A client may remove a member
+//! by a reconfig, where the servers permit it.
+
+use std::net::ToSocketAddrs;
+
+use zk_wire::Code;
+use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::request::ReconfigRequest;
+
+use super::args::{Admit, MoveLeader, RELOAD, Remove, SaveList};
+use super::change::tell;
+use super::local::patience;
+use super::others::id_in;
+use super::save::{ADVICE, save_list};
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::zoo_cfg;
+use crate::ensemble::admin::{Client, Report, local_report};
+use crate::ensemble::quorum::is_quorum;
+use crate::ensemble::servers::configuration;
+use crate::ensemble::states::{standalone, states, survey};
+use crate::ensemble::survey::{Seen, serving};
+use crate::session::context::Context;
+
+const AS_ROOT: &str = "run this as root on a member's host, without -s";
+
+/// The socket of this host's member, its report, and the list in force.
+fn own_member(ctx: &mut Context<'_>) -> Result<(Client, Report, Ensemble)> {
+    let what = format!("no local socket of a server of this version answers; {AS_ROOT}");
+    let (client, report) = local_report(ctx)?.ok_or_else(|| Failure::new(exit::NO_AUTH, what))?;
+    let list = report.list.clone().ok_or_else(|| standalone(ctx))?;
+    Ok((client, report, list))
+}
+
+/// The failure for an id that is not in the list.
+pub fn no_such_member(list: &Ensemble, id: i64) -> Failure {
+    let ids: Vec<String> = list.servers.keys().map(ToString::to_string).collect();
+    Failure::usage(format!("{id}: no such member; the ids are: {}", ids.join(", ")))
+}
+
+/// The id for a new member: the `given` one, or one that no member's file has for another host.
+pub fn free_id(list: &Ensemble, given: Option<i64>, seen: &[Seen]) -> Result<i64> {
+    let known = seen.iter().filter_map(|seen| Some(seen.facts.as_ref()?.id_max));
+    let id =
+        given.unwrap_or_else(|| known.chain(list.servers.keys().copied()).max().unwrap_or(0) + 1);
+    match list.servers.contains_key(&id) {
+        true => Err(Failure::new(exit::EXISTS, format!("server {id} exists; choose another --id"))),
+        false => Ok(id),
+    }
+}
+
+/// cluster admit
+pub fn admit(ctx: &mut Context<'_>, args: &Admit) -> Result<()> {
+    let (client, report, mut list) = own_member(ctx)?;
+    let is_plain = list.servers.values().any(|server| server.client.is_some());
+    let server = Server { observer: true, ..args.ports.server(&args.host, is_plain)? };
+    let id = match id_in(&list, &server) {
+        Some(id) => id,
+        None => {
+            let id = free_id(&list, args.id.or(Some(client.id_max(&report)? + 1)), &[])?;
+            list.servers.insert(id, server);
+            client.set_members(&list, patience(ctx))?;
+            id
+        }
+    };
+    let host = &args.host;
+    if (host.as_str(), 0).to_socket_addrs().is_err() {
+        tell(
+            ctx,
+            &format!("{host} has no address here; to take it out: zkctl cluster remove {id}"),
+        );
+    }
+    tell(ctx, &format!("{host} is listed as server {id}; run zkctl cluster join or replace there"));
+    Ok(())
+}
+
+/// cluster remove
+pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
+    let (id, mut own) = (args.id, local_report(ctx)?);
+    let list = match &own {
+        Some((_, report)) => report.list.clone(),
+        None => configuration(ctx)?,
+    };
+    let mut list = list.ok_or_else(|| standalone(ctx))?;
+    // -s may name another member of the ensemble that this host's server is in.
+    own = own.or_else(|| {
+        let client = Client::of_host(ctx)?;
+        let report = client.report().ok()??;
+        (report.list.as_ref() == Some(&list)).then_some((client, report))
+    });
+    let seen = states(&survey(ctx, own.as_ref())?, &list, own.as_ref().map(|(_, report)| report));
+    let gone = list.servers.remove(&id).ok_or_else(|| {
+        let (failure, next) = (no_such_member(&list, id), "zkctl cluster save-list on each member");
+        Failure { what: format!("{failure}. If it was removed just now, run {next}"), ..failure }
+    })?;
+    list.groups.remove(&id);
+    list.weights.remove(&id);
+    if list.voters().next().is_none() {
+        let what = format!("server {id} is the only voter; to start over, run zkctl cluster reset");
+        return Err(Failure::new(exit::NO, what));
+    }
+    let mut serving = serving(&seen);
+    serving.remove(&id);
+    if !args.force && !is_quorum(&list, &serving) {
+        let (others, count) =
+            (list.voters().count(), list.voters().filter(|id| serving.contains(id)).count());
+        let what = format!(
+            "no quorum would remain: of {others} others only {count} serve; start more of \
+             them. If a quorum is lost for good, see zkctl cluster recover"
+        );
+        return Err(Failure::new(exit::NO, what));
+    }
+    let own = own.filter(|(_, report)| report.synced.is_some());
+    let text = match &own {
+        Some((client, _)) => {
+            client.set_members(&list, patience(ctx))?.list.unwrap_or_default().to_string()
+        }
+        None => reconfig(ctx, None, Some(id), -1).map_err(|failure| match failure.code {
+            Some(Code::NO_AUTH | Code::RECONFIG_DISABLED) => {
+                Failure { what: format!("{failure}; or {AS_ROOT}"), ..failure }
+            }
+            _ => failure,
+        })?,
+    };
+    ctx.printer.line(&text)?;
+    ctx.printer.flush()?;
+    let host = &gone.addresses[0].host;
+    let text = format!(
+        "server {id} is removed. It may still serve clients, without a vote: on {host} run \
+         systemctl disable --now zk-agent"
+    );
+    tell(ctx, &text);
+    let Some((client, report)) = own else { return Ok(()) };
+    let service = SaveList { conf: zoo_cfg::PACKAGED.into(), reload: RELOAD.to_owned() };
+    if client.is_of_service() && service.conf.exists() {
+        if list.servers.contains_key(&report.id)
+            && let Err(failure) = save_list(ctx, &service)
+        {
+            tell(ctx, &format!("this host's file has the old list: {failure}"));
+        }
+        tell(ctx, ADVICE);
+    }
+    Ok(())
+}
+
+/// Changes the list as a client, if it has this version or that is -1. Returns the new list.
+pub fn reconfig(
+    ctx: &mut Context<'_>,
+    joining: Option<&str>,
+    leaving: Option<i64>,
+    config_id: i64,
+) -> Result<String> {
+    let leaving = leaving.map(|id| id.to_string());
+    let (joining, leaving) = (joining.map(Into::into), leaving.as_deref().map(Into::into));
+    let request = ReconfigRequest { joining, leaving, members: None, config_id };
+    Ok(String::from_utf8_lossy(&ctx.conn()?.reconfig(&request)?.0).into_owned())
+}
+
+/// cluster move-leader
+pub fn move_leader(ctx: &mut Context<'_>, &MoveLeader { id }: &MoveLeader) -> Result<()> {
+    let (client, report, list) = own_member(ctx)?;
+    if !list.servers.contains_key(&id) {
+        return Err(no_such_member(&list, id));
+    }
+    client.set_leader(id, patience(ctx))?;
+    let when = if report.leader == Some(id) { "already" } else { "now" };
+    tell(ctx, &format!("server {id} leads {when}"));
+    Ok(())
+}

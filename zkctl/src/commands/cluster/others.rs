@@ -1,0 +1,92 @@
+//! The servers on the other hosts of a list, which may have another list, or no quorum.
+
+use zk_wire::ensemble::{Ensemble, Server};
+
+use super::change::tell;
+use super::local::Local;
+use crate::base::failure::Result;
+use crate::ensemble::client_addresses::joined;
+use crate::ensemble::survey::{Facts, Status, in_parallel};
+use crate::session::context::Context;
+use crate::session::four_letter::{UNKNOWN_HOST, connect};
+
+/// How far `cluster recover` raises the epoch.
+pub const EPOCH_LEAP: i64 = 1000;
+
+/// A server that runs as a member of some ensemble, or alone on the data of one.
+pub struct Other {
+    pub host: String,
+    /// The address of its election port.
+    pub election: String,
+    pub serves: bool,
+    /// Whether nothing answers at the client port that it is expected to have.
+    pub is_silent: bool,
+    /// `None` for Apache's server, an older zk-agent, or a client port that is closed to this host.
+    pub facts: Option<Facts>,
+    /// What the server at its address reports, if that one is standalone or has another id.
+    pub stranger: Option<Facts>,
+}
+
+impl Other {
+    /// What the server at its address reports, whatever its id is.
+    pub fn found(&self) -> Option<&Facts> {
+        self.facts.as_ref().or(self.stranger.as_ref())
+    }
+
+    /// Whether it serves the data of an ensemble or of a recovery as a standalone server.
+    pub fn serves_alone(&self) -> bool {
+        self.found().is_some_and(|facts| facts.is_standalone && facts.zxid >> 32 > 0)
+    }
+}
+
+/// Whether a history that ends with this txn was recovered, and not written to since.
+pub fn is_just_recovered(last_txn: i64) -> bool {
+    last_txn >> 32 >= EPOCH_LEAP && last_txn as u32 == 0
+}
+
+/// Those of a list that run, without the server `me`.
+pub fn running(
+    ctx: &Context<'_>,
+    local: &Local<'_>,
+    list: &Ensemble,
+    me: Option<i64>,
+) -> Result<Vec<Other>> {
+    let survey = local.survey(ctx, list)?;
+    let mut seen = survey.members(list);
+    seen.retain(|seen| Some(seen.id) != me);
+    let faults = seen.iter().filter_map(|seen| seen.status.fault()?.split_once(UNKNOWN_HOST));
+    for (_, host) in faults {
+        tell(
+            ctx,
+            &format!("{host} has no address here; if that is a typing error, repeat the command"),
+        );
+    }
+    let own = me.and_then(|id| list.servers.get(&id)).map(|server| survey.address_of(server));
+    let found = in_parallel(&seen, |seen| {
+        let server = &list.servers[&seen.id];
+        let (address, client) = (&server.addresses[0], survey.address_of(server));
+        let is_stranger = seen.address.is_none() && own.as_ref() != Some(&client);
+        let other = Other {
+            host: address.host.clone(),
+            election: joined(&address.host, &address.election_port.to_string()),
+            serves: seen.status.mode().is_some(),
+            is_silent: seen.address.is_some() && matches!(seen.status, Status::Silent(_)),
+            facts: seen.facts.clone(),
+            stranger: is_stranger.then(|| survey.ask(&client).facts).flatten(),
+        };
+        // Every member listens for votes.
+        let answers = other.serves || other.facts.is_some() || other.serves_alone();
+        (answers || connect(&other.election, survey.limit()).is_ok()).then_some(other)
+    });
+    Ok(found.into_iter().flatten().collect())
+}
+
+/// The id under which a list has the server with these addresses.
+pub fn id_in(list: &Ensemble, server: &Server) -> Option<i64> {
+    list.servers.iter().find(|(_, known)| known.addresses == server.addresses).map(|(id, _)| *id)
+}
+
+/// Whether two lists share a server other than `me` of the first.
+pub fn overlap(own: &Ensemble, me: Option<i64>, other: &Ensemble) -> bool {
+    own.servers.iter().any(|(id, server)| Some(*id) != me && id_in(other, server).is_some())
+}

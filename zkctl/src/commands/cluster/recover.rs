@@ -1,0 +1,151 @@
+//! cluster recover: begins a new history from this host's data or from a backup.
+//!
+//! Old members that are cut off cannot be told from dead ones, so the operator confirms that.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use tempfile::NamedTempFile;
+use zk_wire::ensemble::Ensemble;
+
+use super::args::Recover;
+use super::change::{Change, Data, RECONFIG, confirm, tell};
+use super::local::{Local, Stored};
+use super::others::{self, EPOCH_LEAP, Other};
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host::of_file;
+use crate::output::printer::{date, printable, remark};
+use crate::session::context::Context;
+
+/// cluster recover
+pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
+    let local = Local::read(ctx, &args.local)?;
+    let new =
+        (!args.hosts.is_empty()).then(|| args.ports.list(&args.hosts, args.id, local.is_plain()));
+    let new = new.transpose()?;
+    let piped =
+        (args.from.as_deref() == Some(Path::new("-"))).then(|| spool(&local)).transpose()?;
+    let from = piped.as_ref().map(NamedTempFile::path).or(args.from.as_deref());
+    let options: Vec<OsString> = from.map_or(Vec::new(), |it| vec!["--from".into(), it.into()]);
+    let with_epoch =
+        |epoch: i64| [&options[..], &["--epoch".into(), epoch.to_string().into()]].concat();
+    let stored = local.stored(&args.epoch.map_or(options.clone(), with_epoch))?;
+    let known = check(ctx, args, &local, new.as_ref(), &stored)?;
+    let epoch = args.epoch.unwrap_or(known.max(stored.epoch) + EPOCH_LEAP);
+    if epoch <= known {
+        return Err(Failure::usage(format!(
+            "--epoch {epoch}: a member has {known}; give a higher one"
+        )));
+    }
+    let options = with_epoch(epoch);
+    let mut change = match &new {
+        Some((list, id)) => Change::member(&local, list, *id, Data::Recover(options)),
+        None => Change::standalone(&local, None, Data::Recover(options)),
+    };
+    if args.hosts.len() == 1 {
+        change.settings.set("standaloneEnabled", "false");
+    }
+    change.check(&local)?;
+    stored.warning.iter().for_each(|cause| remark(&format!("warning: {}", printable(cause))));
+    let Stored { zxid, kept_znodes: znodes, time_ms, .. } = stored;
+    remark(&format!(
+        "going on with {znodes} znodes of clients as of zxid {zxid:#x}, {}: later writes are lost, and so are \
+         all sessions",
+        date(time_ms)
+    ));
+    if local.list.is_some() || new.is_some() {
+        remark(
+            "old members that do not answer must be off, and stay off until cluster init has run \
+             there: a quorum of them would serve the old data. Apache's servers must not return",
+        );
+    }
+    if !args.yes && !args.local.dry_run {
+        confirm(false)?;
+        // The question may have been open for long.
+        check(ctx, args, &local, new.as_ref(), &stored)?;
+    }
+    let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
+    if args.hosts.len() < 2 {
+        local.must_serve(ctx)?;
+        let next = "for an ensemble, run zkctl cluster init here first, and then on the others";
+        tell(ctx, &format!("the server serves alone, in epoch {epoch} or later; {next}"));
+        return Ok(());
+    }
+    let mut words = [args.hosts.clone(), args.ports.words()].concat();
+    words.extend(local.settings.is_on(RECONFIG).then(|| "--reconfig".to_owned()));
+    let next = format!("on each other host run: zkctl cluster init {}", words.join(" "));
+    tell(ctx, &format!("the server is started in epoch {epoch}; {next}"));
+    Ok(())
+}
+
+/// Saves standard input in a private file, because the backup is read twice.
+fn spool(local: &Local<'_>) -> Result<NamedTempFile> {
+    let folder = if local.data.is_dir() { local.data.clone() } else { std::env::temp_dir() };
+    let saved = NamedTempFile::new_in(&folder)
+        .and_then(|mut file| std::io::copy(&mut std::io::stdin(), &mut file).map(|_| file));
+    saved.map_err(|error| of_file(&folder, &error))
+}
+
+/// Asks the old and the new members, and returns the highest epoch that any has accepted.
+fn check(
+    ctx: &Context<'_>,
+    args: &Recover,
+    local: &Local<'_>,
+    new: Option<&(Ensemble, i64)>,
+    stored: &Stored,
+) -> Result<i64> {
+    let refuse = |what: String| Err(Failure::new(exit::NO, what));
+    let is_backup = args.from.is_some();
+    if !is_backup && local.running().is_some_and(|it| it.serves && it.trouble.is_none()) {
+        return refuse(
+            "this server serves, so it has a quorum; if the others have only just stopped, repeat \
+             this after syncLimit. For a backup give --from"
+                .into(),
+        );
+    }
+    // The file may lack members that have joined since it was written.
+    let last_in_force = local.id.and(stored.members.clone());
+    let own = [last_in_force, local.in_force(), local.list.clone()];
+    let own = own.into_iter().flatten().map(|it| (it, local.id));
+    let (mut asked, mut epoch) = (Vec::new(), 0);
+    for (mut list, me) in own.chain(new.map(|(list, id)| (list.clone(), Some(*id)))) {
+        list.servers.retain(|_, server| !asked.contains(&server.addresses));
+        asked.extend(list.servers.values().map(|server| server.addresses.clone()));
+        for other in others::running(ctx, local, &list, me)? {
+            let stop = "run systemctl stop zk-agent on all other members first";
+            let (is_alone, Other { host, serves, facts, .. }) = (other.serves_alone(), other);
+            match facts {
+                _ if is_alone => {
+                    return refuse(format!(
+                        "{host} serves alone, and only one host can be recovered; to go on from its \
+                         data, run zkctl cluster init there and then here. Otherwise {stop}"
+                    ));
+                }
+                _ if serves => {
+                    return refuse(format!(
+                        "{host} serves, so there is a quorum; to give up its data, {stop}"
+                    ));
+                }
+                None => return refuse(format!("{host} runs and does not report its zxid; {stop}")),
+                Some(facts) if is_backup && facts.zxid > 0 => {
+                    return refuse(format!(
+                        "{host} runs; if the backup was restored there, run zkctl cluster init here. \
+                         Otherwise {stop}"
+                    ));
+                }
+                Some(facts) if facts.last_txn > stored.zxid => {
+                    let zxids =
+                        format!("zxid {:#x}, and this host {:#x}", facts.last_txn, stored.zxid);
+                    return refuse(format!(
+                        "{host} has newer data: {zxids}; run this command there"
+                    ));
+                }
+                Some(facts) => epoch = epoch.max(facts.epoch),
+            }
+        }
+    }
+    match is_backup || stored.zxid > 0 {
+        true => Ok(epoch),
+        false => refuse("this host has no data; run this on a survivor, or give --from".into()),
+    }
+}

@@ -1,0 +1,44 @@
+//! cluster save-list: brings the list in this host's settings up to date.
+
+use super::args::{DATA, LocalServer, SaveList};
+use super::change::{Change, Data, shell, tell, with_list};
+use super::local::Local;
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host;
+use crate::ensemble::admin::Report;
+use crate::session::context::Context;
+
+/// What to do after the list has changed.
+pub const ADVICE: &str = "on each other member run: zkctl cluster save-list";
+
+/// cluster save-list
+pub fn save_list(ctx: &mut Context<'_>, SaveList { conf, reload }: &SaveList) -> Result<()> {
+    let (data_dir, start) = (DATA.into(), reload.clone());
+    let server = LocalServer { conf: conf.clone(), data_dir, start, stop: None, dry_run: false };
+    let local = Local::read(ctx, &server)?;
+    let list = match local.report() {
+        Some(Report { id, serves: true, is_changing: false, list: Some(list), .. })
+            if local.id == Some(id) && local.list.is_some() && list.servers.contains_key(&id) =>
+        {
+            list
+        }
+        Some(Report { id, list: Some(list), .. }) if !list.servers.contains_key(&id) => {
+            let what = format!("server {id} is not in the list in force; run this on the members");
+            return Err(Failure::new(exit::NO, what));
+        }
+        _ => {
+            let what = "no member that serves answers on this server's socket, or the list is \
+                        changing; see zkctl cluster status, as root";
+            return Err(Failure::new(exit::NO, what));
+        }
+    };
+    let change = Change { settings: with_list(&local, &list), id: local.id, data: Data::Keep };
+    if change.settings != local.settings {
+        change.check(&local)?;
+        host::write_like(conf, &change.settings.bytes(), conf)?;
+    }
+    // If the server read this list only after the next change, it would take it for an edit.
+    shell(reload)?;
+    tell(ctx, &format!("{} has the list in force", conf.display()));
+    Ok(())
+}

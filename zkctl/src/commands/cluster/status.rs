@@ -1,0 +1,137 @@
+//! cluster status: whether each member serves, and whether it may be stopped.
+//!
+//! The members are read from the local socket, or else by a session. Without a quorum there is no
+//! session: then they are read from this host's settings, or only the servers of -s are shown.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+use zk_wire::ensemble::Ensemble;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::{host, zoo_cfg};
+use crate::commands::health::certificate_remark;
+use crate::ensemble::admin::local_report;
+use crate::ensemble::client_addresses::ClientAddresses;
+use crate::ensemble::quorum::is_quorum;
+use crate::ensemble::servers::{configuration, limit};
+use crate::ensemble::states::{role, standalone, states, survey};
+use crate::ensemble::survey::{Seen, Status, in_parallel, serving};
+use crate::output::printer::{hex, remark};
+use crate::session::conn::addresses;
+use crate::session::context::Context;
+use crate::session::no_session::quorum_is_lost;
+
+/// Whether two addresses of servers are the same one.
+fn same(one: &str, other: &str) -> bool {
+    let (Some(one), Some(other)) = (one.rsplit_once(':'), other.rsplit_once(':')) else {
+        return false;
+    };
+    let here = |host: &str| host == "localhost" || host::is_here(host);
+    one.1 == other.1 && (one.0 == other.0 || here(one.0) && here(other.0))
+}
+
+/// The ensemble of the settings, if the servers of the call belong to it.
+fn of_file(conf: &Path, named: &[String]) -> Result<Option<Ensemble>> {
+    if !conf.exists() {
+        return Ok(None);
+    }
+    Ok(zoo_cfg::members(conf)?.filter(|ensemble| {
+        let places = ClientAddresses::new(named);
+        ensemble.servers.values().any(|it| named.iter().any(|named| same(named, &places.of(it))))
+    }))
+}
+
+/// cluster status
+pub fn status(ctx: &mut Context<'_>) -> Result<()> {
+    let (named, own) = (addresses(&ctx.target.servers)?, local_report(ctx)?);
+    let survey = survey(ctx, own.as_ref())?;
+    let mut report = own.map(|(_, report)| report);
+    // An election is waited for.
+    let lost = match &mut report {
+        Some(report) if report.serves || report.trouble.is_some() => !report.serves,
+        Some(report) => !host::wait_for(survey.limit(), || {
+            if let Ok(Some((_, newer))) = local_report(ctx) {
+                *report = newer;
+            }
+            report.serves
+        }),
+        None => quorum_is_lost(&named, limit(ctx)),
+    };
+    let list = match &report {
+        Some(report) => Some(report.list.clone().ok_or_else(|| standalone(ctx))?),
+        None if !lost => Some(configuration(ctx)?.ok_or_else(|| standalone(ctx))?),
+        None => of_file(Path::new(zoo_cfg::PACKAGED), &named).unwrap_or_else(|failure| {
+            eprintln!("zkctl: only the servers of -s are shown: {failure}");
+            None
+        }),
+    };
+    let all = match &list {
+        Some(list) => states(&survey, list, report.as_ref()),
+        None => in_parallel(&named, |address| {
+            let status = survey.ask(address).status;
+            Seen { id: 0, address: Some(address.clone()), status, facts: None }
+        }),
+    };
+    ctx.go_on()?;
+    let columns = ["id", "role", "client", "mode", "zxid", "may_stop", "remark"];
+    ctx.printer.rows(&columns, all.iter().map(|it| row(it, &all, list.as_ref())).collect())?;
+    ctx.printer.flush()?;
+    report.iter().flat_map(|report| &report.warnings).for_each(|text| remark(text));
+    let serving = all.iter().filter(|seen| seen.status.mode().is_some()).count();
+    let count = format!("{serving} of {} members serve", all.len());
+    match serving == all.len() {
+        true => Ok(()),
+        false if lost && (report.is_none() || serving == 0) => {
+            let is_silent = |seen: &Seen| matches!(seen.status, Status::Silent(_));
+            if report.is_some() && all.iter().any(is_silent) {
+                remark(
+                    "members that are not reached from here may still serve: ask on one of them, or \
+                     with -s and --ca if they accept only TLS",
+                );
+            }
+            Err(Failure::new(exit::NO_QUORUM, format!("cluster: there is no quorum: {count}")))
+        }
+        false => Err(Failure::new(exit::NO, format!("cluster: {count}"))),
+    }
+}
+
+fn row(member: &Seen, all: &[Seen], list: Option<&Ensemble>) -> Vec<Value> {
+    let mut others = serving(all);
+    others.remove(&member.id);
+    let (id, role, spared) = match list {
+        Some(list) => (json!(member.id), role(&list.servers[&member.id]), is_quorum(list, &others)),
+        None => (Value::Null, Value::Null, false),
+    };
+    let (zxid, remark) = match &member.status {
+        // A member that only the leader has reported has no zxid of its own.
+        Status::Serves { zxid, said, .. } => {
+            (json!((!said.is_empty()).then(|| hex(*zxid))), json!(certificate_remark(said)))
+        }
+        other => (Value::Null, json!(other.fault())),
+    };
+    vec![id, role, json!(member.address), json!(member.status.mode()), zxid, json!(spared), remark]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_settings_of_another_ensemble_are_passed_over() {
+        let folder = tempfile::tempdir().unwrap();
+        let conf = folder.path().join("zoo.cfg");
+        host::write(&conf, "dataDir=/d\nserver.1=a:1:2;2181\nserver.2=b:1:2;2181\n").unwrap();
+        let of = |named: &str| of_file(&conf, &[named.to_owned()]).unwrap();
+        assert_eq!(of("b:2181").map(|ensemble| ensemble.servers.len()), Some(2));
+        assert_eq!(of("c:2181"), None);
+        folder.close().unwrap();
+        assert_eq!(of("b:2181"), None, "a host without a server");
+    }
+
+    #[test]
+    fn addresses_of_this_host_are_one() {
+        assert!(same("localhost:1", "127.0.0.1:1") && same("zk1:1", "zk1:1"));
+        assert!(!same("localhost:1", "127.0.0.1:2") && !same("zk1:1", "zk2:1"));
+    }
+}

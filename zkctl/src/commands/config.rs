@@ -1,0 +1,63 @@
+//! config: prints the configuration of the ensemble.
+
+use serde_json::json;
+use zk_wire::ensemble::Ensemble;
+
+use crate::base::failure::Result;
+use crate::ensemble::client_addresses::plain;
+use crate::ensemble::servers::{CONFIG, parse_config};
+use crate::session::context::Context;
+use crate::tree::znode::print_stat;
+
+/// Prints the configuration as the servers keep it.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Config {
+    /// Print only the version and the client addresses
+    #[arg(short = 'c', long)]
+    pub clients: bool,
+    /// Print the stat too
+    #[arg(short = 's', long)]
+    pub stat: bool,
+}
+
+/// The addresses for clients without TLS, where one is named.
+fn clients(config: &Option<Ensemble>) -> Vec<String> {
+    let Some(config) = config else { return Vec::new() };
+    config.servers.values().filter_map(plain).collect()
+}
+
+/// config
+pub fn config(ctx: &mut Context<'_>, args: &Config) -> Result<()> {
+    let conn = ctx.conn()?;
+    let (data, stat) = conn.get(CONFIG, false)?;
+    let data = data.unwrap_or_default();
+    let text = match args.clients {
+        false => String::from_utf8_lossy(&data).into_owned(),
+        true => {
+            let config = parse_config(&data)?;
+            let version = config.as_ref().map(|config| format!("{:x}", config.version));
+            format!("{} {}", version.unwrap_or_default(), clients(&config).join(","))
+        }
+    };
+    match ctx.printer.json() {
+        true => ctx.printer.value(&json!({ "config": text }))?,
+        false => ctx.printer.line(&text)?,
+    }
+    if args.stat { print_stat(ctx, &stat) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_for_clients() {
+        let text = "server.1=a:1:2:participant;0.0.0.0:2181\nserver.2=b:1:2:observer;c:99\n\
+            server.3=d:1:2:participant\nversion=1f";
+        let config = parse_config(text.as_bytes()).unwrap();
+        assert_eq!(clients(&config), ["a:2181", "c:99"]);
+        assert_eq!(config.unwrap().version, 0x1f);
+        assert_eq!(parse_config(b"").unwrap(), None);
+        assert!(parse_config(b"server.x=y").is_err());
+    }
+}

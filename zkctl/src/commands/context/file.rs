@@ -1,0 +1,374 @@
+//! The file of contexts: its place, its format, and changes that keep its comments.
+//!
+//!     current = prod
+//!     [prod]
+//!     servers = zk1:2281,zk2:2281
+//!     ca = prod/ca.pem
+//!
+//! A line that could be misread is an error, so that no command reaches the wrong ensemble. Errors
+//! never repeat a value: it may be a password.
+
+use std::io::{Read, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use crate::base::duration;
+use crate::base::failure::{Failure, Result};
+use crate::base::host::of_file;
+use crate::base::suggest::nearest;
+use crate::session::conn::addresses;
+
+/// Largest file, in bytes.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// The variable that names the file.
+const VARIABLE: &str = "ZKCTL_CONFIG";
+
+/// The type of a key's value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Passed on as it is.
+    Text,
+    /// The path of a file.
+    Path,
+    /// `true` or `false`.
+    Switch,
+}
+
+/// The keys of a context, which are the names of global options.
+pub const KEYS: [(&str, Kind); 17] = [
+    ("servers", Kind::Text),
+    ("admin", Kind::Text),
+    ("session-timeout", Kind::Text),
+    ("auth", Kind::Text),
+    ("tls", Kind::Switch),
+    ("ca", Kind::Path),
+    ("ca-password-file", Kind::Path),
+    ("cert", Kind::Path),
+    ("key", Kind::Path),
+    ("key-password-file", Kind::Path),
+    ("any-name", Kind::Switch),
+    ("user", Kind::Text),
+    ("password-file", Kind::Path),
+    ("kerberos", Kind::Switch),
+    ("keytab", Kind::Path),
+    ("principal", Kind::Text),
+    ("service", Kind::Text),
+];
+
+/// A key with its value.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    /// One of [`KEYS`], or `current`.
+    pub key: String,
+    /// Without quotes.
+    pub value: String,
+    /// The index in [`File::lines`].
+    pub at: usize,
+}
+
+/// A context.
+#[derive(Clone, Debug)]
+pub struct Section {
+    /// Unique in the file.
+    pub name: String,
+    /// The index of the heading in [`File::lines`].
+    pub at: usize,
+    /// One of them is `servers`.
+    pub entries: Vec<Entry>,
+}
+
+/// A parsed file.
+#[derive(Clone, Debug, Default)]
+pub struct File {
+    /// Where it is, or would be.
+    pub path: PathBuf,
+    /// The text.
+    pub lines: Vec<String>,
+    /// The context of commands that name none.
+    pub current: Option<Entry>,
+    /// In the order of the file.
+    pub sections: Vec<Section>,
+}
+
+/// A variable that is set and not empty.
+fn variable(name: &str) -> Option<PathBuf> {
+    std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
+}
+
+/// The place of the file; `None` for a user without a home.
+fn place() -> Option<PathBuf> {
+    let usual = || variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")?.join(".config")));
+    variable(VARIABLE).or_else(|| Some(usual()?.join("zkctl/contexts")))
+}
+
+/// Whether a file exists or was named.
+pub fn is_expected() -> bool {
+    variable(VARIABLE).is_some() || place().is_some_and(|path| path.symlink_metadata().is_ok())
+}
+
+/// The type of a key, or the message for an unknown one.
+pub fn kind_of(key: &str) -> std::result::Result<Kind, String> {
+    let names = KEYS.map(|(name, _)| name);
+    let known = KEYS.iter().find(|(name, _)| *name == key).map(|(_, kind)| *kind);
+    known.ok_or_else(|| match nearest(key, names) {
+        Some(near) => format!("unknown key {key:?}; did you mean {near}?"),
+        None => format!("unknown key; the keys are {}", names.join(", ")),
+    })
+}
+
+/// Checks the name of a context.
+pub fn check_name(name: &str) -> std::result::Result<(), String> {
+    match !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c)) {
+        true => Ok(()),
+        false => Err("a context's name consists of letters, digits, '-', '_' and '.'".to_owned()),
+    }
+}
+
+/// Checks the value of a key.
+pub fn check_value(key: &str, value: &str) -> std::result::Result<(), String> {
+    let checked = match (key, kind_of(key)?) {
+        _ if value.trim().is_empty() => Err("the value is empty".to_owned()),
+        _ if value.contains(char::is_control) => Err("the value has a control character".into()),
+        ("servers", _) => addresses(value).map(drop).map_err(|failure| failure.what),
+        ("session-timeout", _) => duration::millis(value).map(drop),
+        ("auth", _) if !value.contains(':') => Err("expected scheme:auth".to_owned()),
+        (_, Kind::Switch) if !matches!(value, "true" | "false") => {
+            Err("write true or false".to_owned())
+        }
+        _ => Ok(()),
+    };
+    checked.map_err(|why| format!("{key}: {why}"))
+}
+
+/// The line for a key.
+pub fn line_of(key: &str, value: &str) -> String {
+    match unquoted(value.trim()) == Ok(value) {
+        true => format!("{key} = {value}"),
+        false => format!("{key} = \"{value}\""),
+    }
+}
+
+impl File {
+    /// Reads the user's file. A missing one is empty if `may_lack`.
+    pub fn load(may_lack: bool) -> Result<File> {
+        let no_home = || Failure::usage(format!("contexts: HOME is not set; set it or {VARIABLE}"));
+        let path = place().ok_or_else(no_home)?;
+        let mut bytes = Vec::new();
+        let read = std::fs::File::open(&path)
+            .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+        let wrong = |why: &str| Failure::usage(format!("{}: {why}", path.display()));
+        match read {
+            Ok(count) if count as u64 > FILE_BYTES_MAX => {
+                Err(wrong("the file is larger than 1 MiB"))
+            }
+            Ok(_) => File::parse(&path, &decode(&bytes).map_err(wrong)?),
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                Err(of_file(&path, &error))
+            }
+            Err(_) if may_lack => File::parse(&path, ""),
+            Err(_) => Err(wrong("no such file of contexts; create one with zkctl context set")),
+        }
+    }
+
+    /// Parses a file's text.
+    pub fn parse(path: &Path, text: &str) -> Result<File> {
+        let text = text.replace("\r\n", "\n").replace('\r', "\n");
+        let lines = text.lines().map(str::to_owned).collect();
+        let mut file = File { path: path.to_owned(), lines, ..File::default() };
+        let wrong = |at: usize, why: String| {
+            Failure::usage(format!("{}:{}: {why}", path.display(), at + 1))
+        };
+        for (at, line) in text.lines().enumerate() {
+            file.parse_line(at, line.trim()).map_err(|why| wrong(at, why))?;
+        }
+        match file.sections.iter().find(|section| section.get("servers").is_none()) {
+            None => Ok(file),
+            Some(Section { name, at, .. }) => {
+                Err(wrong(*at, format!("context {name} has no servers; add servers = host:port")))
+            }
+        }
+    }
+
+    fn parse_line(&mut self, at: usize, line: &str) -> std::result::Result<(), String> {
+        let twice = |what: &str, first: usize| format!("{what} is already on line {}", first + 1);
+        if line.is_empty() || line.starts_with(['#', ';']) {
+            return Ok(());
+        }
+        if let Some(rest) = line.strip_prefix('[') {
+            let name = rest.strip_suffix(']').ok_or("write [name] alone on its line")?;
+            let name = unquoted(name.trim())?;
+            check_name(name)?;
+            if let Some(first) = self.sections.iter().find(|section| section.name == name) {
+                return Err(twice(&format!("context {name}"), first.at));
+            }
+            self.sections.push(Section { name: name.to_owned(), at, entries: Vec::new() });
+            return Ok(());
+        }
+        let (key, value) = line.split_once('=').ok_or("expected [name] or key = value")?;
+        let (key, value) = (key.trim(), unquoted(value.trim())?);
+        let entry = Entry { key: key.to_owned(), value: value.to_owned(), at };
+        match (self.sections.last_mut(), key) {
+            (None, "current") => match self.current.replace(entry) {
+                Some(first) => Err(twice(key, first.at)),
+                None => Ok(()),
+            },
+            (None, _) => Err("only the key current may come before the first [name]".to_owned()),
+            (Some(_), "current") => Err("current must come before the first [name]".to_owned()),
+            (Some(section), _) => {
+                check_value(key, value)?;
+                if let Some(first) = section.get(key).filter(|_| key != "auth") {
+                    return Err(twice(key, first.at));
+                }
+                section.entries.push(entry);
+                Ok(())
+            }
+        }
+    }
+
+    /// The context of a name.
+    pub fn section(&self, name: &str) -> Result<&Section> {
+        self.sections.iter().find(|section| section.name == name).ok_or_else(|| {
+            let remedy = match nearest(name, self.sections.iter().map(|section| &*section.name)) {
+                Some(near) => format!("did you mean {near}?"),
+                None => "see zkctl context list".to_owned(),
+            };
+            Failure::usage(format!("no context {name:?} in {}; {remedy}", self.path.display()))
+        })
+    }
+
+    /// A path of the file, which may begin with `~/` or be relative to the file's directory.
+    pub fn resolve(&self, path: &str) -> String {
+        let whole = match (path.strip_prefix("~/"), variable("HOME")) {
+            (Some(rest), Some(home)) => home.join(rest),
+            _ => self.path.with_file_name("").join(path),
+        };
+        whole.to_string_lossy().into_owned()
+    }
+
+    /// Replaces the file atomically by `lines`, readable only by its owner.
+    pub fn save(&self, lines: &[String]) -> Result<()> {
+        let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
+        File::parse(&self.path, &text)?;
+        // A link to the file stays a link.
+        let path = std::fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone());
+        let fresh = path.with_extension(format!("new-{}", std::process::id()));
+        let write = || {
+            std::fs::DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(path.with_file_name(""))?;
+            let mut options = std::fs::OpenOptions::new();
+            let mut file = options.write(true).create_new(true).mode(0o600).open(&fresh)?;
+            let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
+            written.and_then(|()| std::fs::rename(&fresh, &path)).inspect_err(|_| {
+                // The first error is the one to report.
+                let _ = std::fs::remove_file(&fresh);
+            })
+        };
+        write().map_err(|error| of_file(&path, &error))
+    }
+}
+
+impl Section {
+    /// The first entry of a key.
+    pub fn get(&self, key: &str) -> Option<&Entry> {
+        self.entries.iter().find(|entry| entry.key == key)
+    }
+
+    /// The index of the line after the last entry.
+    pub fn end(&self) -> usize {
+        self.entries.last().map_or(self.at, |entry| entry.at) + 1
+    }
+}
+
+/// UTF-8, or UTF-16 with a byte order mark.
+fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
+    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        let units = rest.chunks(2).map(|pair| pair.try_into().ok().map(unit));
+        String::from_utf16(&units.collect::<Option<Vec<u16>>>()?).ok()
+    };
+    let text = match bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
+    };
+    match text {
+        Some(text) if !text.contains('\0') => Ok(text),
+        Some(_) => Err("the file has zero bytes, as UTF-16 without a BOM has; save it as UTF-8"),
+        None => Err("the file is neither UTF-8 nor UTF-16; save it as UTF-8"),
+    }
+}
+
+/// A value without the quotes around it. There are no escapes.
+fn unquoted(value: &str) -> std::result::Result<&str, &'static str> {
+    let has_comment = [" #", "\t#", " ;", "\t;"].iter().any(|mark| value.contains(mark));
+    match value.chars().next() {
+        Some(quote @ ('"' | '\'')) => {
+            value[1..].strip_suffix(quote).ok_or("the line must end with the closing quote")
+        }
+        Some('“' | '”' | '„' | '‘' | '’') => Err("replace the typographic quotes by \""),
+        _ if has_comment => Err("a comment needs a line of its own; quote a value that has one"),
+        _ => Ok(value),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(bytes: &[u8]) -> std::result::Result<File, String> {
+        File::parse(Path::new("/c/f"), &decode(bytes)?).map_err(|failure| failure.what)
+    }
+
+    #[test]
+    fn files_are_read_as_editors_save_them() {
+        let text = "current = 'a'\n# note\n[ a ]\nservers=\"h:1\"\n  ca = größe.pem \n";
+        let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let utf16 = |unit: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(unit).collect();
+        let forms: [Vec<u8>; 5] = [
+            text.into(),
+            text.replace('\n', "\r").into(),
+            marked.clone().into(),
+            utf16(u16::to_le_bytes),
+            utf16(u16::to_be_bytes),
+        ];
+        for bytes in forms {
+            let file = parse(&bytes).unwrap();
+            let section = file.section(&file.current.as_ref().unwrap().value).unwrap();
+            assert_eq!(section.get("servers").unwrap().value, "h:1");
+            assert_eq!(file.resolve(&section.get("ca").unwrap().value), "/c/größe.pem");
+        }
+    }
+
+    #[test]
+    fn doubtful_lines_are_refused_with_the_cause() {
+        for (bytes, cause) in [
+            (&b"[a]\nserver = h"[..], "f:2: unknown key \"server\"; did you mean servers?"),
+            (b"[a]\nca = x", "f:1: context a has no servers"),
+            (b"[a]\nservers =", "f:2: servers: the value is empty"),
+            (b"[a]\nservers = h\nservers = i", "f:3: servers is already on line 2"),
+            (b"[a]\nservers = h\n[a]", "f:3: context a is already on line 1"),
+            (b"[a]\nservers = h # mine", "a comment needs a line of its own"),
+            (b"[a]\nservers = \"h", "closing quote"),
+            (b"[a]\nservers = h\ncurrent = a", "current must come before"),
+            (b"servers = h", "only the key current"),
+            (b"[a]\ntls = yes", "true or false"),
+            (b"[a]\nauth: digest:u:secret", "f:2: expected [name] or key = value"),
+            (b"[a]\nauth: digest:u:secret=", "f:2: unknown key;"),
+            (b"[\0a\0]\0", "UTF-16 without a BOM"),
+            (b"[gr\xf6\xdfe]", "neither UTF-8 nor UTF-16"),
+        ] {
+            let error = parse(bytes).unwrap_err();
+            assert!(error.contains(cause) && !error.contains("secret"), "{error}");
+        }
+    }
+
+    #[test]
+    fn written_values_come_back() {
+        for value in ["d:u:p", "d:u:p #1", "\"d:u\"", "d:u:p ", "'d:"] {
+            let text = format!("[a]\nservers = h\n{}", line_of("auth", value));
+            assert_eq!(parse(text.as_bytes()).unwrap().sections[0].entries[1].value, value);
+        }
+    }
+}

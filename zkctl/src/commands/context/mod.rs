@@ -1,0 +1,203 @@
+//! Named contexts: an ensemble's servers and credentials under one name, and the commands that
+//! manage them.
+//!
+//! A context that is missing or unreadable is an error, never a reason to use other servers.
+
+mod file;
+
+use serde_json::json;
+
+use crate::base::failure::{Failure, Result};
+use crate::output::printer::remark;
+use crate::session::context::Context;
+pub use file::KEYS;
+use file::{File, Kind};
+
+/// Global options: their long names and values.
+pub type Options = Vec<(String, String)>;
+
+/// The commands for contexts.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum ContextCommand {
+    /// List the contexts
+    #[command(alias = "ls")]
+    List,
+    /// Create or change a context from --servers, --admin, --auth and the options for security
+    Set(Set),
+    /// Choose the context of commands that name none
+    Use(Use),
+    /// Remove a context
+    #[command(alias = "rm")]
+    Remove(Remove),
+}
+
+/// Creates or changes a context.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Example: zkctl context set prod --servers zk1:2281,zk2:2281 --ca ca.pem")]
+pub struct Set {
+    /// The name of the context
+    pub name: String,
+    /// Remove this option from the context
+    #[arg(long, value_name = "OPTION")]
+    pub unset: Vec<String>,
+    /// The global options of the command line.
+    #[arg(skip)]
+    pub options: Options,
+}
+
+/// Chooses the current context.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Use {
+    /// The name of the context
+    #[arg(required_unless_present = "none")]
+    pub name: Option<String>,
+    /// Use no context
+    #[arg(long, conflicts_with = "name")]
+    pub none: bool,
+}
+
+/// Removes a context.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Remove {
+    /// The name of the context
+    pub name: String,
+}
+
+/// The name and the options of a context; without a name those of the current one, if any.
+pub fn chosen(name: Option<&str>) -> Result<Option<(String, Options)>> {
+    if name.is_none() && !file::is_expected() {
+        return Ok(None);
+    }
+    let file = File::load(false)?;
+    let Some(name) = name.or(file.current.as_ref().map(|entry| &*entry.value)) else {
+        return Ok(None);
+    };
+    let option = |entry: &file::Entry| {
+        let value = with_path(&entry.key, &entry.value, |path| file.resolve(path));
+        (entry.key.clone(), value)
+    };
+    Ok(Some((name.to_owned(), file.section(name)?.entries.iter().map(option).collect())))
+}
+
+/// An option as a word of the command line; `None` for a switch that is off.
+pub fn word(key: &str, value: &str) -> Option<String> {
+    match file::kind_of(key) {
+        Ok(Kind::Switch) => (value == "true").then(|| format!("--{key}")),
+        _ => Some(format!("--{key}={value}")),
+    }
+}
+
+/// A value with `change` applied to the path in it, if it has one.
+fn with_path(key: &str, value: &str, change: impl Fn(&str) -> String) -> String {
+    match (key, value.split_once(':')) {
+        ("auth", Some((scheme, proof))) if proof.starts_with('@') && proof != "@-" => {
+            format!("{scheme}:@{}", change(&proof[1..]))
+        }
+        _ if file::kind_of(key) == Ok(Kind::Path) => change(value),
+        _ => value.to_owned(),
+    }
+}
+
+/// context
+pub fn run(ctx: &mut Context<'_>, command: &ContextCommand) -> Result<()> {
+    let file = File::load(true)?;
+    match command {
+        ContextCommand::List => list(ctx, &file),
+        _ if ctx.cwd.is_some() => {
+            Err(Failure::usage("context: a shell keeps its context; run this command outside it"))
+        }
+        ContextCommand::Set(args) => set(&file, args),
+        ContextCommand::Use(args) => choose(&file, args.name.as_deref()),
+        ContextCommand::Remove(args) => remove(&file, &args.name),
+    }
+}
+
+fn is_current(file: &File, name: &str) -> bool {
+    file.current.as_ref().is_some_and(|entry| entry.value == name)
+}
+
+/// Prints only the names of the other options, whose values may be passwords.
+fn list(ctx: &mut Context<'_>, file: &File) -> Result<()> {
+    let rows = file.sections.iter().map(|section| {
+        let keys = section.entries.iter().map(|entry| &entry.key).filter(|key| *key != "servers");
+        vec![
+            json!(section.name),
+            json!(is_current(file, &section.name)),
+            json!(section.get("servers").map(|entry| &entry.value)),
+            json!(keys.collect::<Vec<_>>()),
+        ]
+    });
+    ctx.printer.rows(&["name", "current", "servers", "options"], rows.collect())
+}
+
+fn set(file: &File, args: &Set) -> Result<()> {
+    let wrong = |why: String| Failure::usage(format!("context set {}: {why}", args.name));
+    file::check_name(&args.name).map_err(wrong)?;
+    args.unset.iter().try_for_each(|key| file::kind_of(key).map(drop)).map_err(wrong)?;
+    let absolute = |path: &str| match std::path::absolute(path) {
+        Ok(whole) if !path.starts_with("~/") => whole.to_string_lossy().into_owned(),
+        _ => path.to_owned(),
+    };
+    let mut added = Vec::new();
+    for (key, value) in &args.options {
+        file::check_value(key, value).map_err(wrong)?;
+        added.push(file::line_of(key, &with_path(key, value, absolute)));
+    }
+    let is_given = |key: &str| args.options.iter().any(|(given, _)| given == key);
+    let old = file.section(&args.name).ok();
+    if !is_given("servers") && (old.is_none() || args.unset.iter().any(|key| key == "servers")) {
+        return Err(wrong("a context needs servers; give --servers host:port".to_owned()));
+    }
+    let mut lines = file.lines.clone();
+    match old {
+        Some(_) if added.is_empty() && args.unset.is_empty() => {
+            return Err(wrong("nothing to change; give options such as --servers".to_owned()));
+        }
+        Some(section) => {
+            lines.splice(section.end()..section.end(), added);
+            let goes =
+                |entry: &&file::Entry| is_given(&entry.key) || args.unset.contains(&entry.key);
+            section
+                .entries
+                .iter()
+                .rev()
+                .filter(goes)
+                .for_each(|entry| drop(lines.remove(entry.at)));
+        }
+        None => {
+            lines.extend(lines.last().is_some_and(|last| !last.is_empty()).then(String::new));
+            lines.push(format!("[{}]", args.name));
+            lines.extend(added);
+        }
+    }
+    file.save(&lines)
+}
+
+fn choose(file: &File, name: Option<&str>) -> Result<()> {
+    let section = name.map(|name| file.section(name)).transpose()?;
+    let mut lines = file.lines.clone();
+    let old = file.current.as_ref().map_or(0..0, |entry| entry.at..entry.at + 1);
+    lines.splice(old, section.map(|section| file::line_of("current", &section.name)));
+    file.save(&lines)?;
+    for variable in ["ZKCTL_CONTEXT", "ZKCTL_SERVERS"] {
+        if std::env::var(variable).is_ok_and(|value| !value.trim().is_empty()) {
+            remark(&format!("{variable} is set and takes precedence; unset it"));
+        }
+    }
+    Ok(())
+}
+
+fn remove(file: &File, name: &str) -> Result<()> {
+    let section = file.section(name)?;
+    if is_current(file, name) {
+        // Later commands would go to the default server without notice.
+        return Err(Failure::usage(format!(
+            "context remove {name}: it is the current context; first run zkctl context use with \
+             another name, or with --none"
+        )));
+    }
+    let mut lines = file.lines.clone();
+    let has_gap = lines[..section.at].last().is_some_and(String::is_empty);
+    lines.drain(section.at - usize::from(has_gap)..section.end());
+    file.save(&lines)
+}

@@ -1,0 +1,14 @@
+//! cp: copies a subtree.
+
+use crate::base::failure::Result;
+use crate::session::context::Context;
+use crate::tree::copy::{Copy, close_other, other, print_counts, survey, transfer};
+
+/// cp
+pub fn cp(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
+    let from = ctx.conn()?;
+    let to = other(ctx, args.to_servers.as_ref())?;
+    let counts = transfer(ctx, &from, &to, args, survey(ctx, &from, args)?.0)?;
+    close_other(args.to_servers.as_ref(), to)?;
+    print_counts(ctx, counts)
+}

@@ -1,0 +1,80 @@
+//! create: makes a znode.
+
+use serde_json::json;
+use zk_wire::Acl;
+use zkclient::calls::Mode;
+
+use crate::base::duration;
+use crate::base::failure::Result;
+use crate::output::acl_text;
+use crate::output::printer::remark;
+use crate::session::context::Context;
+use crate::tree::znode::{Data, create_parents};
+
+/// Creates a znode and prints its path.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Create {
+    /// The znode
+    pub path: String,
+    #[command(flatten)]
+    pub data: Data,
+    /// ACL of the new znode, as scheme:id:perms,... (default: open to everyone)
+    #[arg(value_name = "ACL")]
+    pub acl_word: Option<String>,
+    /// The ACL as an option, for a znode without data
+    #[arg(long, value_name = "ACL", conflicts_with = "acl_word")]
+    pub acl: Option<String>,
+    /// Ephemeral: deleted when the session ends; outside the shell, when this command ends
+    #[arg(short = 'e', long)]
+    pub ephemeral: bool,
+    /// Sequential: append a counter to the name
+    #[arg(short = 's', long)]
+    pub sequential: bool,
+    /// Container: deleted after its last child is deleted
+    #[arg(short = 'c', long, conflicts_with_all = ["ephemeral", "sequential"])]
+    pub container: bool,
+    /// Deleted after this time without a change, if it has no children (5s; 5000 means ms)
+    #[arg(short = 't', long, value_name = "TIME", value_parser = duration::millis, conflicts_with_all = ["ephemeral", "container"])]
+    pub ttl: Option<i64>,
+    /// Create missing parents, persistent and without data
+    #[arg(short = 'p', long)]
+    pub parents: bool,
+}
+
+impl Create {
+    fn mode(&self) -> Mode {
+        match (self.ttl, self.container, self.ephemeral, self.sequential) {
+            (Some(ms), .., true) => Mode::TtlSequential(ms),
+            (Some(ms), .., false) => Mode::Ttl(ms),
+            (None, true, ..) => Mode::Container,
+            (None, false, true, true) => Mode::EphemeralSequential,
+            (None, false, true, false) => Mode::Ephemeral,
+            (None, false, false, true) => Mode::PersistentSequential,
+            (None, false, false, false) => Mode::Persistent,
+        }
+    }
+}
+
+/// create
+pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
+    // The name of a sequential znode may be empty: /a/ gives /a/0000000000.
+    let path = match args.path.strip_suffix('/') {
+        Some(parent) if args.sequential => format!("{}/", ctx.path(parent)?),
+        _ => ctx.path(&args.path)?,
+    };
+    let acl = match args.acl.as_ref().or(args.acl_word.as_ref()) {
+        Some(text) => acl_text::parse(text)?,
+        None => Acl::open(),
+    };
+    // No data means empty data: many readers do not expect null.
+    let data = args.data.read(ctx.cwd.is_some())?.unwrap_or_default();
+    let conn = ctx.conn()?;
+    if args.parents {
+        create_parents(&conn, &path)?;
+    }
+    let made = conn.create(&path, Some(&data), &acl, args.mode())?;
+    if args.ephemeral && ctx.cwd.is_none() {
+        remark(&format!("{made} is ephemeral and ends with this command; zkctl shell keeps it"));
+    }
+    ctx.printer.list(vec![json!(made)])
+}

@@ -1,0 +1,139 @@
+//! edit: changes a znode's data in the user's editor.
+//!
+//! The data is written back only if nobody has changed the znode meanwhile. An edit that was not
+//! written stays in its file, whose directory only the user can enter.
+
+use std::io::{IsTerminal, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use zk_wire::Stat;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host::of_file;
+use crate::base::interrupt;
+use crate::output::printer::remark;
+use crate::session::context::Context;
+use crate::tree::znode::print_stat;
+
+/// Most characters of a znode's name in the name of its file.
+const NAME_CHARS_MAX: usize = 60;
+
+/// Edits the data of a znode.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Edit {
+    /// The znode
+    pub path: String,
+}
+
+/// The file that the editor opens. Its directory is removed with it, unless it is kept.
+struct Draft {
+    folder: PathBuf,
+    file: PathBuf,
+    is_kept: bool,
+}
+
+impl Draft {
+    fn create(znode: &str, data: &[u8]) -> Result<Draft> {
+        let pattern = std::env::temp_dir().join("zkctl-edit-XXXXXX");
+        let folder =
+            nix::unistd::mkdtemp(&pattern).map_err(|error| of_file(&pattern, &error.into()))?;
+        // Editors choose their mode by the end of the name.
+        let name = zk_wire::path::name(znode).chars().rev().take(NAME_CHARS_MAX);
+        let plain = |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
+        let name: String = name.map(plain).collect::<String>().chars().rev().collect();
+        let draft = Draft { file: folder.join(format!("znode-{name}")), folder, is_kept: false };
+        let mut options = std::fs::OpenOptions::new();
+        let file = options.write(true).create_new(true).mode(0o600).open(&draft.file);
+        file.and_then(|mut file| file.write_all(data))
+            .map_err(|error| of_file(&draft.file, &error))?;
+        Ok(draft)
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        if !self.is_kept
+            && let Err(error) = std::fs::remove_dir_all(&self.folder)
+        {
+            remark(&of_file(&self.folder, &error).what);
+        }
+    }
+}
+
+/// edit
+pub fn edit(ctx: &mut Context<'_>, args: &Edit) -> Result<()> {
+    let path = ctx.path(&args.path)?;
+    let editor = editor()?;
+    let (data, stat) = ctx.conn()?.get(&path, false)?;
+    let data = data.unwrap_or_default();
+    if data.contains(&0) || std::str::from_utf8(&data).is_err() {
+        let what = format!("edit {path}: the data is not text; use get --as raw and set --file");
+        return Err(Failure::new(exit::FAILED, what));
+    }
+    let mut draft = Draft::create(&path, &data)?;
+    let ran = run(&editor, &draft.file);
+    // A Ctrl-C in the editor was meant for the editor.
+    interrupt::forget();
+    let edited = std::fs::read(&draft.file).map_err(|error| {
+        draft.is_kept = true;
+        of_file(&draft.file, &error)
+    })?;
+    let edited = without_added_newline(&data, &edited);
+    if edited == data {
+        return ran.map(|()| remark(&format!("edit {path}: no change")));
+    }
+    let stat = ran.and_then(|()| write(ctx, &path, edited, &stat)).map_err(|failure| {
+        draft.is_kept = true;
+        let what = format!("{failure}; your edit is kept in {}", draft.file.display());
+        Failure { what, ..failure }
+    })?;
+    if ctx.printer.json() { print_stat(ctx, &stat) } else { Ok(()) }
+}
+
+/// The editor's command, which may have arguments.
+fn editor() -> Result<String> {
+    let set = |name: &&str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
+    match ["VISUAL", "EDITOR"].iter().find_map(set) {
+        Some(editor) => Ok(editor),
+        None if std::io::stdin().is_terminal() => Ok("vi".to_owned()),
+        None => Err(Failure::usage("edit: there is no terminal for vi; set VISUAL or EDITOR")),
+    }
+}
+
+fn run(editor: &str, file: &Path) -> Result<()> {
+    // The trap keeps the shell alive at a Ctrl-C that the editor handles.
+    let script = format!("trap : INT; {editor} \"$1\"");
+    let why = match Command::new("/bin/sh").args(["-c", &script, "sh"]).arg(file).status() {
+        Ok(status) if status.success() => return Ok(()),
+        Ok(status) if status.code() == Some(127) => {
+            "was not found; set VISUAL or EDITOR".to_owned()
+        }
+        Ok(status) => format!("failed ({status}), so nothing was written"),
+        Err(error) => format!("did not start: {error}"),
+    };
+    Err(Failure::new(exit::FAILED, format!("edit: the editor {editor:?} {why}")))
+}
+
+/// Most editors end the last line. That newline is dropped if the data had none.
+fn without_added_newline<'a>(data: &[u8], edited: &'a [u8]) -> &'a [u8] {
+    match edited.strip_suffix(b"\n") {
+        Some(cut) if !data.ends_with(b"\n") => cut,
+        _ => edited,
+    }
+}
+
+fn write(ctx: &mut Context<'_>, path: &str, data: &[u8], read: &Stat) -> Result<Stat> {
+    let conflict = || {
+        let what = format!("edit {path}: the znode was changed meanwhile, so nothing was written");
+        Failure::new(exit::VERSION, what)
+    };
+    let conn = ctx.conn()?;
+    // A znode that was deleted and created again may have the same version.
+    if conn.stat(path)?.czxid != read.czxid {
+        return Err(conflict());
+    }
+    let written = conn.set(path, Some(data), read.version);
+    written.map_err(|failure| if failure.exit == exit::VERSION { conflict() } else { failure })
+}

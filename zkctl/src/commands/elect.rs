@@ -1,0 +1,64 @@
+//! elect: runs a command while this session leads.
+
+use serde_json::json;
+use zkclient::recipes;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::session::conn::Conn;
+use crate::session::context::Context;
+use crate::tree::holding::{Acquired, hold, place, wait};
+
+/// Most candidates that `elect --who` counts.
+const CANDIDATES_MAX: usize = 1000;
+
+/// Runs a command while leading; ends with its exit code.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Elect {
+    /// The znode of the election; it is created when it is missing
+    pub path: String,
+    /// The value that identifies this leader (default: HOST:PID)
+    #[arg(long, value_name = "TEXT")]
+    pub value: Option<String>,
+    /// Print the current leader and do not take part
+    #[arg(long, conflicts_with = "command")]
+    pub who: bool,
+    /// The command, run with ZKCTL_ELECTION and ZKCTL_TOKEN set
+    #[arg(last = true, required_unless_present = "who")]
+    pub command: Vec<String>,
+}
+
+/// elect
+pub fn elect(ctx: &mut Context<'_>, args: &Elect) -> Result<()> {
+    let conn = ctx.conn()?;
+    if args.who {
+        return who(ctx, &conn, &args.path);
+    }
+    let root = place(ctx, &args.path)?;
+    let value = args.value.clone().unwrap_or_else(|| {
+        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        format!("{}:{}", host.trim(), std::process::id())
+    });
+    let limit = ctx.left();
+    let recipe = recipes::Election::new(conn.client(), &root);
+    let campaign = || Ok(recipe.campaign(value.as_bytes(), limit)?.map(Acquired::Lead));
+    let won = wait(ctx, &conn, &root, campaign)?;
+    hold(ctx, &conn, &root, won, &args.command, ("ZKCTL_ELECTION", root.clone()))
+}
+
+/// Prints the current leader.
+fn who(ctx: &mut Context<'_>, conn: &Conn, given: &str) -> Result<()> {
+    let root = ctx.path(given)?;
+    let recipe = recipes::Election::new(conn.client(), &root);
+    let candidates = recipe.candidates(CANDIDATES_MAX);
+    let candidates = candidates.map_err(|error| Failure::of("elect --who", &root, &error))?;
+    let Some((value, term)) = candidates.first() else {
+        return Err(Failure::new(exit::NO, format!("elect {root}: nobody leads")));
+    };
+    let value = String::from_utf8_lossy(value).into_owned();
+    match ctx.printer.json() {
+        true => ctx.printer.value(&json!({
+            "leader": value, "token": term, "candidates": candidates.len(),
+        })),
+        false => ctx.printer.line(&value),
+    }
+}

@@ -1,0 +1,59 @@
+//! ephemerals: lists ephemeral znodes with their sessions.
+
+use serde_json::json;
+
+use crate::base::failure::{Failure, Result};
+use crate::output::printer::{hex, kind};
+use crate::session::context::Context;
+use crate::tree::listing::start;
+use crate::tree::walk;
+
+/// Lists the ephemerals of all sessions.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Ephemerals {
+    /// The root of the subtree
+    #[arg(default_value = "")]
+    pub path: String,
+    /// Only those of this session (0x...)
+    #[arg(long, value_name = "ID")]
+    pub session: Option<String>,
+}
+
+/// Parses a session id: hex with or without 0x.
+fn session_id(text: &str) -> Result<i64> {
+    let digits = text.strip_prefix("0x").unwrap_or(text);
+    u64::from_str_radix(digits, 16).map(|id| id as i64).map_err(|_| {
+        Failure::usage(format!("{text:?} is not a session id, such as 0x100000000000001"))
+    })
+}
+
+/// ephemerals
+pub fn ephemerals(ctx: &mut Context<'_>, args: &Ephemerals) -> Result<()> {
+    let path = start(ctx, &args.path)?;
+    let wanted = args.session.as_deref().map(session_id).transpose()?;
+    let conn = ctx.conn()?;
+    let mut rows = Vec::new();
+    let denied = walk::visit_seen(&conn, &path, usize::MAX, |visit| {
+        ctx.go_on()?;
+        let owner = visit.stat.ephemeral_owner;
+        if kind(&visit.stat) == "ephemeral" && wanted.is_none_or(|id| id == owner) {
+            rows.push(vec![json!(hex(owner)), json!(visit.path)]);
+        }
+        Ok(())
+    })?;
+    rows.sort_by_key(|row| row[0].to_string());
+    ctx.printer.rows(&["session", "path"], rows)?;
+    denied.check("ephemerals")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sessions_are_hex() {
+        assert_eq!(session_id("0x10").unwrap(), 16);
+        assert_eq!(session_id("ffffffffffffffff").unwrap(), -1);
+        assert!(session_id("x").is_err());
+    }
+}

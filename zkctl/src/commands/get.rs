@@ -1,0 +1,121 @@
+//! get: prints the data of znodes, once or after each change.
+
+use std::io::IsTerminal;
+
+use serde_json::{Map, Value, json};
+use zk_wire::Stat;
+use zkclient::calls::AddWatchMode;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::interrupt::SLICE;
+use crate::output::encoding::{Show, hex_dump, put_data, to_base64};
+use crate::output::printer::{Failures, Output, remark, stat_fields};
+use crate::session::conn::{Conn, Feed};
+use crate::session::context::Context;
+use crate::tree::znode::print_stat;
+
+/// Prints the data of znodes. A file or a pipe gets the exact bytes of a single znode.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Get {
+    /// The znodes
+    #[arg(required = true, value_name = "PATH")]
+    pub paths: Vec<String>,
+    /// How to show the data
+    #[arg(long = "as", value_enum, default_value_t, value_name = "FORM")]
+    pub show: Show,
+    /// Print the stat too
+    #[arg(short = 's', long)]
+    pub stat: bool,
+    /// Print the data again after each change, until Ctrl-C or --timeout
+    #[arg(short = 'w', long)]
+    pub watch: bool,
+}
+
+/// get
+pub fn get(ctx: &mut Context<'_>, args: &Get) -> Result<()> {
+    let paths = args.paths.iter().map(|path| ctx.path(path)).collect::<Result<Vec<_>>>()?;
+    let conn = ctx.conn()?;
+    if args.watch {
+        let [path] = &paths[..] else {
+            return Err(Failure::usage("get --watch takes one znode; zkctl watch follows a tree"));
+        };
+        let feed = conn.follow(path, AddWatchMode::Persistent)?;
+        let followed = follow(ctx, &conn, &feed, path, args);
+        // The session of the shell continues. A watch that stays does no harm.
+        let _ = conn.unfollow(path, AddWatchMode::Persistent, &feed);
+        return followed;
+    }
+    let mut failures = Failures::default();
+    for path in &paths {
+        ctx.go_on()?;
+        match conn.get(path, false) {
+            Ok((data, stat)) => print(ctx, args, path, data, &stat)?,
+            Err(failure) => failures.note(failure)?,
+        }
+    }
+    failures.end()
+}
+
+fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, path: &str, args: &Get) -> Result<()> {
+    let mut shown = None;
+    loop {
+        match conn.get(path, false) {
+            // A change of the children is reported too.
+            Ok((_, stat)) if shown == Some(stat.mzxid) => {}
+            Ok((data, stat)) => {
+                shown = Some(stat.mzxid);
+                print(ctx, args, path, data, &stat)?;
+                ctx.printer.flush()?;
+            }
+            Err(failure) if failure.is_no_node() => remark(&format!("{path} does not exist")),
+            Err(failure) if failure.exit == exit::NOT_REACHED && shown.is_some() => {}
+            Err(failure) => return Err(failure),
+        }
+        // A change during a lost connection has no event.
+        let connections = conn.connections();
+        while conn.next_of(feed, SLICE)?.is_none() && conn.connections() == connections {
+            ctx.go_on()?;
+            if ctx.left().is_some_and(|left| left.is_zero()) {
+                return Ok(());
+            }
+        }
+    }
+}
+
+fn print(
+    ctx: &mut Context<'_>,
+    args: &Get,
+    path: &str,
+    data: Option<Vec<u8>>,
+    stat: &Stat,
+) -> Result<()> {
+    if ctx.printer.json() {
+        let mut object = Map::new();
+        object.insert("path".to_owned(), json!(path));
+        put_data(&mut object, data.as_deref());
+        object.insert("stat".to_owned(), Value::Object(stat_fields(stat)));
+        return ctx.printer.value(&Value::Object(object));
+    }
+    let for_people = ctx.printer.output == Output::Table || std::io::stdout().is_terminal();
+    let is_alone = args.paths.len() == 1 && !args.stat && !args.watch && ctx.cwd.is_none();
+    if for_people && args.paths.len() > 1 {
+        ctx.printer.line(&format!("# {path}"))?;
+    }
+    let data = data.unwrap_or_default();
+    match (args.show, std::str::from_utf8(&data).ok()) {
+        (Show::Auto, _) if is_alone && !for_people => ctx.printer.bytes(&data)?,
+        (Show::Raw, _) => ctx.printer.bytes(&data)?,
+        (Show::Auto, Some(text)) => ctx.printer.line(text)?,
+        (Show::Text, _) => ctx.printer.line(&String::from_utf8_lossy(&data))?,
+        (Show::Auto, None) | (Show::Hex, _) => ctx.printer.text(&hex_dump(&data))?,
+        (Show::Base64, _) => ctx.printer.line(&to_base64(&data))?,
+        (Show::Json, _) => {
+            let value: Value = serde_json::from_slice(&data).map_err(|error| {
+                let what = format!("get {path}: the data is no JSON: {error}; leave out --as json");
+                Failure::new(exit::FAILED, what)
+            })?;
+            ctx.printer.line(&format!("{value:#}"))?;
+        }
+    }
+    if args.stat { print_stat(ctx, stat) } else { Ok(()) }
+}

@@ -1,0 +1,125 @@
+//! health --admin, wait --quorum and --synced: the server's own checks, from `/health/ready` or `/health/live`.
+
+use std::path::Path;
+
+use serde_json::json;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::commands::health::{self, Health};
+use crate::ensemble::admin::client::{Client, Rows};
+use crate::ensemble::admin::http::Response;
+use crate::ensemble::admin::report::local_report;
+use crate::output::printer::printable;
+use crate::session::context::Context;
+
+/// The path that lists all checks.
+pub const READY: &str = "/health/ready?verbose";
+const LIVE: &str = "/health/live?verbose";
+/// Where `zk-agent.service` answers both to every user.
+const HEALTH_SOCKET: &str = "/run/zk-agent/health.sock";
+
+/// The name of each check, and the reason if it failed. `None` if this is not zk-agent's answer.
+pub fn parse(response: &Response) -> Option<Vec<(&str, Option<&str>)>> {
+    let checks = response.body.lines().filter_map(|line| match line.strip_prefix("[+]") {
+        Some(rest) => Some((rest.strip_suffix(" ok")?, None)),
+        None => {
+            let (name, reason) = line.strip_prefix("[-]")?.split_once(" failed")?;
+            Some((name, Some(reason.trim_start_matches([':', ' ']))))
+        }
+    });
+    let checks: Vec<_> = checks.collect();
+    let status = if checks.iter().any(|(_, reason)| reason.is_some()) { 503 } else { 200 };
+    (!checks.is_empty() && response.status == status).then_some(checks)
+}
+
+/// wait --quorum, wait --synced
+pub fn wait(ctx: &mut Context<'_>, synced: bool) -> Result<()> {
+    // After an upgrade the unit is newer than the running server, which may have no such socket.
+    ctx.admin.take_if(|path| path == HEALTH_SOCKET && !Path::new(path).exists());
+    if ctx.admin.is_some() && !synced {
+        return health::until_well(ctx, |ctx| Ok(first_unready(&Client::each(ctx, false)?)));
+    }
+    let mut left = crate::ensemble::servers::servers(ctx, false)?;
+    // The socket may appear during the wait.
+    health::until_well(ctx, |ctx| {
+        let (client, report) = match local_report(ctx) {
+            Ok(Some(found)) => found,
+            Ok(None) => return Ok(health::first_sick(ctx, &mut left, synced)),
+            Err(failure) if matches!(failure.exit, exit::USAGE | exit::NO_AUTH) => {
+                return Err(failure);
+            }
+            Err(failure) => return Ok(Some((ctx.target.servers.clone(), failure.what))),
+        };
+        let lags = (client.address.to_string(), "it lags behind the leader".to_owned());
+        Ok(first_unready(&[client]).or_else(|| match &report.synced {
+            _ if !synced || report.list.is_none() => None,
+            Some(ids) => (!ids.contains(&report.id)).then_some(lags),
+            None if report.serves => health::first_sick(ctx, &mut left, synced),
+            None => Some(lags),
+        }))
+    })
+}
+
+/// The first admin port that is not ready, and the reason.
+fn first_unready(clients: &[Client]) -> Option<(String, String)> {
+    let reason = |client: &Client| match client.probe(READY) {
+        Err(failure) => Some(failure.to_string()),
+        Ok(response) => match parse(&response) {
+            Some(checks) => checks.into_iter().find_map(|(_, reason)| reason.map(printable)),
+            None => Some(client.unexpected(READY).to_string()),
+        },
+    };
+    clients.iter().find_map(|client| Some((client.address.to_string(), reason(client)?)))
+}
+
+/// health --admin
+pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
+    if args.all || args.synced {
+        return Err(Failure::usage("health: --all and --synced use the client port; omit --admin"));
+    }
+    let path = if args.alive { LIVE } else { READY };
+    let mut found = Rows::of(&Client::each(ctx, false)?, |client| {
+        let response = client.probe(path)?;
+        // A server that still loads its data is alive, and has no check to list yet.
+        let is_bare = args.alive && response.status == 200 && response.body == "ok\n";
+        let checks = if is_bare { Some(vec![("live", None)]) } else { parse(&response) };
+        let checks = checks.ok_or_else(|| match response.status {
+            200 => client.unexpected(path),
+            _ => client.refused(path, &response),
+        })?;
+        let row = |(name, reason): (&str, Option<&str>)| {
+            vec![json!(name), json!(if reason.is_none() { "well" } else { "sick" }), json!(reason)]
+        };
+        Ok(checks.into_iter().map(row).collect())
+    });
+    // As without --admin, a server that does not answer in time counts as not reached.
+    let late = found.failures.iter_mut().filter(|failure| failure.exit == exit::TIMEOUT);
+    late.for_each(|failure| failure.exit = exit::NOT_REACHED);
+    for row in found.rows.iter().filter(|row| !row[3].is_null()) {
+        let [server, check, reason] = [0, 1, 3].map(|at| row[at].as_str().unwrap_or_default());
+        let code = if check == "quorum" { exit::NO_QUORUM } else { exit::NO };
+        found.failures.push(Failure::new(code, format!("health {server}: {check}: {reason}")));
+    }
+    if found.failures.windows(2).any(|pair| pair[0].exit != pair[1].exit) {
+        found.failures.iter_mut().for_each(|failure| failure.exit = exit::NO);
+    }
+    // Kubernetes shows only the first line of a probe that fails.
+    found.rows.sort_by_key(|row| row[3].is_null());
+    found.print(ctx, &["server", "check", "health", "remark"])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checks_and_status_must_agree() {
+        let of = |status, body: &str| Response { status, body: body.to_owned() };
+        let failing = "[+]loop ok\n[-]quorum failed: 1 of 3 failed: x\nfailing\n";
+        let wanted = vec![("loop", None), ("quorum", Some("1 of 3 failed: x"))];
+        assert_eq!(parse(&of(503, failing)), Some(wanted));
+        assert_eq!(parse(&of(200, failing)), None);
+        assert_eq!(parse(&of(503, "[+]loop ok\nfailing\n")), None);
+        assert_eq!(parse(&of(200, "<html>")), None);
+    }
+}

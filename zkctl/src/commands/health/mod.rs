@@ -1,0 +1,327 @@
+//! health and `wait --quorum`: whether servers serve, have a quorum, and have caught up.
+
+pub mod checks;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::servers::{limit, located};
+use crate::output::printer::Output;
+use crate::session::conn::{Conn, Target};
+use crate::session::context::Context;
+use crate::session::four_letter::{Answer, DISK_IS_FULL, ask, disk_is_full, fields, remedy, zxid};
+
+/// Pause between two polls.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// A server with more outstanding requests is unhealthy.
+const OUTSTANDING_MAX: u64 = 1000;
+
+/// A certificate that expires within this many days gets a remark.
+const CERTIFICATE_DAYS: i64 = 30;
+
+/// Checks each server; exit code 7, 10, 12 or 13 if one is unhealthy.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Health {
+    /// All members of the ensemble, not only the servers of -s
+    #[arg(short = 'a', long)]
+    pub all: bool,
+    /// Also require that the server has caught up with the leader
+    #[arg(long)]
+    pub synced: bool,
+    /// Only require an answer, even without a quorum (for liveness probes)
+    #[arg(long, conflicts_with = "synced")]
+    pub alive: bool,
+}
+
+/// The health of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    /// It serves, in a quorum or standalone.
+    Well,
+    /// It does not answer.
+    Away,
+    /// It runs and has no quorum: it does not serve, or only reads.
+    Apart,
+    /// It serves, but lags behind the leader.
+    Behind,
+    /// It is overloaded, has a full disk or wrong data, or reports no mode or leader.
+    Sick,
+}
+
+impl State {
+    /// The exit code for this state.
+    fn exit(self) -> u8 {
+        match self {
+            State::Well => 0,
+            State::Away => exit::NOT_REACHED,
+            State::Apart => exit::NO_QUORUM,
+            State::Behind => exit::BEHIND,
+            State::Sick => exit::NO,
+        }
+    }
+}
+
+/// What health found out about one server.
+struct Finding {
+    server: String,
+    state: State,
+    mode: Option<String>,
+    said: BTreeMap<String, String>,
+    remark: String,
+}
+
+impl Finding {
+    fn away(server: &str, remark: &str) -> Finding {
+        let (server, remark) = (server.to_owned(), remark.to_owned());
+        Finding { server, state: State::Away, mode: None, said: BTreeMap::new(), remark }
+    }
+}
+
+/// Runs `work` in a new session with one server.
+fn session(ctx: &Context<'_>, server: &str, work: impl FnOnce(&Conn) -> Result<()>) -> Result<()> {
+    let conn = Conn::open(&Target { servers: server.to_owned(), ..ctx.target.clone() })?;
+    work(&conn)?;
+    conn.close()
+}
+
+/// Checks a server; with `synced` also that it catches up with the leader.
+fn examine(ctx: &Context<'_>, server: &str, synced: bool) -> Finding {
+    let mut finding = look(ctx, server);
+    if synced && finding.state == State::Well {
+        // The leader answers a sync after everything that it has sent before.
+        if let Err(failure) = session(ctx, server, |conn| conn.sync("/")) {
+            finding.state = State::Behind;
+            finding.remark = format!("not synchronised: {failure}");
+        }
+    }
+    finding
+}
+
+fn look(ctx: &Context<'_>, server: &str) -> Finding {
+    let mut finding = Finding::away(server, "");
+    match ask(server, "srvr", limit(ctx)) {
+        Answer::Text(text) => finding.said = fields(&text),
+        Answer::NotServing => {
+            finding.state = State::Apart;
+            finding.remark = "it runs and does not serve: it has no quorum".to_owned();
+            return finding;
+        }
+        Answer::Unreached(why) => {
+            finding.remark = format!("not reached: {why}");
+            return finding;
+        }
+        // `srvr` is forbidden: a session shows whether the server serves.
+        Answer::Forbidden => {
+            match session(ctx, server, |conn| conn.stat("/").map(|_| ())) {
+                Ok(()) => {
+                    finding.state = State::Well;
+                    finding.remark = remedy("srvr");
+                }
+                Err(failure) => {
+                    finding.state = State::Apart;
+                    finding.remark = failure.to_string();
+                }
+            }
+            return finding;
+        }
+    }
+    finding.mode = finding.said.get("Mode").cloned();
+    let waiting = finding.said.get("Outstanding").and_then(|text| text.parse().ok()).unwrap_or(0);
+    finding.state = State::Well;
+    match finding.mode.as_deref() {
+        _ if finding.said.contains_key("Trouble") => {
+            finding.state = State::Sick;
+            finding.remark = crate::output::printer::printable(&finding.said["Trouble"]);
+        }
+        None => {
+            finding.state = State::Sick;
+            finding.remark = "it does not say its mode".to_owned();
+        }
+        Some("read-only") => {
+            finding.state = State::Apart;
+            finding.remark = "read-only: it has no quorum".to_owned();
+        }
+        Some(_) if disk_is_full(&finding.said) => {
+            finding.state = State::Sick;
+            finding.remark = DISK_IS_FULL.to_owned();
+        }
+        Some(_) if waiting > OUTSTANDING_MAX => {
+            finding.state = State::Sick;
+            finding.remark = format!("{waiting} requests wait");
+        }
+        // Still healthy: clients must reach it to delete znodes.
+        Some(_) if finding.said.contains_key("Memory") => {
+            finding.remark = finding.said["Memory"].clone();
+        }
+        Some(_) => finding.remark = remark_on(&certificates(&finding.said)),
+    }
+    finding
+}
+
+/// The purpose and the remaining days of each certificate; empty without TLS.
+fn certificates(said: &BTreeMap<String, String>) -> Vec<(&str, i64)> {
+    let text = said.get("Certificate days left").map_or("", String::as_str);
+    let parts = text.split(", ").filter_map(|part| part.split_once(' '));
+    parts.filter_map(|(whom, days)| Some((whom, days.parse().ok()?))).collect()
+}
+
+/// A remark on certificates that expire soon, from the fields of `srvr`.
+pub fn certificate_remark(said: &BTreeMap<String, String>) -> Option<String> {
+    Some(remark_on(&certificates(said))).filter(|remark| !remark.is_empty())
+}
+
+/// The remark for the certificate that expires first; empty unless that is soon.
+fn remark_on(certificates: &[(&str, i64)]) -> String {
+    match certificates.iter().min_by_key(|(_, days)| *days) {
+        Some((whom, ..0)) => {
+            format!("its certificate for {whom} has expired: put a new one in its place")
+        }
+        Some((whom, days @ 0..=CERTIFICATE_DAYS)) => {
+            format!("its certificate for {whom} expires in {days} days: put a new one in its place")
+        }
+        _ => String::new(),
+    }
+}
+
+/// health
+pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
+    let (servers, lost) = located(ctx, args.all)?;
+    let mut findings: Vec<Finding> =
+        servers.iter().map(|server| examine(ctx, server, args.synced)).collect();
+    findings.extend(lost.iter().map(|member| {
+        Finding::away(&format!("server.{}", member.id), member.status.fault().unwrap_or_default())
+    }));
+    ctx.go_on()?;
+    let leaders = findings.iter().filter(|f| f.mode.as_deref() == Some("leader")).count();
+    let followers = findings.iter().filter(|f| f.mode.as_deref() == Some("follower")).count();
+    if args.all && leaders == 0 && followers > 0 {
+        let well = findings.iter_mut().filter(|finding| finding.state == State::Well);
+        well.for_each(|finding| finding.state = State::Sick);
+    }
+    let is_leader = |finding: &&mut Finding| finding.mode.as_deref() == Some("leader");
+    let epochs = findings.iter_mut().filter(is_leader).filter_map(|it| zxid(&it.said));
+    // One leader may have been named twice.
+    if BTreeSet::from_iter(epochs.map(|zxid| zxid >> 32)).len() > 1 {
+        for finding in findings.iter_mut().filter(is_leader) {
+            finding.state = if args.all { State::Sick } else { finding.state };
+            finding.remark = "another one leads too, in another epoch; if these servers are one \
+                              ensemble, stop the old members"
+                .to_owned();
+        }
+    }
+    let well = |state: State| state == State::Well || args.alive && state != State::Away;
+    let sick: Vec<&Finding> = findings.iter().filter(|f| !well(f.state)).collect();
+    let judged = judged(&sick);
+    let number = |finding: &Finding, label: &str| match finding.said.get(label) {
+        Some(text) => text.parse::<u64>().map_or_else(|_| json!(text), |number| json!(number)),
+        None => Value::Null,
+    };
+    let is_table = ctx.printer.output == Output::Table;
+    let rows = findings.iter().map(|finding| {
+        let latency =
+            finding.said.get("Latency min/avg/max").and_then(|text| text.split('/').nth(1));
+        let version = finding.said.get("Zookeeper version").and_then(|text| text.split(',').next());
+        vec![
+            json!(finding.server),
+            json!(if well(finding.state) { "well" } else { "sick" }),
+            json!(finding.mode),
+            json!(version.map(|text| if is_table { short_version(text) } else { text })),
+            number(finding, "Zxid"),
+            number(finding, "Connections"),
+            number(finding, "Outstanding"),
+            json!(latency.and_then(|text| text.parse::<f64>().ok())),
+            number(finding, "Node count"),
+            match finding.remark.is_empty() {
+                true => Value::Null,
+                false => json!(finding.remark),
+            },
+            json!(certificates(&finding.said).iter().map(|(_, days)| days).min()),
+        ]
+    });
+    let columns = [
+        "server",
+        "health",
+        "mode",
+        "version",
+        "zxid",
+        "connections",
+        "outstanding",
+        "latency_ms",
+        "znodes",
+        "remark",
+        "certificate_days",
+    ];
+    ctx.printer.rows(&columns, rows.collect())?;
+    judged
+}
+
+/// The release in a server's version: zk-agent's own, or Apache's, without the commit.
+pub fn short_version(version: &str) -> &str {
+    let own = version.split_once("-zk-agent-").map_or(version, |(_, own)| own);
+    own.split(['-', ',']).next().unwrap_or(own)
+}
+
+/// Fails with the exit code that all unhealthy servers share, or with 10 if they differ.
+fn judged(sick: &[&Finding]) -> Result<()> {
+    let Some(first) = sick.first() else { return Ok(()) };
+    let same = sick.iter().all(|finding| finding.state == first.state);
+    let code = if same { first.state.exit() } else { exit::NO };
+    let names: Vec<&str> = sick.iter().map(|finding| finding.server.as_str()).collect();
+    Err(Failure::new(code, format!("health: not well: {}", names.join(", "))))
+}
+
+/// Removes the healthy servers from `left`. Returns the first other one, and what is wrong there.
+pub fn first_sick(
+    ctx: &Context<'_>,
+    left: &mut Vec<String>,
+    synced: bool,
+) -> Option<(String, String)> {
+    let looked = left.drain(..).map(|server| examine(ctx, &server, synced));
+    let sick: Vec<Finding> = looked.filter(|finding| finding.state != State::Well).collect();
+    left.extend(sick.iter().map(|finding| finding.server.clone()));
+    sick.into_iter().next().map(|first| (first.server, first.remark))
+}
+
+/// Polls until `first_sick` finds no server. It returns a server's address and what is wrong there.
+pub fn until_well(
+    ctx: &mut Context<'_>,
+    mut first_sick: impl FnMut(&mut Context<'_>) -> Result<Option<(String, String)>>,
+) -> Result<()> {
+    while let Some((server, remark)) = first_sick(ctx)? {
+        ctx.go_on()?;
+        if ctx.left().is_some_and(|left| left.is_zero()) {
+            let ms = ctx.limit.unwrap_or_default().as_millis();
+            let what = format!("wait {server}: after {ms} ms {remark}");
+            return Err(Failure::new(exit::TIMEOUT, what));
+        }
+        std::thread::sleep(PAUSE);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_are_shortened() {
+        assert_eq!(short_version("3.9.5-zk-agent-0.1.0-6a5aeec1bb7b"), "0.1.0");
+        assert_eq!(short_version("3.8.0-${mvngit.commit.id}, built on 2024"), "3.8.0");
+    }
+
+    #[test]
+    fn a_certificate_that_ends_soon_is_remarked() {
+        let remark = |line: &str| remark_on(&certificates(&fields(line)));
+        for quiet in ["Mode: leader", "Certificate days left: clients 31, servers 400"] {
+            assert_eq!(remark(quiet), "", "{quiet}");
+        }
+        let soon = remark("Certificate days left: clients 31, servers 30");
+        assert!(soon.starts_with("its certificate for servers expires in 30 days"), "{soon}");
+        let over = remark("Certificate days left: clients -1");
+        assert!(over.starts_with("its certificate for clients has expired"), "{over}");
+    }
+}

@@ -1,0 +1,121 @@
+//! import: creates the znodes of an export.
+//!
+//! The input is read twice: first it is checked, so that a wrong line changes nothing.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, Cursor, Read, Seek, SeekFrom};
+use std::os::fd::AsFd;
+
+use zkclient::calls::Mode;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::lines::{each_line, file_name};
+use crate::base::reasons::is_servers_own;
+use crate::output::printer::remark;
+use crate::output::progress::Progress;
+use crate::session::context::{Context, join};
+use crate::tree::copy::{CopyOptions, print_counts};
+use crate::tree::counters::Counters;
+use crate::tree::subtree::{Node, check_acl, from_json};
+use crate::tree::znode::create_parents;
+
+/// Most bytes that are read from a pipe, because they are kept in memory.
+const PIPE_BYTES_MAX: u64 = 4 << 30;
+
+/// Creates the znodes of an export.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Import {
+    /// The file (default or -: standard input)
+    #[arg(default_value = "-")]
+    pub file: String,
+    /// Use this path for the root of the imported subtree
+    #[arg(long, value_name = "PATH")]
+    pub to: Option<String>,
+    #[command(flatten)]
+    pub how: CopyOptions,
+}
+
+/// Input that can be read again.
+trait Input: BufRead + Seek {}
+
+impl<T: BufRead + Seek> Input for T {}
+
+fn open(name: &str) -> std::io::Result<Box<dyn Input>> {
+    let file = match name {
+        "-" => File::from(std::io::stdin().as_fd().try_clone_to_owned()?),
+        _ => File::open(name)?,
+    };
+    if file.metadata()?.is_file() {
+        return Ok(Box::new(BufReader::new(file)));
+    }
+    let mut bytes = Vec::new();
+    if file.take(PIPE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > PIPE_BYTES_MAX {
+        return Err(std::io::Error::other("more than 4 GiB from a pipe; give it as a file"));
+    }
+    Ok(Box::new(Cursor::new(bytes)))
+}
+
+/// Passes each znode of the input to `each`, with the path that it gets.
+fn each_node(
+    input: &mut dyn Input,
+    to: Option<&str>,
+    mut each: impl FnMut(String, Node) -> Result<()>,
+) -> Result<()> {
+    let mut root: Option<String> = None;
+    each_line(input, |line| {
+        let (path, node) = from_json(line)?;
+        let root = root.get_or_insert_with(|| path.clone());
+        let Some(to) = to else { return each(path, node) };
+        let below = path.strip_prefix(root.trim_end_matches('/'));
+        match below.filter(|rest| rest.is_empty() || rest.starts_with('/')) {
+            Some(below) => each(join("/", &format!("{to}{below}")), node),
+            None => Err(Failure::usage(format!("{path} is not below {root}; leave out --to"))),
+        }
+    })
+}
+
+/// import
+pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
+    let from = format!("import from {}", file_name(&args.file));
+    let unread = |error: std::io::Error| Failure::new(exit::FAILED, format!("{from}: {error}"));
+    let to = args.to.as_ref().map(|path| ctx.path(path)).transpose()?;
+    let mut input = open(&args.file).map_err(unread)?;
+    let start = input.stream_position().map_err(unread)?;
+    let (mut root, mut count, mut ephemerals) = (None, 0, 0);
+    let mut counters = Counters::default();
+    let checked = each_node(&mut input, to.as_deref(), |path, node| {
+        count += 1;
+        ephemerals += u64::from(matches!(node.mode, Mode::Ephemeral | Mode::EphemeralSequential));
+        if !args.how.no_acl {
+            check_acl(&path, &node.acl)?;
+        }
+        // An older export of / holds the other servers' own znodes.
+        if root.as_deref() != Some("/") || !is_servers_own(&path) {
+            counters.expect(&path);
+        }
+        root.get_or_insert(path);
+        ctx.go_on()
+    });
+    checked.map_err(|failure| failure.within(format_args!("{from}: nothing was written")))?;
+    let conn = ctx.conn()?;
+    let Some(root) = root else {
+        remark(&format!("{from}: there are no znodes in it"));
+        return print_counts(ctx, Default::default());
+    };
+    input.seek(SeekFrom::Start(start)).map_err(unread)?;
+    create_parents(&conn, &root)?;
+    let leaves_out_own = root == "/" && conn.chroot().is_empty();
+    let progress = Progress::start(ctx.shows_progress(), "importing", count);
+    let mut writer = args.how.writer(&conn, counters);
+    let read = each_node(&mut input, to.as_deref(), |path, node| {
+        ctx.go_on()?;
+        progress.add(1);
+        if leaves_out_own && is_servers_own(&path) { Ok(()) } else { writer.put(path, node) }
+    });
+    let counts = writer.finish(read).map_err(|failure| failure.within(&from))?;
+    drop(progress);
+    if ephemerals > 0 && ctx.cwd.is_none() {
+        remark(&format!("{from}: its {ephemerals} ephemeral znodes end with this command"));
+    }
+    print_counts(ctx, counts)
+}

@@ -1,0 +1,34 @@
+//! log-level: shows or changes how much a running server logs.
+
+use crate::base::failure::Result;
+use crate::ensemble::admin::client::{Client, Rows};
+use crate::session::context::Context;
+
+/// Shows the log level, or sets it until the server's next reload or restart.
+#[derive(Clone, Debug, clap::Args)]
+pub struct LogLevel {
+    /// The new level; omit it to print the current one
+    #[arg(value_parser = ["off", "error", "warn", "info", "debug", "trace"])]
+    pub level: Option<String>,
+}
+
+/// log-level
+pub fn log_level(ctx: &mut Context<'_>, args: &LogLevel) -> Result<()> {
+    let (method, path, fields, columns): (_, _, &[&str], &[&str]) = match &args.level {
+        None => ("GET", "/api/status".to_owned(), &["log_level"], &["server", "level"]),
+        Some(level) => (
+            "POST",
+            format!("/api/log-level?level={level}"),
+            &["level", "before"],
+            &["server", "level", "before"],
+        ),
+    };
+    let found = Rows::of(&Client::each(ctx, false)?, |client| {
+        let answer = client.json(method, &path)?;
+        match answer[fields[0]].is_string() {
+            true => Ok(vec![fields.iter().map(|name| answer[*name].clone()).collect()]),
+            false => Err(client.unexpected(&path)),
+        }
+    });
+    found.print(ctx, columns)
+}

@@ -1,0 +1,74 @@
+//! ls: lists the children of a znode.
+
+use serde_json::json;
+
+use crate::base::failure::Result;
+use crate::session::context::{Context, child};
+use crate::tree::listing::{long, start};
+use crate::tree::walk::{self, Denied};
+
+/// Stats that `ls -l` asks for at once.
+const STATS_AHEAD: usize = 256;
+
+/// Lists the children of a znode.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Ls {
+    /// The znode
+    #[arg(default_value = "")]
+    pub path: String,
+    /// List all descendants
+    #[arg(short = 'R', short_alias = 'r', long)]
+    pub recursive: bool,
+    /// Show kind, size, version, child count and modification time
+    #[arg(short = 'l', long)]
+    pub long: bool,
+    /// Print the stat of the znode too
+    #[arg(short = 's', long)]
+    pub stat: bool,
+}
+
+/// ls
+pub fn ls(ctx: &mut Context<'_>, args: &Ls) -> Result<()> {
+    let path = start(ctx, &args.path)?;
+    let conn = ctx.conn()?;
+    let mut denied = Denied::default();
+    let names: Vec<String> = match args.recursive {
+        true => {
+            let mut found = Vec::new();
+            denied = walk::visit_all(&conn, &path, usize::MAX, |step| {
+                ctx.go_on()?;
+                found.push(step.place().0.to_owned());
+                Ok(())
+            })?;
+            found.into_iter().skip(1).collect()
+        }
+        false => conn.children(&path, false)?.0,
+    };
+    match args.long {
+        false => ctx.printer.list(names.iter().map(|name| json!(name)).collect())?,
+        true => {
+            let full = |name: &String| match args.recursive {
+                true => name.clone(),
+                false => child(&path, name),
+            };
+            // The walk has counted the unreadable znodes already.
+            let mut uncounted = Denied::default();
+            let denied = if args.recursive { &mut uncounted } else { &mut denied };
+            let mut rows = Vec::new();
+            for names in names.chunks(STATS_AHEAD) {
+                ctx.go_on()?;
+                let asked = names.iter().map(|name| conn.start_stat(&full(name)));
+                for (name, asked) in names.iter().zip(asked.collect::<Result<Vec<_>>>()?) {
+                    rows.extend(long(ctx, name, asked.wait(), denied)?);
+                }
+            }
+            let columns = ["name", "kind", "bytes", "version", "children", "modified", "owner"];
+            ctx.printer.rows(&columns, rows)?;
+        }
+    }
+    if args.stat {
+        let stat = conn.stat(&path)?;
+        crate::tree::znode::print_stat(ctx, &stat)?;
+    }
+    denied.check("ls")
+}

@@ -1,0 +1,270 @@
+//! Compares who is admitted before and after a migration.
+//!
+//! Two things are compared: the settings of the processes, and what a client without a login may do.
+//! That client changes nothing: its writes name a version that no znode has.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use zk_wire::keys::Decides::{Access, Data};
+use zk_wire::keys::{self, Key};
+use zk_wire::properties::is_secret;
+
+use super::found::{Found, InForce, names_a_file};
+use super::newest::Program;
+use super::running::Running;
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host;
+use crate::base::zoo_cfg::{self, DYNAMIC};
+use crate::ensemble::servers::CONFIG;
+use crate::session::conn::{Conn, Target};
+use crate::session::four_letter::connect;
+
+/// zk-agent has its admin port on if any other key of that port is set.
+const ADMIN: &str = "admin.enableServer";
+
+/// A session that cannot be closed without a login expires soon.
+const SESSION_MS: i32 = 6000;
+
+/// How long a server may take to close its port after SIGTERM.
+const STOP: Duration = Duration::from_secs(10);
+
+/// Whether a key decides who is let in, or to which data. An unknown one does in a family of such keys.
+pub fn decides(name: &str) -> bool {
+    // Of the keys for members, a server rewrites most itself.
+    let counts = |key: Key| matches!(key.decides, Some(Access | Data)) || name == "reconfigEnabled";
+    let is_kin = |key: Key| {
+        let family = key.name.rfind('.').map(|dot| &key.name[..=dot]);
+        family.is_some_and(|family| name.starts_with(family)) && counts(key)
+    };
+    keys::find(name).map_or_else(|| keys::all().any(is_kin), counts)
+}
+
+/// `key=value` for people.
+pub fn line(key: &str, value: Option<&String>) -> String {
+    match value {
+        None => format!("no {key}"),
+        Some(_) if is_secret(key) => format!("{key}=..."),
+        Some(value) => format!("{key}={value}"),
+    }
+}
+
+/// The settings that the new server must have.
+#[derive(Clone, Debug, Default)]
+pub struct Wanted {
+    pub settings: InForce,
+    /// Keys without an effect on zk-agent.
+    pub idle: BTreeSet<String>,
+}
+
+impl Wanted {
+    /// The keys in which a program differs, each with whether that changes who is let in. Apache's
+    /// server may need more keys than zk-agent for the same effect; of those only privileges count.
+    pub fn differences(&self, program: Program, has: &InForce) -> Vec<(String, bool)> {
+        let grants = |key: &str| key.contains("super") || key == "skipACL" && has[key] == "yes";
+        let more =
+            has.keys().filter(|key| decides(key) && (program == Program::ZkAgent || grants(key)));
+        let keys: BTreeSet<&String> = self.settings.keys().chain(more).collect();
+        let has_admin = has.get(ADMIN).map_or_else(
+            || has.keys().any(|key| key.starts_with("admin.")),
+            |value| value.eq_ignore_ascii_case("true"),
+        );
+        let differs = |key: &String| match self.settings.get(key) {
+            Some(value) if key == ADMIN => value.eq_ignore_ascii_case("true") != has_admin,
+            Some(path) if has.get(key).is_some_and(|other| is_copy(key, path, other)) => false,
+            value => value != has.get(key) && !self.idle.contains(key),
+        };
+        let opens = |key: &str| key == ADMIN && has_admin && program == Program::ZkAgent;
+        let keys = keys.into_iter().filter(|key| differs(key));
+        keys.map(|key| (key.clone(), decides(key) || opens(key))).collect()
+    }
+
+    /// Lists the settings that decide which clients may connect and that differ.
+    pub fn other_admission(&self, program: Program, has: &InForce) -> Option<String> {
+        let keys = self.differences(program, has).into_iter().filter(|(_, decides)| *decides);
+        let pair = |(key, _): (String, bool)| {
+            format!(
+                "{} instead of {}",
+                line(&key, has.get(&key)),
+                line(&key, self.settings.get(&key))
+            )
+        };
+        Some(keys.map(pair).collect::<Vec<_>>().join(", ")).filter(|pairs| !pairs.is_empty())
+    }
+}
+
+/// Whether two values of a key name files with the same content.
+fn is_copy(key: &str, one: &str, other: &str) -> bool {
+    let read = |path: &str| std::fs::read(path).ok();
+    names_a_file(key) && read(one).is_some_and(|bytes| Some(bytes) == read(other))
+}
+
+/// What a client without a login may do; `None` where the server has not shown it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Anonymous {
+    is_served: Option<bool>,
+    writes_root: Option<bool>,
+    /// The ACL of the ensemble's configuration lets nobody write.
+    skips_acls: Option<bool>,
+}
+
+impl Anonymous {
+    /// Tries it, at the servers of `target` and with its TLS.
+    pub fn of(target: &Target) -> Anonymous {
+        let target = Target {
+            auth: Vec::new(),
+            sasl: None,
+            session_timeout_ms: SESSION_MS,
+            ..target.clone()
+        };
+        // With leaderServes=no a leader takes no session.
+        let Ok(conn) = Conn::open(&target) else { return Anonymous::default() };
+        let passes = |done: Result<()>| match done.map_err(|failure| failure.exit) {
+            Ok(()) | Err(exit::VERSION) => Some(true),
+            Err(exit::NO_AUTH) => Some(false),
+            Err(_) => None,
+        };
+        let is_served = passes(conn.sync("/"));
+        let [writes_root, skips_acls] = ["/", CONFIG].map(|path| {
+            is_served
+                .filter(|it| *it)
+                .and_then(|_| passes(conn.set(path, None, i32::MAX).map(drop)))
+        });
+        // A session that cannot be closed expires.
+        let _ = conn.close();
+        Anonymous { is_served, writes_root, skips_acls }
+    }
+
+    /// Refuses settings that would admit more: zoo.cfg may have been edited since the server read it.
+    pub fn check_settings(&self, settings: &InForce) -> std::result::Result<(), String> {
+        let is = |key, wanted| settings.get(key).is_some_and(|it| it.eq_ignore_ascii_case(wanted));
+        let requires =
+            is("sessionRequireClientSASLAuth", "true") || is("enforce.auth.enabled", "true");
+        let cause = match (self.is_served, self.skips_acls) {
+            (Some(false), _) if !requires => {
+                "requires a login, but neither sessionRequireClientSASLAuth nor enforce.auth.enabled is \
+                 true in its settings"
+            }
+            (_, Some(false)) if settings.get("skipACL").is_some_and(|it| it == "yes") => {
+                "checks ACLs, but its settings have skipACL=yes"
+            }
+            _ => return Ok(()),
+        };
+        Err(format!(
+            "the running server {cause}; correct zoo.cfg, or restart the server with it first"
+        ))
+    }
+
+    fn difference(&self, before: &Anonymous) -> Option<String> {
+        let all = [
+            ("use the server", before.is_served, self.is_served),
+            ("write to /", before.writes_root, self.writes_root),
+            ("pass over ACLs", before.skips_acls, self.skips_acls),
+        ];
+        all.into_iter().find_map(|(what, before, now)| match (before?, now?) {
+            (false, true) => {
+                Some(format!("a client without a login may {what}, and could not before"))
+            }
+            (true, false) => Some(format!("a client without a login may no longer {what}")),
+            _ => None,
+        })
+    }
+}
+
+/// Whom the old server admitted.
+pub struct Admission {
+    /// The way to the client port.
+    pub target: Target,
+    pub anonymous: Anonymous,
+    /// The zoo.cfg that the new server should read.
+    pub conf: PathBuf,
+    /// `None` if the operator answers for the settings.
+    pub wanted: Option<Wanted>,
+}
+
+impl Admission {
+    /// Checks the new server, which serves. If it admits others than the old one, its process is ended.
+    pub fn check(&self, program: Program) -> Result<()> {
+        let address = &self.target.servers;
+        let running = Running::find(&self.conf, address);
+        let running = running.map(|found| found.filter(|it| it.program == program));
+        let of_settings = self.wanted.as_ref().and_then(|wanted| match &running {
+            Ok(Some(running)) => {
+                self.difference(wanted, running).unwrap_or_else(|it| Some(it.what))
+            }
+            Ok(None) => Some("its process is not found, so its settings are unknown".to_owned()),
+            Err(failure) => Some(format!("its settings are unknown: {failure}")),
+        });
+        let of_client = || Anonymous::of(&self.target).difference(&self.anonymous);
+        let Some(cause) = of_settings.or_else(of_client) else { return Ok(()) };
+        let pid = running.ok().flatten().map(|running| Pid::from_raw(running.pid.cast_signed()));
+        let is_stopped = pid.is_some_and(|pid| kill(pid, Signal::SIGTERM).is_ok())
+            && host::wait_for(STOP, || connect(address, Duration::from_secs(1)).is_err());
+        let state = if is_stopped { "it was stopped" } else { "STOP IT NOW" };
+        let (new, old) = (program.name(), program.other().name());
+        let remedy = "correct its settings or its start command";
+        let what =
+            format!("{new} does not admit the same clients as {old}: {cause}; {state}; {remedy}");
+        Err(Failure::new(exit::FAILED, what))
+    }
+
+    fn difference(&self, wanted: &Wanted, running: &Running) -> Result<Option<String>> {
+        let other = running.other_conf(&self.conf);
+        let conf: &Path = other.as_ref().unwrap_or(&self.conf);
+        let found = Found::of_process(zoo_cfg::read(conf)?, &running.options, &running.folder);
+        let mut has = found.in_force(running.program);
+        let is_member =
+            |all: &InForce| all.keys().any(|key| key == DYNAMIC || key.starts_with("server."));
+        if is_member(&wanted.settings) && !is_member(&has) {
+            return Ok(Some(format!("with {} it has no members", conf.display())));
+        }
+        if other.is_none() && has.contains_key(DYNAMIC) {
+            // A server with reconfigEnabled may have moved the client port to its dynamic file.
+            let moved = wanted.settings.iter().filter(|(key, _)| key.starts_with("clientPort"));
+            moved.for_each(|(key, value)| _ = has.entry(key.clone()).or_insert(value.clone()));
+        }
+        let pairs = wanted.other_admission(running.program, &has);
+        Ok(pairs.map(|pairs| format!("with {} it has {pairs}", conf.display())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::migrate::found::tests::found;
+
+    #[test]
+    fn the_table_of_keys_says_what_decides() {
+        let deciding =
+            "skipACL clientPort superUser.1 ssl.crlFile dataDir reconfigEnabled ssl.ofAFork";
+        for key in deciding.split(' ') {
+            assert!(decides(key), "{key}");
+        }
+        for key in "snapCount server.1 ssl.sslProvider java.io.tmpdir ofAFork".split(' ') {
+            assert!(!decides(key), "{key}");
+        }
+    }
+
+    #[test]
+    fn lost_and_gained_keys_are_differences() {
+        let old = "-Dzookeeper.admin.enableServer=false -Dzookeeper.superUser=a -Djute.maxbuffer=5 \
+                   -Dzookeeper.ssl.sslProvider=JDK";
+        let settings = found("", old).in_force(Program::Apache);
+        let wanted = Wanted { settings, idle: ["ssl.sslProvider".to_owned()].into() };
+        let of = |file| {
+            let all =
+                wanted.differences(Program::ZkAgent, &found(file, "").in_force(Program::ZkAgent));
+            all.iter()
+                .map(|(key, decides)| format!("{key}:{decides}"))
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
+        assert_eq!(of("superUser=a\njute.maxbuffer=5\nsnapCount=7"), "");
+        assert_eq!(of("superUser=b"), "jute.maxbuffer:false superUser:true");
+        let opened = of("superUser=a\njute.maxbuffer=5\nskipACL=yes\nadmin.serverPort=1");
+        assert_eq!(opened, "admin.enableServer:true skipACL:true");
+    }
+}

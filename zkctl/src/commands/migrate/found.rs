@@ -1,0 +1,242 @@
+//! The settings that a server has: its zoo.cfg and its options, each as that program reads them.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use zk_wire::ensemble::Ensemble;
+use zk_wire::properties::Document;
+
+use super::newest::Program;
+use super::scripts::Scripts;
+use crate::base::zoo_cfg::{self, DYNAMIC};
+use crate::ensemble::client_addresses::joined;
+
+/// The property of Java that names the JAAS file.
+pub const JAAS: &str = "java.security.auth.login.config";
+const KRB5_CONF: &str = "java.security.krb5.conf";
+
+/// Keys that Apache's server takes only from an option, which has no prefix `zookeeper.`.
+const OPTIONS_ONLY: [&str; 6] = [
+    JAAS,
+    KRB5_CONF,
+    "java.security.krb5.realm",
+    "jute.maxbuffer",
+    "readonlymode.enabled",
+    "znode.container.",
+];
+
+/// Keys that Apache's server takes only from zoo.cfg. One that ends with a dot stands for a family.
+const FILE_ONLY: &str = "dataDir dataLogDir dynamicConfigFile server. group. weight. clientPort \
+    clientPortAddress clientPortListenBacklog secureClientPort secureClientPortAddress tickTime \
+    maxClientCnxns minSessionTimeout maxSessionTimeout initLimit syncLimit electionAlg peerType \
+    localSessionsEnabled localSessionsUpgradingEnabled quorumListenOnAllIPs autopurge. oraclePath \
+    standaloneEnabled reconfigEnabled sslQuorum portUnification quorum.auth. metricsProvider.";
+
+/// Keys that only zk-agent has, and that admit somebody.
+const OURS_ONLY: [&str; 1] = ["sasl.users"];
+
+/// Each key that is set, with its value. Paths are absolute and without links.
+pub type InForce = BTreeMap<String, String>;
+
+fn is_among<'a>(key: &str, mut keys: impl Iterator<Item = &'a str>) -> bool {
+    keys.any(|it| it == key || it.ends_with('.') && key.starts_with(it))
+}
+
+/// Whether a key of zoo.cfg has an effect on zk-agent, and none on Apache's server.
+pub fn apache_passes_over(key: &str) -> bool {
+    is_among(key, OPTIONS_ONLY.into_iter().chain(OURS_ONLY))
+}
+
+/// The key that `-Dname` sets for Apache's server, if it sets one.
+pub fn key_of_option(name: &str) -> Option<&str> {
+    match name.strip_prefix("zookeeper.") {
+        Some(key) => {
+            (!apache_passes_over(key) && !is_among(key, FILE_ONLY.split(' '))).then_some(key)
+        }
+        None => is_among(name, OPTIONS_ONLY.into_iter()).then_some(name),
+    }
+}
+
+/// Whether the value of a key is the path of a file that the server reads.
+pub fn names_a_file(key: &str) -> bool {
+    let of_tls = [".location", ".passwordPath", ".crlFile"].iter().any(|end| key.ends_with(end));
+    [JAAS, KRB5_CONF].contains(&key) || OURS_ONLY.contains(&key) || key.contains("ssl.") && of_tls
+}
+
+fn is_path(key: &str) -> bool {
+    names_a_file(key) || ["dataDir", "dataLogDir", DYNAMIC].contains(&key)
+}
+
+/// The path in a value. Java takes a URL for the JAAS file too, and one more `=` before it.
+pub fn path_of(key: &str, value: &str) -> PathBuf {
+    if key != JAAS {
+        return PathBuf::from(value);
+    }
+    let path = value.strip_prefix('=').unwrap_or(value);
+    let path = path.strip_prefix("file:").unwrap_or(path);
+    PathBuf::from(path.strip_prefix("//").unwrap_or(path))
+}
+
+/// The settings of a server as they were found.
+#[derive(Clone, Debug, Default)]
+pub struct Found {
+    pub file: Document,
+    /// The `-Dname=value` options; of duplicates the last one.
+    pub properties: Vec<(String, String)>,
+    /// Other JVM options.
+    pub options: Vec<String>,
+    /// The scripts that set the options.
+    pub scripts: Scripts,
+    /// The dynamic file, if there is one.
+    pub dynamic: Option<Document>,
+    /// The server's working directory, if it is known.
+    pub folder: Option<PathBuf>,
+    /// The options are those of the process, so there are no others.
+    pub runs: bool,
+}
+
+impl Found {
+    /// The settings of a process.
+    pub fn of_process(file: Document, options: &[String], folder: &Path) -> Found {
+        let found = Found { file, folder: Some(folder.to_owned()), runs: true, ..Found::default() };
+        found.with(options.to_vec())
+    }
+
+    /// The settings that a stopped server would start with.
+    pub fn of_scripts(file: Document, mut scripts: Scripts) -> Found {
+        let options = scripts.options();
+        Found { file, scripts, ..Found::default() }.with(options)
+    }
+
+    fn with(mut self, options: Vec<String>) -> Found {
+        for word in options {
+            match word.strip_prefix("-D").and_then(|text| text.split_once('=')) {
+                Some((name, value)) if self.scripts.doubt(name).is_none() => {
+                    self.properties.retain(|(before, _)| before != name);
+                    self.properties.push((name.to_owned(), value.to_owned()));
+                }
+                _ => self.options.push(word),
+            }
+        }
+        self
+    }
+
+    /// The keys of zoo.cfg in order, each once, with the last value.
+    pub fn keys(&self) -> Vec<(&str, String)> {
+        let mut keys: Vec<&str> = Vec::new();
+        for (key, _) in self.file.entries() {
+            keys.retain(|before| *before != key);
+            keys.push(key);
+        }
+        keys.into_iter().map(|key| (key, self.file.path(key).unwrap_or_default())).collect()
+    }
+
+    /// The value of `-Dname`.
+    pub fn property(&self, name: &str) -> Option<&str> {
+        self.properties.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
+    }
+
+    /// A value, with the working directory before a relative path.
+    pub fn completed(&self, key: &str, value: &str) -> String {
+        let path = path_of(key, value);
+        match self.folder.as_ref().filter(|_| is_path(key) && !value.is_empty()) {
+            Some(folder) if path.is_relative() => folder.join(path).display().to_string(),
+            _ => value.to_owned(),
+        }
+    }
+
+    /// The directory of `dataDir` or `dataLogDir`. Apache's server reads the path as ISO-8859-1.
+    pub fn directory(&self, key: &str) -> Option<PathBuf> {
+        let [latin, utf8] = [self.file.value(key)?, &self.file.path(key)?]
+            .map(|value| PathBuf::from(self.completed(key, value)));
+        Some(if latin.join("version-2").is_dir() { latin } else { utf8 })
+    }
+
+    /// What a program makes of these settings. Where it reads both, zoo.cfg wins over an option.
+    pub fn in_force(&self, program: Program) -> InForce {
+        let is_ours = program == Program::ZkAgent;
+        let options = self.properties.iter().filter_map(|(name, value)| match is_ours {
+            true => Some((name.strip_prefix("zookeeper.").unwrap_or(name), value.clone())),
+            false => Some((key_of_option(name)?, value.clone())),
+        });
+        let keys = self.keys().into_iter().filter(|(key, _)| is_ours || !apache_passes_over(key));
+        let plain = |(key, value): (&str, String)| {
+            let value = self.completed(key, value.trim());
+            let real = is_path(key).then(|| path_of(key, &value).canonicalize().ok()).flatten();
+            (key.to_owned(), real.map_or(value, |path| path.display().to_string()))
+        };
+        let mut all: InForce = options.chain(keys).map(plain).collect();
+        all.retain(|_, value| !value.is_empty());
+        all
+    }
+
+    /// The members; `None` also for a list that `check-config` will refuse.
+    pub fn members(&self) -> Option<Ensemble> {
+        zoo_cfg::listed(self.dynamic.as_ref().unwrap_or(&self.file)).ok().flatten()
+    }
+
+    /// Where clients on this host connect, and whether they have to speak TLS there.
+    pub fn address(&self, id: Option<i64>) -> (String, bool) {
+        let mut servers = self.members().unwrap_or_default().servers;
+        let lone = servers.keys().next().copied().filter(|_| servers.len() == 1);
+        let own = lone.or(id).and_then(|id| servers.remove(&id));
+        let (listed, listed_secure) =
+            own.map(|it| (it.client, it.secure_client)).unwrap_or_default();
+        let given = |port: &str| {
+            let host = self.file.value(&format!("{port}Address")).unwrap_or_default();
+            Some((host.to_owned(), self.file.value(port)?.parse().ok()?))
+        };
+        let plain = listed.map(|it| (it.host, it.port)).or_else(|| given("clientPort"));
+        let secure =
+            listed_secure.map(|it| (it.host, it.port)).or_else(|| given("secureClientPort"));
+        let ((host, port), tls) = match (plain.filter(|(_, port)| *port != 0), secure) {
+            (None, Some(secure)) => (secure, true),
+            (plain, _) => (plain.unwrap_or((String::new(), 2181)), false),
+        };
+        let host = host.trim_matches(['[', ']']);
+        let is_any =
+            host.is_empty() || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified());
+        (joined(if is_any { "127.0.0.1" } else { host }, &port.to_string()), tls)
+    }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use super::*;
+
+    /// The settings of a process in `/srv`.
+    pub fn found(file: &str, options: &str) -> Found {
+        let options: Vec<String> = options.split_whitespace().map(str::to_owned).collect();
+        Found::of_process(Document::parse(file.as_bytes()).unwrap(), &options, Path::new("/srv"))
+    }
+
+    #[test]
+    fn each_program_reads_a_key_from_its_own_places() {
+        let found = found(
+            "jute.maxbuffer=1\nskipACL=no\nsasl.users=/u\nssl.keyStore.location=no-k\n",
+            "-Djute.maxbuffer=2 -Dzookeeper.skipACL=yes -Dzookeeper.portUnification=true \
+             -Djava.security.auth.login.config==file:no-j",
+        );
+        let text = |program| {
+            let lines = found.in_force(program).into_iter().map(|(key, it)| format!("{key}={it}"));
+            lines.collect::<Vec<_>>().join(" ")
+        };
+        let [jaas, store] = [format!("{JAAS}=/srv/no-j"), "ssl.keyStore.location=/srv/no-k".into()];
+        assert_eq!(text(Program::Apache), format!("{jaas} jute.maxbuffer=2 skipACL=no {store}"));
+        let ours = "jute.maxbuffer=1 portUnification=true sasl.users=/u skipACL=no";
+        assert_eq!(text(Program::ZkAgent), format!("{jaas} {ours} {store}"));
+    }
+
+    #[test]
+    fn the_address_is_in_the_own_line_or_in_keys() {
+        let address = |file, id| found(file, "").address(id);
+        let two = "\u{feff}server.1=a:1:2;[::1]:7\nserver.2 : b:1:2;0.0.0.0:2182\nclientPort=5\n";
+        assert_eq!(address(two, Some(2)), ("127.0.0.1:2182".to_owned(), false));
+        assert_eq!(address(two, Some(1)).0, "[0:0:0:0:0:0:0:1]:7");
+        let secure = "secureClientPort=2281\nsecureClientPortAddress=127.0.0.2\n";
+        assert_eq!(address(secure, None), ("127.0.0.2:2281".to_owned(), true));
+        let mut found = found("", "");
+        found.dynamic = Document::parse(b"server.3 = c:1:2:participant;\\\n 2183").ok();
+        assert_eq!(found.address(Some(3)).0, "127.0.0.1:2183");
+    }
+}

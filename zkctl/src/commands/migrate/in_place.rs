@@ -1,0 +1,402 @@
+//! migrate in-place: one ensemble member changes its program, and keeps its id, ports, zoo.cfg and
+//! data directory.
+//!
+//! All checks come before the member is stopped; a refusal has exit code 2. A step that fails later
+//! has exit code 1, and only an export that nobody has written to is undone. Old data is moved aside, never removed.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use clap::builder::NonEmptyStringValueParser;
+
+use super::admission::{Admission, Wanted, line};
+use super::found::{Found, apache_passes_over};
+use super::newest::{Both, Program};
+use super::plan::Fate;
+use super::running::{agent_options, split};
+use super::source::{ANSWER, Search, Source, Srvr, Waived, check_config};
+use super::steps::{self, Undo, say};
+use super::units::Unit;
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host;
+use crate::commands::safe_to_stop;
+use crate::session::conn::{Conn, Target, addresses};
+use crate::session::context::Context;
+use crate::session::four_letter::ask_plain;
+
+/// The program that the member runs afterwards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Direction {
+    ToZkAgent,
+    ToApache,
+}
+
+/// The arguments of `migrate in-place`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Run it on the member's host, one member at a time, the leader last.\n\
+    Exit codes: 0 the member serves again, 2 nothing was changed, 1 a step failed.")]
+pub struct InPlace {
+    /// The program that the member runs afterwards
+    #[arg(value_enum)]
+    pub direction: Direction,
+    /// The member's zoo.cfg, which both programs read
+    pub config: PathBuf,
+    /// Client addresses (without TLS) of all members, this member first
+    #[arg(long, value_name = "HOST:PORT,...")]
+    pub members: String,
+    /// The bash command that stops the running server
+    #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
+    pub stop: String,
+    /// The bash command that starts the other server and returns
+    #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
+    pub start: String,
+    /// The zk-agent program (default: beside zkctl, or in the PATH)
+    #[arg(long, value_name = "FILE")]
+    pub zk_agent: Option<PathBuf>,
+    /// Time limit for each wait: for the stop, the start and the catching up
+    #[arg(long, value_name = "DURATION", default_value = "120s", value_parser = crate::base::duration::whole_seconds)]
+    pub wait: u32,
+    /// Allow this member to be the leader, because all others are migrated
+    #[arg(long)]
+    pub leader_last: bool,
+    /// Continue even if this member is the leader, some members do not serve, or their release or a certificate is refused
+    #[arg(long)]
+    pub force: bool,
+    /// Java options that zoo.cfg lacks, or that zkctl cannot read, have been taken care of
+    #[arg(long)]
+    pub options_taken: bool,
+    /// Apache's server runs with -Dzookeeper.extendedTypesEnabled=true and keeps znodes with a TTL
+    #[arg(long)]
+    pub extended_types: bool,
+    /// Only run the checks
+    #[arg(short = 'n', long)]
+    pub dry_run: bool,
+}
+
+/// A member that has passed all checks.
+struct Member {
+    agent: PathBuf,
+    target: Program,
+    both: Both,
+    data: PathBuf,
+    log: PathBuf,
+    /// Client addresses of all members, this one first.
+    addresses: Vec<String>,
+    admission: Admission,
+}
+
+/// migrate in-place
+pub fn run(ctx: &Context<'_>, args: &InPlace) -> Result<()> {
+    let member = check(ctx, args)
+        .map_err(|failure| Failure::usage(format!("migrate: {failure}; nothing was changed")))?;
+    if args.dry_run {
+        say(ctx, "all checks have passed; nothing was changed");
+        return Ok(());
+    }
+    let mut undo = Undo::default();
+    let stopped = stop(ctx, args, &member, &mut undo);
+    let has_started = stopped.is_ok();
+    stopped.and_then(|()| start(ctx, args, &member)).map_err(|failure| {
+        let (here, target) = (&member.addresses[0], member.target);
+        let warning =
+            member.both.warning(target, has_started && steps::may_run(target, here, srvr(here)));
+        // Until its first snapshot, zk-agent needs the files that the export has replaced.
+        let old = || match undo.run() {
+            Ok(()) => {
+                format!("{} can be started again: it has the newest data", target.other().name())
+            }
+            Err(worse) => format!("and the export could not be undone: {worse}"),
+        };
+        failed(format!("migrate: {failure}; {}", warning.unwrap_or_else(old)))
+    })
+}
+
+fn failed(what: String) -> Failure {
+    Failure::new(exit::FAILED, what)
+}
+
+fn srvr(address: &str) -> Option<Srvr> {
+    Srvr::parse(ask_plain(address, "srvr", ANSWER))
+}
+
+fn check(ctx: &Context<'_>, args: &InPlace) -> Result<Member> {
+    let addresses = addresses(&args.members)?;
+    let target =
+        if args.direction == Direction::ToApache { Program::Apache } else { Program::ZkAgent };
+    let (conf, address) = (&args.config, Some(addresses[0].as_str()));
+    let old = Source::read(&Search { conf, program: target.other(), address, stop: &args.stop })?;
+    let agent = args.zk_agent.clone().map_or_else(host::agent, Ok)?;
+    // The export needs the program only after the stop.
+    host::run(Command::new(&agent).arg("--version"))?;
+    if !old.data.is_dir() {
+        return Err(failed(format!("dataDir {} is not a directory", old.data.display())));
+    }
+    let dirs = [old.data.as_path(), old.log.as_path()];
+    let both = Both::new(&agent, dirs, dirs);
+    both.check_is_behind(target, srvr(&addresses[0]).map(|told| told.program))?;
+    let wanted = match target {
+        Program::ZkAgent => for_zk_agent(args, &old, &agent)?,
+        Program::Apache => for_apache(args, &old)?,
+    };
+    let mut admission = old.admission(ctx, conf);
+    admission.anonymous.check_settings(&wanted.settings).or_else(|why| {
+        // Options that cannot be read may be in --start.
+        if old.unknown.is_some() && !start_options(&args.start)?.is_empty() {
+            Ok(())
+        } else {
+            Err(failed(why))
+        }
+    })?;
+    let is_known = old.found.runs || target == Program::ZkAgent && !args.options_taken;
+    admission.wanted = Some(wanted).filter(|_| is_known && old.unknown.is_none());
+    if !args.force {
+        let told: Vec<_> = addresses.iter().map(|address| srvr(address)).collect();
+        let modes: Vec<_> = told.iter().map(|told| Some(told.as_ref()?.mode.clone())).collect();
+        check_ensemble(&addresses, &modes, args.leader_last)?;
+        let members: Vec<_> = addresses.iter().zip(told.into_iter().flatten()).collect();
+        if target == Program::ZkAgent {
+            members.iter().try_for_each(|(address, told)| told.check_release(address))?;
+        }
+        let voters = old.found.members().map_or(0, |list| list.voters().count());
+        check_ids(ctx, &members, voters, old.id)?;
+    }
+    Ok(Member { agent, target, both, data: old.data, log: old.log, addresses, admission })
+}
+
+/// Refuses unless zk-agent will start, and have the settings of Apache's server with its Java options.
+fn for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Wanted> {
+    let waived = Waived { options: args.options_taken, certificates: args.force };
+    let (plan, config) = (old.plan(agent, None, waived)?, args.config.display());
+    let mut causes = Vec::new();
+    for row in &plan.rows {
+        match row.fate {
+            Fate::Changed => eprintln!("zkctl: {}: {}", row.key, row.remark),
+            _ if row.stops() => causes.push(format!("{}: {}", row.key, row.remark)),
+            _ => {}
+        }
+    }
+    let (wanted, options) = (plan.wanted(), start_options(&args.start)?);
+    let has = Found::of_process(old.found.file.clone(), &options, &std::env::current_dir()?);
+    let has = has.in_force(Program::ZkAgent);
+    let mut keys = wanted.differences(Program::ZkAgent, &has);
+    // The operator's word does not count against what the running server shows.
+    keys.retain(|(_, decides)| !args.options_taken || *decides && old.found.runs);
+    for (key, _) in keys {
+        let option =
+            plan.rows.iter().find(|row| row.key.starts_with("-D") && row.key.ends_with(&key));
+        let name = option.map_or(&key, |row| &row.key);
+        let place = old.found.scripts.place(name).map(|it| format!("{it}: ")).unwrap_or_default();
+        let remedy = match wanted.settings.get(&key) {
+            None => "remove it from the options of zk-agent".to_owned(),
+            value => format!("write {} into {config}", line(&key, value)),
+        };
+        causes.push(format!(
+            "{place}{name}: zk-agent would have {}; {remedy}",
+            line(&key, has.get(&key))
+        ));
+    }
+    if !causes.is_empty() {
+        return Err(failed(causes.join("; ")));
+    }
+    // Its warnings name the keys that will have no effect.
+    let mut command = check_config(agent, &args.config, &options);
+    run_attached(command.stdout(std::io::stderr()), &format!("zk-agent check-config {config}"))?;
+    Ok(wanted)
+}
+
+/// The settings of zk-agent, which Apache's server must have. Its options show only after its start.
+fn for_apache(args: &InPlace, old: &Source) -> Result<Wanted> {
+    if let Some(why) = old.unknown.as_ref().filter(|_| !args.options_taken) {
+        return Err(failed(why.clone()));
+    }
+    let mut settings = old.found.in_force(Program::ZkAgent);
+    if settings.remove("sasl.users").is_some() && !args.options_taken {
+        let remedy =
+            "write its users into the JAAS file of Apache's server, then add --options-taken";
+        return Err(failed(format!("sasl.users: Apache's server does not read it; {remedy}")));
+    }
+    for (key, value) in settings.iter().filter(|(key, _)| apache_passes_over(key)) {
+        eprintln!(
+            "zkctl: Apache's server needs the option -D{key}={value}; it does not read this key"
+        );
+    }
+    Ok(Wanted { settings, ..Wanted::default() })
+}
+
+/// The options that a start command gives zk-agent, as far as they show beforehand.
+fn start_options(start: &str) -> Result<Vec<String>> {
+    let inherited = match Unit::named(start, &["start", "restart", "enable"]) {
+        Some(unit) => unit.agent_options()?,
+        None if start.contains("systemctl") => Vec::new(),
+        None => agent_options(|name| std::env::var(name).unwrap_or_default()),
+    };
+    let given =
+        split(start, false).into_iter().flat_map(|word| match word.split_once("JVMFLAGS=") {
+            None if word.starts_with("-D") => vec![word],
+            flags => split(flags.map_or(&word, |(_, value)| value), false),
+        });
+    let given = given.map(|word| word.trim_end_matches(';').to_owned());
+    Ok(inherited.into_iter().chain(given.filter(|word| word.starts_with("-D"))).collect())
+}
+
+/// Refuses unless all members serve, exactly one leads, and the first one may be stopped.
+fn check_ensemble(addresses: &[String], modes: &[Option<String>], leader_last: bool) -> Result<()> {
+    if let Some(at) = modes.iter().position(Option::is_none) {
+        let address = &addresses[at];
+        return Err(failed(format!("{address} doesn't serve; all members must be up")));
+    }
+    let leads = |mode: &Option<String>| mode.as_deref() == Some("leader");
+    let leaders = modes.iter().filter(|mode| leads(mode)).count();
+    if leaders != 1 {
+        return Err(failed(format!("the members have {leaders} leaders, and need exactly one")));
+    }
+    if leads(&modes[0]) && !leader_last {
+        let remedy = "migrate it last, with --leader-last (migrate.sh: LEADER_LAST=1)";
+        return Err(failed(format!("this member is the leader; {remedy}")));
+    }
+    Ok(())
+}
+
+/// An answer counts only for the member that gave it: the addresses must lead to all voters, each once,
+/// and the first to this member. A session's id begins with the last byte of its server's.
+fn check_ids(
+    ctx: &Context<'_>,
+    members: &[(&String, Srvr)],
+    voters: usize,
+    myid: Option<i64>,
+) -> Result<()> {
+    let mut seen = std::collections::BTreeMap::new();
+    for (at, (address, told)) in members.iter().enumerate() {
+        let conn = match Conn::open(&Target {
+            servers: address.to_string(),
+            tls: None,
+            ..ctx.target.clone()
+        }) {
+            // With leaderServes=no it takes no session; only one address has said that it leads.
+            Err(_) if told.mode == "leader" => continue,
+            other => other?,
+        };
+        let id = (conn.id() >> 56) & 0xff;
+        // A session that cannot be closed expires.
+        let _ = conn.close();
+        if let Some(other) = seen.insert(id, address) {
+            return Err(failed(format!("{other} and {address} are the same server, {id}")));
+        }
+        if let Some(myid) = myid.filter(|myid| at == 0 && myid & 0xff != id) {
+            return Err(failed(format!(
+                "{address} is server {id}, but myid is {myid}; name this member first"
+            )));
+        }
+    }
+    match members.iter().filter(|(_, told)| told.mode != "observer").count() {
+        named if named < voters => {
+            Err(failed(format!("--members has {named} of {voters} voters; name all members")))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn wait(args: &InPlace, here: &str, failure: &str, holds: impl FnMut() -> bool) -> Result<()> {
+    match host::wait_for(Duration::from_secs(args.wait.into()), holds) {
+        true => Ok(()),
+        false => Err(failed(format!("{here} {failure} within {} s", args.wait))),
+    }
+}
+
+fn stop(ctx: &Context<'_>, args: &InPlace, member: &Member, undo: &mut Undo) -> Result<()> {
+    let here = &member.addresses[0];
+    say(ctx, &format!("stopping {here}"));
+    run_attached(Command::new("bash").args(["-c", &args.stop]), "the stop command")?;
+    steps::wait_closed(here, Duration::from_secs(args.wait.into()))?;
+    wait(args, here, "did not close its files", || !has_open_files(member))?;
+    hand_over_data(ctx, args, member, undo)
+}
+
+fn start(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
+    let here = &member.addresses[0];
+    run_attached(Command::new("bash").args(["-c", &args.start]), "the start command")?;
+    wait(args, here, "did not serve", || srvr(here).is_some())?;
+    srvr(here).map(|told| steps::check_program(member.target, here, told)).transpose()?;
+    member.admission.check(member.target)?;
+    // It has caught up once it has all txns that any member had when it began to serve.
+    let zxids = member.addresses.iter().filter_map(|address| srvr(address)?.zxid);
+    let newest = zxids.max().unwrap_or(0);
+    let mut mode = String::new();
+    wait(args, here, "did not catch up", || {
+        srvr(here).is_some_and(|state| {
+            mode = state.mode;
+            safe_to_stop::has(state.zxid.unwrap_or(0), newest)
+        })
+    })?;
+    say(ctx, &format!("{here} serves ({mode})"));
+    Ok(())
+}
+
+/// Runs a command without capturing its output: a server that it starts in the background would
+/// keep a pipe open for ever.
+fn run_attached(command: &mut Command, name: &str) -> Result<()> {
+    match command.status() {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => Err(failed(format!("{name} failed ({status})"))),
+        Err(error) => Err(failed(format!("{name}: {error}"))),
+    }
+}
+
+/// Whether a process has a txn log or zk-agent's lock open. Apache's server closes its port before
+/// it has written everything. Always false on a host without `fuser`.
+fn has_open_files(member: &Member) -> bool {
+    let logs = [&member.data, &member.log].map(|dir| steps::log_files(&dir.join("version-2")));
+    let mut files: Vec<PathBuf> = logs.into_iter().flatten().flatten().collect();
+    files.push(member.data.join("zk-agent/lock"));
+    files.retain(|file| file.exists());
+    let mut fuser = Command::new("fuser");
+    fuser.arg("-s").args(&files).stderr(Stdio::null());
+    !files.is_empty() && fuser.status().is_ok_and(|status| status.success())
+}
+
+fn hand_over_data(
+    ctx: &Context<'_>,
+    args: &InPlace,
+    member: &Member,
+    undo: &mut Undo,
+) -> Result<()> {
+    match args.direction {
+        // Files of an earlier migration are older than Apache's, which zk-agent reads in place.
+        Direction::ToZkAgent => {
+            // Apache's server does not need them back.
+            let (stamp, undo) = (steps::stamp(), &mut Undo::default());
+            let old = [&member.data, &member.log].map(|dir| dir.join("zk-agent"));
+            old.iter().try_for_each(|path| steps::move_aside(ctx, path, &stamp, undo))
+        }
+        Direction::ToApache => {
+            let export = steps::export_command(&member.agent, &args.config, args.extended_types);
+            steps::install_export(ctx, export, &member.data, &member.log, undo).map(drop)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_complete_ensemble_with_one_leader_passes() {
+        let refusal = |modes: [&str; 3], leader_last: bool| {
+            let modes = modes.map(|mode| (!mode.is_empty()).then(|| mode.to_owned()));
+            let addresses = ["a:1", "b:1", "c:1"].map(str::to_owned);
+            check_ensemble(&addresses, &modes, leader_last).err().map(|failure| failure.what)
+        };
+        assert_eq!(refusal(["follower", "leader", "observer"], false), None);
+        assert_eq!(refusal(["leader", "follower", "follower"], true), None);
+        for (modes, leader_last, expected) in [
+            (["follower", "leader", ""], true, "c:1 doesn't serve"),
+            (["follower", "follower", "follower"], true, "0 leaders"),
+            (["follower", "leader", "leader"], true, "2 leaders"),
+            (["leader", "follower", "follower"], false, "--leader-last"),
+        ] {
+            let refusal = refusal(modes, leader_last).unwrap();
+            assert!(refusal.contains(expected), "{modes:?}: {refusal}");
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! migrate: replaces Apache's server on this host by zk-agent, and back.
+//!
+//! `from-zookeeper` and `back-to-zookeeper` copy settings and data. They change nothing before
+//! confirmation, move aside what they replace, and undo their steps if the new server does not
+//! serve. `in-place` keeps zoo.cfg and the data directory. Settings and data are interpreted only
+//! by `zk-agent check-config`, `verify`, `log` and `export`. No migration succeeds if the new server
+//! admits other clients than the old one.
+
+mod newest;
+mod running;
+mod scripts;
+mod units;
+mod found;
+mod admission;
+mod changes;
+mod plan;
+mod files;
+mod source;
+mod args;
+mod steps;
+mod in_place;
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+use zk_wire::keys::{self, Decides};
+use zk_wire::properties::is_secret;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host::{self, agent};
+use crate::session::context::Context;
+use admission::{Admission, Wanted};
+use args::{Back, Common, From};
+use newest::Program;
+use plan::{Destination, Fate, Plan, Row};
+use source::{Search, Source, Waived};
+
+/// Takes over from an Apache server on this host, and goes back.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum MigrateCommand {
+    /// Copy the settings and data of Apache's server, and start zk-agent in its place
+    FromZookeeper(From),
+    /// Export the current data for Apache's server, and start that again
+    BackToZookeeper(Back),
+    /// Switch one ensemble member to the other program; it keeps its zoo.cfg and data directory
+    InPlace(in_place::InPlace),
+}
+
+/// Apache's server, whose unit the command `stop` may name.
+fn apaches(conf: &Path, stop: Option<&str>) -> Result<Source> {
+    let stop = stop.unwrap_or(steps::STOP_APACHE);
+    Source::read(&Search { conf, program: Program::Apache, address: None, stop }).map_err(unchanged)
+}
+
+fn planned(source: &Source, args: &From) -> Result<Plan> {
+    let ours = &args.ours;
+    let places = Destination { data: ours.data_dir.clone(), dynamic: source.dynamic_to(&ours.to) };
+    let waived = Waived { options: args.options_taken, certificates: ours.force };
+    let mut plan = source.plan(&agent()?, Some(&places), waived)?;
+    if !source.found.runs && !args.options_taken {
+        let has = plan.wanted().settings;
+        let why = "Apache's server had it as a Java option, and is stopped now; start it as before, or \
+                   write the key into zoo.cfg, or add --options-taken";
+        let lost = steps::former_options(&ours.to).into_iter().filter(|key| !has.contains_key(key));
+        plan.rows.extend(lost.map(|key| Row::new(&key, "", Fate::Unknown, why)));
+    }
+    match files::Reader::find(&ours.data_dir, ours.start.is_none(), &source.data) {
+        Some(reader) => files::check(&mut plan, &source.found, &reader)?,
+        None => eprintln!("zkctl: run it as root to see whether zk-agent can read all files"),
+    }
+    Ok(plan)
+}
+
+fn show(ctx: &mut Context<'_>, plan: &Plan) -> Result<()> {
+    let rows = plan.rows.iter().map(|row| {
+        let or_null = |text: &str| if text.is_empty() { Value::Null } else { json!(text) };
+        // People share this table when they ask for help.
+        let secret = is_secret(&row.key) && !row.value.is_empty();
+        let value = if secret { json!("(not shown)") } else { or_null(&row.value) };
+        vec![json!(row.key), value, json!(row.fate.name()), or_null(&row.remark)]
+    });
+    let rows = rows.collect();
+    ctx.printer.rows(&["key", "value", "fate", "remark"], rows)?;
+    ctx.printer.flush()
+}
+
+/// Requires `--yes` or a confirmation on the terminal.
+fn confirmed(ours: &Common, question: &str) -> Result<()> {
+    if ours.yes || host::confirmed(question)? {
+        return Ok(());
+    }
+    Err(Failure::new(exit::UNCONFIRMED, "migrate: nothing was changed; add --yes to proceed"))
+}
+
+/// In an ensemble the other members must keep a quorum while this one is down.
+fn may_stop(ctx: &Context<'_>, address: &str, ours: &Common) -> Result<()> {
+    if ours.force {
+        return Ok(());
+    }
+    let (safe, reason) = crate::commands::safe_to_stop::of_server(ctx, address)?;
+    if safe {
+        return Ok(());
+    }
+    let what = format!("migrate: {address} may not be stopped now: {reason}; wait, or add --force");
+    Err(Failure::new(exit::NO, what))
+}
+
+fn unchanged(refusal: Failure) -> Failure {
+    Failure::new(refusal.exit, format!("migrate: {refusal}; nothing was changed"))
+}
+
+fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
+    let ours = &args.ours;
+    let source = apaches(&args.conf, ours.stop.as_deref())?;
+    let mut plan = planned(&source, args)?;
+    let mut admission = source.admission(ctx, &ours.to);
+    // Not if options are unknown: then that is the cause.
+    if let (Err(why), false) =
+        (admission.anonymous.check_settings(&plan.wanted().settings), plan.stops())
+    {
+        plan.rows.push(Row::new("zoo.cfg", "", Fate::Unsupported, why));
+    }
+    show(ctx, &plan)?;
+    for remark in source.remarks() {
+        eprintln!("zkctl: {remark}");
+    }
+    let before = source.srvr();
+    if !ctx.printer.json() {
+        match &before {
+            Some(told) => eprintln!("zkctl: {} serves now ({})", source.address, told.mode),
+            None => eprintln!("zkctl: {} does not serve now", source.address),
+        }
+    }
+    if plan.stops() {
+        let what =
+            "migrate: the table has rows that are unsupported or unreadable; nothing was changed";
+        return Err(Failure::new(exit::NO, what));
+    }
+    if let Some(told) = before.as_ref().filter(|_| !ours.force) {
+        told.check_release(&source.address).map_err(unchanged)?;
+    }
+    // Before the first migration zk-agent may have served on its own, as the package starts it.
+    if steps::origin(&ours.to).is_ok() {
+        steps::both(&source, ours)?
+            .check_is_behind(Program::ZkAgent, before.as_ref().map(|told| told.program))
+            .map_err(unchanged)?;
+    }
+    if ours.dry_run {
+        return Ok(());
+    }
+    source.may_be_asked(ctx)?;
+    confirmed(ours, &format!("stop {} and start zk-agent in its place?", source.address))?;
+    if before.is_some() {
+        may_stop(ctx, &source.address, ours)?;
+    }
+    let copied = steps::forth(ctx, &source, &plan, args)?;
+    admission.wanted = (source.unknown.is_none()).then(|| plan.wanted());
+    steps::finish(ctx, &source, ours, copied, &admission, before.as_ref())?;
+    let places = format!("--to {} --data-dir {}", ours.to.display(), ours.data_dir.display());
+    steps::say(ctx, &format!("the way back: zkctl migrate back-to-zookeeper {places}"));
+    Ok(())
+}
+
+/// The settings of zk-agent that Apache's server must have too: they may have changed since the migration.
+/// A start command may add options, so only without one is a difference known beforehand.
+fn wanted_back(apaches: &Source, ours: &Common) -> Result<Option<Wanted>> {
+    let search = Search { conf: &ours.to, program: Program::ZkAgent, address: None, stop: "" };
+    let agent = Source::read(&search).map_err(|failure| {
+        unchanged(Failure::new(failure.exit, format!("{failure}, or add --options-taken")))
+    })?;
+    let settings = agent.found.in_force(Program::ZkAgent);
+    // Each program has directories of its own, and Apache's admin port has other rules.
+    let is_own = |key: &&String| {
+        key.starts_with("admin.")
+            || keys::find(key).is_some_and(|it| it.decides == Some(Decides::Data))
+    };
+    let wanted = Wanted { idle: settings.keys().filter(is_own).cloned().collect(), settings };
+    let has = apaches.found.in_force(Program::Apache);
+    // A start command has had the former options before, and probably has them still.
+    let former = if ours.start.is_some() { steps::former_options(&ours.to) } else { Vec::new() };
+    let usual: Vec<_> = former.into_iter().filter(|key| !has.contains_key(key)).collect();
+    if !usual.is_empty() {
+        eprintln!("zkctl: --start must set these as Java options again: {}", usual.join(", "));
+    }
+    let changed =
+        Wanted { idle: wanted.idle.iter().cloned().chain(usual).collect(), ..wanted.clone() };
+    if let Some(pairs) = changed.other_admission(Program::Apache, &has) {
+        let what = format!(
+            "Apache's server would admit other clients than zk-agent: its files have {pairs}; \
+             correct them, or add --options-taken"
+        );
+        match ours.start {
+            None => return Err(unchanged(Failure::new(exit::NO, what))),
+            Some(_) => eprintln!("zkctl: unless --start gives these options, {what}"),
+        }
+    }
+    // Without the rights to read the process of zk-agent, that of Apache's server will not show either.
+    Ok(agent.unknown.is_none().then_some(wanted))
+}
+
+fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
+    let ours = &args.ours;
+    let conf = steps::origin(&ours.to)?;
+    let source = apaches(&conf, None)?;
+    let before = source.srvr();
+    steps::both(&source, ours)?
+        .check_is_behind(Program::Apache, before.as_ref().map(|told| told.program))
+        .map_err(unchanged)?;
+    let wanted = if args.options_taken { None } else { wanted_back(&source, ours)? };
+    let aside = source.data.join("version-2");
+    let rows = vec![
+        vec![json!("export"), json!(ours.data_dir), json!(aside)],
+        vec![json!("moved aside"), json!(aside), json!(format!("{}.DATE", aside.display()))],
+    ];
+    ctx.printer.rows(&["what", "from", "to"], rows)?;
+    ctx.printer.flush()?;
+    if ours.dry_run {
+        return Ok(());
+    }
+    source.may_be_asked(ctx)?;
+    confirmed(ours, &format!("stop zk-agent and start {} again?", conf.display()))?;
+    if before.is_some() {
+        may_stop(ctx, &source.address, ours)?;
+    }
+    let admission = Admission { wanted, ..source.admission(ctx, &conf) };
+    let exported = steps::back(ctx, &source, args)?;
+    steps::finish(ctx, &source, ours, exported, &admission, before.as_ref())
+}
+
+/// migrate
+pub fn run(ctx: &mut Context<'_>, command: &MigrateCommand) -> Result<()> {
+    match command {
+        MigrateCommand::FromZookeeper(args) => from(ctx, args),
+        MigrateCommand::BackToZookeeper(args) => back(ctx, args),
+        MigrateCommand::InPlace(args) => in_place::run(ctx, args),
+    }
+}

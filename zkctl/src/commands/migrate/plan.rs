@@ -1,0 +1,491 @@
+//! Plans the conversion of an Apache server's settings. Pure, except for the `judge` callback.
+//!
+//! Keys are kept unchanged, except for those that name directories. Java properties become keys.
+//! The warning of `check-config` for a key is added to its row.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use zk_secure::store::UNMARKED;
+use zk_wire::properties::{Document, is_secret};
+
+use super::admission::{Wanted, decides};
+use super::changes;
+use super::found::{Found, apache_passes_over, key_of_option};
+use super::newest::Program;
+use crate::base::failure::Result;
+use crate::base::zoo_cfg::DYNAMIC;
+
+/// Fragments of the warnings for features that zk-agent lacks. A key that is merely unused
+/// protected nothing.
+const LACKS: &[&str] = &["no effect yet", "later", "not known", "no such key", "unknown"];
+
+/// In the warning of `check-config` for what stops a start on this host.
+const STOPS_HERE: &str = "; on the host itself: ";
+
+/// Prefixes of the properties by which Java itself refuses clients, and for which there is no key.
+const JAVA_REFUSES: &[&str] = &[
+    "java.security.properties",
+    "jdk.tls.server.protocols",
+    "jdk.tls.server.cipherSuites",
+    "com.sun.net.ssl.checkRevocation",
+];
+
+const OF_JAVA: &str = "a matter of the Java virtual machine";
+
+/// Prefixes of the logging properties that Apache's start script sets.
+const LOGS: &[&str] = &["log.", "root.logger", "console.", "tracelog.", "jmx.", "logback."];
+
+/// What becomes of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fate {
+    /// It stays.
+    Kept,
+    /// It gets another value, or was a Java property.
+    Renamed,
+    /// Its meaning or its default is another one.
+    Changed,
+    /// It has no effect.
+    Ignored,
+    /// The migration stops because the server could not read the file that it names.
+    Unreadable,
+    /// The migration stops because of it.
+    Unsupported,
+    /// The same, unless the operator answers for the Java options.
+    Unknown,
+}
+
+impl Fate {
+    /// The name in the table.
+    pub fn name(self) -> &'static str {
+        match self {
+            Fate::Kept => "kept",
+            Fate::Renamed => "renamed",
+            Fate::Changed => "changed",
+            Fate::Ignored => "ignored",
+            Fate::Unreadable => "unreadable",
+            Fate::Unsupported | Fate::Unknown => "unsupported",
+        }
+    }
+}
+
+/// A row of the table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Row {
+    /// The key, as Apache's server has it.
+    pub key: String,
+    /// Its value there.
+    pub value: String,
+    /// What becomes of it.
+    pub fate: Fate,
+    /// The new value, or the reason.
+    pub remark: String,
+}
+
+impl Row {
+    pub fn new(key: &str, value: &str, fate: Fate, remark: impl Into<String>) -> Row {
+        Row { key: key.to_owned(), value: value.to_owned(), fate, remark: remark.into() }
+    }
+
+    /// The key in zk-agent's file, if the row has one.
+    pub fn new_key(&self) -> Option<&str> {
+        let key = self.key.strip_prefix("-D").map_or(Some(self.key.as_str()), key_of_option);
+        key.filter(|_| self.fate != Fate::Ignored)
+    }
+
+    /// Whether it stops the migration.
+    pub fn stops(&self) -> bool {
+        self.fate >= Fate::Unreadable
+    }
+}
+
+/// The result of `check-config`.
+pub enum Judgement {
+    /// The refused line (0 for the whole file), and the message.
+    Refused(usize, String),
+    /// Accepted, with key and text of each warning.
+    Taken(Vec<(String, String)>),
+}
+
+/// The new settings, and the table of what became of the old ones.
+#[derive(Clone, Debug, Default)]
+pub struct Plan {
+    /// The new file. Keys without effect stay in it, for a migration back by hand.
+    pub file: Document,
+    /// The table.
+    pub rows: Vec<Row>,
+    /// The keys of the file that have no effect.
+    pub idle: BTreeSet<String>,
+}
+
+impl Plan {
+    /// Whether something stops the migration.
+    pub fn stops(&self) -> bool {
+        self.rows.iter().any(Row::stops)
+    }
+
+    /// What zk-agent must have. Call it when the files that the plan names exist.
+    pub fn wanted(&self) -> Wanted {
+        let found = Found { file: self.file.clone(), ..Found::default() };
+        Wanted { settings: found.in_force(Program::ZkAgent), idle: self.idle.clone() }
+    }
+
+    /// Gives the row of a key in the new file another fate, or adds a row. The first refusal stays.
+    pub fn mark(&mut self, key: &str, fate: Fate, remark: &str) {
+        match self.rows.iter_mut().find(|row| row.new_key() == Some(key)) {
+            Some(row) if !row.stops() => (row.fate, row.remark) = (fate, remark.to_owned()),
+            Some(row) if row.remark == remark || fate < Fate::Unreadable => {}
+            _ => self.rows.push(Row::new(key, "", fate, remark)),
+        }
+    }
+
+    fn add_keys(&mut self, found: &Found, places: Option<&Destination>) {
+        for (key, value) in found.keys() {
+            let whole = found.completed(key, &value);
+            let (fate, new, remark) = match (key, places) {
+                (DYNAMIC, _) if found.dynamic.is_none() => {
+                    // Without the member list the server would start standalone and accept its own
+                    // writes.
+                    let why = "no such file, neither beside zoo.cfg nor in the folder above; write \
+                               its whole path into zoo.cfg";
+                    (Fate::Unsupported, None, why.to_owned())
+                }
+                (DYNAMIC, Some(Destination { dynamic: Some(path), .. }))
+                | ("dataDir", Some(Destination { data: path, .. })) => {
+                    (Fate::Renamed, Some(path.display().to_string()), path.display().to_string())
+                }
+                ("dataLogDir", Some(Destination { data, .. })) => (
+                    Fate::Renamed,
+                    None,
+                    format!("{}: logs stand with the snapshots", data.display()),
+                ),
+                _ if apache_passes_over(key) && found.property(key).is_some() => {
+                    (Fate::Ignored, None, format!("Apache's server reads -D{key} instead"))
+                }
+                _ if apache_passes_over(key) && decides(key) && found.runs && !value.is_empty() => {
+                    let why = "the running server does not read this key, and zk-agent would admit others \
+                               by it; remove it, and add it after the migration";
+                    (Fate::Unsupported, None, why.to_owned())
+                }
+                _ if apache_passes_over(key) => {
+                    let what = "it takes effect; Apache's server does not read it from zoo.cfg";
+                    (Fate::Changed, Some(whole), what.to_owned())
+                }
+                _ if whole != value => (Fate::Renamed, Some(whole.clone()), whole),
+                _ => (Fate::Kept, Some(whole), String::new()),
+            };
+            let is_repeated = found.file.entries().filter(|(own, _)| *own == key).count() > 1;
+            match new {
+                Some(new) if new != value || is_repeated => self.file.set(key, &new),
+                Some(_) => {}
+                None => self.file.remove(|own| own == key),
+            }
+            self.rows.push(Row::new(key, &value, fate, remark));
+        }
+    }
+
+    /// Turns Java properties into keys.
+    fn add_options(&mut self, found: &Found) {
+        for (name, value) in &found.properties {
+            let is_of_log = |key: &&str| LOGS.iter().any(|start| key.starts_with(start));
+            let refuses = JAVA_REFUSES.iter().any(|it| name.starts_with(it)) && value != "false";
+            let (fate, remark) = match (key_of_option(name), found.scripts.doubt(value)) {
+                (None, _) if refuses => {
+                    let why = "Java decides by it who is let in, and there is no such key; set what it does \
+                               in zoo.cfg or krb5.conf, then add --options-taken";
+                    (Fate::Unknown, why.to_owned())
+                }
+                (None, _) if name.starts_with("zookeeper.") => {
+                    (Fate::Ignored, "Apache's server does not read this option".to_owned())
+                }
+                (None, _) => (Fate::Ignored, OF_JAVA.to_owned()),
+                (Some(key), _) if is_of_log(&key) => (Fate::Ignored, OF_JAVA.to_owned()),
+                (Some(key), _) if self.file.entries().any(|(own, _)| own == key) => {
+                    (Fate::Ignored, format!("zoo.cfg sets {key}"))
+                }
+                (Some(_), Some(doubt)) => (Fate::Unknown, doubt.to_string()),
+                (Some(key), None) => {
+                    self.file.set(key, &found.completed(key, value));
+                    (Fate::Renamed, format!("{key} in zoo.cfg"))
+                }
+            };
+            // Any other property may be a password that a JAAS file names.
+            let is_known = key_of_option(name).is_some() || fate != Fate::Ignored;
+            let shown = if is_known { found.scripts.shown(value) } else { String::new() };
+            self.rows.push(Row::new(&format!("-D{name}"), &shown, fate, remark));
+        }
+        for option in &found.options {
+            let shown = found.scripts.shown(option);
+            let key = if is_secret(&shown) {
+                shown.split('=').next().unwrap_or_default()
+            } else {
+                &shown
+            };
+            // An unresolved word may expand to any option, and an unresolved -D to any property.
+            let may_set = !option.starts_with('-') || option.starts_with("-D");
+            self.rows.push(match found.scripts.doubt(option).filter(|_| may_set) {
+                Some(doubt) => Row::new(key, "", Fate::Unknown, doubt.to_string()),
+                None => Row::new(key, "", Fate::Ignored, OF_JAVA),
+            });
+        }
+    }
+
+    /// Each key that `judge` refuses is left out, until it accepts the rest. Returns its warnings.
+    fn judge(&mut self, judge: &mut Judge<'_>) -> Result<Vec<(String, String)>> {
+        let mut file = self.file.clone();
+        loop {
+            let (number, why) = match judge(&file)? {
+                Judgement::Taken(warnings) => return Ok(warnings),
+                Judgement::Refused(number, why) => (number, why),
+            };
+            let entries = zk_wire::properties::parse_bytes(&file.bytes()).unwrap_or_default();
+            let Some(entry) = entries.into_iter().find(|entry| entry.line == number) else {
+                self.rows.push(Row::new("zoo.cfg", "", Fate::Unsupported, why));
+                return Ok(Vec::new());
+            };
+            let is_option =
+                |row: &Row| row.key.starts_with("-D") && row.new_key() == Some(&entry.key);
+            if self.rows.iter().any(is_option) && !decides(&entry.key) {
+                self.mark(
+                    &entry.key,
+                    Fate::Unknown,
+                    &format!("{why}, or add --options-taken to drop it"),
+                );
+                self.file.remove(|key| key == entry.key);
+            } else {
+                self.mark(&entry.key, Fate::Unsupported, &why);
+            }
+            file.remove(|key| key == entry.key);
+        }
+    }
+
+    fn add_warning(&mut self, key: &str, text: &str) {
+        let no_effect = ["no effect", "later", "is none of", "not known", "unknown"];
+        let has = |words: &[&str]| words.iter().any(|words| text.contains(words));
+        if text.ends_with(UNMARKED) {
+            // The warnings of both stores come under the key of the first.
+            self.mark(&key.replace("keyStore", "trustStore"), Fate::Unsupported, text);
+        } else if text.contains(STOPS_HERE) {
+            self.mark(key, Fate::Unsupported, &text.replace(STOPS_HERE, "; "));
+        } else if has(&no_effect) && has(LACKS) && decides(key) {
+            self.mark(key, Fate::Unsupported, text);
+        } else if has(&no_effect) {
+            self.mark(key, Fate::Ignored, text);
+            // The keys of Java are carried over in any case: what they name decides on identities.
+            self.idle.extend((!key.starts_with("java.security.")).then(|| key.to_owned()));
+        } else if key.ends_with("ciphersuites") || key.ends_with("enabledProtocols") {
+            self.mark(key, Fate::Changed, text);
+        } else if let Some(row) = self.rows.iter().find(|row| row.new_key() == Some(key)) {
+            self.mark(key, row.fate, text);
+        }
+    }
+}
+
+/// Runs `check-config` on a file.
+pub type Judge<'a> = dyn FnMut(&Document) -> Result<Judgement> + 'a;
+
+/// The paths that zk-agent will use.
+pub struct Destination {
+    /// The data directory.
+    pub data: PathBuf,
+    /// The dynamic file, where there is one.
+    pub dynamic: Option<PathBuf>,
+}
+
+/// Makes a plan. Without `places` the data stays where it is.
+pub fn plan(found: &Found, places: Option<&Destination>, judge: &mut Judge<'_>) -> Result<Plan> {
+    let mut plan = Plan { file: found.file.clone(), ..Plan::default() };
+    plan.add_keys(found, places);
+    plan.add_options(found);
+    for (key, text) in plan.judge(judge)? {
+        plan.add_warning(&key, &text);
+    }
+    for (key, what) in changes::of(&found.in_force(Program::Apache)) {
+        plan.mark(key, Fate::Changed, what);
+    }
+    Ok(plan)
+}
+
+/// Parses the output of `zk-agent check-config FILE`: a refusal is `FILE:LINE: key..` on standard
+/// error, a warning is `# warning: FILE:LINE: key: text` on standard output.
+pub fn judgement(file: &Path, code: i32, out: &str, error: &str) -> Judgement {
+    let place = format!("{}:", file.display());
+    if code != 0 {
+        let said = error.lines().last().unwrap_or("").to_owned();
+        let rest = said.split_once(&place).map(|(_, rest)| rest.to_owned());
+        let number = rest.as_deref().and_then(|rest| rest.split(':').next()?.trim().parse().ok());
+        let words = match (number, rest) {
+            (Some(_), Some(rest)) => {
+                rest.split_once(": ").map_or(rest.clone(), |(_, w)| w.to_owned())
+            }
+            _ => said.replace(&place, "zoo.cfg:"),
+        };
+        return Judgement::Refused(number.unwrap_or(0), words);
+    }
+    let warnings = out.lines().filter_map(|line| {
+        let line = line.strip_prefix("# warning: ")?;
+        let (_, rest) = line.split_once(": ")?;
+        let (key, text) = rest.split_once(": ")?;
+        Some((key.to_owned(), text.to_owned()))
+    });
+    Judgement::Taken(warnings.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::migrate::found::tests::found;
+    use crate::commands::migrate::scripts::Scripts;
+
+    const CONFIG: &str = "# c\ntickTime=2000\ndataDir=/tmp/zookeeper\ndataLogDir=/log\n\
+        clientPort=2181\nforceSync = no\nbogus=1\nsslQuorum=true\nclientPort=2199\n";
+
+    fn stopped(config: &str, text: &str) -> Found {
+        let mut scripts = Scripts::new("/conf");
+        scripts.read("java.env", text);
+        Found::of_scripts(Document::parse(config.as_bytes()).unwrap(), scripts)
+    }
+
+    fn text(plan: &Plan) -> String {
+        String::from_utf8(plan.file.bytes()).unwrap()
+    }
+
+    const ENVIRONMENT: &str = "JAVA=/usr/bin/java\nJAVA_OPTS=\"-Xmx1g -Dzookeeper.skipACL=yes \
+        -Dfoo=1 -Dzookeeper.forceSync=yes -Djute.maxbuffer=0x200000\"\n";
+
+    fn fate<'a>(plan: &'a Plan, key: &str) -> &'a Row {
+        plan.rows.iter().find(|row| row.key == key).unwrap_or_else(|| panic!("{key}: {plan:?}"))
+    }
+
+    #[test]
+    fn a_trust_store_in_which_java_trusts_nothing_stops_it() {
+        let found = found("ssl.trustStore.location=/t\n", "-Dbob.pw=hidden");
+        let warning = ("ssl.keyStore.location".to_owned(), format!("/t: {UNMARKED}"));
+        let plan =
+            plan(&found, None, &mut |_| Ok(Judgement::Taken(vec![warning.clone()]))).unwrap();
+        assert!(fate(&plan, "ssl.trustStore.location").stops());
+        assert_eq!(fate(&plan, "-Dbob.pw").value, "", "a JAAS file may take a password from it");
+    }
+
+    #[test]
+    fn each_key_has_a_fate() {
+        let found = stopped(CONFIG, ENVIRONMENT);
+        let places = Destination { data: "/new".into(), dynamic: None };
+        let mut asked = 0;
+        let plan = plan(&found, Some(&places), &mut |file| {
+            let text = String::from_utf8(file.bytes()).unwrap();
+            asked += 1;
+            let at = text.lines().position(|line| line.starts_with("sslQuorum"));
+            Ok(match at {
+                Some(at) => Judgement::Refused(at + 1, "sslQuorum=true: later".to_owned()),
+                None => Judgement::Taken(vec![("bogus".to_owned(), "has no effect".to_owned())]),
+            })
+        })
+        .unwrap();
+        assert_eq!(asked, 2);
+        assert!(plan.stops());
+        let fates = [
+            ("tickTime", Fate::Kept),
+            ("dataDir", Fate::Renamed),
+            ("dataLogDir", Fate::Renamed),
+            ("bogus", Fate::Ignored),
+            ("sslQuorum", Fate::Unsupported),
+            ("-Xmx1g", Fate::Ignored),
+            ("-Dfoo", Fate::Ignored),
+            ("-Dzookeeper.forceSync", Fate::Ignored),
+            ("-Dzookeeper.skipACL", Fate::Renamed),
+            ("-Djute.maxbuffer", Fate::Renamed),
+        ];
+        for (key, wanted) in fates {
+            assert_eq!(fate(&plan, key).fate, wanted, "{key}");
+        }
+        assert_eq!(
+            text(&plan),
+            "# c\ntickTime=2000\ndataDir=/new\nclientPort=2199\nforceSync = no\nbogus=1\n\
+             sslQuorum=true\nskipACL=yes\njute.maxbuffer=0x200000\n"
+        );
+    }
+
+    #[test]
+    fn protection_is_not_dropped_in_silence() {
+        let found = stopped(
+            "dataDir=/d\nsecureClientPort=2281\nssl.quorum.keyStore.location=/q\n\
+             authProvider.1=org.example.Own\nssl.sslProvider=JDK\n",
+            "JVMFLAGS=\"-Dzookeeper.ssl.keyStore.location=/k -Djava.security.krb5.conf=/r \
+                 -Djava.security.auth.login.config=/j\"",
+        );
+        let places = Destination { data: "/new".into(), dynamic: None };
+        let warnings = [
+            ("ssl.quorum.keyStore.location", "has no effect yet: TLS between servers comes later"),
+            ("authProvider.1", "has no effect: this class is not known here"),
+            ("ssl.sslProvider", "has no effect: a matter of the Java virtual machine"),
+        ];
+        let warnings = warnings.map(|(key, text)| (key.to_owned(), text.to_owned())).to_vec();
+        let plan =
+            plan(&found, Some(&places), &mut |_| Ok(Judgement::Taken(warnings.clone()))).unwrap();
+        for (key, wanted) in [
+            ("ssl.quorum.keyStore.location", Fate::Unsupported),
+            ("authProvider.1", Fate::Unsupported),
+            ("ssl.sslProvider", Fate::Ignored),
+            ("secureClientPort", Fate::Kept),
+            ("-Dzookeeper.ssl.keyStore.location", Fate::Renamed),
+            ("-Djava.security.auth.login.config", Fate::Renamed),
+            ("-Djava.security.krb5.conf", Fate::Renamed),
+        ] {
+            assert_eq!(fate(&plan, key).fate, wanted, "{key}");
+        }
+        let text = text(&plan);
+        assert!(text.contains("\nssl.keyStore.location=/k\n"), "{text}");
+        assert!(
+            text.ends_with("\njava.security.krb5.conf=/r\njava.security.auth.login.config=/j\n"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn what_is_not_known_stops_the_migration() {
+        let flags = "JVMFLAGS=\"-Xmx$HEAP -Djute.maxbuffer=$SIZE -Dfoo=$BAR $MORE\"";
+        let config = "dataDir=/d\ndynamicConfigFile=conf/members\n";
+        let found = stopped(config, flags);
+        let places = Destination { data: "/new".into(), dynamic: None };
+        let plan = plan(&found, Some(&places), &mut |_| Ok(Judgement::Taken(Vec::new()))).unwrap();
+        assert_eq!(fate(&plan, "-Xmx$HEAP").fate, Fate::Ignored);
+        assert_eq!(fate(&plan, "-Dfoo").fate, Fate::Ignored);
+        let size = fate(&plan, "-Djute.maxbuffer");
+        assert_eq!((size.fate, size.value.as_str()), (Fate::Unknown, "$SIZE"));
+        assert!(size.remark.starts_with("java.env:1: $SIZE: "), "{size:?}");
+        assert_eq!(fate(&plan, "$MORE").fate, Fate::Unknown);
+        assert_eq!(fate(&plan, "dynamicConfigFile").fate, Fate::Unsupported);
+        assert_eq!(text(&plan), "dataDir=/new\n");
+    }
+
+    #[test]
+    fn the_servers_words_are_read() {
+        let file = Path::new("/t/zoo.cfg");
+        let error = "zk-agent: /t/zoo.cfg:3: tickTime=x: not a number; give ms";
+        match judgement(file, 78, "", error) {
+            Judgement::Refused(3, why) => assert_eq!(why, "tickTime=x: not a number; give ms"),
+            _ => panic!("{error}"),
+        }
+        let out = "tickTime=1\n# warning: /t/zoo.cfg:4: bogus: has no effect: it is like no key\n";
+        match judgement(file, 0, out, "") {
+            Judgement::Taken(warnings) => {
+                assert_eq!(warnings[0].0, "bogus");
+                assert_eq!(warnings[0].1, "has no effect: it is like no key");
+            }
+            Judgement::Refused(..) => panic!("{out}"),
+        }
+    }
+
+    #[test]
+    fn only_what_apaches_server_reads_is_carried_over() {
+        let options = "-Dzookeeper.portUnification=true -Dzookeeper.dataLogDir=/x -Djute.maxbuffer=99 \
+                       -Dcom.sun.net.ssl.checkRevocation=true -Dznode.container.maxPerMinute=5";
+        let found = found("dataDir=d\njute.maxbuffer=77\nsasl.users=/u\n", options);
+        let plan = plan(&found, None, &mut |_| Ok(Judgement::Taken(Vec::new()))).unwrap();
+        let wanted = "dataDir=/srv/d\njute.maxbuffer=99\nznode.container.maxPerMinute=5\n";
+        assert_eq!(text(&plan), wanted);
+        let stopping = plan.rows.iter().filter(|row| row.stops()).map(|row| row.key.as_str());
+        assert_eq!(Vec::from_iter(stopping), ["sasl.users", "-Dcom.sun.net.ssl.checkRevocation"]);
+    }
+}

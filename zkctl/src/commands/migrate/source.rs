@@ -1,0 +1,342 @@
+//! A server on this host: its settings, its directories and its address. Changes nothing.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use zk_wire::keys::OPTION_VARIABLES;
+use zk_wire::properties::Document;
+
+use super::admission::{Admission, Anonymous};
+use super::files;
+use super::found::Found;
+use super::newest::Program;
+use super::plan::{self, Destination, Fate, Judgement, Plan, Row, judgement};
+use super::running::Running;
+use super::scripts::Scripts;
+use super::units::Unit;
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host::{self, of_file};
+use crate::base::zoo_cfg::{self, DYNAMIC};
+use crate::commands::tls;
+use crate::session::conn::Target;
+use crate::session::context::Context;
+use crate::session::four_letter::{Answer, ask, ask_plain, connect, fields, zxid};
+
+/// What Debian's init script reads besides the folder of settings.
+const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
+
+/// The scripts beside zoo.cfg that set JVM options, in the order in which they run: Debian's, then
+/// those of Apache's bin/zkEnv.sh.
+const SCRIPTS: [&str; 3] = ["environment", "zookeeper-env.sh", "java.env"];
+
+/// Time limit for one answer.
+pub const ANSWER: Duration = Duration::from_secs(3);
+
+/// How to find a server.
+pub struct Search<'a> {
+    /// Its zoo.cfg, or the directory that contains it.
+    pub conf: &'a Path,
+    pub program: Program,
+    /// Its plain client address, if that is not to be taken from the settings.
+    pub address: Option<&'a str>,
+    /// The command that stops it, which may name its unit.
+    pub stop: &'a str,
+}
+
+/// What the operator answers for.
+#[derive(Clone, Copy)]
+pub struct Waived {
+    /// Java options that cannot be read or carried over.
+    pub options: bool,
+    /// Certificates that zk-agent refuses.
+    pub certificates: bool,
+}
+
+/// A server as it was found.
+pub struct Source {
+    pub found: Found,
+    pub data: PathBuf,
+    pub log: PathBuf,
+    pub id: Option<i64>,
+    dynamic: Option<PathBuf>,
+    pub address: String,
+    /// All client ports require TLS, so `srvr` is sent with zkctl's TLS options.
+    tls_alone: bool,
+    /// The process, when it runs.
+    pid: Option<u32>,
+    /// Why the settings of the running server are unknown, with the remedy.
+    pub unknown: Option<String>,
+}
+
+/// The settings of a stopped server, with the options of its unit and of the scripts beside zoo.cfg.
+fn of_files(conf: &Path, file: Document, stop: &str) -> Result<Found> {
+    let (folder, unit) = (host::parent(conf), Unit::find(conf, stop));
+    let mut scripts = Scripts::new(&folder.display().to_string());
+    unit.iter().try_for_each(|unit| unit.give(&mut scripts))?;
+    let mut files: Vec<PathBuf> = SCRIPTS.iter().map(|name| folder.join(name)).collect();
+    if folder.starts_with("/etc/zookeeper") {
+        // Read after Debian's other file, so that it wins.
+        files.insert(1, PathBuf::from(DEBIAN_DEFAULTS));
+    }
+    for file in files {
+        match std::fs::read(&file) {
+            // Comments may be in any encoding.
+            Ok(text) => {
+                scripts.read(&file.display().to_string(), &String::from_utf8_lossy(&text));
+            }
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            Err(error) => return Err(of_file(&file, &error)),
+        }
+    }
+    Ok(Found { folder: unit.and_then(|unit| unit.folder()), ..Found::of_scripts(file, scripts) })
+}
+
+/// Reads the dynamic file and `myid`. Returns the data directory, the dynamic file's path and the id.
+fn locate(conf: &Path, found: &mut Found) -> Result<(PathBuf, Option<PathBuf>, Option<i64>)> {
+    let Some(data) = found.directory("dataDir") else {
+        let what = format!("{} has no dataDir; give the server's zoo.cfg", conf.display());
+        return Err(Failure::new(exit::FAILED, what));
+    };
+    let dynamic = match found.file.path(DYNAMIC) {
+        Some(path) => {
+            host::dynamic_file(Path::new(&found.completed(DYNAMIC, &path)), host::parent(conf))?
+        }
+        None => None,
+    };
+    found.dynamic = dynamic.as_deref().map(zoo_cfg::read).transpose()?;
+    let id = zoo_cfg::my_id(&data);
+    Ok((data, dynamic, id))
+}
+
+/// `zk-agent check-config`, with no other options than these.
+pub fn check_config(agent: &Path, file: &Path, options: &[String]) -> Command {
+    let mut command = Command::new(agent);
+    command.arg("check-config").arg(file);
+    OPTION_VARIABLES.iter().for_each(|(name, _)| _ = command.env_remove(name));
+    // Everybody can read a command line. An option with a blank has come from one, and needs one.
+    let (whole, words): (Vec<&str>, Vec<&str>) =
+        options.iter().map(String::as_str).partition(|it| it.contains(char::is_whitespace));
+    command.args(whole).env("JVMFLAGS", words.join(" "));
+    command
+}
+
+/// The fields of `srvr` that a migration uses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Srvr {
+    pub mode: String,
+    pub znodes: Option<u64>,
+    pub zxid: Option<i64>,
+    pub program: Program,
+    /// Such as `3.8.0`.
+    pub release: String,
+}
+
+impl Srvr {
+    /// Parses the answer to `srvr`; `None` if the server does not serve.
+    pub fn parse(answer: Answer) -> Option<Srvr> {
+        let Answer::Text(text) = answer else { return None };
+        let fields = fields(&text);
+        let znodes = fields.get("Node count").and_then(|count| count.parse().ok());
+        let version = fields.get("Zookeeper version").map_or("", String::as_str);
+        let program = if version.contains("zk-agent") { Program::ZkAgent } else { Program::Apache };
+        let release = version.chars().take_while(|it| it.is_ascii_digit() || *it == '.').collect();
+        Some(Srvr {
+            mode: fields.get("Mode")?.clone(),
+            znodes,
+            zxid: zxid(&fields),
+            program,
+            release,
+        })
+    }
+
+    /// Refuses a member beside which zk-agent cannot serve. The files of any release can be read.
+    pub fn check_release(&self, address: &str) -> Result<()> {
+        let numbers: Vec<u32> = self.release.split('.').map_while(|it| it.parse().ok()).collect();
+        let why = match numbers[..] {
+            _ if self.program == Program::ZkAgent || self.mode == "standalone" => return Ok(()),
+            [3, 9, 3, ..] => "can lose txns when it catches up (ZOOKEEPER-4925)",
+            [3, ..5, ..] | [3, 5, ..5, ..] => "cannot be in one ensemble with zk-agent",
+            _ => return Ok(()),
+        };
+        let what = format!(
+            "{address} runs release {}, which {why}; upgrade Apache's servers first, or stop all \
+             members and migrate each with --force",
+            self.release
+        );
+        Err(Failure::new(exit::NO, what))
+    }
+}
+
+impl Source {
+    /// Reads the settings, and the options of the process or else of the files that start it.
+    pub fn read(search: &Search<'_>) -> Result<Source> {
+        let conf =
+            &if search.conf.is_dir() { search.conf.join("zoo.cfg") } else { search.conf.into() };
+        let file = zoo_cfg::read(conf)?;
+        let mut bare = Found { file: file.clone(), ..Found::default() };
+        let (_, _, id) = locate(conf, &mut bare)?;
+        let expected = search.address.map_or_else(|| bare.address(id).0, str::to_owned);
+        let running = Running::find(conf, &expected);
+        let process = running.as_ref().ok().and_then(Option::as_ref);
+        let process = process.filter(|it| it.program == search.program);
+        let mut found = match process {
+            Some(process) => Found::of_process(file, &process.options, &process.folder),
+            None if search.program == Program::Apache => of_files(conf, file, search.stop)?,
+            None => bare,
+        };
+        let (data, dynamic, id) = locate(conf, &mut found)?;
+        let log = found.directory("dataLogDir").unwrap_or_else(|| data.clone());
+        if let Some(dir) = [&data, &log].into_iter().find(|dir| dir.is_relative() && !dir.is_dir())
+        {
+            let what =
+                format!("dataDir {} is not a directory here; write the whole path", dir.display());
+            return Err(Failure::new(
+                exit::NO,
+                if *dir == data { what } else { what.replacen("Dir", "LogDir", 1) },
+            ));
+        }
+        // In Debian's package myid is a link into /etc, and contains instructions instead of a
+        // number.
+        if id.is_none() && found.members().is_some_and(|list| list.servers.len() > 1) {
+            let remedy = "write this server's id (N of server.N) into it";
+            let what = format!("{}: holds no number; {remedy}", data.join("myid").display());
+            return Err(Failure::new(exit::NO, what));
+        }
+        let (address, tls_alone) =
+            search.address.map_or_else(|| found.address(id), |it| (it.into(), false));
+        let remedy = "or write its Java options into zoo.cfg and add --options-taken";
+        let unknown = match (&running, process.and_then(|it| it.other_conf(conf))) {
+            (Err(failure), _) => Some(format!("the running server's options: {failure}, {remedy}")),
+            (_, Some(other)) => {
+                let or = search.address.map_or("", |_| ", or name the member with this myid first");
+                Some(format!(
+                    "the server at {address} runs with {}; give that file{or}",
+                    other.display()
+                ))
+            }
+            (Ok(None), _) if connect(&address, ANSWER).is_ok() => Some(format!(
+                "the process at {address} is not found; run this as root on its host or in its container, {remedy}"
+            )),
+            _ => None,
+        };
+        let pid = process.map(|process| process.pid);
+        Ok(Source { found, data, log, id, dynamic, address, tls_alone, pid, unknown })
+    }
+
+    /// Plans the settings of zk-agent, and lets its `check-config` judge them.
+    pub fn plan(&self, agent: &Path, places: Option<&Destination>, waived: Waived) -> Result<Plan> {
+        // Mode 700: it may hold passwords.
+        let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+        let work =
+            tempfile::Builder::new().prefix("zkctl-migrate-").permissions(private).tempdir()?;
+        let mut plan =
+            plan::plan(&self.found, places, &mut |file| self.judged(agent, file, work.path()))?;
+        files::check_super_user(&mut plan, &self.found);
+        let (fate, or) = if waived.certificates {
+            (Fate::Changed, "")
+        } else {
+            (Fate::Unsupported, ", or add --force")
+        };
+        for (key, why) in tls::refused_in(&plan.file) {
+            plan.mark(&key, fate, &format!("{why}{or}"));
+        }
+        plan.rows.extend(
+            self.unknown.iter().map(|why| Row::new("Java options", "", Fate::Unknown, why)),
+        );
+        for row in plan.rows.iter_mut().filter(|row| waived.options && row.fate == Fate::Unknown) {
+            (row.fate, row.remark) = (Fate::Ignored, "left to you by --options-taken".to_owned());
+        }
+        Ok(plan)
+    }
+
+    /// Runs `check-config` on a file, with a temporary directory as its dataDir.
+    fn judged(&self, agent: &Path, file: &Document, work: &Path) -> Result<Judgement> {
+        let (mut file, path) = (file.clone(), work.join("zoo.cfg"));
+        // New values come last, so that the other keys keep their line numbers.
+        let mut last = Document::default();
+        last.set("dataDir", &work.display().to_string());
+        if let Some(members) = &self.found.dynamic {
+            let copy = work.join("zoo.cfg.dynamic.0");
+            host::write_like(&copy, &members.bytes(), &copy)?;
+            last.set(DYNAMIC, &copy.display().to_string());
+        }
+        file.add_comment("#");
+        host::write_like(&path, &[file.bytes(), last.bytes()].concat(), &path)?;
+        self.id.iter().try_for_each(|id| host::write(&work.join("myid"), &format!("{id}\n")))?;
+        let ran = host::run(&mut check_config(agent, &path, &[]))?;
+        Ok(match judgement(&path, ran.code, &ran.out, &ran.error) {
+            Judgement::Taken(mut warnings) => {
+                warnings.retain(|(key, _)| last.value(key).is_none());
+                Judgement::Taken(warnings)
+            }
+            refused => refused,
+        })
+    }
+
+    /// Whom the server admits now. The next one reads `conf`.
+    pub fn admission(&self, ctx: &Context<'_>, conf: &Path) -> Admission {
+        let tls = ctx.target.tls.clone().filter(|_| self.tls_alone);
+        let target = Target { servers: self.address.clone(), tls, ..ctx.target.clone() };
+        let anonymous = self.srvr().map(|_| Anonymous::of(&target)).unwrap_or_default();
+        Admission { target, anonymous, conf: conf.to_owned(), wanted: None }
+    }
+
+    /// Asks the server at this address, Apache's or zk-agent.
+    pub fn srvr(&self) -> Option<Srvr> {
+        let ask = if self.tls_alone { ask } else { ask_plain };
+        Srvr::parse(ask(&self.address, "srvr", ANSWER))
+    }
+
+    /// Checks that zkctl can reach the new server: without an answer the migration would be undone.
+    pub fn may_be_asked(&self, ctx: &Context<'_>) -> Result<()> {
+        if !self.tls_alone || ctx.target.tls.is_some() {
+            return Ok(());
+        }
+        let what = format!(
+            "migrate: {} accepts only TLS; give --ca, --cert and, for a certificate without this \
+             address, --any-name",
+            self.address
+        );
+        Err(Failure::usage(what))
+    }
+
+    /// Notes and warnings for the operator.
+    pub fn remarks(&self) -> Vec<String> {
+        let mut remarks = Vec::new();
+        for path in [&self.data, &self.log] {
+            if path.starts_with("/tmp") || path.starts_with("/var/tmp") {
+                let what =
+                    "a reboot or a cleaner may empty it; the data will be copied to a safe place";
+                remarks.push(format!("{}: {what}", path.display()));
+                break;
+            }
+        }
+        remarks.push(match self.pid {
+            Some(pid) => format!("the Java options are taken from the running process {pid}"),
+            None if self.found.properties.is_empty() && self.found.options.is_empty() => {
+                "the server is stopped, and no unit and no script beside zoo.cfg has Java options; if it \
+                 gets some in another way, such as a required login, start it first"
+                    .to_owned()
+            }
+            None => {
+                "the Java options are taken from the unit and the scripts beside zoo.cfg".to_owned()
+            }
+        });
+        if let Some(path) = &self.dynamic {
+            remarks.push(format!("the members come from {}", path.display()));
+        }
+        if !self.data.join("version-2").is_dir() {
+            remarks.push(format!("{}: no version-2: there is no data yet", self.data.display()));
+        }
+        remarks
+    }
+
+    /// The path of zk-agent's dynamic file, which ends with its version.
+    pub fn dynamic_to(&self, to: &Path) -> Option<PathBuf> {
+        let name = self.dynamic.as_ref()?.file_name()?.to_string_lossy().into_owned();
+        let version = name.rsplit_once('.').map_or("", |(_, version)| version);
+        let version = if u64::from_str_radix(version, 16).is_ok() { version } else { "0" };
+        Some(PathBuf::from(format!("{}.dynamic.{version}", to.display())))
+    }
+}

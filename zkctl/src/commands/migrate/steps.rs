@@ -1,0 +1,516 @@
+//! The steps of a migration. Each can be undone until the new server serves.
+
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use super::admission::{Admission, decides};
+use super::args::{Back, Common, From};
+use super::files;
+use super::found::{Found, key_of_option};
+use super::newest::{Both, Program};
+use super::plan::Plan;
+use super::source::{Source, Srvr};
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host::{self, agent, must, of_file, wait_for, with_suffix};
+use crate::base::zoo_cfg;
+use crate::session::context::Context;
+use crate::session::four_letter::connect;
+
+/// How long a server may take to stop, and the other one to serve.
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// The defaults of `--stop` and `--start`. They also disable or enable the unit for the next boot.
+/// Debian's unit is an init script, for which `--now` does nothing.
+pub const STOP_APACHE: &str = "systemctl stop zookeeper && systemctl disable --quiet zookeeper";
+const START_APACHE: &str = "systemctl start zookeeper && systemctl enable --quiet zookeeper";
+const STOP_OURS: &str = "systemctl disable --now --quiet zk-agent.service; systemctl stop zk-agent.socket 2> /dev/null; true";
+const START_OURS: &str = "systemctl enable --now --quiet zk-agent.service";
+
+/// A private directory that is removed on drop.
+struct TempDir(PathBuf);
+
+impl TempDir {
+    fn at(path: PathBuf) -> Result<TempDir> {
+        // Fails if another user has created it. Mode 700: it may hold passwords.
+        std::fs::DirBuilder::new()
+            .mode(0o700)
+            .create(&path)
+            .map_err(|error| of_file(&path, &error))?;
+        Ok(TempDir(path))
+    }
+}
+
+impl Drop for TempDir {
+    fn drop(&mut self) {
+        // A leftover does no harm.
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+/// The file beside zk-agent's settings that records the path of Apache's, for the way back.
+fn origin_file(to: &Path) -> PathBuf {
+    with_suffix(to, ".migrated-from")
+}
+
+/// The file beside zk-agent's settings with the keys that Apache's server had from Java options, when a
+/// migration last saw it running. It outlasts a failed migration.
+fn options_file(to: &Path) -> PathBuf {
+    with_suffix(to, ".migrated-options")
+}
+
+/// Those keys.
+pub fn former_options(to: &Path) -> Vec<String> {
+    let text = std::fs::read_to_string(options_file(to)).unwrap_or_default();
+    text.lines().map(str::to_owned).collect()
+}
+
+/// The path of Apache's settings, as `from-zookeeper` recorded it.
+pub fn origin(to: &Path) -> Result<PathBuf> {
+    let file = origin_file(to);
+    if !file.exists() {
+        let what =
+            format!("migrate: {} does not exist: this server was not migrated", file.display());
+        return Err(Failure::new(exit::FAILED, what));
+    }
+    Ok(PathBuf::from(host::read(&file)?.trim_end()))
+}
+
+fn shell(command: &str) -> Result<()> {
+    must(Command::new("/bin/sh").args(["-c", command])).map(|_| ())
+}
+
+/// The date for names of what is moved aside.
+pub fn stamp() -> String {
+    let time = jiff::Timestamp::now().to_string();
+    time.chars().filter(char::is_ascii_digit).take(14).collect()
+}
+
+pub fn say(ctx: &Context<'_>, what: &str) {
+    if !ctx.printer.json() {
+        eprintln!("zkctl: {what}");
+    }
+}
+
+/// Renames a path, if it exists, by appending `stamp`.
+pub fn move_aside(ctx: &Context<'_>, path: &Path, stamp: &str, undo: &mut Undo) -> Result<()> {
+    if !path.exists() {
+        return Ok(());
+    }
+    let to = with_suffix(path, &format!(".{stamp}"));
+    std::fs::rename(path, &to).map_err(|error| of_file(path, &error))?;
+    say(ctx, &format!("moved {} to {}", path.display(), to.display()));
+    undo.rename(to, path.to_owned());
+    Ok(())
+}
+
+/// Copies folders, by reference where the filesystem can.
+fn copy(from: &Path, to: &Path) -> Result<()> {
+    must(
+        Command::new("cp")
+            .args(["-a", "--reflink=auto", "--no-target-directory"])
+            .arg(from)
+            .arg(to),
+    )
+    .map(|_| ())
+}
+
+/// Gives a tree the owner of `like`.
+fn give(tree: &Path, like: &Path) -> Result<()> {
+    must(Command::new("chown").args(["-R", "-h", "--reference"]).arg(like).arg(tree)).map(|_| ())
+}
+
+pub fn wait_closed(address: &str, limit: Duration) -> Result<()> {
+    match wait_for(limit, || connect(address, Duration::from_secs(1)).is_err()) {
+        true => Ok(()),
+        false => Err(Failure::new(exit::TIMEOUT, format!("{address} did not stop"))),
+    }
+}
+
+fn wait_serving(source: &Source) -> Result<Srvr> {
+    let mut found = None;
+    wait_for(LIMIT, || {
+        found = source.srvr();
+        found.is_some()
+    });
+    found.ok_or_else(|| {
+        Failure::new(
+            exit::TIMEOUT,
+            format!("{} did not serve within {} s", source.address, LIMIT.as_secs()),
+        )
+    })
+}
+
+/// A standalone server must have all txns that its predecessor had. Counts of znodes would not do, because
+/// clients write until the stop and from the start on. A member gets what it lacks from the others.
+fn compare(before: Option<&Srvr>, copied: Option<i64>, after: &Srvr) -> Result<()> {
+    let served = before.filter(|told| told.program != after.program).and_then(|told| told.zxid);
+    match (served.max(copied), after.zxid) {
+        (Some(had), Some(has)) if has < had && after.mode == "standalone" => {
+            let (new, old) = (after.program.name(), after.program.other().name());
+            Err(Failure::new(
+                exit::FAILED,
+                format!(
+                    "migrate: {new} serves txns up to {has:#x}, but {old} had {had:#x} and has the \
+                     newest data; stop {new} now, and check which dataDir it was started with"
+                ),
+            ))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The zxid that follows a label in the output of zk-agent.
+fn zxid_after(label: &str, text: &str) -> Option<i64> {
+    i64::from_str_radix(text.rsplit_once(label)?.1.split_whitespace().next()?, 16).ok()
+}
+
+/// The files of both programs. Those of zk-agent may have been moved since the migration.
+pub fn both(source: &Source, ours: &Common) -> Result<Both> {
+    let found = Found { file: zoo_cfg::read(&ours.to).unwrap_or_default(), ..Found::default() };
+    let data = &found.directory("dataDir").unwrap_or_else(|| ours.data_dir.clone());
+    let log = &found.directory("dataLogDir").unwrap_or_else(|| data.clone());
+    Ok(Both::new(&agent()?, [data, log], [&source.data, &source.log]))
+}
+
+/// Whether `target` may be what listens at an address.
+pub fn may_run(target: Program, address: &str, told: Option<Srvr>) -> bool {
+    told.map_or_else(
+        || connect(address, Duration::from_secs(1)).is_ok(),
+        |told| told.program == target,
+    )
+}
+
+/// Refuses the answer of the program that was to be stopped.
+pub fn check_program(target: Program, address: &str, told: Srvr) -> Result<Srvr> {
+    if told.program == target {
+        return Ok(told);
+    }
+    let what = format!(
+        "{} serves at {address}, not {}; check --stop and --start",
+        told.program.name(),
+        target.name()
+    );
+    Err(Failure::new(exit::FAILED, what))
+}
+
+/// The data is ready for the other program.
+pub struct Handed {
+    target: Program,
+    /// The newest zxid in that data.
+    zxid: Option<i64>,
+    undo: Undo,
+}
+
+/// Starts the other program, and checks it. A failure is undone only if that program has not written and
+/// cannot any more.
+pub fn finish(
+    ctx: &Context<'_>,
+    source: &Source,
+    ours: &Common,
+    Handed { target, zxid, undo }: Handed,
+    admission: &Admission,
+    before: Option<&Srvr>,
+) -> Result<()> {
+    let (start, stop) = match target {
+        Program::ZkAgent => (START_OURS, STOP_OURS),
+        Program::Apache => (START_APACHE, STOP_APACHE),
+    };
+    say(ctx, &format!("starting {}", target.name()));
+    let told = shell(ours.start.as_deref().unwrap_or(start)).and_then(|()| wait_serving(source));
+    let told = told.and_then(|told| check_program(target, &source.address, told));
+    let failure = match told.and_then(|told| admission.check(target).map(|()| told)) {
+        Ok(after) => {
+            let znodes = after.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
+            say(ctx, &format!("{} serves ({}{znodes})", source.address, after.mode));
+            return compare(before, zxid, &after);
+        }
+        Err(failure) => failure,
+    };
+    if let Some(Err(worse)) = ours.start.is_none().then(|| shell(stop)) {
+        say(ctx, &worse.what);
+    }
+    Err(
+        match both(source, ours)?.warning(target, may_run(target, &source.address, source.srvr())) {
+            Some(warning) => Failure::new(failure.exit, format!("migrate: {failure}; {warning}")),
+            None => undo.because(failure, target.other()),
+        },
+    )
+}
+
+/// The actions that undo the changes so far, newest last.
+#[derive(Default)]
+pub struct Undo {
+    steps: Vec<Box<dyn FnOnce() -> Result<()>>>,
+    /// The old server was stopped by the operator's command, and no step starts it.
+    stays_stopped: bool,
+}
+
+impl Undo {
+    fn with(&mut self, step: impl FnOnce() -> Result<()> + 'static) {
+        self.steps.push(Box::new(step));
+    }
+
+    fn rename(&mut self, from: PathBuf, to: PathBuf) {
+        self.with(move || std::fs::rename(&from, &to).map_err(|error| of_file(&from, &error)));
+    }
+
+    /// Undoes everything.
+    pub fn run(self) -> Result<()> {
+        self.steps.into_iter().rev().try_for_each(|step| step())
+    }
+
+    /// Undoes everything, and adds the result of that to the failure.
+    fn because(self, failure: Failure, old: Program) -> Failure {
+        let how = match (self.stays_stopped, self.run()) {
+            (true, Ok(())) => {
+                "everything is as it was before, but it is stopped: start it again".to_owned()
+            }
+            (false, Ok(())) => "everything is as it was before".to_owned(),
+            (_, Err(worse)) => format!("and it could not be undone: {worse}"),
+        };
+        Failure::new(
+            failure.exit,
+            format!("migrate: {failure}; {} has the newest data; {how}", old.name()),
+        )
+    }
+}
+
+/// From Apache's server to ours.
+pub fn forth(ctx: &Context<'_>, source: &Source, plan: &Plan, args: &From) -> Result<Handed> {
+    let mut undo = Undo::default();
+    match prepare(ctx, source, plan, &args.ours, &args.conf, &mut undo) {
+        Ok(zxid) => Ok(Handed { target: Program::ZkAgent, zxid, undo }),
+        Err(failure) => Err(undo.because(failure, Program::Apache)),
+    }
+}
+
+/// Stops the old server, and copies its data and settings. Returns the newest zxid of the copy.
+fn prepare(
+    ctx: &Context<'_>,
+    source: &Source,
+    plan: &Plan,
+    ours: &Common,
+    conf: &Path,
+    undo: &mut Undo,
+) -> Result<Option<i64>> {
+    let (stamp, data, to) = (stamp(), &ours.data_dir, &ours.to);
+    if let Some(folder) = to.parent() {
+        host::folder(folder)?;
+    }
+    if source.found.runs {
+        let keys = source.found.properties.iter().filter_map(|(name, _)| key_of_option(name));
+        let keys = keys.filter(|key| decides(key) && !plan.wanted().idle.contains(*key));
+        host::write(&options_file(to), &keys.map(|key| format!("{key}\n")).collect::<String>())?;
+    }
+    if ours.start.is_none() {
+        // The package may have started it, empty and on the same port.
+        shell(STOP_OURS)?;
+    }
+    say(ctx, &format!("stopping {}", source.address));
+    if ours.stop.is_none() {
+        undo.with(|| shell(START_APACHE));
+    }
+    shell(ours.stop.as_deref().unwrap_or(STOP_APACHE))?;
+    undo.stays_stopped = ours.stop.is_some();
+    wait_closed(&source.address, LIMIT)?;
+    host::folder(data)?;
+    for name in ["version-2", "zk-agent", "myid"] {
+        move_aside(ctx, &data.join(name), &stamp, undo)?;
+    }
+    let copied = take_data(ctx, source, data, &stamp, undo)?;
+    move_aside(ctx, to, &stamp, undo)?;
+    if let (Some(path), Some(members)) = (source.dynamic_to(to), &source.found.dynamic) {
+        host::write_like(&path, &members.bytes(), &path)?;
+    }
+    let reader = files::Reader::find(data, ours.start.is_none(), &source.data);
+    files::write_settings(to, &plan.file, reader.as_ref())?;
+    let conf = std::path::absolute(conf).map_err(|error| of_file(conf, &error))?;
+    host::write(&origin_file(to), &format!("{}\n", conf.display())).map(|()| copied)
+}
+
+/// Copies snapshots and logs, and runs `zk-agent verify` on the copy. Returns its newest zxid.
+fn take_data(
+    ctx: &Context<'_>,
+    source: &Source,
+    data: &Path,
+    stamp: &str,
+    undo: &mut Undo,
+) -> Result<Option<i64>> {
+    let copied = data.join("version-2");
+    let aside = with_suffix(&copied, &format!(".{stamp}.failed"));
+    let mut folders = vec![&source.data];
+    if source.log != source.data {
+        folders.push(&source.log);
+    }
+    for from in folders.iter().map(|folder| folder.join("version-2")).filter(|f| f.is_dir()) {
+        say(ctx, &format!("copying {}", from.display()));
+        copy_into(&from, &copied)?;
+    }
+    if let Some(id) = source.id {
+        host::write(&data.join("myid"), &format!("{id}\n"))?;
+        give(&data.join("myid"), data)?;
+    }
+    if copied.exists() {
+        undo.rename(copied.clone(), aside);
+        // The copy gets the owner of the data directory.
+        give(&copied, data)?;
+        let found = must(Command::new(agent()?).arg("verify").arg(data))?;
+        // Files that a start would skip are reported, but do not stop the migration.
+        let odd = |line: &&str| !line.starts_with("good") || line.contains("passed over");
+        let odd: Vec<&str> = found.lines().filter(odd).collect();
+        match odd.is_empty() {
+            true => say(ctx, "all files of the copy are good: checksums, txns and digests"),
+            false => {
+                say(ctx, "the copy is a complete history, but these files have problems:");
+                odd.iter().for_each(|line| say(ctx, line));
+            }
+        }
+        return Ok(zxid_after("one history up to 0x", &found));
+    }
+    Ok(None)
+}
+
+/// Copies the files of a folder into another, which may hold those of the other directory already.
+fn copy_into(from: &Path, to: &Path) -> Result<()> {
+    if !to.exists() {
+        return copy(from, to);
+    }
+    let entries = std::fs::read_dir(from).map_err(|error| of_file(from, &error))?;
+    for entry in entries {
+        let entry = entry.map_err(|error| of_file(from, &error))?;
+        let place = to.join(entry.file_name());
+        if !place.exists() {
+            copy(&entry.path(), &place)?;
+        }
+    }
+    Ok(())
+}
+
+/// From ours to Apache's.
+pub fn back(ctx: &Context<'_>, source: &Source, args: &Back) -> Result<Handed> {
+    let mut undo = Undo::default();
+    match give_back(ctx, source, args, &mut undo) {
+        Ok(zxid) => Ok(Handed { target: Program::Apache, zxid, undo }),
+        Err(failure) => Err(undo.because(failure, Program::ZkAgent)),
+    }
+}
+
+fn give_back(
+    ctx: &Context<'_>,
+    source: &Source,
+    args: &Back,
+    undo: &mut Undo,
+) -> Result<Option<i64>> {
+    let ours = &args.ours;
+    say(ctx, &format!("stopping zk-agent at {}", source.address));
+    if ours.stop.is_none() {
+        undo.with(|| shell(START_OURS));
+    }
+    shell(ours.stop.as_deref().unwrap_or(STOP_OURS))?;
+    undo.stays_stopped = ours.stop.is_some();
+    wait_closed(&source.address, LIMIT)?;
+    let export = export_command(&agent()?, &ours.to, args.extended_types);
+    install_export(ctx, export, &source.data, &source.log, undo)
+}
+
+/// `zk-agent export`, still without its target directory.
+pub fn export_command(agent: &Path, config: &Path, extended_types: bool) -> Command {
+    let mut export = Command::new(agent);
+    export.arg("export").arg("--config").arg(config);
+    export.args(extended_types.then_some("--extended-types"));
+    export
+}
+
+/// Runs the export and puts its files in place of `version-2` in Apache's data and log directories.
+/// Returns its zxid.
+pub fn install_export(
+    ctx: &Context<'_>,
+    mut export: Command,
+    data: &Path,
+    log: &Path,
+    undo: &mut Undo,
+) -> Result<Option<i64>> {
+    let stamp = stamp();
+    // Removed at the end, with the myid of a member's export: Apache's server has its own.
+    let work = TempDir::at(data.join(format!("zk-agent-export.{stamp}")))?;
+    let exported = host::run(export.arg(&work.0))?;
+    if exported.code != 0 {
+        return Err(Failure::new(exit::FAILED, format!("export: {}", exported.error)));
+    }
+    // Warnings about uncommitted txns and TTLs are printed in every output format.
+    if !exported.error.is_empty() {
+        eprintln!("{}", exported.error);
+    }
+    say(ctx, exported.out.trim_end());
+    for folder in [data, log] {
+        move_aside(ctx, &folder.join("version-2"), &stamp, undo)?;
+    }
+    let fresh = data.join("version-2");
+    let made = work.0.join("version-2");
+    std::fs::rename(&made, &fresh).map_err(|error| of_file(&made, &error))?;
+    undo.rename(fresh.clone(), with_suffix(&fresh, &format!(".{stamp}.failed")));
+    if log != data {
+        let logs = log.join("version-2");
+        host::folder(&logs)?;
+        undo.rename(logs.clone(), with_suffix(&logs, &format!(".{stamp}.failed")));
+        for file in log_files(&fresh).map_err(|error| of_file(&fresh, &error))? {
+            must(Command::new("mv").arg("--").arg(file).arg(&logs))?;
+        }
+        give(&logs, log)?;
+    }
+    let owner = std::fs::metadata(data).map_err(|error| of_file(data, &error))?;
+    say(ctx, &format!("giving the data to user {}", owner.uid()));
+    give(&fresh, data).map(|()| zxid_after("exported zxid=0x", &exported.out))
+}
+
+/// The txn logs in a `version-2` directory.
+pub fn log_files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let entries = std::fs::read_dir(folder)?.flatten();
+    let logs = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("log."));
+    Ok(logs.map(|entry| entry.path()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_export_is_undone_also_in_a_separate_log_directory() {
+        let top = tempfile::tempdir().unwrap();
+        let [data, log] = ["data", "log"].map(|name| top.path().join(name));
+        for folder in [&data, &log] {
+            host::folder(&folder.join("version-2")).unwrap();
+            host::write(&folder.join("version-2/old"), "").unwrap();
+        }
+        let mut export = Command::new("sh");
+        export.args(["-c", "mkdir -p $0/version-2 && cd $0/version-2 && touch snapshot.1 log.1"]);
+        let target = crate::session::conn::Target {
+            servers: String::new(),
+            session_timeout_ms: 1,
+            call_timeout_ms: 1,
+            auth: Vec::new(),
+            tls: None,
+            sasl: None,
+        };
+        let (mut out, mut undo) = (Vec::new(), Undo::default());
+        let printer =
+            crate::output::printer::Printer::new(crate::output::printer::Output::Json, &mut out);
+        let ctx = Context::new(target, None, printer, Default::default());
+        install_export(&ctx, export, &data, &log, &mut undo).unwrap();
+        assert!(log.join("version-2/log.1").exists());
+        let failure = undo.because(Failure::new(exit::FAILED, "no start"), Program::ZkAgent);
+        assert!(failure.what.ends_with("everything is as it was before"), "{failure}");
+        assert!([data, log].iter().all(|folder| folder.join("version-2/old").exists()));
+    }
+
+    #[test]
+    fn only_missing_txns_fail_a_migration() {
+        let (mode, release) = ("standalone".to_owned(), String::new());
+        let after = Srvr { mode, znodes: None, zxid: Some(7), program: Program::ZkAgent, release };
+        assert!([None, Some(6), Some(7)].iter().all(|had| compare(None, *had, &after).is_ok()));
+        let failure = compare(None, Some(8), &after).unwrap_err();
+        assert!(failure.what.contains("Apache's server had 0x8"), "{failure}");
+    }
+}

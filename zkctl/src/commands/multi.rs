@@ -1,0 +1,260 @@
+//! multi: runs the writes of a file in one transaction.
+//!
+//! A line is one operation: `create PATH [DATA] [-e] [-s] [-c] [-t MS] [--acl ACL]`,
+//! `set PATH DATA [-v N]`, `delete PATH [-v N]`, `check PATH -v N`, words quoted as in a shell; or a
+//! JSON object with `op`, `path`, `data` or `data64`, `version`, `mode`, `ttl`, `acl`. Empty lines
+//! and those that begin with `#` are skipped.
+
+use serde_json::{Value, json};
+use zk_wire::Acl;
+use zkclient::calls::Mode;
+use zkclient::multi::{Outcome, Write};
+
+use crate::base::duration;
+use crate::base::failure::{Failure, Result};
+use crate::base::lines::{self, each_line, file_name, integer, text};
+use crate::base::quoting::split;
+use crate::output::acl_text;
+use crate::output::encoding::take_data;
+use crate::session::context::Context;
+use crate::tree::mode::{mode_in, mode_of};
+use crate::tree::walk::multi_failure;
+use crate::tree::znode::read_file;
+
+/// Runs the operations of a file, all or none.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Multi {
+    /// The file (default or -: standard input)
+    #[arg(default_value = "-")]
+    pub file: String,
+}
+
+/// One operation with its arguments.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Operation {
+    /// Create a znode.
+    Create { path: String, data: Option<Vec<u8>>, acl: Vec<Acl>, mode: Mode },
+    /// Set the data.
+    Set { path: String, data: Option<Vec<u8>>, version: i32 },
+    /// Delete a znode.
+    Delete { path: String, version: i32 },
+    /// Fail unless the znode has this version.
+    Check { path: String, version: i32 },
+}
+
+impl Operation {
+    fn write(&self) -> Write<'_> {
+        match self {
+            Operation::Create { path, data, acl, mode } => {
+                Write::Create { path, data: data.as_deref(), acl, mode: *mode }
+            }
+            Operation::Set { path, data, version } => Write::Set(path, data.as_deref(), *version),
+            Operation::Delete { path, version } => Write::Delete(path, *version),
+            Operation::Check { path, version } => Write::Check(path, *version),
+        }
+    }
+
+    fn asked(&self) -> (String, String) {
+        let (verb, path) = match self {
+            Operation::Create { path, .. } => ("create", path),
+            Operation::Set { path, .. } => ("set", path),
+            Operation::Delete { path, .. } => ("delete", path),
+            Operation::Check { path, .. } => ("check", path),
+        };
+        (verb.to_owned(), path.clone())
+    }
+}
+
+fn from_json(line: &str) -> Result<Operation> {
+    let fields = ["op", "path", "data", "data64", "version", "mode", "ttl", "acl"];
+    let object = &lines::object(line, &fields)?;
+    let path = text(object, "path")?.ok_or_else(|| Failure::usage("the field path is missing"))?;
+    let path = path.to_owned();
+    let version = match integer(object, "version")? {
+        None => -1,
+        Some(number) => i32::try_from(number)
+            .map_err(|_| Failure::usage(format!("field version: {number} is out of range")))?,
+    };
+    match text(object, "op")? {
+        Some("create") => {
+            let acl = object.get("acl").map(acl_text::from_json).transpose()?;
+            let mode = mode_in(object)?;
+            let data = take_data(object)?;
+            Ok(Operation::Create { path, data, acl: acl.unwrap_or_else(Acl::open), mode })
+        }
+        Some("set") => Ok(Operation::Set { path, data: take_data(object)?, version }),
+        Some("delete") => Ok(Operation::Delete { path, version }),
+        Some("check") => Ok(Operation::Check { path, version }),
+        Some(other) => Err(unknown_operation(other)),
+        None => Err(Failure::usage("the field op is missing; use create, set, delete or check")),
+    }
+}
+
+/// The words of a text line, split into positional arguments and options.
+struct Arguments {
+    plain: Vec<String>,
+    version: i32,
+    ttl: Option<i64>,
+    acl: Option<Vec<Acl>>,
+    flags: String,
+}
+
+fn sort(words: Vec<String>) -> Result<Arguments> {
+    let mut sorted =
+        Arguments { plain: Vec::new(), version: -1, ttl: None, acl: None, flags: String::new() };
+    let mut words = words.into_iter();
+    while let Some(word) = words.next() {
+        let mut value =
+            || words.next().ok_or_else(|| Failure::usage(format!("{word} needs a value")));
+        match word.as_str() {
+            "-e" | "-s" | "-c" => sorted.flags.push_str(&word[1..]),
+            "-v" => sorted.version = number("-v", &value()?)?,
+            "-t" => sorted.ttl = Some(ttl(&value()?)?),
+            "--acl" => sorted.acl = Some(acl_text::parse(&value()?)?),
+            _ => sorted.plain.push(word),
+        }
+    }
+    Ok(sorted)
+}
+
+fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<T> {
+    text.parse()
+        .map_err(|_| Failure::usage(format!("{name} {text}: not a number, or out of range")))
+}
+
+fn ttl(text: &str) -> Result<i64> {
+    duration::millis(text).map_err(|why| Failure::usage(format!("-t {text}: {why}")))
+}
+
+fn from_words(words: Vec<String>) -> Result<Operation> {
+    let mut words = sort(words)?;
+    let (ephemeral, sequential) = (words.flags.contains('e'), words.flags.contains('s'));
+    let name = match (ephemeral, sequential, words.flags.contains('c')) {
+        (false, false, false) => "persistent",
+        (true, false, false) => "ephemeral",
+        (false, true, false) => "sequential",
+        (true, true, false) => "ephemeral-sequential",
+        (false, false, true) => "container",
+        _ => return Err(Failure::usage("-c cannot be combined with -e or -s")),
+    };
+    let plain = std::mem::take(&mut words.plain);
+    let mut plain = plain.into_iter();
+    let verb = plain.next().unwrap_or_default();
+    let path = plain.next().ok_or_else(|| Failure::usage(format!("{verb} needs a path")))?;
+    let data = plain.next().map(String::into_bytes);
+    if let Some(more) = plain.next() {
+        return Err(Failure::usage(format!("{verb} {path}: unexpected {more:?}; quote the data")));
+    }
+    match (verb.as_str(), data) {
+        ("create", data) => Ok(Operation::Create {
+            path,
+            data: Some(data.unwrap_or_default()),
+            acl: words.acl.unwrap_or_else(Acl::open),
+            mode: mode_of(name, words.ttl)?,
+        }),
+        ("set", Some(data)) => {
+            Ok(Operation::Set { path, data: Some(data), version: words.version })
+        }
+        ("set", None) => Err(Failure::usage(format!("set {path}: no data"))),
+        ("delete", None) => Ok(Operation::Delete { path, version: words.version }),
+        ("check", None) => Ok(Operation::Check { path, version: words.version }),
+        ("delete" | "check", Some(_)) => {
+            Err(Failure::usage(format!("{verb} {path} takes no data; a version is -v N")))
+        }
+        _ => Err(unknown_operation(&verb)),
+    }
+}
+
+fn unknown_operation(verb: &str) -> Failure {
+    Failure::usage(format!("unknown operation {verb:?}; use create, set, delete or check"))
+}
+
+/// Reads the lines; an error names the line.
+pub fn parse(bytes: &[u8]) -> Result<Vec<Operation>> {
+    let mut list = Vec::new();
+    each_line(bytes, |line| {
+        list.push(match line.starts_with(['{', '[']) {
+            true => from_json(line)?,
+            false => from_words(split(line)?)?,
+        });
+        Ok(())
+    })?;
+    Ok(list)
+}
+
+/// multi
+pub fn multi(ctx: &mut Context<'_>, args: &Multi) -> Result<()> {
+    let name = file_name(&args.file);
+    let mut list = parse(&read_file(&args.file)?).map_err(|failure| failure.within(name))?;
+    if list.is_empty() {
+        return Err(Failure::usage(format!("{name} contains no operations")));
+    }
+    for operation in &mut list {
+        let (Operation::Create { path, .. }
+        | Operation::Set { path, .. }
+        | Operation::Delete { path, .. }
+        | Operation::Check { path, .. }) = operation;
+        *path = ctx.path(path)?;
+    }
+    let writes: Vec<Write<'_>> = list.iter().map(Operation::write).collect();
+    let asked: Vec<(String, String)> = list.iter().map(Operation::asked).collect();
+    let outcomes = ctx.conn()?.multi(&writes)?;
+    if let Some(failure) = multi_failure(&outcomes, &asked) {
+        return Err(failure.within("multi: nothing was done"));
+    }
+    let rows = outcomes.iter().zip(&asked).map(|(outcome, (verb, path))| {
+        let (path, version) = match outcome {
+            Outcome::Created(path, _) => (path.clone(), Value::Null),
+            Outcome::Set(stat) => (path.clone(), json!(stat.version)),
+            _ => (path.clone(), Value::Null),
+        };
+        vec![json!(verb), json!(path), version]
+    });
+    ctx.printer.rows(&["op", "path", "version"], rows.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_of_both_kinds() {
+        let text = "# a comment\n\ncreate /a 'two words' -s\nset /b x -v 3\n\
+            {\"op\":\"delete\",\"path\":\"/c\",\"version\":2}\ncheck /d -v 0\n\
+            {\"op\":\"create\",\"path\":\"/e\",\"data64\":\"/w==\",\"mode\":\"ttl\",\"ttl\":5}\n";
+        let list = parse(text.as_bytes()).unwrap();
+        assert_eq!(list.len(), 5);
+        assert_eq!(
+            list[0],
+            Operation::Create {
+                path: "/a".to_owned(),
+                data: Some(b"two words".to_vec()),
+                acl: Acl::open(),
+                mode: Mode::PersistentSequential
+            }
+        );
+        assert_eq!(list[2], Operation::Delete { path: "/c".to_owned(), version: 2 });
+        assert!(matches!(&list[4], Operation::Create { data: Some(data), mode: Mode::Ttl(5), .. }
+            if *data == [0xff]));
+    }
+
+    #[test]
+    fn wrong_lines_are_named_by_number() {
+        for text in [
+            "create",
+            "set /a",
+            "delete /a b",
+            "fly /a",
+            "{}",
+            "{\"op\":\"set\"}",
+            "{\"op\":\"create\",\"path\":\"/a\",\"mode\":\"ttl\"}",
+            "create /a x y",
+            "create /a -v",
+            "create /a 'x",
+            "create /a -c -e",
+        ] {
+            let failure = parse(format!("check /ok\n{text}").as_bytes()).unwrap_err();
+            assert!(failure.what.starts_with("line 2: "), "{text}: {failure}");
+        }
+    }
+}

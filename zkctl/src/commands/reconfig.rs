@@ -1,0 +1,72 @@
+//! reconfig: changes the members of the ensemble.
+
+use serde_json::json;
+use zk_wire::request::ReconfigRequest;
+
+use crate::base::failure::{Failure, Result};
+use crate::base::lines::{each_line, file_name};
+use crate::session::context::Context;
+use crate::tree::znode::{print_stat, read_file};
+
+/// Changes the members of the ensemble.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Reconfig {
+    /// Servers to add or change: N=host:port:port:role;port,...
+    #[arg(long, value_name = "SERVERS")]
+    pub add: Option<String>,
+    /// Ids of servers to remove
+    #[arg(long, value_name = "IDS")]
+    pub remove: Option<String>,
+    /// The whole new membership: server.N=..., separated by commas
+    #[arg(long, value_name = "SERVERS", conflicts_with_all = ["add", "remove", "file"])]
+    pub members: Option<String>,
+    /// Read the whole new membership from a file
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["add", "remove"])]
+    pub file: Option<String>,
+    /// Only if the configuration has this version (hex)
+    #[arg(short = 'v', long, value_name = "VERSION")]
+    pub version: Option<String>,
+    /// Print the stat too
+    #[arg(short = 's', long)]
+    pub stat: bool,
+}
+
+/// reconfig
+pub fn reconfig(ctx: &mut Context<'_>, args: &Reconfig) -> Result<()> {
+    let config_id = match &args.version {
+        None => -1,
+        Some(text) => i64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
+            Failure::usage(format!("reconfig -v {text}: not a hex version; see zkctl config"))
+        })?,
+    };
+    let members = match (&args.members, &args.file) {
+        (Some(text), _) => Some(text.clone()),
+        (None, Some(file)) => {
+            let mut lines = Vec::new();
+            let taken = each_line(&read_file(file)?[..], |line| {
+                lines.push(line.to_owned());
+                Ok(())
+            });
+            taken.map_err(|failure| failure.within(file_name(file)))?;
+            Some(lines.join(","))
+        }
+        (None, None) => None,
+    };
+    if args.add.is_none() && args.remove.is_none() && members.is_none() {
+        let what = "reconfig: no change; give one of --add, --remove, --members, --file";
+        return Err(Failure::usage(what));
+    }
+    let request = ReconfigRequest {
+        joining: args.add.as_deref().map(Into::into),
+        leaving: args.remove.as_deref().map(Into::into),
+        members: members.as_deref().map(Into::into),
+        config_id,
+    };
+    let (data, stat) = ctx.conn()?.reconfig(&request)?;
+    let text = String::from_utf8_lossy(&data).into_owned();
+    match ctx.printer.json() {
+        true => ctx.printer.value(&json!({ "config": text }))?,
+        false => ctx.printer.line(&text)?,
+    }
+    if args.stat { print_stat(ctx, &stat) } else { Ok(()) }
+}

@@ -1,0 +1,88 @@
+//! restore: gives a standalone server the state of a backup, through its admin port.
+
+use std::fs::File;
+use std::io::Seek;
+use std::io::{self, IsTerminal, Read};
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+
+use super::backup::checked::Checked;
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host::{confirmed, of_file};
+use crate::base::interrupt;
+use crate::commands::backup::{clients, fields};
+use crate::ensemble::admin::client::Client;
+use crate::session::context::Context;
+
+/// Replaces all data of a standalone server by a backup.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Restore {
+    /// A file of zkctl backup, a folder of zk-agent backup, a snapshot of Apache's server, or - for standard input
+    pub file: PathBuf,
+    /// Do not ask for confirmation
+    #[arg(short = 'y', long)]
+    pub yes: bool,
+}
+
+/// Checks a backup, because a server counts a refused one for its rate limit. Returns it with its size.
+fn open_checked(path: &Path) -> Result<(Box<dyn Read + Send>, u64)> {
+    let failed = |error: io::Error| of_file(path, &error);
+    let mut checked = Checked::new(io::sink());
+    let body: Box<dyn Read + Send> = if path == Path::new("-") {
+        if io::stdin().is_terminal() {
+            return Err(Failure::usage("restore: - needs a backup as standard input"));
+        }
+        let mut bytes = Vec::new();
+        io::stdin().read_to_end(&mut bytes).map_err(failed)?;
+        bytes.chunks(1 << 16).try_for_each(|piece| io::Write::write_all(&mut checked, piece))?;
+        Box::new(io::Cursor::new(bytes))
+    } else {
+        let is_file = path.metadata().map_err(failed)?.is_file();
+        let mut file = File::open(if is_file { path.to_owned() } else { snapshot_in(path)? })
+            .map_err(failed)?;
+        io::copy(&mut file, &mut checked).and_then(|_| file.rewind()).map_err(failed)?;
+        Box::new(file)
+    };
+    let Some(fault) = checked.fault() else { return Ok((body, checked.bytes)) };
+    Err(Failure::new(
+        exit::FAILED,
+        format!("restore: {} {fault}; nothing was changed", path.display()),
+    ))
+}
+
+/// The snapshot in a folder of `zk-agent backup`. In a server's directory no snapshot has all data.
+fn snapshot_in(dir: &Path) -> Result<PathBuf> {
+    let folder = dir.join("version-2");
+    let entries = std::fs::read_dir(&folder).into_iter().flatten().flatten();
+    let names: Vec<String> =
+        entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+    let zxids = |prefix| names.iter().filter_map(move |name| name.strip_prefix(prefix));
+    match zxids("snapshot.").collect::<Vec<_>>()[..] {
+        [zxid] if zxids("log.").all(|log| log == zxid) && !dir.join("zk-agent").exists() => {
+            Ok(folder.join(format!("snapshot.{zxid}")))
+        }
+        _ => Err(Failure::usage(format!(
+            "restore: {} is not a file, nor a readable folder zk-TIME-ZXID of zk-agent backup",
+            dir.display()
+        ))),
+    }
+}
+
+/// restore
+pub fn restore(ctx: &mut Context<'_>, args: &Restore) -> Result<()> {
+    let Ok([client]) = <[Client; 1]>::try_from(clients(ctx)?) else {
+        return Err(Failure::usage("restore: name exactly one server, with -s or --admin"));
+    };
+    let (file, bytes) = open_checked(&args.file)?;
+    let question = format!("Replace all data of {} by {}?", client.address, args.file.display());
+    if !args.yes && !confirmed(&question)? {
+        let what =
+            "restore: not confirmed; it replaces all data of the server, and --yes does that";
+        return Err(Failure::new(exit::UNCONFIRMED, what));
+    }
+    let sender = client.clone();
+    let answer = interrupt::aside(move || sender.upload("/commands/restore", file, bytes))??;
+    let zxid = answer["last_zxid"].as_i64().map(crate::output::printer::hex);
+    ctx.printer.record(fields(&client, &args.file, json!(zxid), bytes))
+}

@@ -1,0 +1,114 @@
+//! rm, and what zkCli.sh calls delete and deleteall.
+
+use std::io::{IsTerminal, Write as _};
+
+use serde_json::json;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::output::printer::Failures;
+use crate::output::progress::Progress;
+use crate::session::context::Context;
+use crate::tree::walk;
+use crate::tree::znode::version;
+
+/// `rm -R` asks for confirmation above this many znodes.
+const REMOVE_LIMIT: usize = 100;
+
+/// Deletes znodes.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Rm {
+    /// The znodes
+    #[arg(required = true)]
+    pub paths: Vec<String>,
+    /// Also delete all descendants
+    #[arg(short = 'R', short_alias = 'r', long)]
+    pub recursive: bool,
+    /// Only delete it if it still has this version
+    #[arg(short = 'v', long, default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, value_parser = version, conflicts_with = "recursive")]
+    pub version: i32,
+    /// Do not ask for confirmation
+    #[arg(short = 'y', long)]
+    pub yes: bool,
+    /// Ask for confirmation above N znodes
+    #[arg(long, default_value_t = REMOVE_LIMIT, value_name = "N")]
+    pub limit: usize,
+    /// Print what would be deleted, and delete nothing
+    #[arg(short = 'n', long)]
+    pub dry_run: bool,
+}
+
+/// Deletes a znode without children.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Delete {
+    /// The znode
+    pub path: String,
+    /// Only delete it if it still has this version
+    #[arg(short = 'v', default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, value_parser = version)]
+    pub version: i32,
+}
+
+/// delete
+pub fn delete(ctx: &mut Context<'_>, args: &Delete) -> Result<()> {
+    let path = ctx.path(&args.path)?;
+    ctx.conn()?.delete(&path, args.version)
+}
+
+/// rm
+pub fn rm(ctx: &mut Context<'_>, args: &Rm) -> Result<()> {
+    let roots = args.paths.iter().map(|path| ctx.path(path)).collect::<Result<Vec<_>>>()?;
+    if roots.iter().any(|path| path == "/") {
+        return Err(Failure::usage("rm /: the root cannot be deleted; name its children"));
+    }
+    let conn = ctx.conn()?;
+    let (mut found, mut failures) = (Vec::new(), Failures::default());
+    for path in &roots {
+        ctx.go_on()?;
+        let done = match (args.recursive, args.dry_run) {
+            (true, _) => walk::paths(&conn, path),
+            (false, true) => Ok(vec![path.clone()]),
+            (false, false) => conn.delete(path, args.version).map(|()| Vec::new()),
+        };
+        match done {
+            Ok(paths) => found.extend(paths),
+            Err(failure) => failures.note(failure)?,
+        }
+    }
+    if args.dry_run {
+        ctx.printer.list(found.iter().map(|path| json!(path)).collect())?;
+    } else if !found.is_empty() {
+        if found.len() > args.limit && !args.yes {
+            confirm(&roots, found.len())?;
+        }
+        let progress = Progress::start(ctx.shows_progress(), "deleting", found.len() as u64);
+        let deleted = walk::delete(&conn, &found, &progress, &|| ctx.go_on())?;
+        if ctx.printer.json() {
+            ctx.printer.value(&json!({ "deleted": deleted }))?;
+        }
+    }
+    failures.end()
+}
+
+/// Asks on the terminal; without one the answer is no.
+fn confirm(roots: &[String], count: usize) -> Result<()> {
+    let what = roots.join(" ");
+    let no = |why: &str| {
+        let what =
+            format!("rm -R {what}: {count} znodes, {why}; --yes deletes them, -n lists them");
+        Failure::new(exit::UNCONFIRMED, what)
+    };
+    if !std::io::stdin().is_terminal() {
+        return Err(no("and no terminal to confirm"));
+    }
+    match roots {
+        [root] => eprint!("Delete {root} and the {} znodes below it? [y/N] ", count - 1),
+        _ => eprint!("Delete {what} with all below them, {count} znodes? [y/N] "),
+    }
+    std::io::stderr().flush()?;
+    crate::base::interrupt::await_line()?;
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer)?;
+    match answer.trim() {
+        "y" | "Y" | "yes" => Ok(()),
+        _ => Err(no("not confirmed")),
+    }
+}

@@ -1,0 +1,311 @@
+//! safe-to-stop: whether an ensemble keeps its quorum, and all it has acknowledged, without a server.
+//!
+//! Asks the leader through the local socket. Without one, or with Apache's server as the leader, it
+//! asks each voter at its client port. It stops nothing and takes no lock: the caller must not stop
+//! two servers at once.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use serde_json::{Map, Value, json};
+use zk_wire::ensemble::Ensemble;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::admin::{Report, local_report};
+use crate::ensemble::client_addresses::joined;
+use crate::ensemble::quorum::is_quorum;
+use crate::ensemble::servers::{CONFIG, parse_config};
+use crate::ensemble::states::NOT_SYNCED;
+use crate::ensemble::survey::{Seen, Status, Survey, in_parallel};
+use crate::session::conn::{Conn, Target, addresses};
+use crate::session::context::Context;
+use crate::session::four_letter::connect;
+
+const STANDALONE: &str =
+    "standalone: nothing is lost but itself; its clients wait until it is back";
+
+/// Time for serving members to reach the newest zxid that was seen at the start.
+const CATCH_UP: Duration = Duration::from_secs(2);
+
+/// Time limit for a connection that only shows whether a name leads to a server.
+const CONNECT: Duration = Duration::from_secs(1);
+
+/// Pause between two polls.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Whether the ensemble keeps its quorum without a server; exit code 10 when not.
+#[derive(Clone, Debug, clap::Args)]
+pub struct SafeToStop {
+    /// The server's id, if the server cannot report it
+    #[arg(long, value_name = "ID")]
+    pub id: Option<i64>,
+    /// How long to wait until it is safe, such as 30 (seconds) or 2m
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = crate::base::duration::seconds)]
+    pub wait: f64,
+}
+
+/// The result of the check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verdict {
+    pub safe: bool,
+    id: Option<i64>,
+    mode: Option<String>,
+    /// The voters that keep serving without the server.
+    staying: Vec<i64>,
+    voters: usize,
+    pub reason: String,
+}
+
+impl Verdict {
+    fn alone(safe: bool, mode: Option<String>, reason: &str) -> Verdict {
+        let reason = reason.to_owned();
+        Verdict { safe, id: None, mode, staying: Vec::new(), voters: 0, reason }
+    }
+
+    fn fields(&self, server: &str) -> Map<String, Value> {
+        let fields = [
+            ("server", json!(server)),
+            ("safe", json!(self.safe)),
+            ("id", json!(self.id)),
+            ("mode", json!(self.mode)),
+            ("voters", json!(self.voters)),
+            ("staying", json!(self.staying)),
+            ("reason", json!(self.reason)),
+        ];
+        fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+}
+
+/// Whether a server that reports `zxid` has reached `goal`. A follower that was synchronised in an
+/// epoch without txns still reports the last zxid of the epoch before.
+pub fn has(zxid: i64, goal: i64) -> bool {
+    zxid >= goal || goal & 0xffff_ffff == 0
+}
+
+/// Returns the members that serve and have the newest zxid of the first round, and a reason for
+/// each other one. Members that lag are polled for [`CATCH_UP`].
+pub fn staying(survey: &Survey, ensemble: &Ensemble) -> (BTreeSet<i64>, Vec<String>) {
+    let zxid = |seen: &Seen| match seen.status {
+        Status::Serves { zxid, .. } => Some(zxid),
+        _ => None,
+    };
+    let mut members = survey.members(ensemble);
+    let goal = members.iter().filter_map(zxid).max().unwrap_or(0);
+    let until = Instant::now() + CATCH_UP;
+    while members.iter().filter_map(zxid).any(|zxid| !has(zxid, goal)) && Instant::now() < until {
+        std::thread::sleep(PAUSE);
+        members = survey.members(ensemble);
+    }
+    let (mut stay, mut missing) = (BTreeSet::new(), Vec::new());
+    for Seen { id, status, .. } in members {
+        match status {
+            Status::Serves { zxid, .. } if has(zxid, goal) => {
+                stay.insert(id);
+            }
+            Status::Serves { zxid, .. } => {
+                missing.push(format!("{id} lags: it has {zxid:#x} of {goal:#x}"));
+            }
+            Status::Not(why) | Status::Silent(why) => missing.push(format!("{id} {why}")),
+        }
+    }
+    (stay, missing)
+}
+
+/// Decides for a member from the report of a server.
+pub fn by_report(survey: &Survey, report: &Report, id: i64) -> Verdict {
+    let mode = (report.serves && id == report.id).then(|| report.mode_of(id).to_owned());
+    let Some(list) = &report.list else { return Verdict::alone(true, mode, STANDALONE) };
+    let verdict = of_member(list, id, mode, || match &report.synced {
+        Some(synced) => {
+            let missing = list.voters().filter(|voter| !synced.contains(voter));
+            (synced.clone(), missing.map(|voter| format!("{voter} {NOT_SYNCED}")).collect())
+        }
+        None => staying(survey, list),
+    });
+    match verdict.safe && report.is_changing && list.servers.contains_key(&id) {
+        true => Verdict { safe: false, reason: "the members are changing".to_owned(), ..verdict },
+        false => verdict,
+    }
+}
+
+/// Decides for the first of `servers`, or for the member `id`, by the client ports.
+fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Result<Verdict> {
+    let (survey, here) = (Survey::new(ctx)?.near(servers), &servers[0]);
+    let reply = survey.ask(here);
+    let mode = reply.status.mode().map(str::to_owned);
+    let asked = match &reply.status {
+        Status::Serves { mode: said, .. } if said == "standalone" => {
+            return Ok(Verdict::alone(true, mode, STANDALONE));
+        }
+        Status::Serves { .. } => &servers[..1],
+        // This server is not part of a quorum; only the others can show whether they have one.
+        _ if id.is_some() && servers.len() > 1 => &servers[1..],
+        Status::Silent(why) => {
+            let what = format!("safe-to-stop {here}: {why}; has it stopped already?");
+            return Err(Failure::new(exit::NOT_REACHED, what));
+        }
+        Status::Not(why) => {
+            let remedy = format!("to judge by the others give -s {here},OTHER and --id");
+            return Ok(Verdict::alone(
+                false,
+                None,
+                &format!("it {why}: it has no quorum; {remedy}"),
+            ));
+        }
+    };
+    let conn = Conn::open(&Target { servers: asked.join(","), ..ctx.target.clone() })?;
+    let (data, _) = conn.get(CONFIG, false)?;
+    conn.close()?;
+    let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
+        return Ok(Verdict::alone(true, mode, "it is no member of an ensemble"));
+    };
+    let Some(id) = id.or(reply.member(&ensemble)).or(reply.facts.map(|facts| facts.id)) else {
+        let what = format!("safe-to-stop {here}: the server's id is unknown; give --id");
+        return Err(Failure::usage(what));
+    };
+    Ok(of_member(&ensemble, id, mode, || staying(&survey, &ensemble)))
+}
+
+/// The verdict, and whether it is safe and no reason is left to wait.
+fn judge(ctx: &mut Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<(Verdict, bool)> {
+    let Some(own) = local_report(ctx)? else {
+        let verdict = by_client_ports(ctx, args.id, servers)?;
+        let is_safe = verdict.safe;
+        return Ok((verdict, is_safe));
+    };
+    let (survey, (_, report)) = (crate::ensemble::states::survey(ctx, Some(&own))?, own);
+    let verdict = by_report(&survey, &report, args.id.unwrap_or(report.id));
+    let are_reached = |list: &Ensemble| names_lead_to(&survey, list, &verdict.staying);
+    let is_ready = verdict.safe && (args.wait == 0.0 || report.list.iter().all(are_reached));
+    Ok((verdict, is_ready))
+}
+
+/// Whether these members can be reached by their names. One that has a new address follows at once, but
+/// nobody could follow it as the next leader while DNS has the old one.
+fn names_lead_to(survey: &Survey, list: &Ensemble, ids: &[i64]) -> bool {
+    let reached = in_parallel(ids, |id| {
+        let server = &list.servers[id];
+        let election =
+            server.addresses.iter().map(|it| joined(&it.host, &it.election_port.to_string()));
+        // The client port comes first, because a member may log a connection to the other.
+        let mut addresses = [survey.address_of(server)].into_iter().chain(election);
+        addresses.any(|address| connect(&address, CONNECT).is_ok())
+    });
+    !reached.contains(&false)
+}
+
+/// Decides from the members that are up to date, which `ask` returns as [`staying`] does.
+pub fn of_member(
+    ensemble: &Ensemble,
+    id: i64,
+    mode: Option<String>,
+    ask: impl FnOnce() -> (BTreeSet<i64>, Vec<String>),
+) -> Verdict {
+    let voters: Vec<i64> = ensemble.voters().collect();
+    let all = voters.len();
+    let verdict = |safe: bool, staying: Vec<i64>, reason: String| {
+        let mode = mode.clone();
+        Verdict { safe, id: Some(id), mode, staying, voters: all, reason }
+    };
+    if voters == [id] {
+        return verdict(true, Vec::new(), "the only voter: nobody else could stay".to_owned());
+    }
+    if !ensemble.servers.contains_key(&id) {
+        return verdict(true, Vec::new(), "it is not in the configuration".to_owned());
+    }
+    if !voters.contains(&id) {
+        return verdict(true, Vec::new(), "an observer has no vote".to_owned());
+    }
+    let (mut stay, missing) = ask();
+    stay.retain(|other| *other != id && voters.contains(other));
+    let safe = is_quorum(ensemble, &stay);
+    let weighed = if ensemble.hierarchical { ", by groups and weights" } else { "" };
+    let mut reason = format!("{} of {all} voters stay{weighed}", stay.len());
+    if !safe {
+        reason.push_str(", which is no quorum");
+    }
+    for why in missing {
+        reason.push_str(&format!("; {why}"));
+    }
+    verdict(safe, stay.into_iter().collect(), reason)
+}
+
+/// Whether a member may be stopped, with the reason. The member is the first of `servers`; if it
+/// does not serve, the others are asked.
+pub fn of_id(ctx: &Context<'_>, id: i64, servers: &[String]) -> Result<(bool, String)> {
+    let verdict = by_client_ports(ctx, Some(id), servers)?;
+    Ok((verdict.safe, verdict.reason))
+}
+
+/// Whether one server may be stopped, and why or why not.
+pub fn of_server(ctx: &Context<'_>, address: &str) -> Result<(bool, String)> {
+    let verdict = by_client_ports(ctx, None, &[address.to_owned()])?;
+    Ok((verdict.safe, verdict.reason))
+}
+
+/// safe-to-stop
+pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
+    if !(0.0..=86_400.0).contains(&args.wait) {
+        return Err(Failure::usage(format!("--wait {}: give seconds from 0 to 86400", args.wait)));
+    }
+    // systemd sets both variables for ExecStop= when the server has exited by itself
+    // (systemd.exec(5)). Nothing is left to stop, and waiting would only delay the restart.
+    if ["SERVICE_RESULT", "EXIT_CODE"].iter().all(|name| std::env::var_os(name).is_some()) {
+        return Ok(());
+    }
+    let servers = addresses(&ctx.target.servers)?;
+    let until = Instant::now() + Duration::from_secs_f64(args.wait);
+    let found = loop {
+        let found = judge(ctx, args, &servers);
+        let usage = matches!(&found, Err(failure) if failure.exit == exit::USAGE);
+        if matches!(found, Ok((_, true))) || usage || Instant::now() >= until {
+            break found;
+        }
+        ctx.go_on()?;
+        std::thread::sleep(PAUSE);
+    };
+    let (verdict, _) = found?;
+    ctx.printer.record(verdict.fields(&servers[0]))?;
+    match verdict.safe {
+        true => Ok(()),
+        false => {
+            let what = format!("safe-to-stop {}: no: {}", servers[0], verdict.reason);
+            Err(Failure::new(exit::NO, what))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const THREE: &str = "server.1=a:1:2:participant;0.0.0.0:2181\n\
+        server.2=b:1:2:participant\nserver.3=[fe80::1]:1:2:participant;2183\n\
+        server.9=d:1:2:observer\nversion=0";
+
+    fn three() -> Ensemble {
+        parse_config(THREE.as_bytes()).unwrap().unwrap()
+    }
+
+    fn judged(id: i64, stay: &[i64], missing: &[&str]) -> Verdict {
+        let stay = stay.iter().copied().collect();
+        let missing = missing.iter().map(|text| (*text).to_owned()).collect();
+        of_member(&three(), id, None, || (stay, missing))
+    }
+
+    #[test]
+    fn a_quorum_has_to_stay() {
+        assert!(judged(1, &[2, 3], &[]).safe);
+        let no = judged(1, &[1, 2, 7, 9], &["3 not reached: refused"]);
+        assert!(!no.safe);
+        assert_eq!(no.reason, "1 of 3 voters stay, which is no quorum; 3 not reached: refused");
+        assert!(judged(9, &[], &[]).safe, "an observer");
+        assert!(judged(7, &[], &[]).safe, "a stranger");
+    }
+
+    #[test]
+    fn a_zxid_is_reached() {
+        assert!(has(0x2_0000_0007, 0x2_0000_0007) && !has(0x2_0000_0006, 0x2_0000_0007));
+        assert!(has(0x1_0000_0006, 0x2_0000_0000), "an epoch without txns");
+    }
+}

@@ -1,0 +1,105 @@
+//! sessions: the connected sessions, from the local socket, or else from the words `cons` and `dump`.
+
+use serde_json::{Value, json};
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::admin::Client;
+use crate::ensemble::servers::{limit, servers};
+use crate::output::printer::{complain, hex, printable};
+use crate::session::context::Context;
+use crate::session::four_letter::{Answer, ask, connections, ephemerals, remedy};
+
+/// The columns that describe a connection, each with its name in `cons` and on the admin port.
+const FIELDS: [(&str, &str, &str); 6] = [
+    ("timeout_ms", "to", "session_timeout"),
+    ("queued", "queued", "outstanding_requests"),
+    ("received", "recved", "packets_received"),
+    ("sent", "sent", "packets_sent"),
+    ("last_op", "lop", "last_operation"),
+    ("latency_max_ms", "maxlat", "max_latency"),
+];
+
+/// Lists the sessions that are connected to the servers of -s.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Sessions {
+    /// Ask all members of the ensemble
+    #[arg(short = 'a', long)]
+    pub all: bool,
+}
+
+/// Puts the cells of a row, or the names of the columns, in their order.
+fn row<T>(first: [T; 3], ephemerals: T, fields: [T; 6]) -> Vec<T> {
+    let [timeout, rest @ ..] = fields;
+    first.into_iter().chain([timeout, ephemerals]).chain(rest).collect()
+}
+
+fn by_words(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
+    let failed = |code, why: &str| Err(Failure::new(code, format!("sessions {server}: {why}")));
+    let text = match ask(server, "cons", limit(ctx)) {
+        Answer::Text(text) => text,
+        Answer::Forbidden => {
+            return failed(exit::FAILED, &(remedy("cons") + ", or run this as root on its host"));
+        }
+        Answer::NotServing => return failed(exit::NOT_REACHED, "the server does not serve"),
+        Answer::Unreached(why) => {
+            return failed(
+                exit::NOT_REACHED,
+                &format!("not reached: {why}; choose another with -s"),
+            );
+        }
+    };
+    let owned = match ask(server, "dump", limit(ctx)) {
+        Answer::Text(text) => ephemerals(&text),
+        _ => Default::default(),
+    };
+    let rows = connections(&text).into_iter().filter_map(|connection| {
+        // Connections without a session, such as this one, are not listed.
+        let id = connection.fields.get("sid")?;
+        let fields = FIELDS.map(|(_, name, _)| match connection.fields.get(name) {
+            Some(text) => text.parse::<i64>().map_or_else(|_| json!(text), |number| json!(number)),
+            None => Value::Null,
+        });
+        let first = [json!(id), json!(connection.client), json!(server)];
+        Some(row(first, json!(owned.get(id).unwrap_or(&0)), fields))
+    });
+    Ok(rows.collect())
+}
+
+fn by_admin_port(client: &Client, server: &str) -> Result<Vec<Vec<Value>>> {
+    let listed = client.json("GET", "/commands/connections")?;
+    if let Some(why) = listed["error"].as_str() {
+        let what = format!("sessions {server}: {}", printable(why));
+        return Err(Failure::new(exit::NOT_REACHED, what));
+    }
+    let dump = client.json("GET", "/commands/dump")?;
+    let lists = ["connections", "secure_connections"].map(|name| listed[name].as_array());
+    let rows = lists.into_iter().flatten().flatten().filter_map(|connection| {
+        let id = connection["session_id"].as_i64().filter(|id| *id != 0)?;
+        let owned = dump["session_id_to_ephemeral_paths"][id.to_string()].as_array();
+        let first = [json!(hex(id)), connection["remote_socket_address"].clone(), json!(server)];
+        let fields = FIELDS.map(|(.., name)| connection[name].clone());
+        Some(row(first, json!(owned.map_or(0, Vec::len)), fields))
+    });
+    Ok(rows.collect())
+}
+
+/// sessions
+pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
+    let servers = servers(ctx, args.all)?;
+    let answers = match Client::local(ctx)?.filter(|_| servers.len() == 1) {
+        Some(client) => vec![by_admin_port(&client, &servers[0])],
+        None => servers.iter().map(|server| by_words(ctx, server)).collect(),
+    };
+    let mut failures: Vec<Failure> =
+        answers.iter().filter_map(|it| it.as_ref().err()).cloned().collect();
+    let has_answer = failures.len() < answers.len();
+    if has_answer {
+        let columns = row(["session", "client", "server"], "ephemerals", FIELDS.map(|it| it.0));
+        ctx.printer.rows(&columns, answers.into_iter().flatten().flatten().collect())?;
+    }
+    // A server that is down has no sessions, so the list is complete without it.
+    failures.sort_by_key(|failure| failure.exit != exit::NOT_REACHED);
+    let last = failures.pop_if(|failure| !has_answer || failure.exit != exit::NOT_REACHED);
+    failures.iter().for_each(|failure| complain(&failure.what));
+    last.map_or(Ok(()), Err)
+}

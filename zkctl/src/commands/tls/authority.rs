@@ -1,0 +1,202 @@
+//! A CA in a folder: `ca.pem`, `ca.key`, and a file with certificate and key for each name.
+
+use std::fs::{self, OpenOptions};
+use std::io::{ErrorKind, Write};
+use std::net::IpAddr;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
+};
+use zk_secure::certificate::{self, Facts};
+use zk_secure::store;
+
+use crate::base::failure::{Failure, Result, exit};
+
+const DAY: Duration = Duration::from_secs(86_400);
+const CA_DAYS: u32 = 3650;
+/// Issued files are readable by their group too, the CA's key only by its owner.
+const ISSUED_MODE: u32 = 0o640;
+const KEY_MODE: u32 = 0o600;
+const PUBLIC_MODE: u32 = 0o644;
+
+/// The subject of a certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Subject {
+    /// Its common name, and the name of its file.
+    pub name: String,
+    /// Host names and addresses.
+    pub hosts: Vec<String>,
+    /// Whether it is a server's certificate, for clients and peers; otherwise a client's.
+    pub server: bool,
+}
+
+/// A CA.
+pub struct Authority {
+    dir: PathBuf,
+    issuer: Issuer<'static, KeyPair>,
+}
+
+impl Authority {
+    /// Makes a CA in a new folder.
+    pub fn create(dir: &Path) -> Result<Authority> {
+        if dir.join("ca.pem").exists() || dir.join("ca.key").exists() {
+            return Err(Failure::new(
+                exit::EXISTS,
+                format!(
+                    "{} has a CA already; use zkctl tls host for more hosts, tls renew, or another --dir",
+                    dir.display()
+                ),
+            ));
+        }
+        let mut folder = fs::DirBuilder::new();
+        folder.recursive(true).mode(0o750).create(dir).map_err(|error| failed(dir, error))?;
+        let key = new_key()?;
+        // The suffix tells apart two CAs that were created on the same day.
+        let mark = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
+        let name =
+            format!("zk-agent CA {} {}", certificate::day(now_s()), mark.collect::<String>());
+        let params = ca_params(&name);
+        let made = params.self_signed(&key).map_err(|error| failed(dir, error))?;
+        write(&dir.join("ca.key"), &key.serialize_pem(), KEY_MODE, false)?;
+        write(&dir.join("ca.pem"), &made.pem(), PUBLIC_MODE, false)?;
+        Ok(Authority { dir: dir.to_owned(), issuer: Issuer::new(params, key) })
+    }
+
+    /// Opens the CA of a folder.
+    pub fn open(dir: &Path) -> Result<Authority> {
+        let (path, key) = (dir.join("ca.pem"), dir.join("ca.key"));
+        let facts = read(&path)?;
+        let text = fs::read_to_string(&key).map_err(|error| failed(&key, error))?;
+        let key = KeyPair::from_pem(&text).map_err(|error| failed(&key, error))?;
+        let name = facts.subject.strip_prefix("CN=").unwrap_or_default().to_owned();
+        let issuer = Issuer::new(ca_params(&name), key);
+        let authority = Authority { dir: dir.to_owned(), issuer };
+        // Another program may have encoded the CA's name differently.
+        let trial =
+            authority.certificate(&Subject { name, hosts: Vec::new(), server: false }, 1)?;
+        let trial = certificate::read(trial.0.der()).map_err(|error| failed(&path, error))?;
+        match trial.issuer_der == facts.subject_der {
+            true => Ok(authority),
+            false => Err(failed(&path, "zkctl tls init has not made this CA; use its own program")),
+        }
+    }
+
+    /// The file with the CA's certificate.
+    pub fn path(&self) -> PathBuf {
+        self.dir.join("ca.pem")
+    }
+
+    fn certificate(&self, subject: &Subject, days: u32) -> Result<(rcgen::Certificate, KeyPair)> {
+        let mut params = params(&subject.name, days);
+        for host in &subject.hosts {
+            params.subject_alt_names.push(match host.parse::<IpAddr>() {
+                Ok(address) => SanType::IpAddress(address),
+                Err(_) => SanType::DnsName(
+                    host.as_str().try_into().map_err(|error| failed(Path::new(host), error))?,
+                ),
+            });
+        }
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        if subject.server {
+            params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+        }
+        let key = new_key()?;
+        let made =
+            params.signed_by(&key, &self.issuer).map_err(|error| failed(&self.dir, error))?;
+        Ok((made, key))
+    }
+
+    /// Issues a certificate and writes it with its key. `again` allows replacing an older one.
+    pub fn issue(&self, subject: &Subject, days: u32, again: bool) -> Result<PathBuf> {
+        let (made, key) = self.certificate(subject, days)?;
+        let path = self.dir.join(format!("{}.pem", subject.name));
+        write(&path, &(made.pem() + &key.serialize_pem()), ISSUED_MODE, again)?;
+        Ok(path)
+    }
+}
+
+/// The certificates that the folder's CA has issued, with their expiry times.
+pub fn issued(dir: &Path) -> Result<Vec<(Subject, i64)>> {
+    let ca = read(&dir.join("ca.pem"))?;
+    let mut issued = Vec::new();
+    for entry in fs::read_dir(dir).map_err(|error| failed(dir, error))? {
+        let path = entry.map_err(|error| failed(dir, error))?.path();
+        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let Some(name) = name.strip_suffix(".pem").filter(|name| *name != "ca") else {
+            continue;
+        };
+        let facts = read(&path)?;
+        if facts.issuer_der != ca.subject_der {
+            continue;
+        }
+        let addresses = facts.addresses.iter().map(ToString::to_string);
+        let hosts: Vec<String> = facts.dns_names.iter().cloned().chain(addresses).collect();
+        let server = !hosts.is_empty();
+        issued.push((Subject { name: name.to_owned(), hosts, server }, facts.not_after));
+    }
+    issued.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name));
+    Ok(issued)
+}
+
+/// The first certificate of a file.
+pub fn read(path: &Path) -> Result<Facts> {
+    let bytes = fs::read(path).map_err(|error| failed(path, error))?;
+    let found = store::trusted(&bytes, "").map_err(|error| failed(path, error))?;
+    let first = found.value.first().ok_or_else(|| failed(path, "it holds no certificate"))?;
+    certificate::read(first).map_err(|error| failed(path, error))
+}
+
+fn params(name: &str, days: u32) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, name);
+    // Clocks differ: another host may be a little behind this one.
+    params.not_before = (SystemTime::now() - DAY).into();
+    params.not_after = (SystemTime::now() + DAY * days).into();
+    params.use_authority_key_identifier_extension = true;
+    params
+}
+
+fn ca_params(name: &str) -> CertificateParams {
+    let mut params = params(name, CA_DAYS);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    params
+}
+
+/// P-256 is the cheapest for servers.
+fn new_key() -> Result<KeyPair> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
+        .map_err(|error| Failure::new(exit::FAILED, format!("tls: no new key: {error}")))
+}
+
+/// Writes a file atomically. Fails if it exists, unless `replace` is set.
+fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
+    if !replace && path.exists() {
+        let what = format!("{} exists already; zkctl tls renew replaces it", path.display());
+        return Err(Failure::new(exit::EXISTS, what));
+    }
+    let beside = path.with_extension("new");
+    let written = match fs::remove_file(&beside) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        _ => OpenOptions::new().write(true).create_new(true).mode(mode).open(&beside),
+    };
+    let written = written.and_then(|mut file| file.write_all(text.as_bytes()));
+    written.and_then(|()| fs::rename(&beside, path)).map_err(|error| failed(path, error))
+}
+
+/// An error about a file.
+pub fn failed(path: &Path, error: impl std::fmt::Display) -> Failure {
+    Failure::new(exit::FAILED, format!("{}: {error}", path.display()))
+}
+
+/// Seconds since 1970.
+pub fn now_s() -> i64 {
+    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    since.as_secs() as i64
+}

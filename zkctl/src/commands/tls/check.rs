@@ -1,0 +1,130 @@
+//! tls check: finds problems of certificates before they are used.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+use zk_secure::certificate::{self, Facts};
+use zk_secure::store;
+use zk_secure::tls::{Client, Settings};
+
+use super::probe::{self, Found, judged};
+use super::{configured, refused};
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::stores;
+use crate::session::context::Context;
+
+/// The arguments of `tls check`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Check {
+    /// Files with certificate and key, a server's settings as NAME.cfg, or servers as host:port
+    #[arg(required = true, value_name = "FILE|HOST:PORT")]
+    pub what: Vec<String>,
+    /// The CA's certificate
+    #[arg(long, value_name = "FILE", default_value = "zk-tls/ca.pem")]
+    pub ca: PathBuf,
+    /// A client's certificate with its key, for servers that ask for one
+    #[arg(long, value_name = "FILE")]
+    pub cert: Option<PathBuf>,
+    /// Read the password of the checked files from this file
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
+    /// Read the password of the CA's file from this file
+    #[arg(long, value_name = "FILE")]
+    pub ca_password_file: Option<PathBuf>,
+}
+
+/// Checks each argument, and fails if any has a problem.
+pub fn run(ctx: &mut Context<'_>, args: &Check) -> Result<()> {
+    let mut rows = Vec::new();
+    let mut bad = 0;
+    for (what, found) in args.what.iter().flat_map(|what| check(args, what)) {
+        let (facts, fault) = match found {
+            Ok((facts, fault)) => (Some(facts), fault),
+            Err(failure) => (None, Some(failure.what)),
+        };
+        bad += usize::from(fault.is_some());
+        let text = |text: Option<String>| text.map_or(Value::Null, Value::String);
+        let fact = |of: fn(&Facts) -> String| text(facts.as_ref().map(of));
+        rows.push(vec![
+            json!(what),
+            fact(|facts| certificate::printable(&facts.subject)),
+            fact(|facts| certificate::day(facts.not_after)),
+            fact(names),
+            text(Some(fault.unwrap_or_else(|| "well".to_owned()))),
+        ]);
+    }
+    ctx.printer.rows(&["what", "subject", "ends", "names", "state"], rows)?;
+    match bad {
+        0 => Ok(()),
+        _ => Err(Failure::new(exit::NO, String::new())),
+    }
+}
+
+fn names(facts: &Facts) -> String {
+    let addresses = facts.addresses.iter().map(ToString::to_string);
+    let names: Vec<String> = facts.dns_names.iter().cloned().chain(addresses).collect();
+    certificate::printable(&names.join(" "))
+}
+
+/// The results for one argument, each with its label.
+fn check(args: &Check, what: &str) -> Vec<(String, Found)> {
+    let path = Path::new(what);
+    let one = |found| vec![(what.to_owned(), found)];
+    if path.extension().is_some_and(|end| end.eq_ignore_ascii_case("cfg") || end == "properties") {
+        return configured::check(path).unwrap_or_else(|failure| one(Err(failure)));
+    }
+    one(if path.exists() { check_file(args, path) } else { check_server(args, what) })
+}
+
+fn check_file(args: &Check, path: &Path) -> Found {
+    let settings = settings(args, Some(path)).map_err(|failure| {
+        // A file without a key may be a trust store.
+        let password = password(args).unwrap_or_default();
+        let store = probe::read(path, |bytes| store::trusted(bytes, &password));
+        let faults = store.map(|store| refused::of_trusted(&store)).unwrap_or_default();
+        if faults.is_empty() { failure } else { Failure::new(exit::NO, faults.join("; ")) }
+    })?;
+    if refused::is_not_for_clients(&settings) {
+        eprintln!(
+            "zkctl: {}: its usages do not allow it as a client's certificate",
+            path.display()
+        );
+    }
+    let unusable = Client::new(&settings).err().map(|refusal| refusal.to_string());
+    judged(probe::leaf(&settings.chain)?, unusable.or_else(|| refused::of_chain(&settings, false)))
+}
+
+fn password(args: &Check) -> Result<String> {
+    let password = args.password_file.as_deref().map(stores::password).transpose()?;
+    Ok(password.unwrap_or_default().trim_end().to_owned())
+}
+
+fn settings(args: &Check, own: Option<&Path>) -> Result<Settings> {
+    let password = password(args)?;
+    let open = |of_ca: &str| {
+        probe::open(Some((&args.ca, of_ca.to_owned())), own.map(|path| (path, password.clone())))
+    };
+    match &args.ca_password_file {
+        Some(file) => open(&stores::password(file)?),
+        // The CA's file has no password, or the same one.
+        None => open("").or_else(|_| open(&password)),
+    }
+}
+
+/// The problem of the certificate that a server presents to this client, if any.
+pub fn server(ca: PathBuf, cert: PathBuf, address: &str) -> Result<Option<String>> {
+    let (password_file, ca_password_file) = (None, None);
+    let args = Check { what: Vec::new(), ca, cert: Some(cert), password_file, ca_password_file };
+    check_server(&args, address).map(|(_, fault)| fault)
+}
+
+/// Connects, and checks that the server's certificate is valid for this name.
+fn check_server(args: &Check, what: &str) -> Found {
+    let Some((host, Ok(port))) = what.rsplit_once(':').map(|(host, port)| (host, port.parse()))
+    else {
+        let reason = "there is no such file, and it does not read host:port";
+        return Err(Failure::new(exit::NOT_REACHED, reason.to_owned()));
+    };
+    let settings = settings(args, args.cert.as_deref())?;
+    judged(probe::dial(&settings, host.trim_matches(['[', ']']), port, b"ruok")?, None)
+}

@@ -1,0 +1,163 @@
+//! `tls check zoo.cfg`: checks the stores that the settings name, and TLS to each other member.
+
+use std::path::Path;
+
+use zk_secure::certificate::{self, Facts, printable};
+use zk_secure::store;
+use zk_secure::tls::{ClientCertificates, Names, Server, Settings, trial};
+use zk_wire::properties::Document;
+
+use super::probe::{self, Found, Store, judged};
+use super::refused;
+use super::steps::{Row, State};
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::zoo_cfg;
+use crate::ensemble::stores;
+
+const CLIENTS: &str = "ssl.";
+const SERVERS: &str = "ssl.quorum.";
+
+/// The lines of a `zoo.cfg`.
+struct Configured(Document);
+
+/// Checks everything that the file names. Each result is labelled with its key.
+pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
+    let file = Configured(zoo_cfg::read(path)?);
+    let state = State::of(&file.0);
+    let mut found = Vec::new();
+    if state.clients || state.shown.is_some() {
+        found.push((format!("{CLIENTS}keyStore"), file.check_for_clients()));
+    }
+    if state.row != Row::Plain || state.own.is_some() {
+        match file.open(SERVERS) {
+            Ok(settings) => found.extend(file.check_members(path, &settings, &state)?),
+            Err(failure) => found.push((format!("{SERVERS}keyStore"), Err(failure))),
+        }
+    }
+    let refused =
+        refused_in(&file.0).into_iter().map(|(key, why)| (key.replace(".location", ""), why));
+    for (store, why) in refused {
+        match found.iter_mut().find(|(own, _)| *own == store) {
+            Some((_, Ok((_, fault)))) => *fault = Some(why),
+            Some(_) => {}
+            None => found.push((store, Err(Failure::new(exit::NO, why)))),
+        }
+    }
+    match found.is_empty() {
+        true => {
+            Err(Failure::new(exit::NO, "it has no settings for TLS; see zkctl tls init".to_owned()))
+        }
+        false => Ok(found),
+    }
+}
+
+/// The stores in use with certificates that Java accepts and zk-agent refuses: key, cause and remedy. A
+/// store that cannot be opened is left to the checks of the start.
+pub fn refused_in(settings: &Document) -> Vec<(String, String)> {
+    let (file, state) = (Configured(settings.clone()), State::of(settings));
+    let clients = state.clients || settings.is_on("client.portUnification");
+    let families = [(CLIENTS, clients), (SERVERS, state.row != Row::Plain)];
+    let mut all = Vec::new();
+    for (family, _) in families.into_iter().filter(|(_, is_used)| *is_used) {
+        let own = file.open(family).ok().and_then(|settings| refused::of_chain(&settings, true));
+        all.extend(own.map(|why| (format!("{family}keyStore.location"), why)));
+        let is_asked = family == SERVERS || !file.is(family, "clientAuth", "none");
+        if let Ok(Some((path, password))) = file.store(family, "trustStore")
+            && let Ok(store) = probe::read(path, |bytes| store::trusted(bytes, &password))
+            && let faults = refused::of_trusted(&store)
+            && is_asked
+            && !faults.is_empty()
+        {
+            all.push((format!("{family}trustStore.location"), faults.join("; ")));
+        }
+    }
+    all
+}
+
+impl Configured {
+    fn value(&self, family: &str, key: &str) -> Option<&str> {
+        self.0.value(&format!("{family}{key}"))
+    }
+
+    fn is(&self, family: &str, key: &str, wanted: &str) -> bool {
+        self.value(family, key).is_some_and(|value| value.eq_ignore_ascii_case(wanted))
+    }
+
+    fn store(&self, family: &str, name: &str) -> Result<Option<Store<'_>>> {
+        stores::named(&self.0, family, name)
+    }
+
+    fn open(&self, family: &str) -> Result<Settings> {
+        let key = self.store(family, "keyStore")?.ok_or_else(|| {
+            let what = format!("{family}keyStore.location is not in this file; add it, or check the store by its path");
+            Failure::new(exit::NO, what)
+        })?;
+        let mut settings = probe::open(self.store(family, "trustStore")?, Some(key))?;
+        if let Some(path) = self.value(family, "crlFile") {
+            settings.revoked = probe::read(Path::new(path), store::revoked)?;
+        }
+        if self.is(family, "clientAuth", "none") {
+            settings.clients = ClientCertificates::None;
+        }
+        Ok(Settings { names: Names::Unchecked, ..settings })
+    }
+
+    /// Clients have trust stores of their own, so the server's need not lead to its certificate. If it
+    /// does, the certificate must also be for servers, and not revoked.
+    fn check_for_clients(&self) -> Found {
+        let settings = self.open(CLIENTS)?;
+        let fault = Server::new(&settings).err().map(|refusal| refusal.to_string());
+        let settings = Settings { clients: ClientCertificates::None, ..settings };
+        let (facts, fault) = judged(probe::leaf(&settings.chain)?, fault)?;
+        let is_trusted =
+            !settings.trusted.is_empty() && refused::of_chain(&settings, false).is_none();
+        Ok((facts, fault.or_else(|| is_trusted.then(|| trial(&settings).err())?)))
+    }
+
+    /// Checks this server's certificate and, once it accepts TLS, those at the other members'
+    /// election ports.
+    fn check_members(
+        &self,
+        path: &Path,
+        settings: &Settings,
+        state: &State,
+    ) -> Result<Vec<(String, Found)>> {
+        let servers = zoo_cfg::members(path)?.unwrap_or_default().servers;
+        // Without an id, as on another host, the certificate may be that of any member.
+        let me = state.data.as_ref().and_then(|data| zoo_cfg::my_id(Path::new(data)));
+        let own = servers.iter().filter(|(id, _)| me.is_none_or(|me| me == **id));
+        let hosts: Vec<&str> =
+            own.flat_map(|(_, server)| &server.addresses).map(|a| a.host.as_str()).collect();
+        let facts = probe::leaf(&settings.chain)?;
+        let fault = trial(settings).err().or_else(|| self.unnamed(&facts, &hosts));
+        let mut found = vec![(format!("{SERVERS}keyStore"), judged(facts, fault))];
+        for (id, server) in
+            servers.iter().filter(|(id, _)| state.row != Row::Plain && me != Some(**id))
+        {
+            let hosts: Vec<&str> = server.addresses.iter().map(|a| a.host.as_str()).collect();
+            for address in &server.addresses {
+                let (host, port) = (&address.host, address.election_port);
+                let shown = probe::dial(settings, host, port, b"").and_then(|facts| {
+                    let fault = self.unnamed(&facts, &hosts);
+                    judged(facts, fault)
+                });
+                found.push((format!("server.{id}={host}:{port}"), shown));
+            }
+        }
+        Ok(found)
+    }
+
+    /// The fault if a certificate names none of these hosts, unless the settings ignore names.
+    fn unnamed(&self, facts: &Facts, hosts: &[&str]) -> Option<String> {
+        let switch = self.value(SERVERS, "members").map_or("hostnameVerification", |_| "members");
+        // Servers use the common name of a certificate that has no alternative names.
+        let names = certificate::hosts_named(facts);
+        let facts = Facts { dns_names: names.clone(), ..facts.clone() };
+        let fits =
+            |host: &&str| certificate::named(&facts, host) || names.iter().any(|name| name == host);
+        (!self.is(SERVERS, switch, "false") && !hosts.iter().any(fits)).then(|| {
+            let (names, hosts) = (printable(&names.join(", ")), hosts.join(", "));
+            format!("it names {names}, and the server list has {hosts}; issue one with that name")
+        })
+    }
+}

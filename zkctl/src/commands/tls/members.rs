@@ -1,0 +1,203 @@
+//! Collects and checks all servers for `tls enable`, before any of them is changed.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use zk_wire::ensemble::Ensemble;
+
+use super::args::Enable;
+use super::authority::{self, now_s};
+use super::files::Conf;
+use super::remote::Remote;
+use super::steps::{State, Wanted};
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::servers::{CONFIG, limit, parse_config};
+use crate::ensemble::survey::{Seen, Survey};
+use crate::session::conn::addresses;
+use crate::session::context::Context;
+use crate::session::four_letter::{Answer, ask, fields, host, remedy};
+
+/// A server.
+#[derive(Clone, Debug)]
+pub struct Member {
+    /// The id; 0 for a standalone server.
+    pub id: i64,
+    /// The client address.
+    pub address: String,
+    /// Its settings.
+    pub conf: Conf,
+    /// The settings that it gets.
+    pub wanted: Wanted,
+    /// The local file with its certificate and key, if that must be copied to the host.
+    pub copied: Option<PathBuf>,
+}
+
+/// All servers of the ensemble, or the standalone server.
+pub struct Members {
+    /// `None` for a standalone server.
+    pub ensemble: Option<Ensemble>,
+    /// By id.
+    pub list: Vec<Member>,
+}
+
+/// The name of the certificate in a folder that covers all of these hosts.
+fn certificate(dir: &Path, hosts: &[&str], all: &[String]) -> Result<String> {
+    let make = format!("zkctl tls init {} --dir {}", all.join(" "), dir.display());
+    if !dir.join("ca.pem").exists() {
+        let what = format!("{}: no certificates; create them: {make}", dir.display());
+        return Err(Failure::new(exit::FAILED, what));
+    }
+    let same = |a: &str, b: &str| match (a.parse::<IpAddr>(), b.parse::<IpAddr>()) {
+        (Ok(a), Ok(b)) => a == b,
+        _ => a.eq_ignore_ascii_case(b),
+    };
+    let mut found = authority::issued(dir)?;
+    found.retain(|(subject, _)| subject.server);
+    let names =
+        |named: &[String]| hosts.iter().all(|host| named.iter().any(|name| same(host, name)));
+    let fits = found.iter().find(|(subject, _)| names(&subject.hosts));
+    match fits {
+        Some((subject, ends)) if *ends > now_s() => Ok(subject.name.clone()),
+        Some((subject, _)) => {
+            let name = &subject.name;
+            let what = format!(
+                "{}/{name}.pem has expired; renew it: zkctl tls renew {name} --dir {0}",
+                dir.display()
+            );
+            Err(Failure::new(exit::FAILED, what))
+        }
+        None => {
+            let what = format!(
+                "{}: no certificate names {}, as the list of servers does; make others in a new folder: {make}-2",
+                dir.display(),
+                hosts.join(" and ")
+            );
+            Err(Failure::new(exit::FAILED, what))
+        }
+    }
+}
+
+/// Refuses an Apache server: it has other files and another unit.
+fn check_kind(ctx: &Context<'_>, address: &str) -> Result<()> {
+    let what = match ask(address, "srvr", limit(ctx)) {
+        Answer::Text(text) => match fields(&text).get("Zookeeper version") {
+            Some(version) if !version.contains("zk-agent") => {
+                "not a zk-agent; change this ensemble by hand, see docs/SECURITY.md, section 7"
+                    .to_owned()
+            }
+            _ => return Ok(()),
+        },
+        Answer::Forbidden => remedy("srvr"),
+        // The quorum is checked before each restart.
+        Answer::NotServing | Answer::Unreached(_) => return Ok(()),
+    };
+    Err(Failure::new(exit::FAILED, format!("tls enable {address}: {what}")))
+}
+
+impl Member {
+    fn find(
+        args: &Enable,
+        (id, address): (i64, String),
+        hosts: &[&str],
+        all: &[String],
+    ) -> Result<Member> {
+        let remote = Remote::new(hosts[0], args.ssh.as_deref(), args.sudo)?;
+        let conf = Conf::read(&remote, &args.conf)?;
+        let state = State::of(&conf.text);
+        let lacks_own = state.own.is_none() && id != 0;
+        let lacks = lacks_own || !state.clients && state.shown.is_none();
+        let name = match certificate(&args.dir, hosts, all) {
+            Ok(name) => name,
+            Err(failure) if lacks => return Err(failure),
+            // It has certificates of its own.
+            Err(_) => hosts[0].to_owned(),
+        };
+        let file = format!("{name}.pem");
+        let (own, ca) = (conf.beside(&file), conf.beside("ca.pem"));
+        let copied = lacks.then(|| args.dir.join(&file));
+        Ok(Member { id, address, conf, wanted: Wanted { port: args.port, own, ca }, copied })
+    }
+}
+
+/// The same failure with the host where it happened.
+pub fn at_host(remote: &Remote, failure: &Failure) -> Failure {
+    Failure { what: format!("{}: {}", remote.name, failure.what), ..failure.clone() }
+}
+
+/// The hosts of a server's line, each once; the first is where it is reached.
+fn hosts_of(ensemble: &Ensemble, id: i64) -> Vec<&str> {
+    let mut known = BTreeSet::new();
+    let hosts = ensemble.servers[&id].addresses.iter().map(|address| address.host.as_str());
+    hosts.filter(|host| known.insert(*host)).collect()
+}
+
+/// Finds all servers, and refuses a change that could not be completed.
+pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
+    let named = addresses(&ctx.target.servers)?;
+    let (data, _) = ctx.conn()?.get(CONFIG, false)?;
+    // The session's server will be restarted.
+    ctx.close()?;
+    let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
+        check_kind(ctx, &named[0])?;
+        let name = match host(&named[0]) {
+            // Other machines cannot use "localhost".
+            "localhost" => nix::unistd::gethostname().unwrap_or_default().display().to_string(),
+            name => name.to_owned(),
+        };
+        let found =
+            Member::find(args, (0, named[0].clone()), &[&name], std::slice::from_ref(&name))?;
+        return Ok(Members { ensemble: None, list: vec![found] });
+    };
+    let voters = ensemble.voters().count();
+    if voters < 3 {
+        let what = format!(
+            "tls enable: the ensemble has {voters} voters, and stops when one of them is restarted; add \
+             one with zkctl cluster join, or change it by hand, see docs/SECURITY.md, section 7"
+        );
+        return Err(Failure::new(exit::NO, what));
+    }
+    let all: Vec<String> = ensemble
+        .servers
+        .keys()
+        .flat_map(|id| hosts_of(&ensemble, *id))
+        .map(str::to_owned)
+        .collect();
+    let mut list = Vec::new();
+    for Seen { id, address, status, .. } in Survey::new(ctx)?.members(&ensemble) {
+        let address = address.ok_or_else(|| {
+            let why = status.fault().unwrap_or_default();
+            Failure::new(exit::NO, format!("tls enable: server {id} is {why}"))
+        })?;
+        check_kind(ctx, &address)?;
+        list.push(Member::find(args, (id, address), &hosts_of(&ensemble, id), &all)?);
+    }
+    check_stores(&list)?;
+    Ok(Members { ensemble: Some(ensemble), list })
+}
+
+/// Servers with certificates of another CA would refuse those that get ours.
+fn check_stores(list: &[Member]) -> Result<()> {
+    let mut own = Vec::new();
+    for member in list {
+        own.push(State::of(&member.conf.text).own);
+    }
+    let theirs = list
+        .iter()
+        .zip(&own)
+        .find(|(member, own)| own.as_ref().is_some_and(|own| *own != member.wanted.own));
+    let none = list.iter().zip(&own).find(|(_, own)| own.is_none());
+    match (theirs, none) {
+        (Some((theirs, own)), Some((none, _))) => {
+            let what = format!(
+                "tls enable: server {} has ssl.quorum.keyStore.location={} and server {} has none; name \
+                 certificates of the same CA on all servers, or on none",
+                theirs.id,
+                own.as_deref().unwrap_or_default(),
+                none.id
+            );
+            Err(Failure::new(exit::NO, what))
+        }
+        _ => Ok(()),
+    }
+}

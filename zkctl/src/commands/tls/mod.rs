@@ -1,0 +1,165 @@
+//! tls: certificates for servers and clients, without a CA program, a daemon or the network.
+//!
+//! A folder holds a CA, its key and everything it has issued; only `renew` overwrites files in it.
+//! The files for hosts and clients are copied to them, but the CA's key is not. Only `enable`
+//! changes servers: it copies the files and switches TLS on.
+
+mod args;
+mod authority;
+mod steps;
+mod probe;
+mod refused;
+mod configured;
+mod check;
+mod remote;
+mod files;
+mod members;
+mod enable;
+
+use std::net::{IpAddr, ToSocketAddrs};
+
+use serde_json::json;
+use zk_secure::certificate;
+
+use crate::base::failure::{Failure, Result};
+use crate::session::conn::addresses;
+use crate::session::context::Context;
+use args::{Client, Enable, Init, Renew};
+use authority::{Authority, Subject};
+
+pub use configured::refused_in;
+pub use remote::{Remote, quoted};
+
+/// Certificates for TLS.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum TlsCommand {
+    /// Create a CA, a certificate for each host and one for clients
+    Init(Init),
+    /// Switch on TLS in a running ensemble, for clients and between servers
+    Enable(Enable),
+    /// Issue certificates for more hosts, with the CA of tls init
+    Host(Init),
+    /// Issue a certificate for another client
+    Client(Client),
+    /// Reissue the certificates of a folder, with the same names
+    Renew(Renew),
+    /// Check the certificates of a file, a zoo.cfg, or a server (host:port)
+    Check(check::Check),
+}
+
+/// Runs a subcommand.
+pub fn run(ctx: &mut Context<'_>, command: &TlsCommand) -> Result<()> {
+    match command {
+        TlsCommand::Init(args) => init(ctx, args),
+        TlsCommand::Enable(args) => enable::run(ctx, args),
+        TlsCommand::Host(args) => host(ctx, args),
+        TlsCommand::Client(args) => client(ctx, args),
+        TlsCommand::Renew(args) => renew(ctx, args),
+        TlsCommand::Check(args) => check::run(ctx, args),
+    }
+}
+
+fn servers(args: &Init) -> Result<Vec<Subject>> {
+    let mut subjects: Vec<Subject> = Vec::new();
+    let also = args.also.iter().map(|name| plain_name(name)).collect::<Result<Vec<_>>>()?;
+    for host in &args.hosts {
+        let hosts = [hosts_of(host), also.clone()].concat();
+        let subject = Subject { name: plain_name(host)?, hosts, server: true };
+        if subjects.iter().any(|other| other.name == subject.name) {
+            return Err(Failure::usage(format!("tls: {host} is given twice")));
+        }
+        subjects.push(subject);
+    }
+    if subjects.iter().any(|subject| subject.name == "client") {
+        return Err(Failure::usage(
+            "tls: the name client is reserved for the client's certificate",
+        ));
+    }
+    Ok(subjects)
+}
+
+fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
+    let mut subjects = servers(args)?;
+    subjects.push(Subject { name: "client".to_owned(), hosts: Vec::new(), server: false });
+    let named = addresses(&ctx.target.servers)?;
+    let port = named[0].rsplit(':').next().expect("an address has a port");
+    let authority = Authority::create(&args.dir)?;
+    let mut files = vec![authority.path()];
+    for subject in &subjects {
+        files.push(authority.issue(subject, args.days, false)?);
+    }
+    if ctx.printer.json() {
+        return ctx.printer.list(files.iter().map(|file| json!(file)).collect());
+    }
+    let (dir, first) = (args.dir.display(), &subjects[0].name);
+    ctx.printer.text(&format!(
+        "{dir}/ca.key signs everything else: keep it off the servers, and keep a copy.\n\
+         Servers that run get the files and TLS by one command:\n\n\
+         zkctl -s {first}:{port} tls enable --dir {dir}\n\n\
+         By hand: copy {dir}/ca.pem to each host, and to each its own file, readable by the user zk-agent alone.\n\
+         On {first} these lines of zoo.cfg open a port for TLS:\n\n\
+         secureClientPort=2281\n\
+         ssl.keyStore.location=/etc/zk-agent/{first}.pem\n\
+         ssl.trustStore.location=/etc/zk-agent/ca.pem\n\n\
+         Clients need ca.pem and client.pem:\n\n\
+         zkctl -s {first}:2281 --ca {dir}/ca.pem --cert {dir}/client.pem ls /\n"
+    ))
+}
+
+fn host(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
+    let (subjects, authority) = (servers(args)?, Authority::open(&args.dir)?);
+    let files = subjects.iter().map(|it| Ok(json!(authority.issue(it, args.days, false)?)));
+    ctx.printer.list(files.collect::<Result<_>>()?)
+}
+
+fn client(ctx: &mut Context<'_>, args: &Client) -> Result<()> {
+    let subject = Subject { name: plain_name(&args.name)?, hosts: Vec::new(), server: false };
+    let file = Authority::open(&args.dir)?.issue(&subject, args.days, false)?;
+    ctx.printer.list(vec![json!(file)])
+}
+
+fn renew(ctx: &mut Context<'_>, args: &Renew) -> Result<()> {
+    let authority = Authority::open(&args.dir)?;
+    let mut issued = authority::issued(&args.dir)?;
+    for name in &args.names {
+        if !issued.iter().any(|(subject, _)| subject.name == *name) {
+            let what = format!("tls renew {name}: {} has no {name}.pem", args.dir.display());
+            return Err(Failure::usage(what));
+        }
+    }
+    issued.retain(|(subject, _)| args.names.is_empty() || args.names.contains(&subject.name));
+    let mut rows = Vec::new();
+    for (subject, ended) in issued {
+        let file = authority.issue(&subject, args.days, true)?;
+        let ends = certificate::day(authority::read(&file)?.not_after);
+        rows.push(vec![json!(file), json!(certificate::day(ended)), json!(ends)]);
+    }
+    ctx.printer.rows(&["file", "ended", "ends"], rows)
+}
+
+/// Checks that a name can be used as a file name.
+fn plain_name(name: &str) -> Result<String> {
+    let known = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+    match !name.is_empty() && !name.starts_with('.') && name.chars().all(known) && name != "ca" {
+        true => Ok(name.to_owned()),
+        false => Err(Failure::usage(format!(
+            "tls: {name:?} is not a valid certificate name; use letters, digits, dots and dashes"
+        ))),
+    }
+}
+
+/// The host's name, and the addresses that it resolves to on this machine.
+fn hosts_of(host: &str) -> Vec<String> {
+    let mut hosts = vec![host.to_owned()];
+    if host.parse::<IpAddr>().is_err()
+        && let Ok(found) = (host, 0).to_socket_addrs()
+    {
+        for address in found {
+            let text = address.ip().to_string();
+            if !hosts.contains(&text) {
+                hosts.push(text);
+            }
+        }
+    }
+    hosts
+}

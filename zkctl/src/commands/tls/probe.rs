@@ -1,0 +1,95 @@
+//! Reads a certificate from a store or from a port, for `tls check`.
+
+use std::fmt::Display;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::time::Duration;
+
+use zk_secure::certificate::{self, Facts};
+use zk_secure::store;
+use zk_secure::tls::{Client, Settings};
+
+use super::authority::{failed, now_s};
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::client_addresses::joined;
+use crate::session::four_letter::connect;
+
+/// Time for a server to answer.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// How long to wait for a refusal of our certificate when no word is sent.
+const REFUSAL: Duration = Duration::from_secs(1);
+/// A certificate that expires within this many days is reported.
+const SOON_DAYS: i64 = 14;
+const DAY_S: i64 = 86_400;
+
+/// A certificate and what is wrong with it.
+pub type Found = Result<(Facts, Option<String>)>;
+
+/// A file with its password.
+pub type Store<'a> = (&'a Path, String);
+
+/// Reads a file and parses it.
+pub fn read<T, E: Display>(
+    path: &Path,
+    parse: impl FnOnce(&[u8]) -> std::result::Result<T, E>,
+) -> Result<T> {
+    let bytes = std::fs::read(path).map_err(|error| failed(path, error))?;
+    parse(&bytes).map_err(|error| failed(path, error))
+}
+
+/// Opens a trust store and a key store, of any format.
+pub fn open(trust: Option<Store<'_>>, key: Option<Store<'_>>) -> Result<Settings> {
+    let mut settings = Settings::default();
+    if let Some((path, password)) = trust {
+        settings.trusted = read(path, |bytes| store::trusted(bytes, &password))?.value;
+    }
+    if let Some((path, password)) = key {
+        let identity = read(path, |bytes| store::identity(bytes, &password))?.value;
+        (settings.chain, settings.key) = (identity.chain, Some(identity.key));
+    }
+    Ok(settings)
+}
+
+/// The first certificate of a chain.
+pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<Facts> {
+    let first = chain
+        .first()
+        .ok_or_else(|| Failure::new(exit::FAILED, "there is no certificate".to_owned()))?;
+    certificate::read(first.as_ref()).map_err(|error| Failure::new(exit::FAILED, error.to_string()))
+}
+
+/// Pairs a certificate with `fault`, or else with a warning about its expiry.
+pub fn judged(facts: Facts, fault: Option<String>) -> Found {
+    let ending = match (facts.not_after - now_s()).div_euclid(DAY_S) {
+        ..0 => Some("it has expired".to_owned()),
+        left @ 0..=SOON_DAYS => Some(format!("it ends in {left} days")),
+        _ => None,
+    };
+    Ok((facts, fault.or(ending.map(|text| text + "; issue a new one by zkctl tls renew"))))
+}
+
+/// Connects, sends `word`, and returns the certificate of the server.
+pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<Facts> {
+    let shaken = || {
+        let sealed = Client::new(settings).and_then(|client| client.open(host));
+        let mut sealed = sealed.map_err(io::Error::other)?;
+        let mut stream = connect(&joined(host, &port.to_string()), PATIENCE)?;
+        stream.set_read_timeout(Some(PATIENCE))?;
+        if !sealed.shake_hands(&mut stream)? {
+            return Err(ErrorKind::TimedOut.into());
+        }
+        // With TLS 1.3 a server refuses our certificate only now. Its alert can be read even if the write fails.
+        let _ = sealed.write(&mut stream, word);
+        stream.set_read_timeout(Some(if word.is_empty() { REFUSAL } else { PATIENCE }))?;
+        match sealed.read(&mut stream, &mut [0; 16]) {
+            Err(error) if error.kind() == ErrorKind::InvalidData => Err(error),
+            _ => Ok(sealed),
+        }
+    };
+    let sealed = shaken().map_err(|error| {
+        let ended = [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&error.kind());
+        let hint = if ended { "; this port may take no TLS yet" } else { "" };
+        Failure::new(exit::NOT_REACHED, format!("{error}{hint}"))
+    })?;
+    leaf(sealed.certificates().unwrap_or_default())
+}

@@ -1,0 +1,130 @@
+//! Runs commands on a server's host: by `ssh`, by the command of `--ssh`, or locally.
+//!
+//! A command is a script for `sh`, with its input. Nothing is installed or left running on the
+//! host. Scripts contain no backslash, because login shells treat it differently inside quotes.
+
+use std::io::{Read, Write};
+use std::process::{Command, Stdio};
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host;
+
+/// Longest answer of a script, in bytes: a file with settings.
+const ANSWER_BYTES_MAX: u64 = 4 << 20;
+/// Bytes of standard error that are kept.
+const ERROR_BYTES_MAX: u64 = 4 << 10;
+/// The first line that each script prints. Earlier output, such as a greeting, is from the login
+/// shell.
+const BEGIN: &str = "zkctl-script-begins";
+
+/// A host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Remote {
+    /// Its name or address, as the configuration of the ensemble has it.
+    pub name: String,
+    /// The command that is called with the name and a script; `None` for this host.
+    transport: Option<String>,
+    sudo: bool,
+}
+
+/// A text as one word of a shell.
+pub fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "'\"'\"'"))
+}
+
+impl Remote {
+    /// A host by its name; `transport` instead of `ssh`, for this host too.
+    pub fn new(name: &str, transport: Option<&str>, sudo: bool) -> Result<Remote> {
+        let known = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+        // A host's name from the ensemble's configuration must not be taken by ssh for an option.
+        if name.is_empty() || name.starts_with('-') || !name.chars().all(known) {
+            let what = format!("{name:?} is not a valid host name; correct its server line");
+            return Err(Failure::new(exit::FAILED, what));
+        }
+        let is_here = name == "localhost" || host::is_here(name);
+        let transport = match transport {
+            None if is_here => None,
+            transport => Some(transport.unwrap_or("ssh").to_owned()),
+        };
+        Ok(Remote { name: name.to_owned(), transport, sudo })
+    }
+
+    fn command(&self, script: &str) -> Command {
+        let mut command = Command::new("/bin/sh");
+        let run = format!("{}sh -c {}", if self.sudo { "sudo -n " } else { "" }, quoted(script));
+        match &self.transport {
+            None => command.args(["-c", &run]),
+            Some(transport) => {
+                command.args(["-c", &format!("{transport} \"$@\""), "ssh", &self.name, &run])
+            }
+        };
+        command
+    }
+
+    /// Runs a script and returns its standard output.
+    pub fn run(&self, script: &str, input: &[u8]) -> Result<Vec<u8>> {
+        let failed = |why: &str| Failure::new(exit::FAILED, format!("{}: {why}", self.name));
+        let mut command = self.command(&format!("echo {BEGIN}; {script}"));
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().map_err(|error| failed(&error.to_string()))?;
+        let mut stdin = child.stdin.take().expect("it is piped");
+        let stdout = child.stdout.take().expect("it is piped");
+        let stderr = child.stderr.take().expect("it is piped");
+        let (out, error) = std::thread::scope(|scope| {
+            let error = scope.spawn(|| first(stderr, ERROR_BYTES_MAX));
+            // A script that fails may not read it all; its exit code is what counts.
+            scope.spawn(move || drop(stdin.write_all(input)));
+            let out = first(stdout, ANSWER_BYTES_MAX);
+            (out, error.join().expect("reading does not panic"))
+        });
+        let status = child.wait().map_err(|error| failed(&error.to_string()))?;
+        if status.success() {
+            let begin = format!("{BEGIN}\n");
+            let at = out.windows(begin.len()).position(|bytes| bytes == begin.as_bytes());
+            let answer = at.map(|at| out[at + begin.len()..].to_vec());
+            return answer
+                .ok_or_else(|| failed("the login there runs no commands; use one with a shell"));
+        }
+        let error = String::from_utf8_lossy(&error);
+        let why = error.trim().trim_end_matches('.');
+        Err(failed(&if why.is_empty() { status.to_string() } else { why.replace('\n', "; ") }))
+    }
+}
+
+/// Returns the first `bytes_max` bytes. The rest is discarded, so that the writer does not block.
+fn first(mut from: impl Read, bytes_max: u64) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    // The exit code shows a failure.
+    let _ = from.by_ref().take(bytes_max).read_to_end(&mut bytes);
+    let _ = std::io::copy(&mut from, &mut std::io::sink());
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scripts_run_with_their_input() {
+        let here = Remote::new("localhost", None, false).unwrap();
+        assert_eq!(here.transport, None);
+        assert_eq!(here.run("cat; echo 'it'\"'\"'s'", b"a ").unwrap(), b"a it's\n");
+        let failure = here.run("echo why >&2; exit 3", b"").unwrap_err();
+        assert_eq!(failure.what, "localhost: why");
+    }
+
+    #[test]
+    fn a_transport_gets_host_and_command() {
+        let there = Remote::new("zk1", Some("printf '%s|' -p 7"), true).unwrap();
+        assert_eq!(
+            there.command("true").output().unwrap().stdout,
+            b"-p|7|zk1|sudo -n sh -c 'true'|"
+        );
+        assert!(there.run("true", b"").unwrap_err().what.contains("runs no commands"));
+        let greeting = Remote::new("zk1", Some("echo Welcome; shift; sh -c"), false).unwrap();
+        assert_eq!(greeting.run("echo answer", b"").unwrap(), b"answer\n");
+        for name in ["-oProxyCommand=x", "", "a b", "a;b"] {
+            assert!(Remote::new(name, None, false).is_err(), "{name:?}");
+        }
+    }
+}

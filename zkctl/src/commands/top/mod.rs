@@ -1,0 +1,334 @@
+//! top: load and latency of the servers, or a view from their admin ports, refreshed periodically.
+//!
+//! On a terminal it is a full screen. Otherwise each round prints its rows.
+
+pub mod views;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::base::failure::{Result, exit};
+use crate::commands::top::views::View;
+use crate::ensemble::admin::Client;
+use crate::ensemble::servers::{limit, servers};
+use crate::output::printer::{Output, complain};
+use crate::output::screen::{Board, Column, Found, Grid, Key, Line, Screen, Size};
+use crate::output::style::{Tone, is_screen};
+use crate::session::context::Context;
+use crate::session::four_letter::{Answer, ask, fields};
+
+/// The columns of plain lines and of JSON.
+const COLUMNS: [&str; 11] = [
+    "server",
+    "mode",
+    "received/s",
+    "sent/s",
+    "writes/s",
+    "outstanding",
+    "connections",
+    "latency",
+    "max",
+    "znodes",
+    "watches",
+];
+
+/// The same columns for people: with units, and with their ranks on a narrow screen.
+pub const ON_SCREEN: [Column; 11] = [
+    ("server", 0),
+    ("mode", 0),
+    ("recv/s", 2),
+    ("sent/s", 9),
+    ("writes/s", 3),
+    ("queued", 6),
+    ("conns", 4),
+    ("avg_ms", 3),
+    ("max_ms", 7),
+    ("znodes", 5),
+    ("watches", 8),
+];
+
+/// Shows load and latency of the servers, refreshed until interrupted.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Top {
+    /// Ask the admin port for this instead
+    #[arg(value_enum)]
+    pub view: Option<View>,
+    /// With a view (paths, clients or slow): the most rows for each server
+    #[arg(short = 'n', long, default_value_t = 20, value_name = "N", requires = "view")]
+    pub limit: usize,
+    /// Refresh interval, such as 2 (seconds) or 500ms
+    #[arg(short = 'i', long, default_value = "1s", value_name = "DURATION", value_parser = crate::base::duration::seconds)]
+    pub interval: f64,
+    /// Stop after N refreshes
+    #[arg(short = 'c', long, value_name = "N")]
+    pub count: Option<u64>,
+    /// All members of the ensemble
+    #[arg(short = 'a', long)]
+    pub all: bool,
+}
+
+/// One server's statistics at one time.
+pub struct Sample {
+    at: Instant,
+    said: BTreeMap<String, String>,
+    watches: Option<u64>,
+    remark: Option<&'static str>,
+    /// Why the server was not reached.
+    unreached: Option<String>,
+}
+
+impl Sample {
+    fn take(server: &str, limit: Duration) -> Sample {
+        let answer = ask(server, "srvr", limit);
+        let (at, said) = (Instant::now(), BTreeMap::new());
+        let mut sample = Sample { at, said, watches: None, remark: None, unreached: None };
+        match answer {
+            Answer::Text(text) => sample.said = fields(&text),
+            Answer::Forbidden => sample.remark = Some("srvr is forbidden"),
+            Answer::NotServing => sample.remark = Some("does not serve"),
+            Answer::Unreached(why) => {
+                (sample.remark, sample.unreached) = (Some("not reached"), Some(why));
+            }
+        }
+        // Only mntr reports watches, and it is often forbidden.
+        if sample.remark.is_none()
+            && let Answer::Text(text) = ask(server, "mntr", limit)
+        {
+            sample.watches = fields(&text).get("zk_watch_count").and_then(|text| text.parse().ok());
+        }
+        sample
+    }
+
+    /// A field of `srvr`.
+    pub fn field(&self, label: &str) -> Option<&str> {
+        self.said.get(label).map(String::as_str)
+    }
+
+    fn number(&self, label: &str) -> Option<i64> {
+        let text = self.said.get(label)?;
+        match text.strip_prefix("0x") {
+            Some(hex) => i64::from_str_radix(hex, 16).ok(),
+            None => text.parse().ok(),
+        }
+    }
+
+    fn row(&self, server: &str, before: Option<&Sample>) -> Vec<Value> {
+        let rate = |label: &str| {
+            let before = before?;
+            let seconds = self.at.duration_since(before.at).as_secs_f64();
+            let count = self.number(label)?.checked_sub(before.number(label)?)?;
+            // A restart resets the counters, and a new epoch makes the zxid jump.
+            match (count, seconds > 0.0) {
+                (0..=0xffff_ffff, true) => Some((count as f64 / seconds).round() as u64),
+                _ => None,
+            }
+        };
+        let latency = self.said.get("Latency min/avg/max");
+        let part =
+            |at: usize| latency.and_then(|text| text.split('/').nth(at)?.parse::<f64>().ok());
+        let mode = self.said.get("Mode").map(String::as_str).or(self.remark);
+        vec![
+            json!(server),
+            json!(mode),
+            json!(rate("Received")),
+            json!(rate("Sent")),
+            json!(rate("Zxid")),
+            json!(self.number("Outstanding")),
+            json!(self.number("Connections")),
+            json!(part(1)),
+            json!(part(2)),
+            json!(self.number("Node count")),
+            json!(self.watches),
+        ]
+    }
+}
+
+/// Adds a server's row to a board of [`ON_SCREEN`]. `more` returns further cells, from the sample
+/// if there is one.
+pub fn follow(
+    board: &mut Board,
+    server: &str,
+    limit: Duration,
+    more: impl Fn(Option<&Sample>) -> Vec<Value> + Send + 'static,
+) -> Result<()> {
+    let mut silent = vec![json!(server), json!("no answer")];
+    silent.resize(ON_SCREEN.len(), Value::Null);
+    silent.extend(more(None));
+    let (address, mut before) = (server.to_owned(), None);
+    board.add(server, vec![silent], move || {
+        let sample = Sample::take(&address, limit);
+        let row = [sample.row(&address, before.as_ref()), more(Some(&sample))].concat();
+        let remark = sample.unreached.as_ref().map(|why| format!("{address}: not reached: {why}"));
+        before = Some(sample);
+        Found { rows: vec![row], is_unreached: remark.is_some(), remark }
+    })
+}
+
+/// top
+pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
+    if let Some(view) = args.view {
+        return top_view(ctx, args, view);
+    }
+    let (servers, limit) = (servers(ctx, args.all)?, limit(ctx));
+    // The session was needed only for the list of members.
+    if ctx.cwd.is_none() {
+        ctx.close()?;
+    }
+    if is_full_screen(ctx) {
+        let mut board = Board::new(Grid::new(&ON_SCREEN, 0), args.pause());
+        servers.iter().try_for_each(|server| follow(&mut board, server, limit, |_| Vec::new()))?;
+        return show(ctx, args, &mut board);
+    }
+    let is_table = ctx.printer.output == Output::Table;
+    let columns = if is_table { ON_SCREEN.map(|(name, _)| name) } else { COLUMNS };
+    let mut before: Vec<Sample> = Vec::new();
+    let mut round = 0;
+    loop {
+        let samples: Vec<Sample> =
+            servers.iter().map(|server| Sample::take(server, limit)).collect();
+        if ctx.go_on().is_err() {
+            return Ok(());
+        }
+        let rows = samples.iter().enumerate().map(|(at, it)| it.row(&servers[at], before.get(at)));
+        ctx.printer.rows(&columns, rows.collect())?;
+        ctx.printer.flush()?;
+        before = samples;
+        round += 1;
+        if !goes_on(ctx, args, round) {
+            return Ok(());
+        }
+    }
+}
+
+/// top paths, top clients, top slow. The server computes the rates, so one round is enough for a
+/// script.
+fn top_view(ctx: &mut Context<'_>, args: &Top, view: View) -> Result<()> {
+    let clients = Client::each(ctx, args.all)?;
+    if ctx.cwd.is_none() {
+        ctx.close()?;
+    }
+    let output = ctx.printer.output;
+    let mut round = 0;
+    loop {
+        let found = view.rows(&clients, output, args.limit);
+        let is_hopeless = round == 0 && found.failures.len() == clients.len();
+        round += 1;
+        // With a count, the exit code is that of the last round, so each round is printed.
+        if args.count.is_none() && is_full_screen(ctx) && !is_hopeless {
+            return show(ctx, args, &mut board_of(view, clients, args)?);
+        }
+        let is_last = args.count.is_none_or(|count| round >= count);
+        match found.print(ctx, view.columns(output)) {
+            printed if is_last || is_hopeless => return printed,
+            Err(failure) if failure.exit == exit::PIPE => return Err(failure),
+            // The server may be back in the next round.
+            Err(failure) => complain(&failure.what),
+            Ok(()) => {}
+        }
+        if !goes_on(ctx, args, round) {
+            return Ok(());
+        }
+    }
+}
+
+fn board_of(view: View, clients: Vec<Client>, args: &Top) -> Result<Board> {
+    let ((ranks, sorted_by), limit) = (view.ranks(), args.limit);
+    let columns: Vec<Column> =
+        view.columns(Output::Table).iter().copied().zip(ranks.iter().copied()).collect();
+    let mut board = Board::new(Grid::new(&columns, sorted_by), args.pause());
+    for client in clients {
+        board.add(&client.address.to_string(), Vec::new(), move || {
+            let mut found = view.rows(std::slice::from_ref(&client), Output::Table, limit);
+            let failure = found.failures.pop().map(|failure| failure.what);
+            let is_unreached = failure.is_some();
+            Found { rows: found.rows, remark: failure.or(found.remarks.pop()), is_unreached }
+        })?;
+    }
+    Ok(board)
+}
+
+fn is_full_screen(ctx: &Context<'_>) -> bool {
+    ctx.printer.output == Output::Table && is_screen(&std::io::stdout())
+}
+
+/// Shows a board until it is quit. Its last state is printed, so that it stays on the terminal.
+fn show(ctx: &mut Context<'_>, args: &Top, board: &mut Board) -> Result<()> {
+    let mut screen = Screen::open()?;
+    let keys = [&[("q", "quit")], &Grid::KEYS[..]].concat();
+    let mut is_last = false;
+    let (last, columns) = loop {
+        is_last |= ctx.go_on().is_err() || is_over(ctx, args, board.rounds());
+        let size = screen.size();
+        let inner = Size { rows: size.rows.saturating_sub(1), ..size };
+        let mut lines = board.lines(inner);
+        if is_last {
+            break (lines, size.columns);
+        }
+        lines.resize(inner.rows, Line::default());
+        lines.push(match Screen::has_keys() {
+            true => Line::of_keys(&keys, size.columns),
+            false => Line::of(Tone::Plain, "Ctrl-C quits"),
+        });
+        screen.draw(&lines, size)?;
+        for key in screen.keys()? {
+            is_last |= matches!(key, Key::Char('q') | Key::Control('c'));
+            board.grid.on_key(key, inner.rows.saturating_sub(1));
+        }
+    };
+    drop(screen);
+    last.iter().try_for_each(|line| ctx.printer.line(line.clipped(columns).plain().trim_end()))
+}
+
+impl Top {
+    fn pause(&self) -> Duration {
+        Duration::from_secs_f64(self.interval.clamp(0.05, 3600.0))
+    }
+}
+
+fn is_over(ctx: &Context<'_>, args: &Top, rounds_done: u64) -> bool {
+    args.count.is_some_and(|count| rounds_done >= count.max(1))
+        || ctx.left().is_some_and(|left| left.is_zero())
+}
+
+/// Waits for the next round; false if there is none.
+fn goes_on(ctx: &Context<'_>, args: &Top, rounds_done: u64) -> bool {
+    if is_over(ctx, args, rounds_done) {
+        return false;
+    }
+    let interval = args.pause();
+    let next = Instant::now() + interval;
+    while Instant::now() < next {
+        if ctx.go_on().is_err() {
+            return false;
+        }
+        std::thread::sleep(interval.min(Duration::from_millis(50)));
+    }
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_are_of_the_time_between() {
+        let at = Instant::now();
+        let said = |text: &str| fields(text);
+        let look = |seconds, text| Sample {
+            at: at + Duration::from_secs(seconds),
+            said: said(text),
+            watches: Some(3),
+            remark: None,
+            unreached: None,
+        };
+        let before = look(0, "Received: 10\nZxid: 0x5\nMode: leader\n");
+        let after = look(2, "Received: 30\nZxid: 0x9\nMode: leader\n");
+        let row = after.row("h:1", Some(&before));
+        assert_eq!(row[1..5], [json!("leader"), json!(10), Value::Null, json!(2)]);
+        let restarted = look(4, "Received: 1\nZxid: 0x100000001\nMode: leader\n");
+        let row = restarted.row("h:1", Some(&after));
+        assert_eq!(row[2], Value::Null, "it counts from zero");
+    }
+}

@@ -1,0 +1,78 @@
+//! top paths, top clients and top slow: where a server's load and its delays come from.
+
+use std::sync::mpsc::channel;
+
+use serde_json::{Value, json};
+
+use crate::ensemble::admin::client::{Client, Rows};
+use crate::output::printer::{Output, date_as};
+
+/// What `top` shows instead of the servers' load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum View {
+    /// The znodes with the most requests.
+    Paths,
+    /// The sessions with the most requests.
+    Clients,
+    /// The newest slow requests, with the stages that they waited in.
+    Slow,
+}
+
+impl View {
+    /// The columns. After the first they are the names of the server's fields.
+    pub fn columns(self, output: Output) -> &'static [&'static str] {
+        match (self, output) {
+            (View::Paths, _) => &["server", "path", "reads_per_s", "writes_per_s"],
+            (View::Clients, _) => &["server", "session", "address", "reads_per_s", "writes_per_s"],
+            (View::Slow, Output::Table) => {
+                &["server", "at", "total_ms", "op", "path", "session", "address", "stages"]
+            }
+            (View::Slow, _) => {
+                &["server", "at_ms", "total_ms", "op", "path", "session", "address", "stages"]
+            }
+        }
+    }
+
+    /// The ranks of a table's columns on a narrow screen, and the column that sorts at first.
+    pub fn ranks(self) -> (&'static [u8], usize) {
+        match self {
+            View::Paths => (&[3, 0, 1, 2], 2),
+            View::Clients => (&[4, 0, 3, 1, 2], 3),
+            View::Slow => (&[5, 3, 0, 2, 1, 7, 6, 4], 2),
+        }
+    }
+
+    /// The first `limit` entries of each server.
+    pub fn rows(self, clients: &[Client], output: Output, limit: usize) -> Rows {
+        let (path, list) = match self {
+            View::Paths => ("/api/top", "paths"),
+            View::Clients => ("/api/top", "clients"),
+            View::Slow => ("/api/slow", "requests"),
+        };
+        let (remark, remarks) = channel();
+        let rows = Rows::of(clients, |client| {
+            let answer = client.json("GET", path)?;
+            let entries = answer[list].as_array().ok_or_else(|| client.unexpected(path))?;
+            if self == View::Slow && answer["threshold_ms"] == 0 {
+                let server = &client.address;
+                let text = format!("{server} records no slow requests; set agent.slowRequestMs");
+                remark.send(text).expect("the receiver outlives the requests");
+            }
+            let row = |entry| {
+                self.columns(output)[1..].iter().map(|name| cell(entry, name, output)).collect()
+            };
+            Ok(entries.iter().take(limit).map(row).collect())
+        });
+        Rows { remarks: remarks.try_iter().collect(), ..rows }
+    }
+}
+
+fn cell(entry: &Value, column: &str, output: Output) -> Value {
+    match (column, &entry[column]) {
+        ("at", _) => json!(entry["at_ms"].as_i64().map(|ms| date_as(ms, "%Y-%m-%d %H:%M:%S%.3f"))),
+        ("stages", Value::Object(stages)) if output != Output::Json => {
+            stages.iter().map(|(name, ms)| format!("{name}={ms}")).collect()
+        }
+        (_, value) => value.clone(),
+    }
+}

@@ -1,0 +1,112 @@
+//! tree: shows a subtree.
+
+use serde_json::{Map, Value, json};
+
+use crate::base::failure::{Result, exit};
+use crate::output::encoding::short;
+use crate::output::printer::Output;
+use crate::output::style::Tone;
+use crate::session::conn::Conn;
+use crate::session::context::{Context, child};
+use crate::tree::listing::start;
+use crate::tree::walk::{self, Step};
+
+/// Shows a subtree.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Tree {
+    /// The root of the subtree
+    #[arg(default_value = "")]
+    pub path: String,
+    /// Show at most this many levels
+    #[arg(short = 'd', long, value_name = "LEVELS")]
+    pub depth: Option<usize>,
+    /// Show the size of each znode's data
+    #[arg(long)]
+    pub sizes: bool,
+    /// Show the start of each znode's data
+    #[arg(long)]
+    pub data: bool,
+}
+
+/// tree
+pub fn tree(ctx: &mut Context<'_>, args: &Tree) -> Result<()> {
+    let path = start(ctx, &args.path)?;
+    let conn = ctx.conn()?;
+    if ctx.printer.json() {
+        let value = node_json(&conn, &path, args, args.depth.unwrap_or(usize::MAX))?;
+        return ctx.printer.value(&value);
+    }
+    let depth_max = args.depth.unwrap_or(usize::MAX);
+    // For each level above, how many siblings are still to come.
+    let mut left: Vec<usize> = Vec::new();
+    let mut count = 0u64;
+    let denied = walk::visit_all(&conn, &path, depth_max, |step| {
+        ctx.go_on()?;
+        count += 1;
+        let (path, depth) = step.place();
+        left.truncate(depth);
+        let mut line = String::new();
+        if let Some(own) = left.last_mut() {
+            *own -= 1;
+        }
+        for (at, siblings) in left.iter().enumerate() {
+            line.push_str(match (at + 1 == left.len(), *siblings > 0) {
+                (true, true) => "├── ",
+                (true, false) => "└── ",
+                (false, true) => "│   ",
+                (false, false) => "    ",
+            });
+        }
+        let name = if depth == 0 { path } else { zk_wire::path::name(path) };
+        let Step::Seen(visit) = step else {
+            return ctx.printer.text(&format!("{line}{name} (not permitted)\n"));
+        };
+        let tone = if visit.stat.num_children > 0 { Tone::Parent } else { Tone::Plain };
+        ctx.printer.text(&std::mem::take(&mut line))?;
+        ctx.printer.painted(tone, name)?;
+        if args.sizes {
+            line.push_str(&format!(" ({} bytes)", visit.stat.data_length));
+        }
+        if args.data
+            && visit.stat.data_length > 0
+            && let Ok((Some(data), _)) = conn.get(&visit.path, false)
+        {
+            line.push_str(&format!(" = {}", short(&data, 60)));
+        }
+        left.push(visit.children.len());
+        ctx.printer.text(&line)?;
+        ctx.printer.text("\n")
+    })?;
+    if ctx.printer.output == Output::Table {
+        ctx.printer.text(&format!("{count} znodes\n"))?;
+    }
+    denied.check("tree")
+}
+
+/// A subtree as nested objects. Recursion is bounded by the depth of the tree, which the length of
+/// paths bounds.
+fn node_json(conn: &Conn, path: &str, args: &Tree, depth: usize) -> Result<Value> {
+    let (names, stat) = conn.children(path, false)?;
+    let mut object = Map::new();
+    object.insert("name".to_owned(), json!(zk_wire::path::name(path)));
+    object.insert("path".to_owned(), json!(path));
+    object.insert("bytes".to_owned(), json!(stat.data_length));
+    if args.data {
+        crate::output::encoding::put_data(&mut object, conn.get(path, false)?.0.as_deref());
+    }
+    if depth > 0 {
+        let mut below = Vec::new();
+        for name in &names {
+            match node_json(conn, &child(path, name), args, depth - 1) {
+                Ok(value) => below.push(value),
+                Err(failure) if failure.is_no_node() => {}
+                Err(failure) if failure.exit == exit::NO_AUTH => {
+                    below.push(json!({ "name": name, "path": child(path, name), "denied": true }));
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+        object.insert("children".to_owned(), Value::Array(below));
+    }
+    Ok(Value::Object(object))
+}

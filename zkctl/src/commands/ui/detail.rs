@@ -1,0 +1,108 @@
+//! The lines that show one znode: stat, ACL and data.
+
+use super::reader::Detail;
+use crate::output::acl_text;
+use crate::output::encoding::hex_dump;
+use crate::output::printer::{cell, printable, stat_shown};
+use crate::output::screen::Line;
+use crate::output::style::{Tone, grouped, padded, start_of};
+
+/// Most bytes of data that are shown.
+const DATA_BYTES_MAX: usize = 1 << 20;
+
+/// The width of the names `stat`, `ACL` and `data`.
+const NAME_COLUMNS: usize = 5;
+
+/// The fields of the stat. Each group begins a line.
+const FIELDS: [&[&str]; 4] = [
+    &["kind", "numChildren", "ephemeralOwner"],
+    &["ctime", "mtime"],
+    &["version", "cversion", "aversion"],
+    &["czxid", "mzxid", "pzxid"],
+];
+
+/// All lines for a pane of `columns`.
+pub fn lines(detail: &Detail, columns: usize) -> Vec<Line> {
+    let mut lines: Vec<Line> = wrapped(Tone::Head, &detail.path, columns).collect();
+    let name = |name: &str| Line::of(Tone::Faint, &padded(name, NAME_COLUMNS, false));
+    match &detail.stat {
+        Ok(stat) => {
+            let fields = stat_shown(stat);
+            for group in FIELDS {
+                let mut line = Line::default();
+                for key in group
+                    .iter()
+                    .filter(|key| **key != "ephemeralOwner" || stat.ephemeral_owner != 0)
+                {
+                    let text = format!(" {}  ", cell(&fields[*key]));
+                    let field = Line::of(Tone::Faint, key).and(Tone::Plain, &text);
+                    if line.width() > 0 && line.width() + field.width() > columns + 2 {
+                        lines.push(std::mem::take(&mut line).trimmed());
+                    }
+                    line = line.then(field);
+                }
+                lines.push(line.trimmed());
+            }
+        }
+        Err(why) => lines.push(name("stat").and(Tone::Bad, why)),
+    }
+    match &detail.acl {
+        Ok(list) => {
+            let room = columns.saturating_sub(NAME_COLUMNS);
+            for (at, acl) in list.iter().enumerate() {
+                let parts = wrapped(Tone::Plain, &acl_text::entry(acl), room).enumerate();
+                let head = |part| name(if (at, part) == (0, 0) { "ACL" } else { "" });
+                lines.extend(parts.map(|(part, line)| head(part).then(line)));
+            }
+        }
+        Err(why) => lines.push(name("ACL").and(Tone::Bad, why)),
+    }
+    match &detail.data {
+        Ok(None) => lines.push(name("data").and(Tone::Plain, "null")),
+        Ok(Some(data)) => {
+            let size = format!("{} bytes", grouped(data.len() as u64));
+            lines.push(name("data").and(Tone::Plain, &size));
+            let text = text_of(data).replace('\t', "    ");
+            lines.extend(text.lines().flat_map(|line| wrapped(Tone::Plain, line, columns)));
+            if data.len() > DATA_BYTES_MAX {
+                lines.push(Line::of(Tone::Notice, "the rest is not shown; use zkctl get"));
+            }
+        }
+        Err(why) => lines.push(name("data").and(Tone::Bad, why)),
+    }
+    lines
+}
+
+/// Text as it is, and other data as a hex dump.
+fn text_of(data: &[u8]) -> String {
+    let start = &data[..data.len().min(DATA_BYTES_MAX)];
+    match std::str::from_utf8(data) {
+        Ok(text) if !text.contains('\0') => String::from_utf8_lossy(start).into_owned(),
+        _ => hex_dump(start),
+    }
+}
+
+/// A text on as many lines as it needs, and at least one.
+fn wrapped(tone: Tone, text: &str, columns: usize) -> impl Iterator<Item = Line> + use<> {
+    let text = printable(text);
+    let mut next = Some(0);
+    std::iter::from_fn(move || {
+        let at = next?;
+        // Any character fits into the least width, so each line advances.
+        let part = start_of(&text[at..], columns.max(4));
+        next = Some(at + part.len()).filter(|end| *end < text.len());
+        Some(Line::of(tone, part))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wrapping_loses_nothing() {
+        let of = |text| wrapped(Tone::Plain, text, 5).map(|line| line.plain()).collect::<Vec<_>>();
+        assert_eq!(of("ab日本語\x1b"), ["ab日", "本語\\", "u001b"]);
+        assert_eq!(of(""), [""]);
+    }
+}

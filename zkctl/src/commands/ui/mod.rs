@@ -1,0 +1,179 @@
+//! ui: the tree, the sessions and the ensemble on a full screen. It never writes.
+
+mod reader;
+mod detail;
+mod tree;
+mod servers;
+
+use std::time::Duration;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::servers::limit;
+use crate::output::screen::{Board, Grid, Key, Line, Screen, Size};
+use crate::output::style::{Tone, grouped, is_screen, padded};
+use crate::session::conn::addresses;
+use crate::session::context::Context;
+use reader::Reader;
+use servers::Member;
+use tree::Tree;
+
+/// The pages, in the order of their keys.
+const PAGES: [&str; 3] = ["Tree", "Sessions", "Ensemble"];
+const SESSIONS: usize = 1;
+const ENSEMBLE: usize = 2;
+
+/// The page of `?`.
+const HELP: [(&str, &str); 17] = [
+    ("1 2 3, Tab", "the tree, the sessions, the ensemble"),
+    ("↑ ↓, k j", "the previous or next row"),
+    ("PgUp PgDn", "a page of rows"),
+    ("Home End, g G", "the first or last row"),
+    ("q, Ctrl-C", "quit"),
+    ("Ctrl-L, Ctrl-Z", "redraw; suspend"),
+    ("", ""),
+    ("In the tree", ""),
+    ("→, Enter, l", "list the children of the selected znode"),
+    ("←, Backspace, h", "go up to the parent"),
+    ("/", "show only names that contain a text"),
+    ("Esc", "show all names again"),
+    ("Space, b", "scroll the selected znode down or up"),
+    ("", ""),
+    ("In tables", ""),
+    ("← →, < >", "sort by another column, also a hidden one"),
+    ("r", "reverse the order"),
+];
+
+/// Browses the tree, the sessions and the ensemble.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Ui {
+    /// The znode to start at (default: the root, or the shell's working znode)
+    pub path: Option<String>,
+}
+
+/// The state of the screen.
+struct Pages {
+    servers: String,
+    members: Vec<Member>,
+    limit: Duration,
+    /// An index of [`PAGES`].
+    page: usize,
+    tree: Tree,
+    /// The table of `page`; `None` for the tree. Servers are asked only while it is shown.
+    board: Option<Board>,
+    shows_help: bool,
+}
+
+/// ui
+pub fn ui(ctx: &mut Context<'_>, args: &Ui) -> Result<()> {
+    if !is_screen(&std::io::stdout()) || !Screen::has_keys() {
+        return Err(Failure::usage("ui needs a terminal; in scripts use tree, sessions or health"));
+    }
+    let start = ctx.path(args.path.as_deref().or(ctx.cwd.as_deref()).unwrap_or("/"))?;
+    let conn = match ctx.conn() {
+        Ok(conn) => Some(conn),
+        // Servers that run and open no session are a reason to look at the ensemble.
+        Err(failure) if matches!(failure.exit, exit::TIMEOUT | exit::NO_QUORUM) => None,
+        Err(failure) => return Err(failure),
+    };
+    let reader = Reader::new(ctx.target.clone(), conn.as_ref().map(|conn| conn.client().clone()));
+    let mut pages = Pages {
+        servers: ctx.target.servers.clone(),
+        members: servers::members(
+            conn.as_deref(),
+            &crate::ensemble::survey::Survey::new(ctx)?,
+            &addresses(&ctx.target.servers)?,
+        ),
+        limit: limit(ctx),
+        page: 0,
+        tree: Tree::open(reader, start)?,
+        board: None,
+        shows_help: false,
+    };
+    if conn.is_none() {
+        pages.turn_to(ENSEMBLE)?;
+    }
+    let mut screen = Screen::open()?;
+    loop {
+        ctx.go_on()?;
+        let size = screen.size();
+        screen.draw(&pages.lines(size), size)?;
+        for key in screen.keys()? {
+            if !pages.on_key(key, size)? {
+                return Ok(());
+            }
+        }
+    }
+}
+
+impl Pages {
+    fn turn_to(&mut self, page: usize) -> Result<()> {
+        if page != self.page {
+            self.board = match page {
+                SESSIONS => Some(servers::sessions(&self.members, self.limit)?),
+                ENSEMBLE => Some(servers::ensemble(&self.members, self.limit)?),
+                _ => None,
+            };
+            self.page = page;
+        }
+        Ok(())
+    }
+
+    /// Returns false to quit.
+    fn on_key(&mut self, key: Key, size: Size) -> Result<bool> {
+        match key {
+            Key::Control('c') => return Ok(false),
+            _ if self.shows_help => self.shows_help = false,
+            key if self.tree.is_typing => self.tree.on_key(key),
+            Key::Char('q') => return Ok(false),
+            Key::Char('?') => self.shows_help = true,
+            Key::Char(digit @ '1'..='3') => self.turn_to(digit as usize - '1' as usize)?,
+            Key::Tab => self.turn_to((self.page + 1) % PAGES.len())?,
+            Key::BackTab => self.turn_to((self.page + PAGES.len() - 1) % PAGES.len())?,
+            key => match &mut self.board {
+                Some(board) => board.grid.on_key(key, size.rows.saturating_sub(3)),
+                None => self.tree.on_key(key),
+            },
+        }
+        Ok(true)
+    }
+
+    fn lines(&mut self, size: Size) -> Vec<Line> {
+        let inner = Size { rows: size.rows.saturating_sub(2), ..size };
+        let mut lines = match &mut self.board {
+            _ if self.shows_help => {
+                let line = |(keys, meaning): (&str, &str)| {
+                    Line::of(Tone::Head, &padded(keys, 18, false)).and(Tone::Plain, meaning)
+                };
+                HELP.map(line).to_vec()
+            }
+            Some(board) => board.lines(inner),
+            None => self.tree.lines(inner),
+        };
+        lines.resize(inner.rows, Line::default());
+        lines.insert(0, self.heading());
+        lines.push(Line::of_keys(&self.keys(), size.columns));
+        lines
+    }
+
+    fn heading(&self) -> Line {
+        let mut line = Line::default();
+        for (at, name) in PAGES.iter().enumerate() {
+            let count = self.board.as_ref().filter(|_| at == self.page).map(|it| it.grid.count());
+            let count = count.map(|count| format!("({}) ", grouped(count as u64)));
+            let tone = if at == self.page { Tone::Selected } else { Tone::Plain };
+            line = line.and(tone, &format!(" {} {name} {}", at + 1, count.unwrap_or_default()));
+        }
+        line.and(Tone::Faint, &format!("  {}  read-only", self.servers))
+    }
+
+    fn keys(&self) -> Vec<(&'static str, &'static str)> {
+        let always = [("q", "quit"), ("?", "help"), ("Tab", "page")];
+        let of_tree = [("↑↓", "select"), ("→", "open"), ("←", "back"), ("/", "filter")];
+        match &self.board {
+            _ if self.shows_help => vec![("Any key", "closes the help")],
+            Some(_) => [always, Grid::KEYS].concat(),
+            None if self.tree.is_typing => vec![("Enter", "keep the filter"), ("Esc", "clear it")],
+            None => [&always[..], &of_tree, &[("Space b", "scroll")]].concat(),
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The pages of the sessions and of the ensemble. They use four-letter words, so they need neither
+//! a session nor a quorum.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::base::failure::Result;
+use crate::commands::health::short_version;
+use crate::commands::top::{self, Sample};
+use crate::ensemble::servers::parse_config;
+use crate::ensemble::survey::Survey;
+use crate::output::screen::{Board, Column, Found, Grid};
+use crate::session::conn::Conn;
+use crate::session::four_letter::{Answer, Connection, ask, connections, remedy};
+
+/// Pause between two refreshes. `cons` is long on a busy server.
+const ENSEMBLE_PAUSE: Duration = Duration::from_secs(1);
+const SESSIONS_PAUSE: Duration = Duration::from_secs(2);
+
+/// The columns of the sessions after the first three, with their fields in `cons`.
+const FIELDS: [(Column, &str); 6] = [
+    (("timeout_ms", 5), "to"),
+    (("queued", 4), "queued"),
+    (("received", 2), "recved"),
+    (("sent", 8), "sent"),
+    (("last_op", 6), "lop"),
+    (("max_ms", 7), "maxlat"),
+];
+
+/// The columns that the ensemble has after those of `top`.
+const MEMBER: [Column; 4] = [("id", 1), ("role", 9), ("zxid", 2), ("version", 5)];
+
+/// A server.
+pub struct Member {
+    address: String,
+    /// `None` if the configuration is unknown.
+    id_and_role: Option<(i64, &'static str)>,
+}
+
+/// The members in the configuration; or else the servers of `-s`, which are `named`.
+pub fn members(conn: Option<&Conn>, survey: &Survey, named: &[String]) -> Vec<Member> {
+    // Without the configuration the pages are still useful.
+    let client = conn.map(|conn| conn.client().clone());
+    let read = crate::base::interrupt::aside(|| client?.get_config(false).ok()?.0).ok().flatten();
+    let config = read.and_then(|data| parse_config(&data).ok().flatten()).unwrap_or_default();
+    let known = survey.members(&config).into_iter().filter_map(|seen| {
+        let role = if config.servers[&seen.id].observer { "observer" } else { "participant" };
+        Some(Member { address: seen.address?, id_and_role: Some((seen.id, role)) })
+    });
+    let known: Vec<Member> = known.collect();
+    match known.is_empty() {
+        true => named.iter().map(|to| Member { address: to.clone(), id_and_role: None }).collect(),
+        false => known,
+    }
+}
+
+/// The page of the ensemble; `limit` is for one answer.
+pub fn ensemble(members: &[Member], limit: Duration) -> Result<Board> {
+    let columns = [&top::ON_SCREEN[..], &MEMBER].concat();
+    let mut board = Board::new(Grid::new(&columns, 0), ENSEMBLE_PAUSE);
+    for member in members {
+        let (id, role) = member.id_and_role.unzip();
+        let more = move |sample: Option<&Sample>| {
+            let field = |label| sample.and_then(|sample| sample.field(label));
+            let version = field("Zookeeper version").map(short_version);
+            vec![json!(id), json!(role), json!(field("Zxid")), json!(version)]
+        };
+        top::follow(&mut board, &member.address, limit, more)?;
+    }
+    Ok(board)
+}
+
+/// The page of the sessions; `limit` is for one answer.
+pub fn sessions(members: &[Member], limit: Duration) -> Result<Board> {
+    let first: [Column; 3] = [("session", 0), ("client", 1), ("server", 3)];
+    let columns = [&first[..], &FIELDS.map(|(column, _)| column)].concat();
+    let mut board = Board::new(Grid::new(&columns, 0), SESSIONS_PAUSE);
+    for member in members {
+        let server = member.address.clone();
+        board.add(&member.address, Vec::new(), move || sessions_of(&server, limit))?;
+    }
+    Ok(board)
+}
+
+fn sessions_of(server: &str, limit: Duration) -> Found {
+    let (why, is_unreached) = match ask(server, "cons", limit) {
+        Answer::Text(text) => {
+            let rows = connections(&text).iter().filter_map(|it| row(server, it)).collect();
+            return Found { rows, ..Found::default() };
+        }
+        Answer::Forbidden => (remedy("cons"), false),
+        Answer::NotServing => ("running, but has no quorum".to_owned(), false),
+        Answer::Unreached(why) => (format!("not reached: {why}"), true),
+    };
+    Found { rows: Vec::new(), remark: Some(format!("{server}: {why}")), is_unreached }
+}
+
+/// `None` for a connection without a session.
+fn row(server: &str, connection: &Connection) -> Option<Vec<Value>> {
+    let field = |name: &str| match connection.fields.get(name) {
+        Some(text) => text.parse::<i64>().map_or_else(|_| json!(text), |number| json!(number)),
+        None => Value::Null,
+    };
+    let first = [json!(connection.fields.get("sid")?), json!(connection.client), json!(server)];
+    Some(first.into_iter().chain(FIELDS.map(|(_, name)| field(name))).collect())
+}

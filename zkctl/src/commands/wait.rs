@@ -1,0 +1,80 @@
+//! wait: waits for one condition of a znode.
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::commands::watch::SLICE;
+use crate::session::conn::{Conn, Feed};
+use crate::session::context::Context;
+
+/// Waits until a znode exists, or is gone, or has some data or number of children; or for servers.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Wait {
+    /// The znode
+    #[arg(required_unless_present_any = ["quorum", "synced"])]
+    pub path: Option<String>,
+    /// Instead of a znode: wait until the servers of -s serve in a quorum
+    #[arg(long, conflicts_with_all = ["path", "gone", "data", "children"])]
+    pub quorum: bool,
+    /// Instead of a znode: wait until the servers of -s have caught up with the leader
+    #[arg(long, conflicts_with_all = ["path", "gone", "data", "children"])]
+    pub synced: bool,
+    /// Wait until the znode is gone
+    #[arg(long, conflicts_with_all = ["data", "children"])]
+    pub gone: bool,
+    /// Wait until the znode has this data
+    #[arg(long, value_name = "TEXT")]
+    pub data: Option<String>,
+    /// Wait until the znode has at least N children
+    #[arg(long, value_name = "N", conflicts_with = "data")]
+    pub children: Option<usize>,
+}
+
+impl Wait {
+    /// Whether the condition holds. Leaves a watch, so that the feed reports when to check again.
+    fn holds(&self, conn: &Conn, path: &str, feed: &Feed) -> Result<bool> {
+        let found = match (&self.data, self.children) {
+            (Some(text), _) => conn.get_watched(path, feed).map(|data| data == text.as_bytes()),
+            (None, Some(least)) => conn.children_watched(path, feed).map(|count| count >= least),
+            (None, None) => return Ok(conn.exists_watched(path, feed)? != self.gone),
+        };
+        match found {
+            // The watch for its creation.
+            Err(failure) if failure.is_no_node() => match conn.exists_watched(path, feed)? {
+                true => self.holds(conn, path, feed),
+                false => Ok(false),
+            },
+            found => found,
+        }
+    }
+
+    fn wanted(&self) -> String {
+        match (&self.data, self.children) {
+            (Some(text), _) => format!("its data is not {text:?}"),
+            (None, Some(least)) => format!("it has fewer than {least} children"),
+            (None, None) if self.gone => "it is still there".to_owned(),
+            (None, None) => "it does not exist".to_owned(),
+        }
+    }
+}
+
+/// wait
+pub fn wait(ctx: &mut Context<'_>, args: &Wait) -> Result<()> {
+    let path = ctx.path(args.path.as_deref().unwrap_or_default())?;
+    let conn = ctx.conn()?;
+    let feed = Feed::default();
+    while !args.holds(&conn, &path, &feed)? {
+        // Wait for an event, then check again.
+        loop {
+            ctx.go_on()?;
+            let wait = ctx.left().map_or(SLICE, |left| left.min(SLICE));
+            if wait.is_zero() {
+                let ms = ctx.limit.unwrap_or_default().as_millis();
+                let what = format!("wait {path}: {} after {ms} ms", args.wanted());
+                return Err(Failure::new(exit::TIMEOUT, what));
+            }
+            if conn.next_of(&feed, wait)?.is_some() {
+                break;
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,210 @@
+//! watch: follows the changes of a subtree. Also zkCli.sh's addWatch and removewatches.
+
+use std::io::IsTerminal;
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+use zk_wire::watch::event;
+use zkclient::calls::{AddWatchMode, WatcherType};
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::output::encoding::{put_data, short};
+use crate::output::printer::remark;
+use crate::session::conn::{Conn, Event, Feed};
+use crate::session::context::Context;
+
+/// Longest wait for an event before checking for an interrupt.
+pub const SLICE: Duration = Duration::from_millis(200);
+
+/// Follows changes below a znode, line by line, until interrupted.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Watch {
+    /// The znode; it need not exist yet
+    pub path: String,
+    /// Watch only the znode and its list of children, not all descendants
+    #[arg(short = '1', long)]
+    pub one: bool,
+    /// Exit after N changes
+    #[arg(short = 'c', long, value_name = "N")]
+    pub count: Option<u64>,
+    /// Show the data of created and changed znodes
+    #[arg(short = 'd', long)]
+    pub data: bool,
+    /// Run a shell command for each change, with ZKCTL_EVENT and ZKCTL_PATH set
+    #[arg(long, value_name = "COMMAND")]
+    pub exec: Option<String>,
+}
+
+/// Sets a persistent watch on a znode; the shell prints its events.
+#[derive(Clone, Debug, clap::Args)]
+pub struct AddWatch {
+    /// The znode
+    pub path: String,
+    /// PERSISTENT or PERSISTENT_RECURSIVE
+    #[arg(short = 'm', long, default_value = "PERSISTENT_RECURSIVE", ignore_case = true,
+        value_parser = ["PERSISTENT", "PERSISTENT_RECURSIVE"])]
+    pub mode: String,
+}
+
+/// Removes watches of this session from a znode.
+#[derive(Clone, Debug, clap::Args)]
+pub struct RemoveWatches {
+    /// The znode
+    pub path: String,
+    /// Child watches
+    #[arg(short = 'c', group = "which")]
+    pub children: bool,
+    /// Data watches
+    #[arg(short = 'd', group = "which")]
+    pub data: bool,
+    /// Persistent watches
+    #[arg(short = 'p', group = "which")]
+    pub persistent: bool,
+    /// Persistent recursive watches
+    #[arg(short = 'r', group = "which")]
+    pub recursive: bool,
+    /// All watches
+    #[arg(short = 'a', group = "which")]
+    pub all: bool,
+}
+
+/// The name of an event type.
+pub fn kind_name(kind: i32) -> &'static str {
+    match kind {
+        event::CREATED => "created",
+        event::DELETED => "deleted",
+        event::DATA_CHANGED => "changed",
+        event::CHILDREN_CHANGED => "children",
+        _ => "other",
+    }
+}
+
+/// One event as a line.
+pub fn event_line(json: bool, event: &Event, data: Option<&[u8]>) -> String {
+    let kind = kind_name(event.kind);
+    if json {
+        let mut object = Map::new();
+        object.insert("event".to_owned(), json!(kind));
+        object.insert("path".to_owned(), json!(event.path));
+        object.insert("zxid".to_owned(), json!(event.zxid));
+        if data.is_some() {
+            put_data(&mut object, data);
+        }
+        return Value::Object(object).to_string();
+    }
+    match data {
+        Some(data) => format!("{kind}\t{}\t{}", event.path, short(data, 200)),
+        None => format!("{kind}\t{}", event.path),
+    }
+}
+
+/// Prints one event.
+pub fn print_event(ctx: &mut Context<'_>, event: &Event, data: Option<&[u8]>) -> Result<()> {
+    let line = event_line(ctx.printer.json(), event, data);
+    ctx.printer.line(&line)
+}
+
+/// watch
+pub fn watch(ctx: &mut Context<'_>, args: &Watch) -> Result<()> {
+    let path = ctx.path(&args.path)?;
+    let conn = ctx.conn()?;
+    let mode = if args.one { AddWatchMode::Persistent } else { AddWatchMode::PersistentRecursive };
+    let feed = conn.follow(&path, mode)?;
+    if std::io::stderr().is_terminal() {
+        remark(&format!("watching {path}; Ctrl-C stops"));
+    }
+    let followed = follow(ctx, &conn, &feed, args);
+    // In the shell the session continues. Servers before 3.9 cannot remove such a watch, but its
+    // events are dropped anyway.
+    if ctx.cwd.is_some() {
+        let _ = conn.unfollow(&path, mode, &feed);
+    }
+    followed
+}
+
+/// Reports on standard error when a session loses its server, and when it has one again.
+struct Presence {
+    connects: u64,
+    is_away: bool,
+}
+
+impl Presence {
+    fn report(&mut self, conn: &Conn) {
+        // The count also shows a reconnect between two calls.
+        let connects = conn.client().counters().connects;
+        let (is_new, is_connected) =
+            (connects != self.connects, conn.client().state().is_connected());
+        if !self.is_away && (is_new || !is_connected) {
+            self.is_away = true;
+            remark(&format!("watch: the connection to {} is lost; reconnecting", conn.servers()));
+        }
+        if is_new && is_connected {
+            *self = Presence { connects, is_away: false };
+            remark("watch: connected again; changes in the meantime may be missing");
+        }
+    }
+}
+
+fn follow(ctx: &mut Context<'_>, conn: &Conn, feed: &Feed, args: &Watch) -> Result<()> {
+    let mut seen = 0;
+    let mut presence = Presence { connects: conn.client().counters().connects, is_away: false };
+    while args.count.is_none_or(|count| seen < count) {
+        ctx.go_on()?;
+        let wait = ctx.left().map_or(SLICE, |left| left.min(SLICE));
+        if wait.is_zero() {
+            return match args.count {
+                None => Ok(()),
+                Some(count) => {
+                    let what = format!("watch {}: {seen} of {count} changes seen", args.path);
+                    Err(Failure::new(exit::TIMEOUT, what))
+                }
+            };
+        }
+        let event = conn.next_of(feed, wait)?;
+        presence.report(conn);
+        let Some(event) = event else { continue };
+        seen += 1;
+        let has_data = matches!(event.kind, event::CREATED | event::DATA_CHANGED);
+        let data = match args.data && has_data {
+            // The znode may have been deleted since.
+            true => conn.get(&event.path, false).ok().map(|(data, _)| data.unwrap_or_default()),
+            false => None,
+        };
+        print_event(ctx, &event, data.as_deref())?;
+        if let Some(command) = &args.exec {
+            let done = std::process::Command::new("/bin/sh")
+                .args(["-c", command])
+                .env("ZKCTL_EVENT", kind_name(event.kind))
+                .env("ZKCTL_PATH", &event.path)
+                .status();
+            if let Err(error) = done {
+                let what = format!("watch --exec {command:?}: {error}");
+                return Err(Failure::new(exit::FAILED, what));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// addWatch
+pub fn add_watch(ctx: &mut Context<'_>, args: &AddWatch) -> Result<()> {
+    let path = ctx.path(&args.path)?;
+    let mode = match args.mode.eq_ignore_ascii_case("PERSISTENT") {
+        true => AddWatchMode::Persistent,
+        false => AddWatchMode::PersistentRecursive,
+    };
+    ctx.conn()?.add_watch(&path, mode)
+}
+
+/// removewatches
+pub fn remove_watches(ctx: &mut Context<'_>, args: &RemoveWatches) -> Result<()> {
+    let path = ctx.path(&args.path)?;
+    let kind = match (args.children, args.data, args.persistent, args.recursive) {
+        (true, ..) => WatcherType::Children,
+        (_, true, ..) => WatcherType::Data,
+        (_, _, true, _) => WatcherType::Persistent,
+        (_, _, _, true) => WatcherType::PersistentRecursive,
+        _ => WatcherType::Any,
+    };
+    ctx.conn()?.remove_watches(&path, kind)
+}

@@ -1,0 +1,158 @@
+//! The address of an admin port: as it is written, and which ones a command uses by default.
+
+use std::path::{Path, PathBuf};
+
+use crate::base::failure::{Failure, Result};
+use crate::ensemble::client_addresses::joined;
+use crate::session::four_letter::host;
+
+/// The default of `admin.serverPort`.
+const PORT: &str = "8080";
+
+/// The socket of `zk-agent.service`, and the client port that this service has by default.
+pub const SERVICE_SOCKET: &str = "/run/zk-agent/admin.sock";
+const SERVICE_CLIENT_PORT: &str = ":2181";
+
+/// Where an admin port listens.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Address {
+    /// A unix socket.
+    Socket(PathBuf),
+    /// A TCP port.
+    Port {
+        /// `host:port`.
+        server: String,
+        /// Whether the connection uses TLS.
+        tls: bool,
+        /// The path that a proxy puts before the server's own; empty, or without `/` at its end.
+        prefix: String,
+    },
+}
+
+impl Address {
+    /// Parses a list that is separated by commas. `tls` applies to addresses without a scheme.
+    pub fn list(text: &str, tls: bool) -> Result<Vec<Address>> {
+        text.split(',').map(|one| Address::parse(one.trim(), tls)).collect()
+    }
+
+    fn parse(text: &str, has_tls: bool) -> Result<Address> {
+        let wrong = |why: &str| {
+            Failure::usage(format!(
+                "admin port {text:?}: {why}; give host:port, http(s)://host:port, or the path of \
+                 the socket"
+            ))
+        };
+        let (rest, tls, usual_port) = match text.split_once("://") {
+            Some(("http", rest)) => (rest, false, "80"),
+            Some(("https", rest)) => (rest, true, "443"),
+            Some(_) => return Err(wrong("unknown scheme")),
+            None if text.contains('/') || text.ends_with(".sock") => {
+                return Ok(Address::Socket(text.into()));
+            }
+            None => (text, has_tls, PORT),
+        };
+        if rest.contains('@') {
+            // The text is not repeated: it holds a password.
+            return Err(Failure::usage("admin port: give the user by --auth, not in the address"));
+        }
+        if !rest.bytes().all(|byte| byte.is_ascii_graphic() && !b"?#".contains(&byte)) {
+            return Err(wrong("it has a character that no address has"));
+        }
+        if tls && !has_tls {
+            return Err(Failure::usage(format!("admin port {text}: https needs --ca or --tls")));
+        }
+        let (server, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let (name, port) = match server.rsplit_once(':') {
+            Some((name, port)) if !server.ends_with(']') => (name, port),
+            _ => (server, usual_port),
+        };
+        if name.is_empty() || name.contains(':') && !name.starts_with('[') {
+            return Err(wrong("no host, or an IPv6 address without brackets"));
+        }
+        if !port.parse::<u16>().is_ok_and(|port| port > 0) {
+            return Err(wrong("the port is not a number from 1 to 65535"));
+        }
+        let prefix = prefix.trim_end_matches('/').to_owned();
+        Ok(Address::Port { server: format!("{name}:{port}"), tls, prefix })
+    }
+
+    /// The default for these client addresses. The service's socket counts only if they name that
+    /// service, so that a command for another server never reaches this host's.
+    pub fn usual(servers: &[String], socket: &Path, tls: bool) -> Vec<Address> {
+        if let [only] = servers
+            && only.ends_with(SERVICE_CLIENT_PORT)
+            && socket.exists()
+            && (host(only) == "localhost" || crate::base::host::is_here(host(only)))
+        {
+            return vec![Address::Socket(socket.to_owned())];
+        }
+        let mut found = Vec::new();
+        for server in servers {
+            let server = joined(host(server), PORT);
+            let address = Address::Port { server, tls, prefix: String::new() };
+            if !found.contains(&address) {
+                found.push(address);
+            }
+        }
+        found
+    }
+}
+
+impl std::fmt::Display for Address {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Address::Socket(path) => path.display().fmt(f),
+            Address::Port { server, prefix, .. } => write!(f, "{server}{prefix}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn port(server: &str, tls: bool, prefix: &str) -> Address {
+        Address::Port { server: server.to_owned(), tls, prefix: prefix.to_owned() }
+    }
+
+    #[test]
+    fn each_form_is_understood() {
+        for (text, wanted) in [
+            ("a:1", port("a:1", true, "")),
+            ("a", port("a:8080", true, "")),
+            ("[::1]", port("[::1]:8080", true, "")),
+            ("http://[::1]:2/", port("[::1]:2", false, "")),
+            ("https://a/zk/1/", port("a:443", true, "/zk/1")),
+            ("./x", Address::Socket("./x".into())),
+            ("admin.sock", Address::Socket("admin.sock".into())),
+        ] {
+            assert_eq!(Address::list(text, true), Ok(vec![wanted]), "{text}");
+        }
+        let two = vec![port("a:1", false, ""), port("b:2", false, "")];
+        assert_eq!(Address::list("a:1, b:2", false), Ok(two));
+    }
+
+    #[test]
+    fn wrong_addresses_are_refused() {
+        for text in ["", "a:", "a:0", ":1", "::1", "a:1,", "ftp://a", "http://a/\r\nb", "https://a"]
+        {
+            assert!(Address::list(text, false).is_err(), "{text}");
+        }
+        assert!(!Address::list("http://a:secret@b", false).unwrap_err().what.contains("secret"));
+    }
+
+    #[test]
+    fn the_socket_is_the_default_only_for_its_own_server() {
+        let there = std::env::temp_dir();
+        let usual = |servers: &[&str], socket: &Path| {
+            let servers: Vec<String> = servers.iter().map(|text| (*text).to_owned()).collect();
+            Address::usual(&servers, socket, false)
+        };
+        let local = [port("localhost:8080", false, "")];
+        assert_eq!(usual(&["localhost:2181"], &there), [Address::Socket(there.clone())]);
+        assert_eq!(usual(&["localhost:2181"], &there.join("no/such.sock")), local);
+        assert_eq!(usual(&["localhost:2182"], &there), local);
+        assert_eq!(usual(&["localhost:2181", "localhost:2182"], &there), local);
+        assert_eq!(usual(&["192.0.2.1:2181"], &there), [port("192.0.2.1:8080", false, "")]);
+    }
+}

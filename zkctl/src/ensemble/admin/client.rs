@@ -1,0 +1,361 @@
+//! Requests to an admin port, each on a new connection, with errors that name cause and remedy.
+//!
+//! A request never outlasts the time limit; for a download or an upload it limits each silence. A
+//! password is sent only by TLS, to a loopback address or on the unix socket. Redirects are not followed.
+
+use std::io::{self, BufReader, ErrorKind, Read, Write};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::sync::Once;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use zkclient::security::Security;
+
+use super::address::{Address, SERVICE_SOCKET};
+use super::http::{self, Response};
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::servers::{limit, servers};
+use crate::ensemble::survey::in_parallel;
+use crate::output::printer::printable;
+use crate::session::context::Context;
+use crate::session::{four_letter, secure};
+
+/// The variable with the default of `--admin`.
+const VARIABLE: &str = "ZKCTL_ADMIN";
+
+/// Most characters of a server's error that are shown.
+const ERROR_CHARS_MAX: usize = 500;
+
+/// The client of one admin port.
+#[derive(Clone)]
+pub struct Client {
+    /// Where it listens.
+    pub address: Address,
+    /// `user:password` of `--auth`, without control characters.
+    digest: Option<Vec<u8>>,
+    limit: Duration,
+}
+
+/// The head of a request.
+#[derive(Clone)]
+struct Request {
+    method: &'static str,
+    path: String,
+    logs_in: bool,
+    body_bytes: u64,
+}
+
+/// A connection of any kind.
+trait Link: Read + Write {}
+
+impl<T: Read + Write> Link for T {}
+
+impl Client {
+    /// A client for each admin port of the command; `all` as in [`servers`].
+    pub fn each(ctx: &mut Context<'_>, all: bool) -> Result<Vec<Client>> {
+        let tls = secure::security().has_tls();
+        let variable = || ctx.usual_admin.clone().filter(|text| !text.trim().is_empty());
+        let addresses = match ctx.admin.clone().or_else(variable) {
+            Some(_) if all => {
+                let what = format!(
+                    "--all: name each member in --admin, the context or {VARIABLE} instead"
+                );
+                return Err(Failure::usage(what));
+            }
+            Some(text) => Address::list(&text, tls)?,
+            None => Address::usual(&servers(ctx, all)?, Path::new(SERVICE_SOCKET), tls),
+        };
+        let digest = ctx.target.auth.iter().find(|(scheme, _)| scheme == "digest");
+        let digest = digest.map(|(_, proof)| proof.clone());
+        if digest.iter().flatten().any(u8::is_ascii_control) {
+            return Err(Failure::usage("--auth: HTTP cannot carry control characters"));
+        }
+        let limit = limit(ctx).max(Duration::from_millis(1));
+        let client = |address| Client { address, digest: digest.clone(), limit };
+        Ok(addresses.into_iter().map(client).collect())
+    }
+
+    /// The client of a unix socket.
+    pub fn of_socket(path: &Path, limit: Duration) -> Client {
+        Client { address: Address::Socket(path.to_owned()), digest: None, limit }.with_limit(limit)
+    }
+
+    /// The response to a GET, whatever its status.
+    pub fn get(&self, path: &str) -> Result<Response> {
+        self.send(Request { method: "GET", path: path.to_owned(), logs_in: true, body_bytes: 0 })
+    }
+
+    /// The response to a GET without a login, whatever its status.
+    pub fn probe(&self, path: &str) -> Result<Response> {
+        self.send(Request { method: "GET", path: path.to_owned(), logs_in: false, body_bytes: 0 })
+    }
+
+    /// The body of a successful response.
+    pub fn text(&self, method: &'static str, path: &str) -> Result<String> {
+        let request = Request { method, path: path.to_owned(), logs_in: true, body_bytes: 0 };
+        let response = self.send(request)?;
+        match response.status {
+            200 => Ok(response.body),
+            _ => Err(self.refused(path, &response)),
+        }
+    }
+
+    /// The JSON object of a successful response.
+    pub fn json(&self, method: &'static str, path: &str) -> Result<Value> {
+        self.object(path, &self.text(method, path)?)
+    }
+
+    fn object(&self, path: &str, body: &str) -> Result<Value> {
+        let value = serde_json::from_str(body).ok();
+        value.filter(Value::is_object).ok_or_else(|| self.unexpected(path))
+    }
+
+    /// The same client with another time limit.
+    pub fn with_limit(self, limit: Duration) -> Client {
+        Client { limit: limit.max(Duration::from_millis(1)), ..self }
+    }
+
+    /// Copies the body of a successful response to `to`. Returns its header `last_zxid`.
+    pub fn download(&self, path: &str, to: &mut dyn Write) -> Result<Option<String>> {
+        let request = Request { method: "GET", path: path.into(), logs_in: true, body_bytes: 0 };
+        let done = self.start(&request).and_then(|link| {
+            let mut from = BufReader::new(link);
+            let head = http::head(&mut from)?;
+            match head.status {
+                200 => head.copy_body(&mut from, to, u64::MAX).map(|()| Ok(head.last_zxid)),
+                _ => head.response(&mut from).map(|refusal| Err(self.refused(path, &refusal))),
+            }
+        });
+        done.map_err(|error| self.unreached(&error))?
+    }
+
+    /// Posts `body_bytes` of `body`, unless the server refuses them first. Returns its JSON object.
+    pub fn upload(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<Value> {
+        match self.post(path, body, body_bytes)? {
+            Response { status: 200, body } => self.object(path, &body),
+            refusal => Err(self.refused(path, &refusal)),
+        }
+    }
+
+    /// Like [`Self::upload`], but returns the response, whatever its status.
+    pub fn post(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<Response> {
+        let request = Request { method: "POST", path: path.into(), logs_in: true, body_bytes };
+        let response = self.start(&request).and_then(|link| {
+            let mut from = BufReader::new(link);
+            let head = http::head(&mut from)?;
+            if head.status != 100 {
+                return head.response(&mut from);
+            }
+            io::copy(&mut body.take(body_bytes), from.get_mut())?;
+            from.get_mut().flush()?;
+            http::read(&mut from)
+        });
+        response.map_err(|error| self.unreached(&error))
+    }
+
+    /// The failure for an answer that zk-agent does not give.
+    pub fn unexpected(&self, path: &str) -> Failure {
+        let why = format!("the answer to {path} is not zk-agent's; check the address of --admin");
+        self.failure(exit::FAILED, &why)
+    }
+
+    /// The failure for a status other than 200.
+    pub fn refused(&self, path: &str, response: &Response) -> Failure {
+        let body: Value = serde_json::from_str(&response.body).unwrap_or_default();
+        let status = response.status;
+        let why = match body["error"].as_str() {
+            Some(error) => error.chars().take(ERROR_CHARS_MAX).collect(),
+            None => format!("status {status}"),
+        };
+        let (code, remedy) = match status {
+            401 | 403 => (exit::NO_AUTH, "; use --auth, --cert, or the server's unix socket"),
+            404 => (exit::FAILED, "; only zk-agent has this, on its admin port"),
+            _ => (exit::FAILED, ""),
+        };
+        let path = path.split('?').next().unwrap_or(path);
+        self.failure(code, &format!("{path}: {why}{remedy}"))
+    }
+
+    fn failure(&self, code: u8, why: &str) -> Failure {
+        Failure::new(code, printable(&format!("admin port {}: {why}", self.address)))
+    }
+
+    /// A thread does the work, because sockets have no time limit for resolving a name, for
+    /// connecting to a unix socket, or for a whole handshake.
+    fn send(&self, request: Request) -> Result<Response> {
+        let (done, result) = std::sync::mpsc::channel();
+        let client = self.clone();
+        // The receiver is gone after the time limit.
+        let work = move || drop(done.send(client.exchange(&request)));
+        let limit = self.limit;
+        let response = crate::base::interrupt::aside(move || {
+            std::thread::Builder::new().spawn(work)?;
+            result.recv_timeout(limit).unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
+        })?;
+        response.map_err(|error| self.unreached(&error))
+    }
+
+    fn exchange(&self, request: &Request) -> io::Result<Response> {
+        let deadline = Instant::now() + self.limit;
+        http::read(&mut BufReader::new(Until(self.start(request)?, deadline)))
+    }
+
+    /// Connects, and sends the head of a request.
+    fn start(&self, request: &Request) -> io::Result<Box<dyn Link>> {
+        let (head, mut link): (_, Box<dyn Link>) = match &self.address {
+            Address::Socket(path) => {
+                let stream = UnixStream::connect(path)?;
+                stream.set_read_timeout(Some(self.limit))?;
+                stream.set_write_timeout(Some(self.limit))?;
+                (self.encode(request, "localhost", "", true), Box::new(stream))
+            }
+            Address::Port { server, tls, prefix } => {
+                let security = if *tls { secure::security() } else { Security::default() };
+                let stream = four_letter::open(server, &security, self.limit)?;
+                let is_local = stream.socket.peer_addr()?.ip().to_canonical().is_loopback();
+                (self.encode(request, server, prefix, *tls || is_local), Box::new(stream))
+            }
+        };
+        link.write_all(&head).and_then(|()| link.flush()).map(|()| link)
+    }
+
+    fn encode(&self, request: &Request, host: &str, prefix: &str, is_private: bool) -> Vec<u8> {
+        static REMARK: Once = Once::new();
+        let Request { method, path, logs_in, body_bytes } = request;
+        let mut head = format!(
+            "{method} {prefix}{path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\
+             X-Requested-With: zkctl\r\n"
+        )
+        .into_bytes();
+        if *method == "POST" {
+            head.extend(format!("Content-Length: {body_bytes}\r\n").bytes());
+        }
+        if *body_bytes > 0 {
+            head.extend(b"Content-Type: application/octet-stream\r\nExpect: 100-continue\r\n");
+        }
+        match &self.digest {
+            _ if !logs_in => {}
+            Some(digest) if is_private => {
+                head.extend([b"Authorization: digest ", &digest[..], b"\r\n"].concat());
+            }
+            withheld => {
+                if withheld.is_some() {
+                    REMARK.call_once(|| {
+                        eprintln!("zkctl: the password of --auth is not sent to {host} without TLS")
+                    });
+                }
+                head.extend_from_slice(b"Authorization: ip\r\n");
+            }
+        }
+        head.extend_from_slice(b"\r\n");
+        head
+    }
+
+    fn unreached(&self, error: &io::Error) -> Failure {
+        let (code, remedy) = match (error.kind(), &self.address) {
+            (ErrorKind::WouldBlock | ErrorKind::TimedOut, _) => {
+                let ms = self.limit.as_millis();
+                let why = format!("no answer within {ms} ms; check the server, or raise --timeout");
+                return self.failure(exit::TIMEOUT, &why);
+            }
+            (ErrorKind::PermissionDenied, Address::Socket(_)) => {
+                (exit::NO_AUTH, "run zkctl as root or as the server's user")
+            }
+            (_, Address::Socket(_)) => {
+                (exit::NOT_REACHED, "check that the server runs, and its agent.adminSocket")
+            }
+            (ErrorKind::ConnectionRefused, _) => (
+                exit::NOT_REACHED,
+                "set admin.enableServer=true in zoo.cfg (for other hosts also \
+                 admin.serverAddress), or name the port or socket with --admin",
+            ),
+            (_, Address::Port { tls: true, .. }) => {
+                (exit::NOT_REACHED, "for an admin port without TLS give --admin http://HOST:PORT")
+            }
+            (_, Address::Port { tls: false, .. }) => {
+                (exit::NOT_REACHED, "check the address of --admin; a port with TLS needs --ca")
+            }
+        };
+        self.failure(code, &format!("{error}; {remedy}"))
+    }
+}
+
+/// A stream that fails after a deadline, so that a slow sender keeps no thread alive.
+struct Until<S>(S, Instant);
+
+impl<S: Read> Read for Until<S> {
+    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
+        if Instant::now() < self.1 { self.0.read(to) } else { Err(ErrorKind::TimedOut.into()) }
+    }
+}
+
+/// The rows of the servers that answered.
+pub struct Rows {
+    /// Each begins with the server's address. No text in them has control characters.
+    pub rows: Vec<Vec<Value>>,
+    /// One for each other server.
+    pub failures: Vec<Failure>,
+    /// For standard error.
+    pub remarks: Vec<String>,
+}
+
+impl Rows {
+    /// Asks all servers.
+    pub fn of(clients: &[Client], ask: impl Fn(&Client) -> Result<Vec<Vec<Value>>> + Sync) -> Rows {
+        let mut all = Rows { rows: Vec::new(), failures: Vec::new(), remarks: Vec::new() };
+        for (client, answer) in clients.iter().zip(in_parallel(clients, ask)) {
+            let server = Value::from(client.address.to_string());
+            let whole = |row: Vec<Value>| [server.clone()].into_iter().chain(row).map(cleaned);
+            match answer {
+                Ok(rows) => all.rows.extend(rows.into_iter().map(|row| whole(row).collect())),
+                Err(failure) => all.failures.push(failure),
+            }
+        }
+        all
+    }
+
+    /// Prints the rows, unless all of the servers failed. Returns the last failure, and prints the
+    /// others.
+    pub fn print(mut self, ctx: &mut Context<'_>, columns: &[&str]) -> Result<()> {
+        self.remarks.iter().for_each(|text| crate::output::printer::remark(text));
+        if !self.rows.is_empty() || self.failures.is_empty() {
+            ctx.printer.rows(columns, self.rows)?;
+            ctx.printer.flush()?;
+        }
+        let last = self.failures.pop();
+        self.failures.iter().for_each(|failure| crate::output::printer::complain(&failure.what));
+        last.map_or(Ok(()), Err)
+    }
+}
+
+/// The depth is bounded by the parser of JSON.
+fn cleaned(value: Value) -> Value {
+    match value {
+        Value::String(text) => printable(&text).into(),
+        Value::Array(list) => list.into_iter().map(cleaned).collect(),
+        Value::Object(fields) => {
+            fields.into_iter().map(|(name, value)| (printable(&name), cleaned(value))).collect()
+        }
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_goes_only_over_a_private_connection() {
+        let address = Address::Socket("unused".into());
+        let client = Client { address, digest: Some(b"a:pw".to_vec()), limit: Duration::ZERO };
+        let head = |logs_in, is_private| {
+            let request = Request { method: "GET", path: "/x".to_owned(), logs_in, body_bytes: 0 };
+            String::from_utf8(client.encode(&request, "h:1", "/zk", is_private)).unwrap()
+        };
+        assert!(head(true, true).starts_with("GET /zk/x HTTP/1.1\r\nHost: h:1\r\n"));
+        assert!(head(true, true).ends_with("\r\nAuthorization: digest a:pw\r\n\r\n"));
+        assert!(head(true, false).ends_with("zkctl\r\nAuthorization: ip\r\n\r\n"));
+        assert!(!head(false, true).contains("Authorization"));
+    }
+}

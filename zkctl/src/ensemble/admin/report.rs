@@ -1,0 +1,214 @@
+//! `/api/ensemble`: what a server knows of its ensemble, and the orders that change it.
+//!
+//! The local socket needs neither a certificate nor a login. It is used only where the command
+//! means its server, so that a command for another server never reaches this host's.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, ToSocketAddrs};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use zk_wire::ensemble::Ensemble;
+
+use super::address::{Address, SERVICE_SOCKET};
+use super::client::Client;
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::{host, zoo_cfg};
+use crate::ensemble::servers::limit;
+use crate::output::printer::{printable, remark};
+use crate::session::conn::{SERVERS, addresses};
+use crate::session::context::Context;
+use crate::session::four_letter::{fields, hex};
+
+const PATH: &str = "/api/ensemble";
+
+/// Pause before an order is repeated.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// An order that takes longer than an election says why.
+const QUIET: Duration = Duration::from_secs(3);
+
+/// A server's view of its ensemble.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// The server's id.
+    pub id: i64,
+    pub serves: bool,
+    pub leader: Option<i64>,
+    pub zxid: i64,
+    /// The list in force; `None` on a standalone server.
+    pub list: Option<Ensemble>,
+    /// Another list is proposed.
+    pub is_changing: bool,
+    /// The servers that the leader knows to be up to date; `None` without a leader that reports it.
+    pub synced: Option<BTreeSet<i64>>,
+    /// Why the server's data cannot be trusted.
+    pub trouble: Option<String>,
+    pub warnings: Vec<String>,
+}
+
+impl Report {
+    fn parse(body: &str) -> Option<Report> {
+        let said: Value = serde_json::from_str(body).ok()?;
+        let items = |name: &str| said[name].as_array().into_iter().flatten();
+        let lines = items("members").map(|member| &member["line"]).chain(items("groups"));
+        let lines: Vec<&str> = lines.filter_map(Value::as_str).collect();
+        let list = match said["standalone"].as_bool()? {
+            true => None,
+            false => {
+                let version = hex(said["version"].as_str()?)?;
+                Some(Ensemble { version, ..zoo_cfg::parse_members(&lines.join("\n")).ok()?? })
+            }
+        };
+        Some(Report {
+            id: said["id"].as_i64()?,
+            serves: said["serving"].as_bool()?,
+            leader: said["leader"].as_i64(),
+            zxid: hex(said["zxid"].as_str()?)?,
+            list,
+            is_changing: said["changing"] == true,
+            synced: said["synced"]
+                .as_array()
+                .map(|ids| ids.iter().filter_map(Value::as_i64).collect()),
+            trouble: said["trouble"].as_str().map(printable),
+            warnings: items("warnings").filter_map(Value::as_str).map(printable).collect(),
+        })
+    }
+
+    /// The mode that a server has if it serves.
+    pub fn mode_of(&self, id: i64) -> &'static str {
+        match &self.list {
+            None => "standalone",
+            Some(_) if self.leader == Some(id) => "leader",
+            Some(list) if list.servers.get(&id).is_some_and(|it| it.observer) => "observer",
+            Some(_) => "follower",
+        }
+    }
+}
+
+impl Client {
+    /// The admin port of the one server that the command means: that of `--admin`, or else the
+    /// local socket if it answers.
+    pub fn local(ctx: &mut Context<'_>) -> Result<Option<Client>> {
+        if ctx.admin.is_some() {
+            return Ok(<[Client; 1]>::try_from(Client::each(ctx, false)?).ok().map(|[it]| it));
+        }
+        let named = addresses(&ctx.target.servers)?;
+        let ([server], Some(client)) = (&named[..], Client::of_host(ctx)) else { return Ok(None) };
+        let Ok(settings) = client.settings() else { return Ok(None) };
+        Ok((server == SERVERS || listens_at(&settings, server)).then_some(client))
+    }
+
+    /// The server's effective settings, without passwords.
+    pub fn settings(&self) -> Result<String> {
+        Ok(self.json("GET", "/api/settings")?["settings"].as_str().unwrap_or_default().to_owned())
+    }
+
+    /// The socket of `--admin`, of the context, of `ZKCTL_ADMIN` or of the service, whatever `-s` is.
+    pub fn of_host(ctx: &Context<'_>) -> Option<Client> {
+        let named = ctx.admin.as_ref().or(ctx.usual_admin.as_ref());
+        let Some(named) = named.filter(|text| !text.trim().is_empty()) else {
+            return Some(Client::of_socket(Path::new(SERVICE_SOCKET), limit(ctx)));
+        };
+        match &Address::list(named, false).ok()?[..] {
+            [Address::Socket(path)] => Some(Client::of_socket(path, limit(ctx))),
+            _ => None,
+        }
+    }
+
+    /// Whether this is the socket of `zk-agent.service`.
+    pub fn is_of_service(&self) -> bool {
+        self.address == Address::Socket(SERVICE_SOCKET.into())
+    }
+
+    /// `None` from a server that lacks this part of the API.
+    pub fn report(&self) -> Result<Option<Report>> {
+        let response = self.get(PATH)?;
+        match response.status {
+            200 => Report::parse(&response.body).map(Some).ok_or_else(|| self.unexpected(PATH)),
+            404 => Ok(None),
+            _ => Err(self.refused(PATH, &response)),
+        }
+    }
+
+    /// The highest id in the server's file and in its report.
+    pub fn id_max(&self, report: &Report) -> Result<i64> {
+        let keys = fields(&self.settings()?).into_keys();
+        let of_file = keys.filter_map(|key| key.strip_prefix("server.")?.parse().ok());
+        let listed = report.list.iter().flat_map(|list| list.servers.keys());
+        Ok(listed.chain(report.synced.iter().flatten()).copied().chain(of_file).max().unwrap_or(0))
+    }
+
+    /// Puts a list in force, unless another has replaced the one with its version.
+    pub fn set_members(&self, list: &Ensemble, limit: Duration) -> Result<Report> {
+        let text = list.to_string();
+        let lines = text.rsplit_once("version=").map_or(&*text, |(lines, _)| lines);
+        self.order(&format!("{PATH}/members?version={:#x}", list.version), lines, limit)
+    }
+
+    /// Has the leader hand over to a member.
+    pub fn set_leader(&self, id: i64, limit: Duration) -> Result<Report> {
+        self.order(&format!("{PATH}/leader?id={id}"), "", limit)
+    }
+
+    /// Repeats an order while its outcome is unknown, as during an election.
+    fn order(&self, path: &str, body: &str, limit: Duration) -> Result<Report> {
+        let (began, client) = (Instant::now(), self.clone().with_limit(limit));
+        let mut is_told = false;
+        loop {
+            let response = client.post(path, body.as_bytes(), body.len() as u64)?;
+            let failure = self.refused(path, &response);
+            match response.status {
+                200 => return Report::parse(&response.body).ok_or_else(|| self.unexpected(path)),
+                503 if began.elapsed() < limit => {
+                    if began.elapsed() > QUIET && !std::mem::replace(&mut is_told, true) {
+                        remark(&format!("trying for {} s: {failure}", limit.as_secs()));
+                    }
+                    std::thread::sleep(PAUSE);
+                }
+                503 => return Err(Failure { exit: exit::TIMEOUT, ..failure }),
+                409 => return Err(Failure { exit: exit::NO, ..failure }),
+                _ => return Err(failure),
+            }
+        }
+    }
+}
+
+/// The report of [`Client::local`]; `None` if the command has to use the client port.
+pub fn local_report(ctx: &mut Context<'_>) -> Result<Option<(Client, Report)>> {
+    let Some(client) = Client::local(ctx)? else { return Ok(None) };
+    Ok(client.report()?.map(|report| (client, report)))
+}
+
+/// Whether `server` is a client port of this host's server with these effective settings.
+fn listens_at(settings: &str, server: &str) -> bool {
+    let settings = fields(settings);
+    let resolved = |place: &str| place.to_socket_addrs().into_iter().flatten();
+    let is_here = |ip: IpAddr| ip.is_loopback() || host::is_here(&ip.to_string());
+    resolved(server).any(|asked| {
+        ["clientPort", "secureClientPort"].iter().any(|key| {
+            let host = settings.get(&format!("{key}Address")).or(settings.get("clientPortAddress"));
+            let (Some(host), Some(port)) = (host, settings.get(*key)) else { return false };
+            resolved(&crate::ensemble::client_addresses::joined(host, port)).any(|own| {
+                let is_any = own.ip().is_unspecified() && is_here(asked.ip());
+                own.port() == asked.port() && (is_any || own.ip() == asked.ip())
+            })
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_socket_counts_only_for_the_ports_of_its_server() {
+        let settings = "clientPortAddress=127.0.0.2\nclientPort=1\n\
+                        secureClientPortAddress=::\nsecureClientPort=2\n";
+        assert!(listens_at(settings, "127.0.0.2:1") && listens_at(settings, "127.0.0.1:2"));
+        for other in ["127.0.0.3:1", "127.0.0.2:3", "203.0.113.1:2"] {
+            assert!(!listens_at(settings, other), "{other}");
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! The client addresses of an ensemble's members: the plain ones, or those for TLS if zkctl uses
+//! it.
+//!
+//! A member's line names its plain port, but rarely a TLS port, which servers before 3.10 refuse.
+//! If the line names no port, the port of `-s` is used.
+
+use zk_wire::ensemble::{HostPort, Server};
+
+use crate::session::four_letter::host;
+use crate::session::secure;
+
+/// The default client port.
+const PORT: &str = "2181";
+
+/// Finds the address of a member from its line and the command line.
+#[derive(Clone, Debug)]
+pub struct ClientAddresses {
+    /// Whether zkctl uses TLS.
+    tls: bool,
+    /// The servers of `-s`, as `host:port`.
+    named: Vec<String>,
+}
+
+/// `host:port`, with an IPv6 address in brackets.
+pub fn joined(host: &str, port: &str) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+/// The host for clients. A wildcard address is replaced by the host of the quorum port.
+fn host_of<'a>(server: &'a Server, place: Option<&'a HostPort>) -> &'a str {
+    let place = place.map(|place| place.host.as_str());
+    let everywhere = |host: &&str| ["0.0.0.0", "::", "0:0:0:0:0:0:0:0", ""].contains(host);
+    place.filter(|host| !everywhere(host)).unwrap_or(&server.addresses[0].host)
+}
+
+/// The plain client address in a server's line, if any.
+pub fn plain(server: &Server) -> Option<String> {
+    let place = server.client.as_ref()?;
+    Some(joined(host_of(server, Some(place)), &place.port.to_string()))
+}
+
+impl ClientAddresses {
+    /// `named` are the servers of `-s`.
+    pub fn new(named: &[String]) -> ClientAddresses {
+        ClientAddresses { tls: secure::security().has_tls(), named: named.to_vec() }
+    }
+
+    /// The same for connections that use TLS, or not, whatever the command line has.
+    pub fn with_tls(self, tls: bool) -> ClientAddresses {
+        ClientAddresses { tls, ..self }
+    }
+
+    /// Whether a member's line names no port, so that [`Self::of`] guesses it.
+    pub fn guesses(&self, server: &Server) -> bool {
+        if self.tls { server.secure_client.is_none() } else { server.client.is_none() }
+    }
+
+    /// A member's address, with the port of `-s` if its line names none.
+    pub fn of(&self, server: &Server) -> String {
+        let listed = if self.tls { &server.secure_client } else { &server.client };
+        match listed {
+            Some(place) => joined(host_of(server, Some(place)), &place.port.to_string()),
+            None => {
+                let found = host_of(server, server.client.as_ref());
+                joined(found, self.port(found))
+            }
+        }
+    }
+
+    /// The port that `-s` has for a host, or else for its first server.
+    fn port(&self, of: &str) -> &str {
+        let same = self.named.iter().find(|named| host(named).eq_ignore_ascii_case(of));
+        let named = same.or(self.named.first()).and_then(|named| named.rsplit_once(':'));
+        named.map_or(PORT, |(_, port)| port)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::ensemble::Rules;
+
+    use super::*;
+
+    fn of(tls: bool, named: &[&str], line: &str) -> String {
+        let rules = Rules { standalone: true, several_addresses: true, secure_clients: true };
+        let named = named.iter().map(|text| (*text).to_owned()).collect();
+        ClientAddresses { tls, named }.of(&Server::parse(line, &rules).unwrap())
+    }
+
+    #[test]
+    fn a_line_names_the_port_or_the_call_does() {
+        for (line, plain, tls) in [
+            ("a:1:2;2181", "a:2181", "a:99"),
+            ("a:1:2;0.0.0.0:2181", "a:2181", "a:99"),
+            ("a:1:2;10.0.0.1:2181", "10.0.0.1:2181", "10.0.0.1:99"),
+            ("a:1:2;2181;2281", "a:2181", "a:2281"),
+            ("a:1:2;;b:2281", "a:99", "b:2281"),
+            ("a:1:2", "a:99", "a:99"),
+            ("B:1:2;[::]:5", "B:5", "B:77"),
+            ("[fe80::1]:1:2", "[fe80:0:0:0:0:0:0:1]:99", "[fe80:0:0:0:0:0:0:1]:99"),
+        ] {
+            let named = ["c:99", "b:77"];
+            assert_eq!(
+                (&*of(false, &named, line), &*of(true, &named, line)),
+                (plain, tls),
+                "{line}"
+            );
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! What the commands on servers share: where the members are, and in which state.
+
+pub mod client_addresses;
+pub mod survey;
+pub mod quorum;
+pub mod servers;
+pub mod admin;
+pub mod stores;
+pub mod states;

@@ -1,0 +1,72 @@
+//! The state of each member, from its own answer and from the leader's report.
+
+use serde_json::{Value, json};
+use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::properties::Document;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::admin::{Client, Report};
+use crate::ensemble::client_addresses::{joined, plain};
+use crate::ensemble::stores;
+use crate::ensemble::survey::{Seen, Status, Survey, UNHEALTHY};
+use crate::session::conn::SERVERS;
+use crate::session::context::Context;
+
+/// The state of a member that the leader does not report as up to date.
+pub const NOT_SYNCED: &str = "is not in sync with the leader";
+
+/// The servers of `-s`. Without that option the socket may have answered, whatever the client port is.
+pub fn named<'a>(ctx: &'a Context<'_>) -> &'a str {
+    if ctx.target.servers == SERVERS { "this host's server" } else { &ctx.target.servers }
+}
+
+/// The failure of a command for ensembles on a standalone server.
+pub fn standalone(ctx: &Context<'_>) -> Failure {
+    let servers = named(ctx);
+    let remedy = "set up an ensemble with cluster init, or name a member with -s";
+    Failure::new(exit::NO, format!("{servers} is standalone; {remedy}"))
+}
+
+/// Asks the members, and corrects their answers by what the leader knows: a client port may be
+/// closed to this command, and a member may not have noticed that it is cut off.
+pub fn states(survey: &Survey, list: &Ensemble, report: Option<&Report>) -> Vec<Seen> {
+    let mut members = survey.members(list);
+    let Some(report) = report else { return members };
+    for Seen { id, status, address, .. } in &mut members {
+        let is_own = *id == report.id;
+        let is_synced = report.synced.as_ref().map(|ids| ids.contains(id));
+        *status = match (&*status, is_synced.or(is_own.then_some(report.serves)), &report.trouble) {
+            (.., Some(trouble)) if is_own => Status::Not(format!("{UNHEALTHY}{trouble}")),
+            (Status::Silent(_), Some(true), _) => {
+                *address = plain(&list.servers[id]);
+                let mode = report.mode_of(*id).to_owned();
+                Status::Serves { mode, zxid: report.zxid, said: Default::default() }
+            }
+            (Status::Silent(_), ..) if is_own => Status::Not("does not serve".to_owned()),
+            (Status::Serves { .. }, Some(false), _) => Status::Not(NOT_SYNCED.to_owned()),
+            _ => continue,
+        };
+    }
+    members
+}
+
+/// The way to the members. If this host's server has no plain port and the command has no certificate, they
+/// are asked with the server's own, provided that it can be read without a password of the settings.
+pub fn survey(ctx: &Context<'_>, own: Option<&(Client, Report)>) -> Result<Survey> {
+    let as_member = || {
+        let (client, report) = own.filter(|_| ctx.target.tls.is_none())?;
+        // The list may name a plain port that the server has closed.
+        let settings = Document::parse(client.settings().ok()?.as_bytes()).ok()?;
+        let port = settings
+            .value("secureClientPort")
+            .filter(|_| settings.value("clientPort").is_none())?;
+        let host = &report.list.as_ref()?.servers.values().next()?.addresses[0].host;
+        let survey = Survey::new(ctx).ok()?.with_tls(stores::as_client(&settings).ok()??).ok()?;
+        Some(survey.near(&[joined(host, port)]))
+    };
+    as_member().map_or_else(|| Survey::new(ctx), Ok)
+}
+
+pub fn role(server: &Server) -> Value {
+    json!(if server.observer { "observer" } else { "participant" })
+}

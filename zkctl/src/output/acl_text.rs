@@ -1,0 +1,123 @@
+//! ACLs as text: `scheme:id:perms`, separated by commas, as in zkCli.sh.
+
+use serde_json::{Value, json};
+use zk_wire::Acl;
+use zk_wire::perms::{LETTERS, letters};
+
+use crate::base::failure::{Failure, Result};
+use crate::output::encoding::from_base64;
+
+/// Letters as permissions.
+fn bits(text: &str) -> Result<i32> {
+    let mut perms = 0;
+    for c in text.chars() {
+        let Some((_, bit)) = LETTERS.iter().find(|(letter, _)| *letter == c) else {
+            let what = format!("unknown permission {c:?} in {text:?}; use c, d, r, w and a");
+            return Err(Failure::usage(what));
+        };
+        perms |= bit;
+    }
+    Ok(perms)
+}
+
+/// Splits an entry into scheme, id and permissions. The id may contain colons.
+pub fn split(entry: &str) -> Option<(&str, &str, &str)> {
+    let (scheme, rest) = entry.split_once(':')?;
+    let (id, perms) = rest.rsplit_once(':')?;
+    Some((scheme, id, perms))
+}
+
+/// What a server shows instead of a digest to a session that may not change the ACL.
+const HIDDEN: &str = "x";
+
+/// The user and the digest of an entry of the scheme `digest`.
+fn digest(entry: &Acl) -> Option<(&str, &str)> {
+    entry.id.id().split_once(':').filter(|_| entry.id.scheme() == "digest")
+}
+
+/// Whether the server has hidden a digest of this list.
+pub fn has_hidden(list: &[Acl]) -> bool {
+    list.iter().filter_map(digest).any(|(_, digest)| digest == HIDDEN)
+}
+
+/// Reads a list that a person has typed. A password in the place of its digest is refused: the
+/// server would take it, and nobody would match it.
+pub fn parse(text: &str) -> Result<Vec<Acl>> {
+    /// The size of the shortest hash, MD5.
+    const DIGEST_BYTES_MIN: usize = 16;
+    let list = entries(text)?;
+    let is_digest = |text| from_base64(text).is_ok_and(|hash| hash.len() >= DIGEST_BYTES_MIN);
+    let mut digests = list.iter().filter_map(digest);
+    match digests.find(|(_, digest)| *digest != HIDDEN && !is_digest(digest)) {
+        None => Ok(list),
+        Some((user, _)) => Err(Failure::usage(format!(
+            "acl digest:{user}: this needs the password's hash, not the password; give --auth \
+             digest:{user}:PASSWORD and the ACL auth::cdrwa, and the server fills it in"
+        ))),
+    }
+}
+
+fn entries(text: &str) -> Result<Vec<Acl>> {
+    // The name of a certificate has commas: x509:CN=ann,O=corp:r is one entry.
+    let (mut list, mut start, mut end) = (Vec::new(), 0, 0);
+    for part in text.split(',') {
+        end += part.len() + 1;
+        let whole = &text[start..end - 1];
+        if split(whole).is_none() && whole.starts_with("x509:") && end <= text.len() {
+            continue;
+        }
+        let Some((scheme, id, perms)) = split(whole) else {
+            let what = format!("acl {whole:?} is not scheme:id:perms, such as world:anyone:r");
+            return Err(Failure::usage(what));
+        };
+        list.push(Acl::new(bits(perms)?, scheme, id));
+        start = end;
+    }
+    Ok(list)
+}
+
+/// One entry as text.
+pub fn entry(acl: &Acl) -> String {
+    format!("{}:{}:{}", acl.id.scheme(), acl.id.id(), letters(acl.perms))
+}
+
+/// A list as JSON: an array of entries.
+pub fn to_json(list: &[Acl]) -> Value {
+    list.iter().map(|acl| json!(entry(acl))).collect()
+}
+
+/// Parses the array that [`to_json`] writes.
+pub fn from_json(value: &Value) -> Result<Vec<Acl>> {
+    let wrong = || Failure::usage(format!("acl {value}: not an array of scheme:id:perms"));
+    let mut list = Vec::new();
+    for item in value.as_array().ok_or_else(wrong)? {
+        list.extend(entries(item.as_str().ok_or_else(wrong)?)?);
+    }
+    Ok(list)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_are_read_and_written() {
+        let list = entries("world:anyone:r,digest:ann:abc=:cdrwa,ip:::1:r").unwrap();
+        assert_eq!(list.len(), 3);
+        assert_eq!(entry(&list[1]), "digest:ann:abc=:cdrwa");
+        assert_eq!((list[2].id.id(), list[2].perms), ("::1", zk_wire::perms::READ));
+        assert_eq!(from_json(&to_json(&list)).unwrap(), list);
+        let list = parse("x509:CN=ann,OU=a,O=b:rw,world:anyone:r").unwrap();
+        assert_eq!((list.len(), list[0].id.id()), (2, "CN=ann,OU=a,O=b"));
+        assert_eq!(from_json(&to_json(&list)).unwrap(), list);
+    }
+
+    #[test]
+    fn wrong_lists_are_named() {
+        for text in ["", "world:anyone", "world:anyone:x", "a:b:r,,", "digest:a:secret:r"] {
+            assert!(parse(text).is_err(), "{text:?}");
+        }
+        assert!(from_json(&json!("world:anyone:r")).is_err());
+        assert!(from_json(&json!([5])).is_err());
+    }
+}

@@ -1,0 +1,388 @@
+//! Answers as a table, as JSON and as plain lines.
+//!
+//! Commands supply fields and rows, and only this module formats them. Plain is for scripts:
+//! tab-separated fields, no headings. JSON is one value, or one per line for a stream.
+//! On a terminal, the only control sequences are this module's colours.
+
+use std::io::{IsTerminal, Write};
+
+use serde_json::{Map, Value, json};
+use zk_wire::Stat;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::interrupt;
+use crate::output::style::{Tone, has_colours, padded, width};
+
+/// After this many bytes of one answer on a terminal, an interrupt ends the printing.
+const BURST_BYTES: usize = 16 << 10;
+
+/// The output format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Output {
+    /// Aligned columns with headings, for people.
+    Table,
+    /// JSON; for watch and export one object per line.
+    Json,
+    /// Tab-separated fields, one record per line, for scripts.
+    Plain,
+}
+
+/// Prints answers in one format.
+pub struct Printer<'a> {
+    /// The format.
+    pub output: Output,
+    out: &'a mut dyn Write,
+    is_terminal: bool,
+    colours: bool,
+}
+
+impl<'a> Printer<'a> {
+    /// Prints to `out`, which is not a terminal.
+    pub fn new(output: Output, out: &'a mut dyn Write) -> Printer<'a> {
+        Printer { output, out, is_terminal: false, colours: false }
+    }
+
+    /// Prints to `out`, which leads to standard output.
+    pub fn of_stdout(output: Output, out: &'a mut dyn Write) -> Printer<'a> {
+        let stdout = std::io::stdout();
+        let (is_terminal, colours) = (stdout.is_terminal(), has_colours(&stdout));
+        Printer { is_terminal, colours, ..Printer::new(output, out) }
+    }
+
+    /// True for JSON.
+    pub fn json(&self) -> bool {
+        self.output == Output::Json
+    }
+
+    /// Text as it is; on a terminal, see [`harmless`].
+    pub fn text(&mut self, text: &str) -> Result<()> {
+        self.bytes(text.as_bytes())
+    }
+
+    /// Bytes as they are; on a terminal, see [`harmless`].
+    pub fn bytes(&mut self, bytes: &[u8]) -> Result<()> {
+        match self.is_terminal {
+            true => self.write(harmless(&String::from_utf8_lossy(bytes)).as_bytes()),
+            false => self.write(bytes),
+        }
+    }
+
+    /// Text in a colour, if tables have colours.
+    pub fn painted(&mut self, tone: Tone, text: &str) -> Result<()> {
+        match self.colours && self.output == Output::Table {
+            true => self.write(tone.paint(&printable(text), true).as_bytes()),
+            false => self.text(text),
+        }
+    }
+
+    fn write(&mut self, bytes: &[u8]) -> Result<()> {
+        if !self.is_terminal || bytes.len() <= BURST_BYTES {
+            return Ok(self.out.write_all(bytes)?);
+        }
+        // Each burst ends with a line if it can, so that no colour stays on.
+        let mut rest = bytes;
+        while !rest.is_empty() {
+            let most = &rest[..rest.len().min(BURST_BYTES)];
+            let end = most.iter().rposition(|byte| *byte == b'\n').map_or(most.len(), |at| at + 1);
+            self.out.write_all(&rest[..end])?;
+            self.out.flush()?;
+            interrupt::check()?;
+            rest = &rest[end..];
+        }
+        Ok(())
+    }
+
+    /// Prints one line and flushes it, for output that is read while the command runs.
+    pub fn line(&mut self, line: &str) -> Result<()> {
+        self.text(line)?;
+        self.text("\n")?;
+        self.flush()
+    }
+
+    /// Flushes the output.
+    pub fn flush(&mut self) -> Result<()> {
+        Ok(self.out.flush()?)
+    }
+
+    /// A JSON value on a line.
+    pub fn value(&mut self, value: &Value) -> Result<()> {
+        self.line(&value.to_string())
+    }
+
+    /// A list of single values: one a line, or a JSON array.
+    pub fn list(&mut self, values: Vec<Value>) -> Result<()> {
+        match self.output {
+            Output::Json => self.value(&Value::Array(values)),
+            _ => self.text(&values.iter().map(|value| cell(value) + "\n").collect::<String>()),
+        }
+    }
+
+    /// One record: a field a line, or a JSON object.
+    pub fn record(&mut self, fields: Map<String, Value>) -> Result<()> {
+        match self.output {
+            Output::Json => self.value(&Value::Object(fields)),
+            Output::Plain => fields
+                .iter()
+                .try_for_each(|(name, value)| self.text(&format!("{name}\t{}\n", cell(value)))),
+            Output::Table => {
+                let columns = fields.keys().map(|name| width(name)).max().unwrap_or(0);
+                fields.iter().try_for_each(|(name, value)| {
+                    self.painted(Tone::Head, &padded(name, columns, false))?;
+                    self.text(&format!("  {}\n", cell(value)))
+                })
+            }
+        }
+    }
+
+    /// Records of the same fields.
+    pub fn rows(&mut self, columns: &[&str], rows: Vec<Vec<Value>>) -> Result<()> {
+        match self.output {
+            Output::Json => {
+                let object = |row: Vec<Value>| -> Value {
+                    columns.iter().map(|name| (*name).to_owned()).zip(row).collect()
+                };
+                self.value(&Value::Array(rows.into_iter().map(object).collect()))
+            }
+            Output::Plain => {
+                let line = |row: &Vec<Value>| row.iter().map(cell).collect::<Vec<_>>().join("\t");
+                self.text(&rows.iter().map(|row| line(row) + "\n").collect::<String>())
+            }
+            Output::Table => self.write(aligned(columns, &rows, self.colours).as_bytes()),
+        }
+    }
+}
+
+/// A value without quotes. Absent ones are `-`.
+pub fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => "-".to_owned(),
+        Value::String(text) => text.clone(),
+        Value::Array(list) => list.iter().map(cell).collect::<Vec<_>>().join(","),
+        other => other.to_string(),
+    }
+}
+
+/// A server's text for a terminal: control characters, and those that reverse the direction of
+/// text, are written as in JSON (`\u001b`).
+pub fn printable(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
+            true => shown.push_str(&format!("\\u{:04x}", u32::from(c))),
+            false => shown.push(c),
+        }
+    }
+    shown
+}
+
+/// Like [`printable`], but keeps tabs and the ends of lines.
+pub fn harmless(text: &str) -> String {
+    let line = |line: &str| line.split('\t').map(printable).collect::<Vec<_>>().join("\t");
+    text.replace("\r\n", "\n").split('\n').map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Applies [`harmless`] to each write.
+pub struct Harmless<W>(pub W);
+
+impl<W: Write> Write for Harmless<W> {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0.write_all(harmless(&String::from_utf8_lossy(bytes)).as_bytes())?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        self.0.flush()
+    }
+}
+
+/// Prints why a command failed, unless the failure has no text.
+pub fn report(failure: &Failure) {
+    if failure.what.is_empty() {
+        return;
+    }
+    if failure.exit == exit::INTERRUPTED && std::io::stderr().is_terminal() {
+        // The terminal has echoed ^C on this line. If it is gone, there is nowhere to report that.
+        let _ = writeln!(std::io::stderr());
+    }
+    complain(&failure.what);
+}
+
+/// The failures of a command that goes on with its other znodes, as `rm` of a shell does.
+#[derive(Default)]
+pub struct Failures(Option<Failure>);
+
+impl Failures {
+    /// Notes a failure that concerns one znode. Any other failure is returned.
+    pub fn note(&mut self, failure: Failure) -> Result<()> {
+        let exit = self.0.as_ref().map_or(failure.exit, |first| first.exit);
+        if let Some(earlier) = self.0.take() {
+            report(&earlier);
+        }
+        if failure.code.is_none() {
+            return Err(failure);
+        }
+        self.0 = Some(Failure { exit, ..failure });
+        Ok(())
+    }
+
+    /// The last failure, with the exit code of the first. The others were printed.
+    pub fn end(self) -> Result<()> {
+        self.0.map_or(Ok(()), Err)
+    }
+}
+
+/// Prints an error on standard error.
+pub fn complain(text: &str) {
+    to_stderr(Tone::Bad, text);
+}
+
+/// Prints a remark on standard error.
+pub fn remark(text: &str) {
+    to_stderr(Tone::Notice, text);
+}
+
+fn to_stderr(tone: Tone, text: &str) {
+    let mut stderr = std::io::stderr();
+    let name = if has_colours(&stderr) { tone.paint("zkctl:", true) } else { "zkctl:".to_owned() };
+    // If printing fails, there is nowhere to report that.
+    let _ = stderr.write_all(format!("{name} {}\n", harmless(text)).as_bytes());
+}
+
+/// Rows below headings, columns aligned: numbers to the right.
+pub fn table(columns: &[&str], rows: &[Vec<Value>]) -> String {
+    aligned(columns, rows, false)
+}
+
+fn aligned(columns: &[&str], rows: &[Vec<Value>], colours: bool) -> String {
+    let shown = |row: &Vec<Value>| row.iter().map(|value| printable(&cell(value))).collect();
+    let heads = columns.iter().map(|name| name.to_uppercase()).collect();
+    let lines: Vec<Vec<String>> = std::iter::once(heads).chain(rows.iter().map(shown)).collect();
+    let widest = |at: usize| lines.iter().map(|line| width(&line[at])).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..columns.len()).map(widest).collect();
+    let right: Vec<bool> = (0..columns.len())
+        .map(|at| !rows.is_empty() && rows.iter().all(|row| row[at].is_number()))
+        .collect();
+    let mut out = String::new();
+    for (number, cells) in lines.iter().enumerate() {
+        let mut line = String::new();
+        for (at, text) in cells.iter().enumerate() {
+            let tone = match (colours, number) {
+                (false, _) => Tone::Plain,
+                (true, 0) => Tone::Head,
+                (true, _) => Tone::of_cell(columns[at], text),
+            };
+            let (blanks, text) = (" ".repeat(widths[at] - width(text)), tone.paint(text, true));
+            line.extend(if right[at] { [&*blanks, &text, "  "] } else { [&*text, &blanks, "  "] });
+        }
+        out.push_str(line.trim_end());
+        out.push('\n');
+    }
+    out
+}
+
+/// The fields of a stat. Times are ms since 1970, zxids numbers.
+pub fn stat_fields(stat: &Stat) -> Map<String, Value> {
+    let fields = [
+        ("czxid", stat.czxid),
+        ("mzxid", stat.mzxid),
+        ("pzxid", stat.pzxid),
+        ("ctime", stat.ctime_ms),
+        ("mtime", stat.mtime_ms),
+        ("version", stat.version.into()),
+        ("cversion", stat.cversion.into()),
+        ("aversion", stat.aversion.into()),
+        ("ephemeralOwner", stat.ephemeral_owner),
+        ("dataLength", stat.data_length.into()),
+        ("numChildren", stat.num_children.into()),
+    ];
+    fields.into_iter().map(|(name, value)| (name.to_owned(), json!(value))).collect()
+}
+
+/// The fields of a stat for people: zxids and owners in hex, times as dates.
+pub fn stat_shown(stat: &Stat) -> Map<String, Value> {
+    let mut fields = stat_fields(stat);
+    for (name, value) in [
+        ("czxid", stat.czxid),
+        ("mzxid", stat.mzxid),
+        ("pzxid", stat.pzxid),
+        ("ephemeralOwner", stat.ephemeral_owner),
+    ] {
+        fields[name] = json!(hex(value));
+    }
+    fields["ctime"] = json!(date(stat.ctime_ms));
+    fields["mtime"] = json!(date(stat.mtime_ms));
+    fields.insert("kind".to_owned(), json!(kind(stat)));
+    fields
+}
+
+/// A zxid or session id in hex.
+pub fn hex(number: i64) -> String {
+    format!("{number:#x}")
+}
+
+/// Ms since 1970 as local date and time.
+pub fn date(ms: i64) -> String {
+    date_as(ms, "%Y-%m-%d %H:%M:%S")
+}
+
+/// Formats ms since 1970 in the local time zone, by strftime. A time out of range is printed as a
+/// number.
+pub fn date_as(ms: i64, format: &str) -> String {
+    match jiff::Timestamp::from_millisecond(ms) {
+        Ok(time) => {
+            let local = jiff::ZonedDateTime::new(time, jiff::tz::TimeZone::system());
+            local.strftime(format).to_string()
+        }
+        Err(_) => ms.to_string(),
+    }
+}
+
+/// The kind of a znode. Containers and TTL znodes look persistent: their stat shows no owner.
+pub fn kind(stat: &Stat) -> &'static str {
+    if stat.ephemeral_owner == 0 { "persistent" } else { "ephemeral" }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn printed(output: Output, print: impl FnOnce(&mut Printer<'_>)) -> String {
+        let mut out = Vec::new();
+        print(&mut Printer::new(output, &mut out));
+        String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn rows_look_as_asked() {
+        let rows = || vec![vec![json!("a"), json!(7)], vec![json!("long"), json!(123)]];
+        let show = |output| printed(output, |p| p.rows(&["name", "n"], rows()).unwrap());
+        assert_eq!(show(Output::Plain), "a\t7\nlong\t123\n");
+        assert_eq!(
+            show(Output::Json),
+            "[{\"name\":\"a\",\"n\":7},{\"name\":\"long\",\"n\":123}]\n"
+        );
+        assert_eq!(show(Output::Table), "NAME    N\na       7\nlong  123\n");
+    }
+
+    #[test]
+    fn tables_align_wide_characters() {
+        let rows = [vec![json!("日本語"), json!(1)], vec![json!("a"), json!(2)]];
+        assert_eq!(table(&["name", "n"], &rows), "NAME    N\n日本語  1\na       2\n");
+    }
+
+    #[test]
+    fn only_tabs_and_line_ends_reach_a_terminal() {
+        assert_eq!(harmless("a\tb\r\nc\rd\x1b[2J\u{9b}\n"), "a\tb\nc\\u000dd\\u001b[2J\\u009b\n");
+    }
+
+    #[test]
+    fn records_look_as_asked() {
+        let fields = || -> Map<String, Value> {
+            [("a".to_owned(), json!("x y")), ("bcd".to_owned(), Value::Null)].into_iter().collect()
+        };
+        let show = |output| printed(output, |p| p.record(fields()).unwrap());
+        assert_eq!(show(Output::Plain), "a\tx y\nbcd\t-\n");
+        assert_eq!(show(Output::Json), "{\"a\":\"x y\",\"bcd\":null}\n");
+        assert_eq!(show(Output::Table), "a    x y\nbcd  -\n");
+    }
+}

@@ -1,0 +1,68 @@
+//! A progress bar on standard error, shown only on a terminal.
+
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
+
+use crate::output::style::grouped;
+
+/// A counter that is shown while work goes on, and gone when it ends.
+pub struct Progress(Option<ProgressBar>);
+
+impl Progress {
+    /// Starts the bar; a `total` of 0 means unknown.
+    pub fn start(shown: bool, what: &'static str, total: u64) -> Progress {
+        if !shown {
+            return Progress(None);
+        }
+        let form = match total {
+            0 => "{spinner} {msg} {count}",
+            _ => "{msg} {count} [{wide_bar}] {eta}",
+        };
+        let bar = match total {
+            0 => ProgressBar::no_length(),
+            _ => ProgressBar::new(total),
+        };
+        bar.set_draw_target(ProgressDrawTarget::stderr_with_hz(8));
+        let style = ProgressStyle::with_template(form).expect("the form is right");
+        bar.set_style(style.with_key(
+            "count",
+            |state: &ProgressState, to: &mut dyn std::fmt::Write| {
+                // The target is a string.
+                let _ = to.write_str(&count(state.pos(), state.len(), state.per_sec()));
+            },
+        ));
+        bar.set_message(what);
+        Progress(Some(bar))
+    }
+
+    /// Advances the bar by `count`.
+    pub fn add(&self, count: u64) {
+        if let Some(bar) = &self.0 {
+            bar.inc(count);
+        }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        if let Some(bar) = &self.0 {
+            bar.finish_and_clear();
+        }
+    }
+}
+
+fn count(done: u64, total: Option<u64>, per_second: f64) -> String {
+    let of = total.map(|total| format!(" of {}", grouped(total))).unwrap_or_default();
+    let rate = if per_second.is_finite() { per_second.round() as u64 } else { 0 };
+    format!("{}{of} ({}/s)", grouped(done), grouped(rate))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_are_whole_numbers() {
+        assert_eq!(count(9000, Some(100_001), 20_486.213_5), "9,000 of 100,001 (20,486/s)");
+        assert_eq!(count(0, None, f64::INFINITY), "0 (0/s)");
+    }
+}

@@ -1,0 +1,187 @@
+//! The terminal as a full screen: its modes, its size, its keys, and drawing.
+//!
+//! The terminal is restored when the screen is dropped, before a signal ends the process, and for
+//! as long as the process is suspended.
+
+use std::io::{IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
+
+use nix::errno::Errno;
+use nix::sys::termios::{self, InputFlags, LocalFlags, SetArg, SpecialCharacterIndices, Termios};
+use signal_hook::consts::{SIGHUP, SIGQUIT, SIGTSTP};
+use signal_hook::low_level::emulate_default_handler;
+
+use super::keys::{self, Key};
+use super::line::Line;
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::interrupt;
+use crate::output::style::has_colours;
+
+/// Switches to the alternate screen, without a cursor and without wrapping; and back.
+const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
+const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
+
+/// The size of a terminal that reports none.
+const USUAL: Size = Size { columns: 80, rows: 24 };
+
+/// Signals whose default action waits until the terminal is restored. SIGINT and SIGTERM set the
+/// flag of [`interrupt`] instead.
+struct Deferred {
+    /// True while no screen is open: the signals then act at once.
+    acts: Arc<AtomicBool>,
+    /// The last signal, or 0.
+    pending: Arc<AtomicUsize>,
+}
+
+static DEFERRED: LazyLock<Deferred> = LazyLock::new(|| {
+    let (acts, pending) = (Arc::new(AtomicBool::new(true)), Arc::default());
+    for signal in [SIGHUP, SIGQUIT, SIGTSTP] {
+        signal_hook::flag::register_conditional_default(signal, Arc::clone(&acts))
+            .and_then(|_| {
+                signal_hook::flag::register_usize(signal, Arc::clone(&pending), signal as usize)
+            })
+            .expect("these signals can be caught");
+    }
+    Deferred { acts, pending }
+});
+
+/// The size of a screen or of a part of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Size {
+    /// The width.
+    pub columns: usize,
+    /// The height.
+    pub rows: usize,
+}
+
+/// A full screen on standard output.
+pub struct Screen {
+    /// The modes to restore; `None` if keys are not read.
+    modes: Option<Termios>,
+    colours: bool,
+    /// The start of a key whose other bytes have not arrived.
+    typed: Vec<u8>,
+    /// What the terminal shows, and its size at that time.
+    shown: (Vec<String>, Size),
+}
+
+fn trouble(error: Errno) -> Failure {
+    Failure::new(exit::FAILED, format!("terminal: {}", error.desc()))
+}
+
+fn send(text: &str) -> Result<()> {
+    let mut stdout = std::io::stdout();
+    stdout.write_all(text.as_bytes())?;
+    Ok(stdout.flush()?)
+}
+
+impl Screen {
+    /// Whether standard input is a keyboard. Reading it in the background would stop the process.
+    pub fn has_keys() -> bool {
+        let stdin = std::io::stdin();
+        let owner = nix::unistd::tcgetpgrp(&stdin).ok();
+        stdin.is_terminal() && owner.is_none_or(|group| group == nix::unistd::getpgrp())
+    }
+
+    /// Takes over the terminal.
+    pub fn open() -> Result<Screen> {
+        let colours = has_colours(&std::io::stdout());
+        let shown = (Vec::new(), USUAL);
+        let mut screen = Screen { modes: None, colours, typed: Vec::new(), shown };
+        screen.enter()?;
+        Ok(screen)
+    }
+
+    fn enter(&mut self) -> Result<()> {
+        DEFERRED.pending.store(0, Ordering::SeqCst);
+        DEFERRED.acts.store(false, Ordering::SeqCst);
+        if Screen::has_keys() {
+            let mut modes = termios::tcgetattr(std::io::stdin()).map_err(trouble)?;
+            self.modes = Some(modes.clone());
+            let cooked = LocalFlags::ICANON | LocalFlags::ECHO | LocalFlags::IEXTEN;
+            modes.local_flags.remove(cooked | LocalFlags::ISIG);
+            modes.input_flags.remove(InputFlags::IXON);
+            modes.control_chars[SpecialCharacterIndices::VMIN as usize] = 1;
+            modes.control_chars[SpecialCharacterIndices::VTIME as usize] = 0;
+            termios::tcsetattr(std::io::stdin(), SetArg::TCSANOW, &modes).map_err(trouble)?;
+        }
+        self.shown.0.clear();
+        send(ENTER)
+    }
+
+    /// Restores the terminal, and then lets a deferred signal act.
+    fn leave(&mut self) {
+        // These calls fail if the terminal is gone, and then nothing is left to restore.
+        let _ = send(LEAVE);
+        if let Some(modes) = self.modes.take() {
+            let _ = termios::tcsetattr(std::io::stdin(), SetArg::TCSANOW, &modes);
+        }
+        DEFERRED.acts.store(true, Ordering::SeqCst);
+        if let signal @ 1.. = DEFERRED.pending.swap(0, Ordering::SeqCst) {
+            emulate_default_handler(signal as i32).expect("the signal is a known one");
+        }
+    }
+
+    /// The current size.
+    pub fn size(&self) -> Size {
+        let size = terminal_size::terminal_size_of(std::io::stdout());
+        size.map_or(USUAL, |(columns, rows)| Size {
+            columns: columns.0.into(),
+            rows: rows.0.into(),
+        })
+    }
+
+    /// Waits briefly for keys. Ctrl-Z is handled here; the end of the input is Ctrl-C.
+    pub fn keys(&mut self) -> Result<Vec<Key>> {
+        let mut bytes = [0; 1024];
+        let mut count = 0;
+        if self.modes.is_none() {
+            std::thread::sleep(interrupt::SLICE);
+        } else if interrupt::has_input() {
+            // The buffer of `Stdin` would hide input from `has_input`.
+            count = match nix::unistd::read(std::io::stdin(), &mut bytes) {
+                Ok(0) | Err(Errno::EIO) => return Ok(vec![Key::Control('c')]),
+                Err(Errno::EINTR | Errno::EAGAIN) => 0,
+                read => read.map_err(trouble)?,
+            };
+        }
+        self.typed.extend(&bytes[..count]);
+        let keys = keys::take(&mut self.typed, count == 0);
+        if keys.contains(&Key::Control('z')) {
+            DEFERRED.pending.store(SIGTSTP as usize, Ordering::SeqCst);
+        }
+        if keys.contains(&Key::Control('l')) {
+            self.shown.0.clear();
+        }
+        if DEFERRED.pending.load(Ordering::SeqCst) != 0 {
+            self.leave();
+            self.enter()?;
+        }
+        Ok(keys)
+    }
+
+    /// Shows `lines`, which were laid out for `size`. Only changed lines are sent.
+    pub fn draw(&mut self, lines: &[Line], size: Size) -> Result<()> {
+        let painted = |row: usize| match lines.get(row) {
+            Some(line) => line.clipped(size.columns).painted(self.colours),
+            None => String::new(),
+        };
+        let fresh: Vec<String> = (0..size.rows).map(painted).collect();
+        let (old, old_size) = &self.shown;
+        let mut text = String::new();
+        for (row, line) in fresh.iter().enumerate() {
+            if size != *old_size || old.get(row) != Some(line) {
+                text.push_str(&format!("\x1b[{};1H\x1b[2K{line}", row + 1));
+            }
+        }
+        self.shown = (fresh, size);
+        send(&text)
+    }
+}
+
+impl Drop for Screen {
+    fn drop(&mut self) {
+        self.leave();
+    }
+}

@@ -1,0 +1,568 @@
+//! The wrapper of the client library: a session whose errors name the operation and the path.
+//!
+//! All commands use [`Conn`]. Paths are validated before they are sent. Watch events are queued
+//! until [`Conn::next_event`] takes them, which also reports a lost session.
+
+use std::cell::{Cell, RefCell};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use zk_wire::path::check;
+use zk_wire::request::ReconfigRequest;
+use zk_wire::{Acl, Code, Stat};
+use zkclient::call::{Call, Encode};
+use zkclient::calls::{self, AddWatchMode, Mode, WatcherType};
+use zkclient::hosts::ConnectString;
+use zkclient::multi::{Outcome, Write};
+use zkclient::{Client, Error, Sasl, Settings, State, Tls, WatchEvent, Watcher};
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::{interrupt, reasons};
+use crate::session::diagnosis::{Request, explain};
+use crate::session::interruptible::Interruptible;
+use crate::session::no_session::{self, nobody};
+
+/// The default of `--servers`.
+pub const SERVERS: &str = "localhost:2181";
+
+/// After this time without a session, check whether any server listens at all.
+const QUICK_MS: u64 = 250;
+
+/// The settings for opening a session.
+#[derive(Clone, Debug)]
+pub struct Target {
+    /// `host:port,host:port/chroot`.
+    pub servers: String,
+    /// The session timeout to ask for, in ms.
+    pub session_timeout_ms: i32,
+    /// How long a connect or a call may take, in ms.
+    pub call_timeout_ms: u64,
+    /// Identities: scheme and credentials.
+    pub auth: Vec<(String, Vec<u8>)>,
+    /// TLS, for servers that speak it.
+    pub tls: Option<Tls>,
+    /// How the client authenticates by SASL.
+    pub sasl: Option<Sasl>,
+}
+
+/// A change that was watched for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// See `zk_wire::watch::event`.
+    pub kind: i32,
+    /// The znode.
+    pub path: String,
+    /// The zxid of the change; -1 if the server sent none.
+    pub zxid: i64,
+}
+
+/// A session.
+pub struct Conn {
+    client: Interruptible,
+    /// The events of watches that have no feed of their own.
+    feed: Feed,
+    servers: String,
+    /// The identities that were added, without their passwords.
+    users: RefCell<Vec<String>>,
+}
+
+/// Receives events on the library's callback thread, instead of queueing them.
+pub type Tap = Box<dyn FnMut(&Event) + Send>;
+
+/// A queue of watch events.
+pub struct Feed {
+    watcher: Watcher,
+    events: Receiver<WatchEvent>,
+    tap: Arc<Mutex<Option<Tap>>>,
+    /// When the connection was lost.
+    away: Cell<Option<Instant>>,
+}
+
+impl Default for Feed {
+    fn default() -> Feed {
+        let (tell, events) = channel();
+        let tap: Arc<Mutex<Option<Tap>>> = Arc::default();
+        let open = Arc::clone(&tap);
+        let watcher = Watcher::new(move |event| {
+            let mut tap = open.lock().expect("a tap does not panic");
+            match (event, &mut *tap) {
+                (WatchEvent::Node { kind, path, zxid }, Some(take)) => {
+                    take(&Event { kind: *kind, path: path.clone(), zxid: *zxid });
+                }
+                // The receiver is gone once the command has ended.
+                _ => drop(tell.send(event.clone())),
+            }
+        });
+        Feed { watcher, events, tap, away: Cell::new(None) }
+    }
+}
+
+impl Feed {
+    /// The next event within `wait`. Fails if the session is lost, or disconnected for `bearable`.
+    fn next(&self, wait: Duration, bearable: Duration) -> Result<Option<Event>> {
+        let until = Instant::now() + wait;
+        loop {
+            match self.events.recv_timeout(until.saturating_duration_since(Instant::now())) {
+                Ok(WatchEvent::Node { kind, path, zxid }) => {
+                    return Ok(Some(Event { kind, path, zxid }));
+                }
+                Ok(WatchEvent::Session(state)) => self.moved(state)?,
+                Err(RecvTimeoutError::Timeout) => break,
+                Err(RecvTimeoutError::Disconnected) => {
+                    return Err(Failure::of("watching", "", &Error::Closing));
+                }
+            }
+        }
+        match self.away.get().is_some_and(|since| since.elapsed() >= bearable) {
+            true => Err(Failure::of("watching", "", &Error::SessionExpired)),
+            false => Ok(None),
+        }
+    }
+
+    fn moved(&self, state: State) -> Result<()> {
+        match state {
+            State::Connected | State::ReadOnly => self.away.set(None),
+            State::Expired => {
+                return Err(Failure::of("watching", "", &Error::SessionExpired));
+            }
+            State::AuthFailed => return Err(Failure::of("watching", "", &Error::AuthFailed)),
+            State::Closed => return Err(Failure::of("watching", "", &Error::Closing)),
+            _ if self.away.get().is_none() => self.away.set(Some(Instant::now())),
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+/// An outstanding reply.
+pub struct Pending<R> {
+    verb: &'static str,
+    path: String,
+    told: Receiver<zkclient::Result<R>>,
+}
+
+impl<R> Pending<R> {
+    /// Waits for the reply, at most until the call's time limit.
+    pub fn wait(self) -> Result<R> {
+        let answer = interrupt::receive(&self.told)?.unwrap_or(Err(Error::Closing));
+        answer.map_err(|error| Failure::of(self.verb, &self.path, &error))
+    }
+}
+
+/// The addresses in a connect string, with the default port filled in and without the chroot.
+pub fn addresses(servers: &str) -> Result<Vec<String>> {
+    if let Some(remedy) = reasons::of_list(servers) {
+        return Err(Failure::usage(format!("servers {servers:?}: {remedy}")));
+    }
+    let parsed = ConnectString::parse(servers)
+        .map_err(|error| Failure::usage(format!("{error}; write host:port,...")))?;
+    Ok(parsed.hosts.iter().map(ToString::to_string).collect())
+}
+
+fn checked(path: &str) -> Result<&str> {
+    check(path).map_err(|error| Failure::path(path, error))?;
+    Ok(path)
+}
+
+impl Conn {
+    /// Connects to one of the servers and authenticates.
+    pub fn open(target: &Target) -> Result<Conn> {
+        Conn::open_named(target, "-s or ZKCTL_SERVERS")
+    }
+
+    /// Like [`Conn::open`]; `option` is where the user has named the servers.
+    pub fn open_named(target: &Target, option: &'static str) -> Result<Conn> {
+        let target = target.clone();
+        interrupt::aside(move || Conn::open_blocking(&target, option))?
+    }
+
+    fn open_blocking(target: &Target, option: &str) -> Result<Conn> {
+        let hosts = addresses(&target.servers)?;
+        let wrong = |error: Error| Failure::of("servers", &target.servers, &error);
+        let feed = Feed::default();
+        let settings = Settings {
+            servers: target.servers.clone(),
+            session_timeout_ms: target.session_timeout_ms,
+            call_timeout_ms: target.call_timeout_ms,
+            watcher: Some(feed.watcher.clone()),
+            tls: target.tls.clone(),
+            sasl: target.sasl.clone(),
+            ..Settings::default()
+        };
+        let client = Client::open(settings).map_err(wrong)?;
+        let limit = Duration::from_millis(target.call_timeout_ms);
+        let mut connected = client.wait_connected(target.call_timeout_ms.min(QUICK_MS));
+        // TLS that fails with the only server will fail again.
+        let is_hopeless = matches!(connected, Err(Error::NoSession { .. })) && hosts.len() == 1;
+        let is_late = |error: &Error| error.code() == Code::OPERATION_TIMEOUT;
+        if connected.as_ref().is_err_and(is_late) && !is_hopeless {
+            // The library retries until the time limit; report unreachable servers at once.
+            if let Some(why) = nobody(&hosts, limit) {
+                let is_usual = hosts.iter().all(|host| host.ends_with(":2181"));
+                let port =
+                    (target.tls.is_some() && is_usual).then_some("; TLS is usually on port 2281");
+                let (remedy, port) = (reasons::other_servers(option), port.unwrap_or_default());
+                let what = format!("no server reached: {why}; {remedy}{port}");
+                return Err(Failure::new(exit::NOT_REACHED, what));
+            }
+            connected = client.wait_connected(target.call_timeout_ms);
+        }
+        match connected {
+            Ok(()) => {}
+            Err(Error::Timeout { .. }) => {
+                let why = no_session::reasons(&hosts, limit);
+                let what = format!("no session: {why}; see zkctl health, or change {option}");
+                return Err(Failure::new(exit::TIMEOUT, what));
+            }
+            Err(error @ Error::NoSession { code, .. }) => {
+                let is_refused = code == Code::AUTH_FAILED;
+                let exit = if is_refused { exit::NO_AUTH } else { exit::NOT_REACHED };
+                return Err(Failure::new(exit, format!("servers {}: {error}", target.servers)));
+            }
+            Err(error) => return Err(Failure { exit: exit::NOT_REACHED, ..wrong(error) }),
+        }
+        let (client, servers) = (Interruptible(client), target.servers.clone());
+        let conn = Conn { client, feed, servers, users: RefCell::default() };
+        target.auth.iter().try_for_each(|(scheme, proof)| conn.auth(scheme, proof))?;
+        Ok(conn)
+    }
+
+    /// The failure of a request, with the most exact reason that the server can be asked for.
+    fn failed(&self, request: Request<'_>, error: &Error) -> Failure {
+        explain(&self.client, &self.servers, &self.users.borrow(), request, error)
+    }
+
+    /// Whether an identity was added to the session.
+    pub fn has_identity(&self) -> bool {
+        !self.users.borrow().is_empty()
+    }
+
+    /// How many connections the session has had.
+    pub fn connections(&self) -> u64 {
+        self.client.counters().connects
+    }
+
+    /// The library's client, for its recipes.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// The timeout that the server granted, in ms.
+    pub fn session_timeout_ms(&self) -> u64 {
+        self.client.session_timeout_ms().max(1) as u64
+    }
+
+    /// The servers of this session.
+    pub fn servers(&self) -> &str {
+        &self.servers
+    }
+
+    /// The session's id.
+    pub fn id(&self) -> i64 {
+        self.client.identity().id
+    }
+
+    /// The prefix of every path on the server.
+    pub fn chroot(&self) -> &str {
+        self.client.chroot()
+    }
+
+    /// Creates a znode and returns its final path.
+    pub fn create(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+        mode: Mode,
+    ) -> Result<String> {
+        // The server appends a number, so the given path may end with a slash.
+        match mode.is_sequential() {
+            true => checked(&format!("{path}0")).map(|_| ())?,
+            false => checked(path).map(|_| ())?,
+        }
+        let made = self.client.create_with(path, data, acl, mode);
+        let request =
+            Request { acl, ttl_ms: mode.parts().2, ..Request::with("create", path, data) };
+        made.map(|(path, _)| path).map_err(|error| self.failed(request, &error))
+    }
+
+    /// Creates a znode with a version and a sequence counter.
+    pub fn restore(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+        mode: Mode,
+        (version, counter): (i32, i32),
+    ) -> Result<()> {
+        let made =
+            self.client.run(calls::restore(checked(path)?, data, acl, mode, version, counter));
+        let request =
+            Request { acl, ttl_ms: mode.parts().2, ..Request::with("create", path, data) };
+        made.map_err(|error| self.failed(request, &error))
+    }
+
+    /// Deletes; -1 takes any version.
+    pub fn delete(&self, path: &str, version: i32) -> Result<()> {
+        let done = self.client.delete(checked(path)?, version);
+        done.map_err(|error| self.failed(Request::on("delete", path), &error))
+    }
+
+    /// The stat; `None` when there is no such znode.
+    pub fn exists(&self, path: &str, watch: bool) -> Result<Option<Stat>> {
+        match self.client.exists(checked(path)?, watch) {
+            Ok(stat) => Ok(Some(stat)),
+            Err(Error::Server(Code::NO_NODE)) => Ok(None),
+            Err(error) => Err(self.failed(Request::on("stat", path), &error)),
+        }
+    }
+
+    /// The stat; an error when there is no such znode.
+    pub fn stat(&self, path: &str) -> Result<Stat> {
+        let none = || self.failed(Request::on("stat", path), &Error::Server(Code::NO_NODE));
+        self.exists(path, false)?.ok_or_else(none)
+    }
+
+    /// Data and stat; null data is `None`.
+    pub fn get(&self, path: &str, watch: bool) -> Result<(Option<Vec<u8>>, Stat)> {
+        let got = self.client.get(checked(path)?, watch);
+        got.map_err(|error| self.failed(Request::on("get", path), &error))
+    }
+
+    /// Sets the data; -1 takes any version.
+    pub fn set(&self, path: &str, data: Option<&[u8]>, version: i32) -> Result<Stat> {
+        let done = self.client.set(checked(path)?, data, version);
+        done.map_err(|error| self.failed(Request::with("set", path, data), &error))
+    }
+
+    /// ACL and stat.
+    pub fn get_acl(&self, path: &str) -> Result<(Vec<Acl>, Stat)> {
+        let got = self.client.get_acl(checked(path)?);
+        got.map_err(|error| self.failed(Request::on("getAcl", path), &error))
+    }
+
+    /// Sets the ACL; -1 takes any version of the ACL.
+    pub fn set_acl(&self, path: &str, acl: &[Acl], version: i32) -> Result<Stat> {
+        let done = self.client.set_acl(checked(path)?, acl, version);
+        done.map_err(|error| self.failed(Request { acl, ..Request::on("setAcl", path) }, &error))
+    }
+
+    /// Names of the children, sorted, and the stat.
+    pub fn children(&self, path: &str, watch: bool) -> Result<(Vec<String>, Stat)> {
+        let got = self.client.children2(checked(path)?, watch);
+        let (mut names, stat) =
+            got.map_err(|error| self.failed(Request::on("ls", path), &error))?;
+        names.sort();
+        Ok((names, stat))
+    }
+
+    /// Asks for names of children and stat, and does not wait.
+    pub fn start_children(&self, path: &str) -> Result<Pending<(Vec<String>, Stat)>> {
+        self.start("ls", path, calls::children2(checked(path)?, false))
+    }
+
+    /// Asks for data and stat, and does not wait.
+    pub fn start_get(&self, path: &str) -> Result<Pending<(Option<Vec<u8>>, Stat)>> {
+        self.start("get", path, calls::get(checked(path)?, false))
+    }
+
+    /// Asks for ACL and stat, and does not wait.
+    pub fn start_get_acl(&self, path: &str) -> Result<Pending<(Vec<Acl>, Stat)>> {
+        self.start("getAcl", path, calls::get_acl(checked(path)?))
+    }
+
+    /// Asks for the stat, and does not wait.
+    pub fn start_stat(&self, path: &str) -> Result<Pending<Stat>> {
+        self.start("stat", path, calls::exists(checked(path)?, false))
+    }
+
+    /// Sets the ACL of any version, and does not wait.
+    pub fn start_set_acl(&self, path: &str, acl: &[Acl]) -> Result<Pending<Stat>> {
+        self.start("setAcl", path, calls::set_acl(checked(path)?, acl, -1))
+    }
+
+    fn start<R: Send + 'static, E: Encode>(
+        &self,
+        verb: &'static str,
+        path: &str,
+        call: Call<'_, R, E>,
+    ) -> Result<Pending<R>> {
+        let (tell, told) = channel();
+        // The receiver is gone once the command has ended.
+        let started = self.client.start(call, move |answer| drop(tell.send(answer)));
+        started.map_err(|error| Failure::of(verb, path, &error))?;
+        Ok(Pending { verb, path: path.to_owned(), told })
+    }
+
+    /// Waits until the server has caught up with the leader.
+    pub fn sync(&self, path: &str) -> Result<()> {
+        let done = self.client.sync(checked(path)?);
+        done.map_err(|error| Failure::of("sync", path, &error))
+    }
+
+    /// Adds an identity.
+    pub fn auth(&self, scheme: &str, proof: &[u8]) -> Result<()> {
+        self.client.auth(scheme, proof).map_err(|error| refused(scheme, &error))?;
+        let user = match String::from_utf8_lossy(proof).split_once(':') {
+            Some((user, _)) if scheme == "digest" => format!("digest:{user}"),
+            _ => scheme.to_owned(),
+        };
+        self.users.borrow_mut().push(user);
+        Ok(())
+    }
+
+    /// Sets a persistent watch.
+    pub fn add_watch(&self, path: &str, mode: AddWatchMode) -> Result<()> {
+        let done = self.client.add_watch(checked(path)?, mode);
+        done.map_err(|error| self.failed(Request::on("watch", path), &error))
+    }
+
+    /// Removes watches.
+    pub fn remove_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
+        let done = self.client.remove_watches(checked(path)?, kind);
+        done.map_err(|error| Failure::of("removewatches", path, &error))
+    }
+
+    /// The ephemerals of this session below a path, sorted.
+    pub fn ephemerals(&self, prefix: &str) -> Result<Vec<String>> {
+        let got = self.client.ephemerals(checked(prefix)?);
+        let mut list = got.map_err(|error| Failure::of("getEphemerals", prefix, &error))?;
+        list.sort();
+        Ok(list)
+    }
+
+    /// The number of all znodes below a path.
+    pub fn all_children_number(&self, path: &str) -> Result<i32> {
+        let got = self.client.all_children_number(checked(path)?);
+        got.map_err(|error| Failure::of("getAllChildrenNumber", path, &error))
+    }
+
+    /// Scheme and user of each identity.
+    pub fn who_am_i(&self) -> Result<Vec<(String, String)>> {
+        let got = self.client.who_am_i();
+        got.map_err(|error| Failure::of("whoami", "", &error))
+    }
+
+    /// Changes the members. Returns the new configuration and its stat.
+    pub fn reconfig(&self, request: &ReconfigRequest<'_>) -> Result<(Vec<u8>, Stat)> {
+        let got = self.client.reconfig(request);
+        let (data, stat) = got.map_err(|error| Failure::of("reconfig", "", &error))?;
+        Ok((data.unwrap_or_default(), stat))
+    }
+
+    /// Runs the writes in one transaction, and returns the outcome of each.
+    pub fn multi(&self, writes: &[Write<'_>]) -> Result<Vec<Outcome>> {
+        let mut bytes = 0;
+        for write in writes {
+            let (path, data) = match write {
+                Write::Create { path: "/", data, .. } => ("/", *data),
+                Write::Create { path, data, .. } => (path.trim_end_matches('/'), *data),
+                Write::Set(path, data, _) => (*path, *data),
+                Write::Delete(path, _) | Write::Check(path, _) => (*path, None),
+            };
+            bytes += checked(path)?.len() + data.map_or(0, <[u8]>::len);
+        }
+        let done = self.client.multi(writes);
+        done.map_err(|error| self.failed(Request { bytes, ..Request::on("multi", "") }, &error))
+    }
+
+    /// The next event of watches without a feed of their own; see [`Conn::next_of`].
+    pub fn next_event(&self, wait: Duration) -> Result<Option<Event>> {
+        self.next_of(&self.feed, wait)
+    }
+
+    /// Passes the events of the default feed to `tap` as they arrive; `None` queues them again.
+    pub fn tap(&self, tap: Option<Tap>) {
+        *self.feed.tap.lock().expect("a tap does not panic") = tap;
+    }
+
+    /// The next event of a feed within `wait`. Fails if the session is lost, or has been
+    /// disconnected for longer than its timeout.
+    pub fn next_of(&self, feed: &Feed, wait: Duration) -> Result<Option<Event>> {
+        feed.next(wait, Duration::from_millis(self.session_timeout_ms()))
+    }
+
+    /// Sets a persistent watch with its own feed.
+    pub fn follow(&self, path: &str, mode: AddWatchMode) -> Result<Feed> {
+        let feed = Feed::default();
+        let done = self.client.watch(checked(path)?, mode, feed.watcher.clone());
+        done.map_err(|error| self.failed(Request::on("watch", path), &error))?;
+        Ok(feed)
+    }
+
+    /// Removes a watch that [`Conn::follow`] has set.
+    pub fn unfollow(&self, path: &str, mode: AddWatchMode, feed: &Feed) -> Result<()> {
+        let done = self.client.unwatch(path, mode, &feed.watcher);
+        done.map_err(|error| self.failed(Request::on("watch", path), &error))
+    }
+
+    /// Whether a znode exists; its next change comes to the feed.
+    pub fn exists_watched(&self, path: &str, feed: &Feed) -> Result<bool> {
+        match self.client.exists_w(checked(path)?, feed.watcher.clone()) {
+            Ok(_) => Ok(true),
+            Err(Error::Server(Code::NO_NODE)) => Ok(false),
+            Err(error) => Err(self.failed(Request::on("stat", path), &error)),
+        }
+    }
+
+    /// The data of a znode; its next change comes to the feed.
+    pub fn get_watched(&self, path: &str, feed: &Feed) -> Result<Vec<u8>> {
+        let got = self.client.get_w(checked(path)?, feed.watcher.clone());
+        got.map(|(data, _)| data.unwrap_or_default())
+            .map_err(|error| self.failed(Request::on("get", path), &error))
+    }
+
+    /// The number of children; its next change comes to the feed.
+    pub fn children_watched(&self, path: &str, feed: &Feed) -> Result<usize> {
+        let got = self.client.children_w(checked(path)?, feed.watcher.clone());
+        got.map(|names| names.len()).map_err(|error| self.failed(Request::on("ls", path), &error))
+    }
+
+    /// Closes the session, which deletes its ephemerals. A session that has already ended is no
+    /// error.
+    pub fn close(self) -> Result<()> {
+        match self.client.close() {
+            Ok(()) | Err(Error::SessionExpired | Error::AuthFailed | Error::Closing) => Ok(()),
+            Err(error) => Err(Failure::of("close", "", &error)),
+        }
+    }
+}
+
+fn refused(scheme: &str, error: &Error) -> Failure {
+    match error {
+        Error::AuthFailed | Error::Server(_) => {
+            let what = format!("auth {scheme}: {}", reasons::of_identity(scheme));
+            Failure { exit: exit::NO_AUTH, what, code: Some(Code::AUTH_FAILED) }
+        }
+        error => Failure::of("auth", scheme, error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_of_servers() {
+        let long = addresses("a, b:1,[::1],fe80::2,[::1]:7/root").unwrap();
+        assert_eq!(long, ["a:2181", "b:1", "[::1]:2181", "[fe80::2]:2181", "[::1]:7"]);
+        assert_eq!(addresses("a:port").unwrap_err().exit, exit::USAGE);
+        assert_eq!(addresses(" ,").unwrap_err().exit, exit::USAGE);
+    }
+
+    #[test]
+    fn nobody_there_is_said_with_the_remedy() {
+        let target = Target {
+            servers: "127.0.0.1:1".to_owned(),
+            session_timeout_ms: 4000,
+            call_timeout_ms: 1000,
+            auth: Vec::new(),
+            tls: None,
+            sasl: None,
+        };
+        let failure = Conn::open(&target).err().expect("nothing listens there");
+        assert_eq!(failure.exit, exit::NOT_REACHED);
+        assert!(failure.what.contains("127.0.0.1:1") && failure.what.contains("ZKCTL_SERVERS"));
+    }
+}

@@ -1,0 +1,75 @@
+//! Finds the exact reason of a failed request, from its arguments or by asking the server.
+//!
+//! It only reads, and only after a failure. If that fails too, the general reason stays.
+
+use zk_wire::{Acl, Code};
+use zkclient::Error;
+
+use crate::base::failure::Failure;
+use crate::base::reasons::{self, REQUEST_BYTES_MAX};
+use crate::output::acl_text;
+use crate::session::interruptible::Interruptible;
+
+/// What was asked of the server.
+#[derive(Clone, Copy)]
+pub struct Request<'a> {
+    /// The operation.
+    pub verb: &'a str,
+    /// The znode's path; empty if the operation has no path.
+    pub path: &'a str,
+    /// The size of the data.
+    pub bytes: usize,
+    /// The ACL to set.
+    pub acl: &'a [Acl],
+    /// The TTL to set.
+    pub ttl_ms: Option<i64>,
+}
+
+impl<'a> Request<'a> {
+    /// A request without data.
+    pub fn on(verb: &'a str, path: &'a str) -> Request<'a> {
+        Request { verb, path, bytes: 0, acl: &[], ttl_ms: None }
+    }
+
+    /// A request with data.
+    pub fn with(verb: &'a str, path: &'a str, data: Option<&[u8]>) -> Request<'a> {
+        Request { bytes: data.map_or(0, <[u8]>::len), ..Request::on(verb, path) }
+    }
+}
+
+/// The failure of a request of the session `client`, which has the identities `users`.
+pub fn explain(
+    client: &Interruptible,
+    servers: &str,
+    users: &[String],
+    request: Request<'_>,
+    error: &Error,
+) -> Failure {
+    let Request { verb, path, bytes, acl, ttl_ms } = request;
+    let failure = Failure::of(verb, path, error);
+    let lacks_root = || client.exists("/", false).is_err_and(|e| e.code() == Code::NO_NODE);
+    let why = match (error.of_server(), error.code()) {
+        // zk-agent answers with this code. Apache's server closes the connection.
+        (Some(Code::CONNECTION_LOSS), _) => Some(reasons::too_large(bytes)),
+        (None, Code::CONNECTION_LOSS) if bytes + path.len() + 64 > REQUEST_BYTES_MAX => {
+            Some(format!("the connection was lost; it seems that {}", reasons::too_large(bytes)))
+        }
+        (Some(Code::NO_NODE), _) if !client.chroot().is_empty() && lacks_root() => {
+            Some(reasons::no_chroot(servers, client.chroot()))
+        }
+        (Some(Code::NO_AUTH), _) => {
+            let by_parent = matches!(verb, "create" | "delete");
+            let guard = if by_parent { reasons::parent(path) } else { path };
+            let entries = |(acl, _): (Vec<Acl>, _)| acl.iter().map(acl_text::entry).collect();
+            let acl: Option<Vec<String>> = client.get_acl(guard).ok().map(entries);
+            Some(reasons::not_permitted(guard, acl.map(|acl| acl.join(",")).as_deref(), users))
+        }
+        (Some(Code::INVALID_ACL), _) => reasons::of_acl(acl),
+        (Some(code), _) => ttl_ms.and_then(|ms| reasons::of_ttl(ms, code)),
+        _ => None,
+    };
+    match why {
+        Some(why) => failure.because(verb, path, &why),
+        None => failure,
+    }
+}

@@ -1,0 +1,241 @@
+//! Four-letter words: queries to a server that need no session. They use TLS if the options enable
+//! it.
+//!
+//! `4lw.commands.whitelist` may forbid a word; Apache's default allows only `srvr`. That is an
+//! answer, not a failure. The admin server is not needed.
+
+use std::collections::BTreeMap;
+use std::io::{Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::time::Duration;
+
+use zk_wire::wording::without_errno;
+use zkclient::security::Security;
+use zkclient::transport::Stream;
+
+use crate::session::secure;
+
+/// Longest answer that is read, in bytes; `cons` and `dump` of a large server are long.
+const ANSWER_BYTES_MAX: u64 = 256 << 20;
+
+/// The words that servers know.
+pub const WORDS: [&str; 19] = [
+    "conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "self",
+    "srst", "srvr", "stat", "stmk", "wchc", "wchp", "wchs",
+];
+
+/// The result of a four-letter word.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// The text.
+    Text(String),
+    /// The server's whitelist forbids the word.
+    Forbidden,
+    /// The server runs and does not serve: it has no quorum.
+    NotServing,
+    /// No connection or no answer, with the reason.
+    Unreached(String),
+}
+
+/// The message for a forbidden word, with the remedy.
+pub fn remedy(word: &str) -> String {
+    format!("{word} is forbidden there; add it to 4lw.commands.whitelist of the server")
+}
+
+/// The words before a name that has no address.
+pub const UNKNOWN_HOST: &str = "unknown host ";
+
+/// Connects to a server, by the first of its addresses that answers.
+pub fn connect(server: &str, limit: Duration) -> std::io::Result<TcpStream> {
+    let mut last = std::io::Error::other("the name has no address");
+    let unknown = |error: std::io::Error| match error.kind() {
+        std::io::ErrorKind::InvalidInput => error,
+        _ => std::io::Error::other(format!("{UNKNOWN_HOST}{}", host(server))),
+    };
+    for address in server.to_socket_addrs().map_err(unknown)? {
+        match TcpStream::connect_timeout(&address, limit) {
+            // There is no listener: the kernel chose just this port for the client, and TCP
+            // connected it to itself.
+            Ok(stream) if stream.local_addr().is_ok_and(|own| own == address) => {
+                last = std::io::ErrorKind::ConnectionRefused.into();
+            }
+            Ok(stream) => return Ok(stream),
+            // A refusal says more than the error of a further address, such as IPv6 where it is off.
+            Err(_) if last.kind() == std::io::ErrorKind::ConnectionRefused => {}
+            Err(error) => last = error,
+        }
+    }
+    Err(last)
+}
+
+/// As [`connect`], with time limits for reading and writing, and with TLS.
+pub fn open(server: &str, security: &Security, limit: Duration) -> std::io::Result<Stream> {
+    let socket = connect(server, limit)?;
+    socket.set_read_timeout(Some(limit))?;
+    socket.set_write_timeout(Some(limit))?;
+    Stream::new(socket, security.seal(host(server))?)
+}
+
+/// The host of `host:port`, an IPv6 address without its brackets.
+pub fn host(server: &str) -> &str {
+    let host = server.rsplit_once(':').map_or(server, |(host, _)| host);
+    host.trim_start_matches('[').trim_end_matches(']')
+}
+
+fn exchange(
+    server: &str,
+    word: &str,
+    security: &Security,
+    limit: Duration,
+) -> std::io::Result<String> {
+    let mut stream = open(server, security, limit)?;
+    stream.write_all(word.as_bytes())?;
+    let mut bytes = Vec::new();
+    stream.take(ANSWER_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Sends a word and reads until the server closes the connection.
+pub fn ask(address: &str, word: &str, limit: Duration) -> Answer {
+    ask_by(secure::security(), address, word, limit)
+}
+
+/// Like [`ask`], with other certificates than those of the command line.
+pub fn ask_by(security: Security, address: &str, word: &str, limit: Duration) -> Answer {
+    let (address, word) = (address.to_owned(), word.to_owned());
+    crate::base::interrupt::aside(move || ask_with(&security, &address, &word, limit))
+        .unwrap_or_else(|failure| Answer::Unreached(failure.what))
+}
+
+/// Like [`ask`], but never with TLS: for ports that are known to be plain.
+pub fn ask_plain(address: &str, word: &str, limit: Duration) -> Answer {
+    ask_with(&Security::default(), address, word, limit)
+}
+
+fn ask_with(security: &Security, address: &str, word: &str, limit: Duration) -> Answer {
+    let limit = limit.max(Duration::from_millis(1));
+    match exchange(address, word, security, limit) {
+        Ok(text) if text.contains("is not executed because it is not in the whitelist") => {
+            Answer::Forbidden
+        }
+        Ok(text) if text.contains("\nTrouble: ") => Answer::Text(text),
+        Ok(text) if text.contains("is not currently serving requests") => Answer::NotServing,
+        Ok(text) if text.is_empty() => {
+            Answer::Unreached("it closed without an answer; a port for TLS needs --ca".to_owned())
+        }
+        Ok(text) => Answer::Text(text),
+        Err(error) => Answer::Unreached(match error.kind() {
+            std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut => {
+                format!("no answer within {} ms", limit.as_millis())
+            }
+            _ => without_errno(&error.to_string()).into_owned(),
+        }),
+    }
+}
+
+/// The lines `Label: value` of srvr and stat, or `label=value` of conf, or `label<tab>value` of mntr.
+pub fn fields(text: &str) -> BTreeMap<String, String> {
+    text.lines()
+        .filter_map(|line| {
+            let at = line.find([':', '=', '\t'])?;
+            Some((line[..at].trim().to_owned(), line[at + 1..].trim().to_owned()))
+        })
+        .collect()
+}
+
+/// The newest zxid in the fields of `srvr`.
+pub fn zxid(fields: &BTreeMap<String, String>) -> Option<i64> {
+    hex(fields.get("Zxid")?)
+}
+
+/// Parses a number such as `0x1f`.
+pub fn hex(text: &str) -> Option<i64> {
+    let digits = text.strip_prefix("0x")?;
+    u64::from_str_radix(digits, 16).ok().map(|zxid| zxid as i64)
+}
+
+/// The message for a full disk.
+pub const DISK_IS_FULL: &str = "the disk is full: writes and new sessions are refused";
+
+/// Whether the fields of `srvr` report a full disk. Apache's server never reports it.
+pub fn disk_is_full(fields: &BTreeMap<String, String>) -> bool {
+    fields.get("Disk").is_some_and(|state| state == "full")
+}
+
+/// A connection in the output of `cons`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Connection {
+    /// The client's address.
+    pub client: String,
+    /// Fields by name: sid, to, est, queued, recved, sent, lop, avglat, maxlat...
+    pub fields: BTreeMap<String, String>,
+}
+
+/// Reads `cons`: ` /host:port[ops](name=value,...)` line by line.
+pub fn connections(text: &str) -> Vec<Connection> {
+    text.lines()
+        .filter_map(|line| {
+            let (client, rest) = line.trim().strip_prefix('/')?.split_once('(')?;
+            let client = client.rsplit_once('[').map_or(client, |(address, _)| address);
+            let fields = rest.split_once(')')?.0.split(',');
+            let fields = fields.filter_map(|field| field.split_once('='));
+            let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned()));
+            Some(Connection { client: client.to_owned(), fields: fields.collect() })
+        })
+        .collect()
+}
+
+/// Reads `dump`: how many ephemerals each session owns, by its id as text.
+pub fn ephemerals(text: &str) -> BTreeMap<String, u64> {
+    let mut counts = BTreeMap::new();
+    let mut owner: Option<String> = None;
+    for line in text.lines() {
+        match (line.starts_with("0x") && line.ends_with(':'), &owner) {
+            (true, _) => {
+                let id = line.trim_end_matches(':').to_owned();
+                counts.insert(id.clone(), 0);
+                owner = Some(id);
+            }
+            (false, Some(id)) if line.starts_with(['\t', ' ']) && line.trim().starts_with('/') => {
+                *counts.entry(id.clone()).or_default() += 1;
+            }
+            _ => owner = None,
+        }
+    }
+    counts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn labels_of_three_words() {
+        let of = |text: &str| fields(text);
+        assert_eq!(of("Zxid: 0x5\nMode: leader\n")["Mode"], "leader");
+        assert_eq!(of("clientPort=2181\n")["clientPort"], "2181");
+        assert_eq!(of("zk_server_state\tfollower\n")["zk_server_state"], "follower");
+    }
+
+    #[test]
+    fn connections_of_both_kinds() {
+        let text = " /127.0.0.1:5[1](queued=0,recved=3,sent=3,sid=0x10,lop=PING,to=30000)\n \
+             /[0:0:0:0:0:0:0:1]:7[0](queued=0,recved=1,sent=0)\n\n";
+        let list = connections(text);
+        assert_eq!(list.len(), 2);
+        assert_eq!(
+            (list[0].client.as_str(), list[0].fields["sid"].as_str()),
+            ("127.0.0.1:5", "0x10")
+        );
+        assert_eq!(list[1].client, "[0:0:0:0:0:0:0:1]:7");
+    }
+
+    #[test]
+    fn ephemerals_are_counted_by_owner() {
+        let text = "SessionTracker dump:\nSession Sets (1)/(1):\n1 expire at x:\n\t0x10\n\
+            ephemeral nodes dump:\nSessions with Ephemerals (2):\n0x10:\n\t/a\n\t/b\n0x11:\n\t/c\n\
+            Connections dump:\n";
+        let counts = ephemerals(text);
+        assert_eq!((counts["0x10"], counts["0x11"]), (2, 1));
+    }
+}

@@ -1,0 +1,98 @@
+//! Explains why no session could be opened, from each server's answer to `srvr`.
+
+use std::io::ErrorKind;
+use std::time::{Duration, Instant};
+
+use crate::base::reasons::{AT_LIMIT, of_connect};
+use crate::session::four_letter::{Answer, DISK_IS_FULL, ask, connect, disk_is_full, fields};
+
+/// Time limit for one answer.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+
+/// Pause between two polls.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Why none of the servers is reached; `None` if one accepts a connection.
+pub fn nobody(servers: &[String], limit: Duration) -> Option<String> {
+    let why = |server: &String| {
+        // Only a server that has accepted the connection resets it.
+        let error = connect(server, limit).err().filter(|e| e.kind() != ErrorKind::ConnectionReset);
+        error.map(|error| of_connect(server, &error))
+    };
+    Some(servers.iter().map(why).collect::<Option<Vec<_>>>()?.join(", "))
+}
+
+/// Asks all servers in parallel, and returns the answers in the same order.
+fn ask_each(servers: &[String], limit: Duration) -> Vec<Answer> {
+    let limit = limit.min(ANSWER_MAX);
+    std::thread::scope(|scope| {
+        let asking: Vec<_> =
+            servers.iter().map(|server| scope.spawn(move || ask(server, "srvr", limit))).collect();
+        let fallen = |_| Answer::Unreached("it could not be asked".to_owned());
+        asking.into_iter().map(|thread| thread.join().unwrap_or_else(fallen)).collect()
+    })
+}
+
+fn has_no_quorum(answer: &Answer) -> bool {
+    match answer {
+        Answer::NotServing => true,
+        Answer::Text(text) => fields(text).get("Mode").is_some_and(|mode| mode == "read-only"),
+        Answer::Forbidden | Answer::Unreached(_) => false,
+    }
+}
+
+/// Whether servers run but none has a quorum during `limit`, which is longer than an election.
+pub fn quorum_is_lost(servers: &[String], limit: Duration) -> bool {
+    let until = Instant::now() + limit;
+    while is_lost_now(servers, limit) {
+        if Instant::now() >= until {
+            return true;
+        }
+        std::thread::sleep(PAUSE);
+    }
+    false
+}
+
+fn is_lost_now(servers: &[String], limit: Duration) -> bool {
+    let answers = ask_each(servers, limit);
+    let serves =
+        |answer: &Answer| !matches!(answer, Answer::Unreached(_)) && !has_no_quorum(answer);
+    answers.iter().any(has_no_quorum) && !answers.iter().any(serves)
+}
+
+fn reason(answer: &Answer) -> String {
+    match answer {
+        answer if has_no_quorum(answer) => "runs but has no quorum".to_owned(),
+        Answer::Text(text) if disk_is_full(&fields(text)) => format!("runs, but {DISK_IS_FULL}"),
+        Answer::Unreached(why) if why.contains("reset by peer") => AT_LIMIT.to_owned(),
+        Answer::Unreached(why) => format!("was not reached ({why})"),
+        _ => "runs but opens no session; its log has the reason, such as a full disk".to_owned(),
+    }
+}
+
+/// What keeps each server from granting a session, in one line.
+pub fn reasons(servers: &[String], limit: Duration) -> String {
+    let answers = ask_each(servers, limit);
+    let reasons = servers.iter().zip(&answers).map(|(server, a)| format!("{server} {}", reason(a)));
+    reasons.collect::<Vec<_>>().join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_state_has_its_words() {
+        let text = |text: &str| Answer::Text(text.to_owned());
+        for (answer, words) in [
+            (Answer::NotServing, "runs but has no quorum"),
+            (text("Zxid: 0x1\nMode: read-only\n"), "runs but has no quorum"),
+            (text("Mode: standalone\nDisk: full\n"), "the disk is full: writes and new sessions"),
+            (text("Mode: standalone\n"), "its log has the reason"),
+            (Answer::Forbidden, "its log has the reason"),
+            (Answer::Unreached("refused".to_owned()), "was not reached (refused)"),
+        ] {
+            assert!(reason(&answer).contains(words), "{answer:?}: {}", reason(&answer));
+        }
+    }
+}

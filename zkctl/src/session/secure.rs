@@ -1,0 +1,174 @@
+//! The options for TLS and SASL.
+//!
+//! Sessions get them through the client library. Four-letter words use the same TLS settings, which
+//! are global because a process has one set of options.
+
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use clap::builder::FalseyValueParser;
+use zkclient::security::Security;
+use zkclient::{Sasl, Tls};
+
+use crate::base::failure::{Failure, Result};
+
+/// Usual paths of the system's CA bundle.
+const SYSTEM_CAS: [&str; 3] =
+    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
+
+/// Longest password in a file, in bytes.
+const PASSWORD_BYTES_MAX: usize = 64 << 10;
+
+static SECURITY: OnceLock<Security> = OnceLock::new();
+
+/// Options for TLS and SASL.
+#[derive(Clone, Debug, Default, clap::Args)]
+#[command(next_help_heading = "Security")]
+pub struct Secure {
+    /// Use TLS; without --ca the system's CAs are trusted
+    #[arg(long, env = "ZKCTL_TLS", value_parser = FalseyValueParser::new())]
+    pub tls: bool,
+    /// Use TLS, and trust the CAs in this file (PEM, PKCS#12 or JKS)
+    #[arg(long, value_name = "FILE", env = "ZKCTL_CA")]
+    pub ca: Option<PathBuf>,
+    /// Read the password of the --ca file from this file
+    #[arg(long, value_name = "FILE", env = "ZKCTL_CA_PASSWORD_FILE")]
+    pub ca_password_file: Option<PathBuf>,
+    /// The client certificate, for servers that require one
+    #[arg(long, value_name = "FILE", env = "ZKCTL_CERT")]
+    pub cert: Option<PathBuf>,
+    /// The private key of --cert, if it is in a separate file
+    #[arg(long, value_name = "FILE", env = "ZKCTL_KEY")]
+    pub key: Option<PathBuf>,
+    /// Read the password of the private key from this file
+    #[arg(long, value_name = "FILE", env = "ZKCTL_KEY_PASSWORD_FILE")]
+    pub key_password_file: Option<PathBuf>,
+    /// Accept any host name in a server's certificate, not only the one in --servers
+    #[arg(long, env = "ZKCTL_ANY_NAME", value_parser = FalseyValueParser::new())]
+    pub any_name: bool,
+    /// With --password-file, authenticate by SASL (DIGEST-MD5); NAME:PASSWORD is short for --auth
+    /// digest:NAME:PASSWORD
+    #[arg(long, value_name = "NAME", env = "ZKCTL_USER", hide_env_values = true)]
+    pub user: Option<String>,
+    /// Read the user's password from this file
+    #[arg(long, value_name = "FILE", env = "ZKCTL_PASSWORD_FILE")]
+    pub password_file: Option<PathBuf>,
+    /// Authenticate by SASL with Kerberos
+    #[arg(long, env = "ZKCTL_KERBEROS", conflicts_with = "user",
+        value_parser = FalseyValueParser::new())]
+    pub kerberos: bool,
+    /// The Kerberos keytab (default: the tickets from kinit)
+    #[arg(long, value_name = "FILE", env = "ZKCTL_KEYTAB")]
+    pub keytab: Option<PathBuf>,
+    /// The client's principal (default: the first one in the keytab or the tickets)
+    #[arg(long, value_name = "NAME", env = "ZKCTL_PRINCIPAL")]
+    pub principal: Option<String>,
+    /// The name of the servers' service in Kerberos
+    #[arg(long, value_name = "NAME", env = "ZKCTL_SERVICE", default_value = "zookeeper")]
+    pub service: String,
+    /// What zkCli.sh's own settings ask for; the options above win.
+    #[arg(skip)]
+    pub of_java: (Option<Tls>, Option<Sasl>),
+}
+
+/// The options above that take a value, for `split_zkcli`, which parses without clap.
+pub const WITH_VALUE: [&str; 10] = [
+    "--ca",
+    "--ca-password-file",
+    "--cert",
+    "--key",
+    "--key-password-file",
+    "--user",
+    "--password-file",
+    "--keytab",
+    "--principal",
+    "--service",
+];
+
+impl Secure {
+    /// Returns TLS and SASL for sessions, and stores the TLS settings for four-letter words.
+    pub fn open(&self) -> Result<(Option<Tls>, Option<Sasl>)> {
+        let (tls, sasl) = self.of_java.clone();
+        let (tls, sasl) = (self.tls()?.or(tls), self.sasl()?.or(sasl));
+        let opened = Security::open(tls.as_ref(), sasl.as_ref());
+        let opened = opened.map_err(|error| {
+            let options = "; give it by --key-password-file or --ca-password-file";
+            let is_locked = self.ca.is_some() && error.to_string().contains("password");
+            Failure::usage(format!("{error}{}", if is_locked { options } else { "" }))
+        })?;
+        // A second call would have the same options.
+        let _ = SECURITY.set(opened);
+        Ok((tls, sasl))
+    }
+
+    /// The value of `--user` if it is `NAME:PASSWORD`, for the scheme `digest`.
+    pub fn login(&self) -> Option<&str> {
+        self.user.as_deref().filter(|user| self.password_file.is_none() && user.contains(':'))
+    }
+
+    fn tls(&self) -> Result<Option<Tls>> {
+        let ca = match &self.ca {
+            Some(ca) => ca.clone(),
+            None if self.tls => system_cas().ok_or_else(|| {
+                Failure::usage("--tls: this system has no CA bundle; name one with --ca")
+            })?,
+            None if self.cert.is_some() => {
+                return Err(Failure::usage("--cert needs TLS; give --ca or --tls too"));
+            }
+            None => return Ok(None),
+        };
+        Ok(Some(Tls {
+            ca_password: password(self.ca_password_file.as_deref())?,
+            certificate: self.cert.clone().map(Into::into),
+            key: self.key.clone().map(Into::into),
+            password: password(self.key_password_file.as_deref())?,
+            checks_names: !self.any_name,
+            ..Tls::new(ca)
+        }))
+    }
+
+    fn sasl(&self) -> Result<Option<Sasl>> {
+        if self.kerberos {
+            return Ok(Some(Sasl::Kerberos {
+                service: self.service.clone(),
+                keytab: self.keytab.clone(),
+                principal: self.principal.clone(),
+            }));
+        }
+        if self.keytab.is_some() && self.user.is_none() {
+            eprintln!("zkctl: --keytab has no effect without --kerberos");
+        }
+        let Some(user) = self.user.as_ref().filter(|_| self.login().is_none()) else {
+            return Ok(None);
+        };
+        if self.password_file.is_none() {
+            return Err(Failure::usage(
+                "--user needs a password: add --password-file FILE for SASL, or give NAME:PASSWORD \
+                 for digest ACLs",
+            ));
+        }
+        let password = password(self.password_file.as_deref())?;
+        Ok(Some(Sasl::Digest { user: user.clone(), password }))
+    }
+}
+
+/// The system's CA bundle.
+pub fn system_cas() -> Option<PathBuf> {
+    SYSTEM_CAS.iter().map(PathBuf::from).find(|path| path.is_file())
+}
+
+/// The first line of a file; empty without a file.
+pub fn password(path: Option<&Path>) -> Result<String> {
+    let Some(path) = path else { return Ok(String::new()) };
+    let wrong = |why: &str| Failure::usage(format!("password file {}: {why}", path.display()));
+    let text = std::fs::read_to_string(path).map_err(|error| wrong(&error.to_string()))?;
+    match text.trim_start_matches('\u{feff}').lines().next() {
+        Some(line) if !line.is_empty() && line.len() <= PASSWORD_BYTES_MAX => Ok(line.to_owned()),
+        _ => Err(wrong("the first line must be the password")),
+    }
+}
+
+/// The security settings of this process.
+pub fn security() -> Security {
+    SECURITY.get().cloned().unwrap_or_default()
+}

@@ -1,0 +1,203 @@
+//! Copies a subtree, also to other servers: what cp, mv and import share.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use zkclient::calls::Mode;
+
+use crate::base::failure::{Failure, Result};
+use crate::output::acl_text;
+use crate::output::encoding::short;
+use crate::output::progress::Progress;
+use crate::session::conn::{Conn, Target};
+use crate::session::context::Context;
+use crate::tree::counters::Counters;
+use crate::tree::subtree::{Node, at, check_acl, list, read, relative};
+use crate::tree::writer::{Counts, Existing, Writer};
+
+/// How a copy treats existing znodes and ACLs.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct CopyOptions {
+    /// Overwrite existing znodes
+    #[arg(long, conflicts_with = "skip")]
+    pub overwrite: bool,
+    /// Leave existing znodes unchanged
+    #[arg(long)]
+    pub skip: bool,
+    /// Do not copy ACLs: new znodes are open to everyone
+    #[arg(long)]
+    pub no_acl: bool,
+    /// Give new znodes the data versions of the source, not 0
+    #[arg(long)]
+    pub exact: bool,
+}
+
+/// Copies a subtree.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Copy {
+    /// The root of the subtree
+    pub from: String,
+    /// The path of the copy
+    pub to: String,
+    /// Write the copy to these servers
+    #[arg(long, value_name = "SERVERS")]
+    pub to_servers: Option<String>,
+    #[command(flatten)]
+    pub how: CopyOptions,
+}
+
+impl CopyOptions {
+    /// A writer to `conn` with these options.
+    pub fn writer(self, conn: &Conn, counters: Counters) -> Writer<'_> {
+        let existing = match (self.overwrite, self.skip) {
+            (true, _) => Existing::Overwrite,
+            (_, true) => Existing::Skip,
+            _ => Existing::Refuse,
+        };
+        Writer::new(conn, existing, !self.no_acl, self.exact, counters)
+    }
+}
+
+/// Prints how many znodes a copy has written and skipped.
+pub fn print_counts(ctx: &mut Context<'_>, counts: Counts) -> Result<()> {
+    let fields = [("written", counts.written), ("skipped", counts.skipped)];
+    ctx.printer.record(fields.into_iter().map(|(name, n)| (name.to_owned(), json!(n))).collect())
+}
+
+/// The session on the other servers, or this one.
+pub fn other(ctx: &mut Context<'_>, servers: Option<&String>) -> Result<std::rc::Rc<Conn>> {
+    match servers {
+        None => ctx.conn(),
+        Some(servers) => {
+            let target = Target { servers: servers.clone(), ..ctx.target.clone() };
+            Ok(std::rc::Rc::new(Conn::open_named(&target, "--to-servers")?))
+        }
+    }
+}
+
+/// Closes the second session, if there is one.
+pub fn close_other(servers: Option<&String>, conn: std::rc::Rc<Conn>) -> Result<()> {
+    match (servers, std::rc::Rc::try_unwrap(conn)) {
+        (Some(_), Ok(conn)) => conn.close(),
+        _ => Ok(()),
+    }
+}
+
+/// Counts the children that each copy will get. Also returns the first ephemeral, which is not copied.
+pub fn survey(ctx: &Context<'_>, from: &Conn, args: &Copy) -> Result<(Counters, Option<String>)> {
+    let (source, target) = (ctx.path(&args.from)?, ctx.path(&args.to)?);
+    let (mut counters, mut ephemeral) = (Counters::default(), None);
+    from.stat(&source)?;
+    list(from, &source, |path, mode| {
+        match mode {
+            Mode::Ephemeral => drop(ephemeral.get_or_insert_with(|| path.to_owned())),
+            _ => counters.expect(&at(&target, relative(&source, path))),
+        }
+        ctx.go_on()
+    })?;
+    Ok((counters, ephemeral))
+}
+
+pub fn is_inside(outer: &str, inner: &str) -> bool {
+    outer == "/" || inner == outer || inner.starts_with(&format!("{outer}/"))
+}
+
+/// Copies the subtree.
+pub fn transfer(
+    ctx: &Context<'_>,
+    from: &Conn,
+    to: &Conn,
+    args: &Copy,
+    counters: Counters,
+) -> Result<Counts> {
+    let (source, target) = (ctx.path(&args.from)?, ctx.path(&args.to)?);
+    if args.to_servers.is_none() && is_inside(&source, &target) {
+        let what = format!("{target} is inside {source}: the copy would copy itself");
+        return Err(Failure::usage(what));
+    }
+    crate::tree::znode::create_parents(to, &target)?;
+    let progress = Progress::start(ctx.shows_progress(), "copying", 0);
+    let mut writer = args.how.writer(to, counters);
+    let copied = read(from, &source, !args.how.no_acl, false, |node| {
+        ctx.go_on()?;
+        check_acl(&at(&source, &node.relative), &node.acl)?;
+        progress.add(1);
+        writer.put(at(&target, &node.relative), node)
+    });
+    writer.finish(copied)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Added,
+    Removed,
+    Data,
+    Acl,
+    Mode,
+}
+
+#[derive(Clone, Debug)]
+pub struct Difference {
+    pub kind: Kind,
+    pub relative: String,
+    pub left: Value,
+    pub right: Value,
+}
+
+/// Reads one subtree, with all its data, into memory.
+pub fn side(
+    ctx: &Context<'_>,
+    conn: &Conn,
+    root: &str,
+    acl: bool,
+    ephemerals: bool,
+) -> Result<BTreeMap<String, Node>> {
+    let mut nodes = BTreeMap::new();
+    read(conn, root, acl, ephemerals, |node| {
+        ctx.go_on()?;
+        nodes.insert(node.relative.clone(), node);
+        Ok(())
+    })?;
+    Ok(nodes)
+}
+
+pub fn differences(
+    ctx: &Context<'_>,
+    mut old: BTreeMap<String, Node>,
+    right: (&Conn, &str),
+    acl: bool,
+    ephemerals: bool,
+) -> Result<Vec<Difference>> {
+    let mut found = Vec::new();
+    let shown = |node: &Node| match &node.data {
+        Some(data) => json!(short(data, 80)),
+        None => Value::Null,
+    };
+    let mut push = |kind, relative: &str, left, right| {
+        found.push(Difference { kind, relative: relative.to_owned(), left, right });
+    };
+    read(right.0, right.1, acl, ephemerals, |node| {
+        ctx.go_on()?;
+        let relative = node.relative.as_str();
+        let Some(before) = old.remove(relative) else {
+            push(Kind::Added, relative, Value::Null, shown(&node));
+            return Ok(());
+        };
+        if before.data != node.data {
+            push(Kind::Data, relative, shown(&before), shown(&node));
+        }
+        if before.mode != node.mode {
+            let name = |node: &Node| json!(format!("{:?}", node.mode));
+            push(Kind::Mode, relative, name(&before), name(&node));
+        }
+        if acl && before.acl != node.acl {
+            push(Kind::Acl, relative, acl_text::to_json(&before.acl), acl_text::to_json(&node.acl));
+        }
+        Ok(())
+    })?;
+    for node in old.values() {
+        push(Kind::Removed, &node.relative, shown(node), Value::Null);
+    }
+    found.sort_by(|a, b| a.relative.cmp(&b.relative));
+    Ok(found)
+}

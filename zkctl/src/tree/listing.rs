@@ -1,0 +1,49 @@
+//! What the commands that list znodes share.
+
+use serde_json::{Value, json};
+use zk_wire::Stat;
+
+use crate::base::failure::{Result, exit};
+use crate::output::printer::{Output, date, hex, kind};
+use crate::session::context::Context;
+use crate::tree::walk::Denied;
+
+/// The given path; by default the shell's working znode, or the root.
+pub fn start(ctx: &Context<'_>, given: &str) -> Result<String> {
+    match (given, &ctx.cwd) {
+        ("", None) => Ok("/".to_owned()),
+        _ => ctx.path(given),
+    }
+}
+
+/// The row of `ls -l` for a znode; none if it was deleted meanwhile.
+pub fn long(
+    ctx: &Context<'_>,
+    name: &str,
+    stat: Result<Stat>,
+    denied: &mut Denied,
+) -> Result<Option<Vec<Value>>> {
+    let stat = match stat {
+        Ok(stat) => stat,
+        Err(failure) if failure.is_no_node() => return Ok(None),
+        Err(failure) if failure.exit == exit::NO_AUTH => {
+            denied.add(&failure);
+            let unknown = std::iter::repeat_n(Value::Null, 6);
+            return Ok(Some(std::iter::once(json!(name)).chain(unknown).collect()));
+        }
+        Err(failure) => return Err(failure),
+    };
+    let kind = kind(&stat);
+    let owner = if kind == "ephemeral" { json!(hex(stat.ephemeral_owner)) } else { Value::Null };
+    let people = ctx.printer.output == Output::Table;
+    let time = if people { json!(date(stat.mtime_ms)) } else { json!(stat.mtime_ms) };
+    Ok(Some(vec![
+        json!(name),
+        json!(kind),
+        json!(stat.data_length),
+        json!(stat.version),
+        json!(stat.num_children),
+        time,
+        owner,
+    ]))
+}

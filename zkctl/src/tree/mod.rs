@@ -1,0 +1,11 @@
+//! What the commands on znodes and subtrees share.
+
+pub mod walk;
+pub mod znode;
+pub mod mode;
+pub mod listing;
+pub mod counters;
+pub mod subtree;
+pub mod writer;
+pub mod copy;
+pub mod holding;

@@ -1,0 +1,36 @@
+//! The mode of a new znode, as a JSON line gives it.
+
+use serde_json::{Map, Value};
+use zkclient::calls::Mode;
+
+use crate::base::failure::{Failure, Result};
+use crate::base::lines::{integer, text};
+
+/// The create mode for its name in JSON.
+pub fn mode_of(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
+    Ok(match (name, ttl_ms) {
+        ("persistent", None) => Mode::Persistent,
+        ("persistent", Some(ms)) | ("ttl", Some(ms)) => Mode::Ttl(ms),
+        ("sequential", Some(ms)) => Mode::TtlSequential(ms),
+        ("sequential", None) => Mode::PersistentSequential,
+        ("ephemeral", None) => Mode::Ephemeral,
+        ("ephemeral-sequential", None) => Mode::EphemeralSequential,
+        ("container", None) => Mode::Container,
+        ("ttl", None) => return Err(Failure::usage("mode ttl needs the field ttl, in ms")),
+        ("ephemeral" | "ephemeral-sequential" | "container", Some(_)) => {
+            return Err(Failure::usage(format!("mode {name} cannot have a ttl; leave it out")));
+        }
+        _ => {
+            let what = format!(
+                "unknown mode {name:?}; use persistent, ephemeral, sequential, \
+                 ephemeral-sequential, container or ttl"
+            );
+            return Err(Failure::usage(what));
+        }
+    })
+}
+
+/// The fields `mode` and `ttl` of a JSON line.
+pub fn mode_in(object: &Map<String, Value>) -> Result<Mode> {
+    mode_of(text(object, "mode")?.unwrap_or("persistent"), integer(object, "ttl")?)
+}

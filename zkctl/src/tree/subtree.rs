@@ -1,0 +1,213 @@
+//! A subtree as a stream of znodes, and a znode as a JSON line: what export, import, cp, mv and
+//! diff share.
+//!
+//! Servers do not show clients which znodes are containers or have a TTL, so their copies are
+//! persistent. A line of an import may set such a mode.
+
+use serde_json::{Map, Value, json};
+use zk_wire::Acl;
+use zkclient::calls::Mode;
+
+use crate::base::failure::{Failure, Result};
+use crate::base::lines;
+use crate::base::reasons::is_servers_own;
+use crate::output::acl_text;
+use crate::output::encoding::{put_data, take_data};
+use crate::output::printer::kind;
+use crate::session::conn::Conn;
+use crate::session::context::child;
+use crate::tree::counters::counter_of;
+use crate::tree::mode::mode_in;
+use crate::tree::walk;
+
+/// Znodes whose data and ACLs are asked for at once.
+const READ_BATCH: usize = 64;
+
+/// A znode with all that a copy of it needs.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Node {
+    /// The path relative to the subtree's root; empty for the root.
+    pub relative: String,
+    /// Its data.
+    pub data: Option<Vec<u8>>,
+    /// Its ACL.
+    pub acl: Vec<Acl>,
+    /// The create mode. Sequential znodes are copied with their full names.
+    pub mode: Mode,
+    /// The version of its data.
+    pub version: i32,
+    /// The sequence number of its next child.
+    pub counter: i32,
+}
+
+/// Joins a root and a relative path.
+pub fn at(root: &str, relative: &str) -> String {
+    match relative {
+        "" => root.to_owned(),
+        _ => child(root, relative),
+    }
+}
+
+/// Reads a subtree, parents before children. Ephemerals are left out unless requested, because a
+/// copy would belong to another session. The root's child `/zookeeper` is left out: it belongs to
+/// the servers.
+pub fn read(
+    conn: &Conn,
+    root: &str,
+    with_acl: bool,
+    with_ephemerals: bool,
+    mut each: impl FnMut(Node) -> Result<()>,
+) -> Result<()> {
+    let mut batch = Vec::new();
+    list(conn, root, |path, mode| {
+        if mode == Mode::Persistent || with_ephemerals {
+            batch.push((path.to_owned(), mode));
+        }
+        match batch.len() < READ_BATCH {
+            true => Ok(()),
+            false => read_batch(conn, root, with_acl, std::mem::take(&mut batch), &mut each),
+        }
+    })?;
+    read_batch(conn, root, with_acl, batch, &mut each)
+}
+
+/// Passes the path and the mode of each znode that [`read`] may read to `each`.
+pub fn list(conn: &Conn, root: &str, mut each: impl FnMut(&str, Mode) -> Result<()>) -> Result<()> {
+    let leaves_out_own = root == "/" && conn.chroot().is_empty();
+    walk::visit(conn, root, usize::MAX, |visit| match kind(&visit.stat) {
+        _ if leaves_out_own && is_servers_own(&visit.path) => Ok(()),
+        "ephemeral" => each(&visit.path, Mode::Ephemeral),
+        _ => each(&visit.path, Mode::Persistent),
+    })
+}
+
+/// A path relative to the root of its subtree.
+pub fn relative<'p>(root: &str, path: &'p str) -> &'p str {
+    path[root.len()..].trim_start_matches('/')
+}
+
+/// Reads the data and ACLs of a batch, with pipelined requests.
+fn read_batch(
+    conn: &Conn,
+    root: &str,
+    with_acl: bool,
+    batch: Vec<(String, Mode)>,
+    each: &mut dyn FnMut(Node) -> Result<()>,
+) -> Result<()> {
+    let mut asked = Vec::with_capacity(batch.len());
+    for (path, mode) in batch {
+        let data = conn.start_get(&path)?;
+        let acl = if with_acl { Some(conn.start_get_acl(&path)?) } else { None };
+        asked.push((path, mode, data, acl));
+    }
+    for (path, mode, data, acl) in asked {
+        let got = data.wait().and_then(|found| match acl {
+            Some(acl) => Ok((found, acl.wait()?.0)),
+            None => Ok((found, Acl::open())),
+        });
+        match got {
+            Ok(((data, stat), acl)) => {
+                let relative = relative(root, &path).to_owned();
+                // A version that has wrapped around cannot be restored.
+                let (version, counter) = (stat.version.max(0), counter_of(&stat));
+                each(Node { relative, data, acl, mode, version, counter })?;
+            }
+            // The znode was deleted meanwhile.
+            Err(failure) if failure.is_no_node() && path != root => {}
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(())
+}
+
+/// Refuses an ACL in which the server has hidden a digest: nobody would match its copy.
+pub fn check_acl(path: &str, acl: &[Acl]) -> Result<()> {
+    match acl_text::has_hidden(acl) {
+        false => Ok(()),
+        true => Err(Failure::usage(format!(
+            "the ACL of {path} has x in place of a digest, because it was read without the \
+             permission a; read it with an identity that has it, or give --no-acl"
+        ))),
+    }
+}
+
+/// A znode as a JSON object: one line of an export.
+pub fn to_json(root: &str, node: &Node, with_acl: bool) -> Value {
+    let mut object = Map::new();
+    object.insert("path".to_owned(), json!(at(root, &node.relative)));
+    put_data(&mut object, node.data.as_deref());
+    match node.mode {
+        Mode::Container => drop(object.insert("mode".to_owned(), json!("container"))),
+        Mode::Ephemeral => drop(object.insert("mode".to_owned(), json!("ephemeral"))),
+        Mode::Ttl(ms) => {
+            object.insert("mode".to_owned(), json!("ttl"));
+            object.insert("ttl".to_owned(), json!(ms));
+        }
+        _ => {}
+    }
+    if with_acl {
+        object.insert("acl".to_owned(), acl_text::to_json(&node.acl));
+    }
+    for (name, number) in [("version", node.version), ("counter", node.counter)] {
+        if number != 0 {
+            object.insert(name.to_owned(), json!(number));
+        }
+    }
+    Value::Object(object)
+}
+
+/// Parses a line of an export. Returns its path, and the znode with an empty `relative`.
+pub fn from_json(line: &str) -> Result<(String, Node)> {
+    // `stat` is in the output of `get -o json`, and is ignored.
+    let fields = ["path", "data", "data64", "acl", "mode", "ttl", "version", "counter", "stat"];
+    let object = lines::object(line, &fields)?;
+    let path = lines::text(&object, "path")?;
+    let path = path.ok_or_else(|| Failure::usage("the field path is missing"))?;
+    zk_wire::path::check(path).map_err(|error| Failure::path(path, error))?;
+    let mode = mode_in(&object)?;
+    let acl = match object.get("acl") {
+        Some(value) => acl_text::from_json(value)?,
+        None => Acl::open(),
+    };
+    let [version, counter] = ["version", "counter"].map(|name| {
+        let number = lines::integer(&object, name)?.unwrap_or(0);
+        i32::try_from(number).ok().filter(|number| *number >= 0).ok_or_else(|| {
+            Failure::usage(format!("the field {name} is {number}; give 0 to {}", i32::MAX))
+        })
+    });
+    let (data, version, counter) = (take_data(&object)?, version?, counter?);
+    Ok((path.to_owned(), Node { relative: String::new(), data, acl, mode, version, counter }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_of_an_export_come_back() {
+        for mode in [Mode::Persistent, Mode::Container, Mode::Ttl(7)] {
+            let node = Node {
+                relative: "x".to_owned(),
+                data: Some(vec![1, 0xff]),
+                acl: vec![Acl::new(1, "digest", "a:b")],
+                mode,
+                version: 3,
+                counter: i32::MAX,
+            };
+            let line = to_json("/r", &node, true).to_string();
+            let (path, back) = from_json(&line).unwrap();
+            assert_eq!(path, "/r/x");
+            assert_eq!(back, Node { relative: String::new(), ..node });
+        }
+    }
+
+    #[test]
+    fn wrong_lines_are_refused() {
+        for line in ["", "5", "{}", "{\"path\":\"a\"}", "{\"path\":\"/a\",\"mode\":\"x\"}"] {
+            assert!(from_json(line).is_err(), "{line}");
+        }
+        for field in [r#""counter":-1"#, r#""version":2147483648"#, r#""counter":"5""#] {
+            assert!(from_json(&format!(r#"{{"path":"/a",{field}}}"#)).is_err(), "{field}");
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! Walks over subtrees, and removes them.
+//!
+//! Other clients may change a subtree during a walk: znodes deleted meanwhile are skipped. A walk
+//! holds the paths still to be visited in memory, a removal all paths.
+
+use zkclient::multi::{Outcome, Write};
+
+use zk_wire::{Code, Stat};
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::output::progress::Progress;
+use crate::session::conn::{Conn, Pending};
+use crate::session::context::child;
+
+/// Deletes of one multi. Small enough for a request of 1 MB with paths of 4 KB.
+const BATCH: usize = 200;
+
+/// Znodes that are prefetched.
+const AHEAD: usize = 64;
+
+/// A znode that is still to be visited.
+struct Open {
+    path: String,
+    depth: usize,
+    asked: Option<Pending<(Vec<String>, Stat)>>,
+}
+
+/// A visited znode.
+pub struct Visit {
+    /// Its path.
+    pub path: String,
+    /// The depth below the root of the walk, which has 0.
+    pub depth: usize,
+    /// Its stat.
+    pub stat: Stat,
+    /// Names of its children, sorted.
+    pub children: Vec<String>,
+}
+
+/// Visits `root` and its descendants down to `depth_max`: parents before children, siblings by
+/// name. A missing root or an unreadable znode is an error.
+pub fn visit(
+    conn: &Conn,
+    root: &str,
+    depth_max: usize,
+    mut each: impl FnMut(&Visit) -> Result<()>,
+) -> Result<()> {
+    walk(conn, root, depth_max, |step| match step {
+        Step::Seen(visit) => each(visit),
+        Step::Denied { failure, .. } => Err((*failure).clone()),
+    })
+}
+
+/// What a walk finds.
+pub enum Step<'a> {
+    /// A znode that the session may read.
+    Seen(&'a Visit),
+    /// A znode of which only the name is known.
+    Denied {
+        /// Its path.
+        path: &'a str,
+        /// As in [`Visit`].
+        depth: usize,
+        /// The server's refusal.
+        failure: &'a Failure,
+    },
+}
+
+impl Step<'_> {
+    /// The path and the depth of the znode.
+    pub fn place(&self) -> (&str, usize) {
+        match self {
+            Step::Seen(visit) => (&visit.path, visit.depth),
+            Step::Denied { path, depth, .. } => (path, *depth),
+        }
+    }
+}
+
+/// The znodes that a walk skipped because the session may not read them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Denied {
+    count: u64,
+    first: Option<Failure>,
+}
+
+impl Denied {
+    /// Counts one more.
+    pub fn add(&mut self, failure: &Failure) {
+        self.count += 1;
+        self.first.get_or_insert_with(|| failure.clone());
+    }
+
+    /// An error when something was left out.
+    pub fn check(self, verb: &str) -> Result<()> {
+        match (self.first, self.count) {
+            (None, _) => Ok(()),
+            (Some(first), 1) => Err(first.within(format!("{verb}: 1 znode may not be read"))),
+            (Some(first), count) => {
+                Err(first.within(format!("{verb}: {count} znodes may not be read; the first")))
+            }
+        }
+    }
+}
+
+/// Like [`visit`], but skips unreadable znodes: for commands that only read.
+pub fn visit_seen(
+    conn: &Conn,
+    root: &str,
+    depth_max: usize,
+    mut each: impl FnMut(&Visit) -> Result<()>,
+) -> Result<Denied> {
+    visit_all(conn, root, depth_max, |step| match step {
+        Step::Seen(visit) => each(visit),
+        Step::Denied { .. } => Ok(()),
+    })
+}
+
+/// Like [`visit_seen`], but also passes the names of unreadable znodes.
+pub fn visit_all(
+    conn: &Conn,
+    root: &str,
+    depth_max: usize,
+    mut each: impl FnMut(&Step<'_>) -> Result<()>,
+) -> Result<Denied> {
+    let mut denied = Denied::default();
+    walk(conn, root, depth_max, |step| {
+        if let Step::Denied { failure, .. } = step {
+            denied.add(failure);
+        }
+        each(step)
+    })?;
+    Ok(denied)
+}
+
+fn walk(
+    conn: &Conn,
+    root: &str,
+    depth_max: usize,
+    mut each: impl FnMut(&Step<'_>) -> Result<()>,
+) -> Result<()> {
+    let mut open = vec![Open { path: root.to_owned(), depth: 0, asked: None }];
+    loop {
+        // Prefetch, so that the walk does not pay one round trip per znode.
+        for next in open.iter_mut().rev().take(AHEAD).filter(|next| next.asked.is_none()) {
+            next.asked = Some(conn.start_children(&next.path)?);
+        }
+        let Some(Open { path, depth, asked }) = open.pop() else { return Ok(()) };
+        let asked = asked.expect("the next one was asked for just now");
+        let (children, stat) = match asked.wait() {
+            Ok((mut children, stat)) => {
+                children.sort();
+                (children, stat)
+            }
+            Err(failure) if failure.is_no_node() && depth > 0 => continue,
+            Err(failure) if failure.exit == exit::NO_AUTH && depth > 0 => {
+                each(&Step::Denied { path: &path, depth, failure: &failure })?;
+                continue;
+            }
+            // A blocking call finds the exact reason.
+            Err(failure) if failure.code.is_some() => {
+                return Err(conn.children(&path, false).err().unwrap_or(failure));
+            }
+            Err(failure) => return Err(failure),
+        };
+        let visit = Visit { path, depth, stat, children };
+        each(&Step::Seen(&visit))?;
+        if depth < depth_max {
+            let below = visit.children.iter().rev();
+            open.extend(below.map(|name| Open {
+                path: child(&visit.path, name),
+                depth: depth + 1,
+                asked: None,
+            }));
+        }
+    }
+}
+
+/// All paths from `root` on, parents before their children.
+pub fn paths(conn: &Conn, root: &str) -> Result<Vec<String>> {
+    let mut found = Vec::new();
+    visit(conn, root, usize::MAX, |visit| {
+        found.push(visit.path.clone());
+        Ok(())
+    })?;
+    Ok(found)
+}
+
+/// Deletes the paths in reverse order, in batches, and returns the count. A missing znode is fine;
+/// a child created meanwhile is an error.
+pub fn delete(
+    conn: &Conn,
+    paths: &[String],
+    progress: &Progress,
+    go_on: &dyn Fn() -> Result<()>,
+) -> Result<u64> {
+    delete_versions(conn, paths, &|_| -1, progress, go_on)
+}
+
+/// The same, but a znode that does not have the version for its path is an error too.
+pub fn delete_versions(
+    conn: &Conn,
+    paths: &[String],
+    version_of: &dyn Fn(&str) -> i32,
+    progress: &Progress,
+    go_on: &dyn Fn() -> Result<()>,
+) -> Result<u64> {
+    let mut deleted = 0;
+    for batch in paths.rchunks(BATCH) {
+        go_on()?;
+        let writes: Vec<Write<'_>> =
+            batch.iter().rev().map(|path| Write::Delete(path, version_of(path))).collect();
+        let outcomes = conn.multi(&writes)?;
+        match outcomes.iter().all(|outcome| *outcome == Outcome::Deleted) {
+            true => deleted += batch.len() as u64,
+            false => {
+                for path in batch.iter().rev() {
+                    match conn.delete(path, version_of(path)) {
+                        Ok(()) => deleted += 1,
+                        Err(failure) if failure.is_no_node() => {}
+                        Err(failure) => return Err(failure),
+                    }
+                }
+            }
+        }
+        progress.add(batch.len() as u64);
+    }
+    Ok(deleted)
+}
+
+/// The first failed operation of a multi; `asked` holds each operation's verb and path.
+pub fn multi_failure(outcomes: &[Outcome], asked: &[(String, String)]) -> Option<Failure> {
+    let failed = outcomes.iter().enumerate().find_map(|(at, outcome)| match outcome {
+        Outcome::Failed(code) if *code != Code::OK && *code != Code::RUNTIME_INCONSISTENCY => {
+            Some((at, *code))
+        }
+        _ => None,
+    });
+    failed.map(|(at, code)| {
+        let (verb, path) = &asked[at];
+        Failure::server(verb, path, code).within(format_args!("operation {}", at + 1))
+    })
+}

@@ -1,0 +1,118 @@
+//! What the commands on one znode share: its data, version, stat and parents.
+
+use std::io::{IsTerminal, Read};
+
+use zk_wire::Acl;
+use zkclient::calls::Mode;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::output::encoding::from_base64;
+use crate::output::printer::{Output, remark, stat_fields, stat_shown};
+use crate::session::context::Context;
+
+/// Largest data that is read from a file or standard input, in bytes. No server takes more.
+const DATA_BYTES_MAX: u64 = 256 << 20;
+
+/// Where data comes from.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct Data {
+    /// The data (-: standard input)
+    pub data: Option<String>,
+    /// Read the data from a file (-: standard input)
+    #[arg(short = 'f', long, value_name = "FILE", conflicts_with = "data")]
+    pub file: Option<String>,
+    /// The data is base64
+    #[arg(short = 'b', long)]
+    pub base64: bool,
+}
+
+/// Parses the version of a znode or of its ACL.
+pub fn version(text: &str) -> std::result::Result<i32, &'static str> {
+    text.parse().map_err(|_| "give a number, as in -v 3; zkctl stat shows the current version")
+}
+
+impl Data {
+    /// The data; `None` when none was given. The shell reads its commands from standard input, so
+    /// there `-` is data.
+    pub fn read(&self, in_shell: bool) -> Result<Option<Vec<u8>>> {
+        let bytes = match (&self.data, &self.file) {
+            (Some(text), _) if text == "-" && !in_shell => read_file(text)?,
+            (Some(text), _) => text.clone().into_bytes(),
+            (None, Some(file)) => read_file(file)?,
+            (None, None) => return Ok(None),
+        };
+        match self.base64 {
+            true => {
+                let text = String::from_utf8(bytes);
+                from_base64(&text.map_err(|_| Failure::usage("the data is no base64"))?).map(Some)
+            }
+            false => Ok(Some(bytes)),
+        }
+    }
+}
+
+/// All of a file, or of standard input for `-`.
+pub fn read_file(name: &str) -> Result<Vec<u8>> {
+    let failed = |error: std::io::Error| {
+        Failure::new(exit::FAILED, format!("file {name}: {error}; give a readable file"))
+    };
+    let mut bytes = Vec::new();
+    if name == "-" && std::io::stdin().is_terminal() {
+        remark("reading standard input; Ctrl-D ends it");
+    }
+    let read = match name {
+        "-" => std::io::stdin().take(DATA_BYTES_MAX + 1).read_to_end(&mut bytes),
+        _ => {
+            let file = std::fs::File::open(name).map_err(failed)?;
+            file.take(DATA_BYTES_MAX + 1).read_to_end(&mut bytes)
+        }
+    };
+    read.map_err(failed)?;
+    match bytes.len() as u64 > DATA_BYTES_MAX {
+        true => Err(Failure::usage(format!("file {name}: larger than {DATA_BYTES_MAX} bytes"))),
+        false => Ok(bytes),
+    }
+}
+
+/// Prints a stat as a record of its own.
+pub fn print_stat(ctx: &mut Context<'_>, stat: &zk_wire::Stat) -> Result<()> {
+    let fields = match ctx.printer.output {
+        Output::Table => stat_shown(stat),
+        _ => stat_fields(stat),
+    };
+    ctx.printer.record(fields)
+}
+
+/// Creates the missing ancestors of a path.
+pub fn create_parents(conn: &crate::session::conn::Conn, path: &str) -> Result<()> {
+    for (at, _) in path.match_indices('/').skip(1) {
+        match conn.create(&path[..at], Some(b""), &Acl::open(), Mode::Persistent) {
+            Ok(_) => {}
+            Err(failure) if failure.is_exists() => {}
+            // The parent may exist although this session may not create it.
+            Err(failure) if failure.exit == exit::NO_AUTH => {
+                if conn.exists(&path[..at], false)?.is_none() {
+                    return Err(failure);
+                }
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_is_read_as_asked() {
+        let data = |data: &str, base64| Data { data: Some(data.to_owned()), file: None, base64 };
+        assert_eq!(data("abc", false).read(false).unwrap().unwrap(), b"abc");
+        assert_eq!(data("YWJj", true).read(false).unwrap().unwrap(), b"abc");
+        assert!(data("%", true).read(false).is_err());
+        assert_eq!(Data::default().read(false).unwrap(), None);
+        let gone = Data { file: Some("/no/such/file".to_owned()), ..Data::default() };
+        assert!(gone.read(false).unwrap_err().what.contains("/no/such/file"));
+    }
+}
