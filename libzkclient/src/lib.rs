@@ -51,45 +51,15 @@
 // library (`worker`) or in the caller's own loop (`driver`).
 //
 // A module uses only those declared above it.
-// The hidden ones are public for tools and tests; their types that a program needs are exported below.
 
 #[doc(hidden)]
 pub mod error;
 #[doc(hidden)]
 pub mod state;
 #[doc(hidden)]
-pub mod hosts;
-#[doc(hidden)]
-pub mod watches;
-#[doc(hidden)]
 pub mod session;
-mod clock;
-mod sync;
-#[doc(hidden)]
-pub mod security;
-#[doc(hidden)]
-pub mod transport;
-#[doc(hidden)]
-pub mod resolver;
-#[doc(hidden)]
-pub mod dispatch;
-#[doc(hidden)]
-pub mod reactor;
-#[doc(hidden)]
-pub mod handle;
-#[doc(hidden)]
-pub mod worker;
-#[doc(hidden)]
-pub mod call;
-#[doc(hidden)]
-pub mod client;
-pub mod calls;
-pub mod multi;
-#[doc(hidden)]
-pub mod driver;
-pub mod recipes;
-mod plain;
-mod future;
+mod runtime;
+mod api;
 #[cfg(feature = "capi")]
 #[allow(non_camel_case_types)]
 pub mod ffi;
@@ -97,21 +67,32 @@ pub mod ffi;
 pub mod compat;
 
 #[doc(inline)]
-pub use call::{Call, Encode};
+pub use api::{calls, multi, recipes};
+
+// These modules are public for tools and tests. The types that a program needs follow below.
+#[doc(hidden)]
+pub use api::{call, client, driver};
+#[doc(hidden)]
+pub use runtime::{dispatch, handle, reactor, resolver, security, transport, worker};
+#[doc(hidden)]
+pub use session::{hosts, watches};
+
 #[doc(inline)]
-pub use calls::{AddWatchMode, Data, Mode, WatcherType};
+pub use api::call::{Call, Encode};
 #[doc(inline)]
-pub use client::{Client, Settings, Watcher, WeakClient};
+pub use api::calls::{AddWatchMode, Data, Mode, WatcherType};
 #[doc(inline)]
-pub use driver::Driver;
+pub use api::client::{Client, Settings, Watcher, WeakClient};
+#[doc(inline)]
+pub use api::driver::Driver;
+#[doc(inline)]
+pub use api::future::{AsyncClient, Events, Reply, UNREAD_EVENTS_MAX};
+#[doc(inline)]
+pub use api::plain::{ANY_VERSION, NO_WATCH, WATCH};
 #[doc(inline)]
 pub use error::{Error, Result};
 #[doc(inline)]
-pub use future::{AsyncClient, Events, Reply, UNREAD_EVENTS_MAX};
-#[doc(inline)]
-pub use plain::{ANY_VERSION, NO_WATCH, WATCH};
-#[doc(inline)]
-pub use security::{Sasl, Source, Tls};
+pub use runtime::security::{Sasl, Source, Tls};
 #[doc(inline)]
 pub use session::{Counters, Identity, Ticket};
 #[doc(inline)]

@@ -15,7 +15,7 @@ use super::abi::*;
 use super::memory;
 use super::multi::{self, Multi};
 use super::paths;
-use crate::sync::{Condvar, Mutex};
+use crate::runtime::sync::{Condvar, Mutex};
 
 /// Where a waiting caller finds its answer.
 #[derive(Debug, Default)]

@@ -9,9 +9,9 @@ use zk_wire::Zxid;
 use super::abi::{self, ClientId, LogFn, WatcherFn};
 use super::log::{self, Line};
 use super::secure::{self, Parameters};
-use crate::hosts::HostPort;
-use crate::resolver::{self, Server};
-use crate::security::Security;
+use crate::runtime::resolver::{self, Server};
+use crate::runtime::security::Security;
+use crate::session::hosts::HostPort;
 use crate::session::{Config, Identity};
 
 /// Most outstanding requests, and most bytes of unsent ones. Apache's client has no bound and can
@@ -79,7 +79,7 @@ pub fn config(settings: &Settings<'_>) -> Config {
         read_only: settings.flags & abi::FLAG_READ_ONLY != 0,
         fail_unsent: true,
         shuffle: !IN_ORDER.load(Ordering::Relaxed),
-        seed: crate::clock::seed(),
+        seed: crate::runtime::clock::seed(),
         pending_max: PENDING_MAX,
         queued_bytes_max: QUEUED_BYTES_MAX,
         first_xid: now.as_secs() as i32 & i32::MAX,

@@ -9,7 +9,7 @@ use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 
 use super::memory;
-use crate::security::{Sasl, Tls};
+use crate::runtime::security::{Sasl, Tls};
 
 /// `SASL_CB_GETREALM`.
 const GET_REALM: c_ulong = 0x4008;

@@ -14,15 +14,15 @@ use super::completion::{self, Call, Completion, Done, Job, Shape, Slot, Unwatch,
 use super::log::{self, Line};
 use super::open::{self, Settings};
 use super::paths;
-use crate::dispatch::Lane;
 use crate::error::Error;
-use crate::handle::{Handle, Kind};
-use crate::reactor::Reactor;
+use crate::runtime::dispatch::Lane;
+use crate::runtime::handle::{Handle, Kind};
+use crate::runtime::reactor::Reactor;
+use crate::runtime::sync::{Mutex, MutexGuard};
+use crate::runtime::worker::Lease;
 use crate::session::Outcome;
+use crate::session::watches::WatchKind;
 use crate::state::State;
-use crate::sync::{Mutex, MutexGuard};
-use crate::watches::WatchKind;
-use crate::worker::Lease;
 
 /// Longest wait for the server to confirm a close, in ms: Apache's 3000 to send it and 1500 for the
 /// answer.
@@ -502,7 +502,7 @@ impl Zoo {
             return Some((-1, 0, rc::OK));
         }
         let mut reactor = locked(&turn.reactor);
-        let wait_ms = reactor.deadline_ms().saturating_sub(crate::clock::now_ms());
+        let wait_ms = reactor.deadline_ms().saturating_sub(crate::runtime::clock::now_ms());
         let result = match self.state() {
             state if state < 0 => rc::INVALID_STATE,
             _ if failed => rc::SYSTEM_ERROR,
@@ -515,7 +515,7 @@ impl Zoo {
 }
 
 impl Engine {
-    fn new(threaded: bool) -> Result<(Engine, Arc<crate::reactor::Shared>), c_int> {
+    fn new(threaded: bool) -> Result<(Engine, Arc<crate::runtime::reactor::Shared>), c_int> {
         if threaded {
             let lease = Lease::take().map_err(|error| match error {
                 Error::Io { errno, .. } if errno != 0 => errno,

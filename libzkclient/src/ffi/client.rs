@@ -12,13 +12,13 @@ use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
 use super::failure::{cut, fail};
 use super::registry::{self, Entry, zkc_client_t};
 use super::types::{zkc_drop_fn, zkc_watcher_fn};
-use crate::client::{Client, Settings, Watcher, WeakClient};
-use crate::driver::Driver;
+use crate::api::client::{Client, Settings, Watcher, WeakClient};
+use crate::api::driver::Driver;
 use crate::error::{Error, Result};
-use crate::security::{Sasl, Source, Tls};
+use crate::runtime::security::{Sasl, Source, Tls};
+use crate::runtime::sync::Mutex;
 use crate::session::Identity;
 use crate::state::State;
-use crate::sync::Mutex;
 
 /// Accept a read-only server, which has lost its quorum.
 pub const ZKC_OPEN_READ_ONLY: u32 = 1;
@@ -333,7 +333,7 @@ fn close(entry: &Entry) -> Result<()> {
     // Inside a callback the driver is already running, and finishes the close itself.
     let Ok(mut driver) = driver.try_lock() else { return Ok(()) };
     while entry.client.state() != State::Closed {
-        driver.process(crate::client::CLOSE_WAIT_MS)?;
+        driver.process(crate::api::client::CLOSE_WAIT_MS)?;
     }
     Ok(())
 }

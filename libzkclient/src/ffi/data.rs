@@ -18,7 +18,7 @@ use super::types::{
     ZKC_CONTAINER, ZKC_EPHEMERAL, ZKC_EPHEMERAL_SEQUENTIAL, ZKC_PERSISTENT,
     ZKC_PERSISTENT_SEQUENTIAL, ZKC_TTL, ZKC_TTL_SEQUENTIAL, acl_of, zkc_acl_t,
 };
-use crate::calls::{self, Mode};
+use crate::api::calls::{self, Mode};
 use crate::error::{Error, Result};
 
 /// Converts a C mode. The two TTL modes need a TTL; all others refuse one.

@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::ffi::c_char;
 
 use super::codes;
-use crate::client::Client;
+use crate::api::client::Client;
 use crate::error::Error;
 
 /// Bytes of the text with its NUL; a longer text is cut.

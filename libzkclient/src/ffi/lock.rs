@@ -12,12 +12,12 @@ use super::failure::{fail, fail_of};
 use super::registry::{self, zkc_client_t};
 use super::result::zkc_result_t;
 use super::types::{ZKC_EVENT_CHANGED, ZKC_EVENT_DELETED, ZKC_EVENT_SESSION, zkc_drop_fn};
-use crate::client::Client;
-use crate::error::{Error, Result};
-use crate::recipes::{
+use crate::api::client::Client;
+use crate::api::recipes::{
     Barrier, Cache, CacheEvent, Claimed, Counter, DoubleBarrier, Election, Held, Holding, Leader,
     Lock, Queue, RwLock, Semaphore,
 };
+use crate::error::{Error, Result};
 
 /// The lock is held, as far as the client can know.
 pub const ZKC_HELD: i32 = 1;

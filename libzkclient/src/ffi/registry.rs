@@ -4,10 +4,10 @@ use std::ffi::c_void;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
-use crate::client::Client;
-use crate::driver::Driver;
+use crate::api::client::Client;
+use crate::api::driver::Driver;
 use crate::error::{Error, Result};
-use crate::sync::{Mutex, RwLock};
+use crate::runtime::sync::{Mutex, RwLock};
 
 /// A client, created by `zkc_open` or `zkc_connect` and freed by `zkc_close`. Every function
 /// refuses a closed handle. Any thread may use any handle at any time.

@@ -7,10 +7,10 @@ use zk_wire::{Acl, Stat};
 use super::codes::{ZKC_OK, zkc_strerror};
 use super::failure::record;
 use super::types::zkc_stat_t;
-use crate::calls::Data;
-use crate::client::WeakClient;
+use crate::api::calls::Data;
+use crate::api::client::WeakClient;
+use crate::api::multi::Outcome;
 use crate::error::{Error, Result};
-use crate::multi::Outcome;
 
 /// The result of a call. After a blocking call the caller owns it and frees it with
 /// `zkc_result_free`; in a completion it is borrowed until the completion returns. Everything that

@@ -10,8 +10,8 @@ use super::data::mode_of;
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
 use super::types::{acl_of, zkc_acl_t};
+use crate::api::multi::{Read, Write, check_reads, check_writes, multi, multi_read};
 use crate::error::{Error, Result};
-use crate::multi::{Read, Write, check_reads, check_writes, multi, multi_read};
 
 /// Creates: `path`, `data`, `length`, `acl`, `acl_count`, `mode`, `ttl_ms`.
 pub const ZKC_OP_CREATE: i32 = 1;

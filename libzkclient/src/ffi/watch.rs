@@ -6,7 +6,7 @@ use super::border::text;
 use super::call::{make, zkc_call_t};
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
-use crate::calls::{self, AddWatchMode, WatcherType};
+use crate::api::calls::{self, AddWatchMode, WatcherType};
 use crate::error::{Error, Result};
 
 /// Stays after it fired; data and children of one znode.

@@ -8,10 +8,12 @@
 //! `T` is the completion of a request, `W` a watcher. Time is monotonic milliseconds. The same
 //! calls give the same bytes and outcomes.
 
-mod setback;
+pub mod hosts;
+pub mod watches;
+mod failure;
 mod connection;
 mod queue;
-mod proof;
+mod sasl;
 mod receive;
 #[cfg(test)]
 mod tests;
@@ -25,14 +27,14 @@ use zk_wire::connect::PASSWORD_BYTES;
 use zk_wire::{Code, Op, Zxid};
 
 use crate::error::{Error, Result};
-use crate::hosts::HostList;
+use crate::session::hosts::HostList;
+use crate::session::watches::{WatchKind, Watches};
 use crate::state::State;
-use crate::watches::{WatchKind, Watches};
-pub use proof::Proof;
+use failure::Setbacks;
+pub use failure::{REQUEST_BYTES_DEFAULT, Setback};
 use queue::Pending;
 pub use receive::KEEPER_REFUSES;
-use setback::Setbacks;
-pub use setback::{REQUEST_BYTES_DEFAULT, Setback};
+pub use sasl::Proof;
 
 /// The data needed to resume a session on another connection.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,8 +8,8 @@ use zk_wire::header::{ReplyHeader, xid};
 use zk_wire::watch::WatcherEvent;
 use zk_wire::{Code, Op, Reader};
 
+use super::failure::RESPONSE_BYTES_MAX;
 use super::queue::forget_deadline;
-use super::setback::RESPONSE_BYTES_MAX;
 use super::{Outcome, Session, Setback};
 use crate::error::{Error, Result};
 use crate::state::State;

@@ -5,8 +5,8 @@
 //! order, on the library's callback thread. A blocking call inside a callback is refused, because
 //! it would hold up all others.
 
-mod kind;
 mod settings;
+mod kind;
 mod explain;
 
 use std::borrow::Cow;
@@ -17,18 +17,18 @@ use std::time::{Duration, Instant};
 use zk_wire::Op;
 use zk_wire::header::ReplyHeader;
 
-use crate::call::{Call, Encode, join};
-use crate::clock;
-use crate::dispatch::{self, Lane};
+use crate::api::call::{Call, Encode, join};
 use crate::error::{Error, Result};
-use crate::handle::Handle;
-use crate::hosts::ConnectString;
-use crate::resolver::Server;
-use crate::security::Security;
+use crate::runtime::clock;
+use crate::runtime::dispatch::{self, Lane};
+use crate::runtime::handle::Handle;
+use crate::runtime::resolver::Server;
+use crate::runtime::security::Security;
+use crate::runtime::sync::{Condvar, Mutex};
+use crate::runtime::worker::Lease;
+use crate::session::hosts::ConnectString;
 use crate::session::{Config, Counters, Extra, Identity, Ticket};
 use crate::state::State;
-use crate::sync::{Condvar, Mutex};
-use crate::worker::Lease;
 pub use kind::{Answer, ClientKind, Done, Wait};
 use kind::{Then, Waited, locked, wait};
 pub use settings::{Settings, Watcher};
@@ -87,7 +87,7 @@ impl Client {
     /// Opens a session on a given reactor.
     pub(crate) fn on(
         settings: Settings,
-        reactor: Arc<crate::reactor::Shared>,
+        reactor: Arc<crate::runtime::reactor::Shared>,
         lane: Option<Arc<Lane>>,
         lease: Option<Lease>,
     ) -> Result<Client> {

@@ -7,8 +7,8 @@ use zk_wire::Code;
 
 use super::contender::make_path;
 use super::waiting::{Deadline, Waiter, delete_later};
-use crate::calls::Mode;
-use crate::client::Client;
+use crate::api::calls::Mode;
+use crate::api::client::Client;
 use crate::error::{Error, Result};
 
 /// A barrier: clients wait as long as its znode exists.

@@ -1,5 +1,5 @@
 //! Every operation of the protocol, as a [`Call`] value and as a blocking method of [`Client`].
-//! Transactions are in [`crate::multi`].
+//! Transactions are in [`crate::api::multi`].
 
 use zk_wire::acl::Acl;
 use zk_wire::request::{
@@ -8,11 +8,11 @@ use zk_wire::request::{
 };
 use zk_wire::{Op, Reader, Stat, Writer};
 
-use crate::call::{Call, Encode, strip};
-use crate::client::{Client, Done, Watcher};
+use crate::api::call::{Call, Encode, strip};
+use crate::api::client::{Client, Done, Watcher};
 use crate::error::{Error, Result};
+use crate::session::watches::WatchKind;
 use crate::session::{Extra, Session, WatchWish};
-use crate::watches::WatchKind;
 
 /// A call about one path.
 fn on_path<'a, R, E: Encode>(

@@ -5,9 +5,9 @@ use zk_wire::multi::{encode_end, encode_header};
 use zk_wire::request::{encode_create, encode_path_int, encode_path_watch, encode_set_data};
 use zk_wire::{Code, Op, Reader, Stat};
 
-use crate::call::{Call, Encode, join, strip};
-use crate::calls::Mode;
-use crate::client::Client;
+use crate::api::call::{Call, Encode, join, strip};
+use crate::api::calls::Mode;
+use crate::api::client::Client;
 use crate::error::{Error, Result};
 
 /// An operation of a multi.

@@ -8,12 +8,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use zk_wire::{Acl, Stat};
 
-use crate::call::{Call, Encode};
-use crate::calls::{self, AddWatchMode, Data, Mode};
-use crate::client::{Client, Settings};
+use crate::api::call::{Call, Encode};
+use crate::api::calls::{self, AddWatchMode, Data, Mode};
+use crate::api::client::{Client, Settings};
+use crate::api::multi::{self, Outcome, Read, Write};
+use crate::api::plain::{ANY_VERSION, NO_WATCH, found, sorted};
 use crate::error::{Error, Result};
-use crate::multi::{self, Outcome, Read, Write};
-use crate::plain::{ANY_VERSION, NO_WATCH, found, sorted};
 pub use events::{Events, UNREAD_EVENTS_MAX};
 pub use reply::Reply;
 
@@ -63,7 +63,7 @@ impl AsyncClient {
         &self.0
     }
 
-    /// Makes any call of [`calls`](crate::calls).
+    /// Makes any call of [`calls`](crate::api::calls).
     ///
     /// ```
     /// # let (doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -213,7 +213,7 @@ impl AsyncClient {
         Events::new(&self.0)
     }
 
-    /// Runs blocking code, such as a [recipe](crate::recipes), on a thread of its own. If the future
+    /// Runs blocking code, such as a [recipe](crate::api::recipes), on a thread of its own. If the future
     /// is dropped, the code still runs to its end and its result is dropped, which releases a lock.
     ///
     /// ```

@@ -1,6 +1,6 @@
 //! The I/O of any number of handles: one poll, one set of timers.
 //!
-//! A reactor is driven by a thread of its own ([`crate::worker`]) or by the caller's event loop
+//! A reactor is driven by a thread of its own ([`crate::runtime::worker`]) or by the caller's event loop
 //! ([`Reactor::turn`] with the pollable descriptor [`Reactor::fd`]). It knows handles only as
 //! [`Task`]s and blocks only in its poll.
 
@@ -15,10 +15,10 @@ use std::time::Duration;
 use mio::{Events, Poll, Registry, Token, Waker};
 use zk_secure::sasl::ClientStep;
 
-use crate::clock::now_ms;
-use crate::resolver::Server;
-use crate::security::Exchange;
-use crate::sync::{Mutex, MutexGuard};
+use crate::runtime::clock::now_ms;
+use crate::runtime::resolver::Server;
+use crate::runtime::security::Exchange;
+use crate::runtime::sync::{Mutex, MutexGuard};
 
 /// Bytes of the buffer that all handles read into, one after the other.
 const READ_BYTES: usize = 256 << 10;

@@ -8,11 +8,11 @@ use zk_wire::watch::event;
 use zk_wire::{Code, Stat};
 
 use super::waiting::Deadline;
-use crate::calls::{self, AddWatchMode};
-use crate::client::{Client, Watcher};
+use crate::api::calls::{self, AddWatchMode};
+use crate::api::client::{Client, Watcher};
 use crate::error::{Error, Result};
+use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
 use crate::state::{State, WatchEvent};
-use crate::sync::{Condvar, Mutex, MutexGuard};
 
 /// A znode as the cache knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,10 +6,10 @@
 
 use std::os::fd::RawFd;
 
-use crate::client::{Client, Settings};
-use crate::clock::now_ms;
+use crate::api::client::{Client, Settings};
 use crate::error::{Error, Result};
-use crate::reactor::Reactor;
+use crate::runtime::clock::now_ms;
+use crate::runtime::reactor::Reactor;
 
 /// A reactor with one client on it.
 ///

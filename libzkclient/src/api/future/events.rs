@@ -8,11 +8,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use crate::calls::AddWatchMode;
-use crate::client::{Client, Watcher, WeakClient};
+use crate::api::calls::AddWatchMode;
+use crate::api::client::{Client, Watcher, WeakClient};
 use crate::error::{Error, Result, UNREAD_EVENTS};
+use crate::runtime::sync::{Mutex, MutexGuard};
 use crate::state::{State, WatchEvent};
-use crate::sync::{Mutex, MutexGuard};
 
 /// Most events that a stream keeps for its reader. One more discards them all, and the reader gets
 /// [`Error::Busy`] in their place.

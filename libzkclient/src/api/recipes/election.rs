@@ -7,7 +7,7 @@ use zk_wire::Code;
 use super::contender::line;
 use super::lock::{Held, Holding, Lock};
 use super::waiting::Deadline;
-use crate::client::Client;
+use crate::api::client::Client;
 use crate::error::{Error, Result};
 
 /// An election: at most one candidate leads, in order of arrival.

@@ -3,8 +3,8 @@
 use zk_wire::Code;
 
 use super::contender::make_path;
-use crate::calls::Mode;
-use crate::client::Client;
+use crate::api::calls::Mode;
+use crate::api::client::Client;
 use crate::error::{Error, Result};
 
 /// A counter stored in a znode as decimal text, compatible with the counters of other clients.

@@ -10,14 +10,14 @@ use std::time::Instant;
 use zk_wire::{Code, Zxid};
 
 use super::settings::Watcher;
-use crate::call::strip;
-use crate::dispatch::{self, Lane};
+use crate::api::call::strip;
 use crate::error::{Error, Result};
-use crate::handle::{Handle, Kind};
+use crate::runtime::dispatch::{self, Lane};
+use crate::runtime::handle::{Handle, Kind};
+use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
+use crate::runtime::worker::Lease;
 use crate::session::Outcome;
 use crate::state::{State, WatchEvent};
-use crate::sync::{Condvar, Mutex, MutexGuard};
-use crate::worker::Lease;
 
 /// A reply: the result code, and the record on success.
 #[derive(Clone, Copy, Debug)]

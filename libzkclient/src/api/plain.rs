@@ -2,8 +2,8 @@
 
 use zk_wire::{Code, Stat};
 
-use crate::calls::Mode;
-use crate::client::Client;
+use crate::api::calls::Mode;
+use crate::api::client::Client;
 use crate::error::{Error, Result};
 
 /// As a `version` argument: the znode may have any version.

@@ -15,10 +15,10 @@ use zk_wire::{Acl, Code};
 
 use super::contender::{id, make_path};
 use super::waiting::{Deadline, Waiter, delete_later};
-use crate::calls::Mode;
-use crate::client::Client;
+use crate::api::calls::Mode;
+use crate::api::client::Client;
+use crate::api::multi::{Outcome, Write};
 use crate::error::{Error, Result};
-use crate::multi::{Outcome, Write};
 
 /// A queue of small items, kept in persistent znodes, which outlive all sessions.
 ///

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use zk_wire::Stat;
 
-use crate::client::{Client, Watcher};
+use crate::api::client::{Client, Watcher};
+use crate::api::multi::{Write, multi};
 use crate::error::{Error, Result};
-use crate::multi::{Write, multi};
-use crate::watches::WatchKind;
+use crate::session::watches::WatchKind;
 
 /// How long a recipe waits between two attempts after a lost connection.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

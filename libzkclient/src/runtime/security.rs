@@ -13,8 +13,8 @@ use zk_secure::store::{self, Loaded, StoreError};
 pub use zk_secure::tls::Sealed;
 use zk_secure::tls::{self, Names, Settings};
 
-use crate::clock;
 use crate::error::{Error, Result};
+use crate::runtime::clock;
 
 /// Where certificates and keys come from: a store of the type PEM, PKCS#12 or JKS. The type is found
 /// from the content.

@@ -7,8 +7,8 @@
 use zk_wire::Code;
 
 use super::waiting::{Deadline, delete_later, is_lost};
-use crate::calls::{self, Mode};
-use crate::client::Client;
+use crate::api::calls::{self, Mode};
+use crate::api::client::Client;
 use crate::error::{Error, Result};
 
 /// Creates a path as a container, if the server has containers, and its ancestors as persistent
@@ -35,7 +35,7 @@ pub(super) fn make_path(client: &Client, path: &str) -> Result<()> {
 
 /// A unique name in the form of a UUID.
 pub(super) fn id() -> String {
-    let (a, b) = (crate::clock::seed(), crate::clock::seed());
+    let (a, b) = (crate::runtime::clock::seed(), crate::runtime::clock::seed());
     format!(
         "{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
         a >> 32,

@@ -7,10 +7,10 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use crate::dispatch::{Dispatch, in_callback};
 use crate::error::{Error, Result};
-use crate::reactor::{Reactor, Shared};
-use crate::sync::Mutex;
+use crate::runtime::dispatch::{Dispatch, in_callback};
+use crate::runtime::reactor::{Reactor, Shared};
+use crate::runtime::sync::Mutex;
 
 /// How often the reactor checks for blocked callbacks while any is running, in ms.
 const RELIEF_MS: u64 = 2;

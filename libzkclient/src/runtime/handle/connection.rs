@@ -8,11 +8,11 @@ use mio::{Registry, Token};
 use zk_secure::sasl::ClientStep;
 
 use super::{Handle, Inner, Kind, Probe};
-use crate::reactor::{Stepped, Turn, Why};
-use crate::resolver;
+use crate::runtime::reactor::{Stepped, Turn, Why};
+use crate::runtime::resolver;
+use crate::runtime::transport::Transport;
 use crate::session::Proof;
 use crate::state::State;
-use crate::transport::Transport;
 
 /// Failure reasons that are remembered, so that each is logged once. Further ones replace the last
 /// and may be logged again.

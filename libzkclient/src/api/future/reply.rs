@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crate::error::Result;
-use crate::sync::{Mutex, MutexGuard};
+use crate::runtime::sync::{Mutex, MutexGuard};
 
 /// The result of a call that is under way.
 ///

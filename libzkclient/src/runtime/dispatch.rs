@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 
-use crate::clock::now_ms;
-use crate::sync::{Condvar, Mutex, MutexGuard};
+use crate::runtime::clock::now_ms;
+use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
 
 /// A unit of work on a lane.
 pub type Job = Box<dyn FnOnce() + Send>;

@@ -3,7 +3,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::security::{Sasl, Tls};
+use crate::runtime::security::{Sasl, Tls};
 use crate::session::{Config, Identity};
 use crate::state::WatchEvent;
 

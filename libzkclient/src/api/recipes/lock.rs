@@ -8,7 +8,7 @@ use zk_wire::Code;
 
 use super::contender::{Contender, OwnNode, in_order, line};
 use super::waiting::{Deadline, Waiter, is_lost};
-use crate::client::{Client, Watcher};
+use crate::api::client::{Client, Watcher};
 use crate::error::{Error, Result};
 use crate::state::{State, WatchEvent};
 
@@ -104,7 +104,7 @@ fn watch_own(client: Client, path: String, gone: Arc<AtomicBool>) {
     });
     let (again, node) = (client.clone(), path.clone());
     // Unlike exists, this leaves no watch if the znode is gone.
-    let call = crate::calls::get(&path, true);
+    let call = crate::api::calls::get(&path, true);
     // This fails only if the session has ended, which `holding` detects.
     let _ = client.start_with(call, Some(watcher), 0, move |found| match found {
         Err(Error::Server(Code::NO_NODE)) => gone.store(true, Ordering::Release),

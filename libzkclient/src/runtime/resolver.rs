@@ -7,7 +7,7 @@
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 
-use crate::hosts::HostPort;
+use crate::session::hosts::HostPort;
 
 /// A server of the list, with its addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,8 +66,9 @@ pub fn look_up_aside(mut servers: Vec<Server>, then: impl FnOnce(Vec<Server>) + 
     let unchanged = servers.clone();
     let builder = std::thread::Builder::new().name("zkc-names".to_owned());
     // A failed spawn drops its closure, so `then` is shared with the error path.
-    let then = std::sync::Arc::new(crate::sync::Mutex::new(Some(then)));
-    let take = |slot: &crate::sync::Mutex<Option<_>>| slot.lock().ok().and_then(|mut s| s.take());
+    let then = std::sync::Arc::new(crate::runtime::sync::Mutex::new(Some(then)));
+    let take =
+        |slot: &crate::runtime::sync::Mutex<Option<_>>| slot.lock().ok().and_then(|mut s| s.take());
     let inside = then.clone();
     let spawned = builder.spawn(move || {
         look_up(&mut servers);

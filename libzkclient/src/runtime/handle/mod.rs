@@ -14,15 +14,15 @@ use std::sync::{Arc, Weak};
 
 use zk_wire::Op;
 
-use crate::clock::now_ms;
 use crate::error::Error;
-use crate::reactor::{Shared, Task, Turn, Why};
-use crate::resolver::{self, Server};
-use crate::security::{Exchange, Security};
+use crate::runtime::clock::now_ms;
+use crate::runtime::reactor::{Shared, Task, Turn, Why};
+use crate::runtime::resolver::{self, Server};
+use crate::runtime::security::{Exchange, Security};
+use crate::runtime::sync::{Mutex, MutexGuard};
+use crate::runtime::transport::Transport;
 use crate::session::{Ask, Config, Extra, Outcome, Session, Ticket};
 use crate::state::State;
-use crate::sync::{Mutex, MutexGuard};
-use crate::transport::Transport;
 
 /// Which API a handle serves.
 pub trait Kind: Send + Sync + Sized + 'static {
