@@ -46,7 +46,7 @@ class RealTable(unittest.TestCase):
     def test_a_change_chooses_its_stages(self):
         always = names(TABLE.gate(["LICENSE"]))
         self.assertLessEqual({"clippy", "scripts", "test", "differential-short", "mixed-short"}, always)
-        self.assertEqual(names(TABLE.gate(["agent/src/disk/writer.rs"])) - always, {"power-short", "faults-short"})
+        self.assertEqual(names(TABLE.gate(["agent/src/disk/log/writer.rs"])) - always, {"power-short", "faults-short"})
         self.assertEqual(TABLE.gate(["Cargo.lock"]), TABLE.gate(None))
         self.assertEqual(TABLE.affected(["full"], ["tests/clients/go/main.go"]), ["go"])
 

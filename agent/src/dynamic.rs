@@ -19,8 +19,8 @@ use zk_wire::keys::is_server_list_key;
 use zk_wire::properties::Document;
 
 use crate::disk::DiskError;
+use crate::disk::directory::identity::replace;
 use crate::disk::error::Context;
-use crate::disk::identity::replace;
 use crate::settings::ensemble::pending_file;
 use crate::sys::file::is_full;
 

@@ -9,8 +9,9 @@ use zk_agent::commands::line::{self, Command};
 use zk_agent::commands::offline::{self, Job};
 use zk_agent::commands::tools::run::{self, Arguments, Failure, Tool};
 use zk_agent::commands::{check, container};
-use zk_agent::disk::folders::is_same;
-use zk_agent::{logging, settings, start};
+use zk_agent::disk::directory::folders::is_same;
+use zk_agent::service::logging;
+use zk_agent::{settings, start};
 
 // The simulator's planted bugs must never be compiled into a server.
 const _: () = assert!(!zk_core::bugs::COMPILED, "build zk-agent without zk-core's feature bugs");

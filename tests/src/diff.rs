@@ -14,5 +14,5 @@ pub mod shape;
 pub mod value;
 pub mod plan;
 pub mod lane;
-pub mod known;
 pub mod run;
+pub mod known;

@@ -8,7 +8,7 @@ use zk_core::{ConnId, Now, Replica};
 use zk_secure::certificate;
 
 use crate::net::Clients;
-use crate::net::conn::Conn;
+use crate::net::clients::conn::Conn;
 use crate::sys::date::Date;
 
 /// The mean as Apache prints it: up to four decimals, rounded half up, at least one.

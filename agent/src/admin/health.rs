@@ -4,7 +4,7 @@
 
 use zk_core::replica::{ServerRole, Trouble};
 
-use crate::admin::desk::{Asker, Unanswered};
+use crate::admin::queries::{Asker, Unanswered};
 use crate::admin::view::View;
 
 /// How long one write of the log may take before the server counts as hung, in ms. A restart rarely

@@ -6,9 +6,9 @@ use mio::net::TcpStream;
 use zk_core::replica::ServerRole;
 use zk_core::{Now, Recovered, Replica};
 
-use crate::admin::facts::Facts;
+use crate::admin::info::Facts;
 use crate::disk::Disk;
-use crate::meters::Meters;
+use crate::metrics::meters::Meters;
 use crate::net::{Clients, Peers};
 
 /// Something that only the loop can do. It does so right after the question that gave the order.
@@ -55,7 +55,7 @@ impl View<'_> {
     /// What an operator should know, although no check fails for it.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.core.warnings(self.now);
-        warnings.extend(crate::memory::tree_warning(self.core));
+        warnings.extend(crate::service::memory::tree_warning(self.core));
         warnings
     }
 

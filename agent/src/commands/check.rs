@@ -8,7 +8,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
 
 use crate::settings::ensemble::UNKNOWN_ID;
-use crate::settings::given::Scope;
+use crate::settings::values::Scope;
 use crate::settings::{self, PortKind, Settings, Source, own_id};
 
 /// Returns the settings and then the warnings. `scope`: the faults that count; by default those of

@@ -10,9 +10,9 @@ use super::offline::Job;
 use super::recover;
 use super::tools::run::{Arguments, Tool};
 use crate::admin::four_letter::version;
-use crate::reload_result;
-use crate::settings::given::Scope;
+use crate::service::reload_result;
 use crate::settings::keys::{self, distance};
+use crate::settings::values::Scope;
 use crate::settings::{self, Source, own_id};
 
 /// What `--help` prints.

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use super::tools::run::Failure;
 use super::{backup, recover};
-use crate::disk::aside::set_aside;
-use crate::disk::folders::Folders;
-use crate::disk::moving::move_data;
+use crate::disk::directory::aside::set_aside;
+use crate::disk::directory::folders::Folders;
+use crate::disk::directory::moving::move_data;
 use crate::settings::offline::Offline;
 use crate::sys::clock;
 

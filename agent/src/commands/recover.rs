@@ -15,13 +15,15 @@ use super::tools::json::{Json, quoted};
 use super::tools::stored::{self, Stored};
 use crate::disk::apache::import::read_epoch;
 use crate::disk::apache::names::ApacheFiles;
+use crate::disk::directory::extent::Extent;
+use crate::disk::directory::folders::Folders;
+use crate::disk::directory::identity::{EPOCH_MAX, Identity, load_epochs, save_epochs};
+use crate::disk::directory::layout::{list_segments, list_snapshots, snapshot_path};
+use crate::disk::directory::{aside, provenance, whole};
 use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::extent::Extent;
-use crate::disk::folders::Folders;
-use crate::disk::identity::{EPOCH_MAX, Identity, load_epochs, save_epochs};
-use crate::disk::layout::{list_segments, list_snapshots, snapshot_path};
-use crate::disk::scan::{SegmentFile, first_zxid};
-use crate::disk::{aside, files, provenance, restore, whole};
+use crate::disk::files;
+use crate::disk::log::scan::{SegmentFile, first_zxid};
+use crate::disk::recovery::restore;
 use crate::sys::clock;
 
 /// Elections that the lost members may have held without this server.

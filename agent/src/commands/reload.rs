@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::reload_result::{file, read};
+use crate::service::reload_result::{file, read};
 
 /// How long a server may take to read its settings: a name server may be slow.
 const PATIENCE: Duration = Duration::from_secs(30);

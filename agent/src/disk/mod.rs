@@ -8,53 +8,24 @@
 
 pub mod error;
 pub mod files;
-pub mod folders;
-pub mod identity;
-pub mod extent;
-pub mod whole;
-pub mod aside;
-pub mod layout;
-pub mod moving;
-pub mod report;
-pub mod record;
 pub mod source;
-pub mod log_file;
-pub mod segment;
-pub mod scan;
-pub mod reader;
-pub mod segment_allocator;
-pub mod epoch_writer;
-pub mod provenance;
-pub mod provenance_writer;
-pub mod busy;
-pub mod writer;
-pub mod snapshot;
-pub mod ahead;
-pub mod purge;
-pub mod tail;
-pub mod rewrite;
-pub mod snapshotter;
+pub mod directory;
+pub mod log;
+pub mod snapshots;
 pub mod replay;
-pub mod loading;
 pub mod apache;
-pub mod recover;
-pub mod load;
-pub mod restore;
+pub mod recovery;
 pub mod running;
 
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
-mod life_tests;
-#[cfg(test)]
-mod crash_tests;
-#[cfg(test)]
-mod operator_tests;
+mod tests;
 
+pub use directory::layout::DataDir;
 pub use error::{DiskError, EXIT_DISK, EXIT_REFUSED};
-pub use layout::DataDir;
-pub use recover::{Recovery, recover};
+pub use log::report::Report;
+pub use log::writer::{LogPosition, LogWriter};
+pub use recovery::recover::{Recovery, recover};
 pub use replay::Replay;
-pub use report::Report;
 pub use running::{Disk, DiskReport};
-pub use writer::{LogPosition, LogWriter};

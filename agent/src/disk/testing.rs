@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use zk_wire::{StatPersisted, Zxid};
 
-use super::recover::{Recovery, recover};
+use super::recovery::recover::{Recovery, recover};
 use super::replay::Replay;
 use super::{DataDir, DiskError, LogPosition, LogWriter, Report};
 use crate::testing::PATIENCE;

@@ -5,40 +5,32 @@
 //!
 //! | limit | value | consequence |
 //! |---|---|---|
-//! | [`conn::OUTPUT_SOFT_BYTES`] queued for a client | 1 MiB | its requests are not read |
-//! | [`conn::OUTPUT_HARD_BYTES`] queued before one more reply | 16 MiB | closed, session lives |
+//! | [`clients::conn::OUTPUT_SOFT_BYTES`] queued for a client | 1 MiB | its requests are not read |
+//! | [`clients::conn::OUTPUT_HARD_BYTES`] queued before one more reply | 16 MiB | closed, session lives |
 //! | [`clients::OUTPUT_TOTAL_BYTES`] queued for all | 1 GiB | clients above 1 MiB are closed |
 //! | [`clients::INPUT_TOTAL_BYTES`] of unfinished frames | 256 MiB | a client that needs more is closed |
-//! | [`client_port::OVERSIZED_BYTES_MAX`] of a frame | 64 MiB | closed |
+//! | [`clients::client_port::OVERSIZED_BYTES_MAX`] of a frame | 64 MiB | closed |
 //! | [`clients::REQUESTS_PER_TURN_MAX`] of a client in a turn | 1024 | the others go first |
-//! | [`io_thread::WINDOW_BYTES`] read ahead by a network thread | 64 KiB | the client is not read |
-//! | [`io_thread::REPORTS_BYTES_MAX`] of a thread for the loop | 1 MiB | it reads no client |
+//! | [`clients::io_thread::WINDOW_BYTES`] read ahead by a network thread | 64 KiB | the client is not read |
+//! | [`clients::io_thread::REPORTS_BYTES_MAX`] of a thread for the loop | 1 MiB | it reads no client |
 //! | [`peers::OUTPUT_BYTES_MAX`] queued for another server | 256 MiB | closed |
 //! | [`peers::ACCEPTED_MAX`] connections of other servers | 256 | reset at accept |
 //! | [`peers::FIRST_BYTE_MS`] without a byte of one of those | 10 s | closed |
 //! | [`peers::SILENCE_MS`] without a byte during its SASL | 5 s | closed |
 //! | [`peers::FLUSH_MS`] to flush one that is being closed | 2 s | closed |
 
-pub mod client_port;
-pub mod batch;
-pub mod throttle;
 pub mod log_limit;
-pub mod refusals;
 pub mod certificates;
 pub mod stream;
-pub mod queue;
-pub mod mailbox;
-pub mod io_thread;
-pub mod conn;
 pub mod listen;
 pub mod socket_activation;
 pub mod ports;
 pub mod resolver;
-pub mod peers;
 pub mod clients;
+pub mod peers;
 
-pub use client_port::{Framing, Item};
 pub use clients::Clients;
+pub use clients::client_port::{Framing, Item};
 pub use listen::Listener;
 pub use peers::{News, Peers};
 pub use ports::Ports;

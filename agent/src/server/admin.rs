@@ -5,12 +5,12 @@ use zk_core::{ConnId, Event, Recovered, Replica};
 use zk_wire::Reader;
 use zk_wire::header::RequestHeader;
 
-use crate::admin::apache_metrics::complete_mntr;
-use crate::admin::figures::{self, Figures};
+use crate::admin::collect::{self, Figures};
 use crate::admin::view::{Order, View};
 use crate::admin::{self, Asked};
-use crate::meters::slow::{SlowRequest, client_of};
-use crate::meters::traffic::path_of;
+use crate::metrics::apache::complete_mntr;
+use crate::metrics::meters::slow::{SlowRequest, client_of};
+use crate::metrics::meters::traffic::path_of;
 use crate::server::{CLIENTS, Parts, Server};
 use crate::settings::{PortKind, Word};
 use crate::sys::clock;
@@ -25,7 +25,7 @@ impl Server {
         let trouble = core.trouble().filter(|_| whitelist.allows(word));
         if whitelist.allows(word) && self.view().serves() {
             match word {
-                Word::Srst => figures::reset(&mut self.view()),
+                Word::Srst => collect::reset(&mut self.view()),
                 Word::Mntr => {
                     complete_mntr(&mut text, &Figures::of_view(&mut self.view()).since_reset())
                 }

@@ -2,7 +2,7 @@
 
 use zk_core::Event;
 
-use crate::disk::reader::Answer;
+use crate::disk::log::reader::Answer;
 use crate::disk::{DiskReport, Report};
 use crate::server::{End, Server};
 

@@ -6,13 +6,13 @@ use zk_core::{Event, Port};
 
 use crate::admin::ensemble::role_line;
 use crate::admin::health::STUCK_MS;
-use crate::memory::tree_warning;
 use crate::net::socket_activation::{self, KEPT};
 use crate::net::{Peers, Ports};
 use crate::server::{End, Parts, STOP_MS, Server};
+use crate::service::memory::tree_warning;
+use crate::service::systemd::Systemd;
 use crate::sys::heap;
 use crate::sys::signal::Request;
-use crate::systemd::Systemd;
 
 /// Has the service manager keep the sockets that this server listens on and that no socket unit holds:
 /// these and no others. Without a service manager it does nothing.

@@ -6,7 +6,7 @@ use zk_core::{Effect, Event, Now};
 use crate::admin::ensemble::EnsembleFacts;
 use crate::net::{Clients, News, Peers};
 use crate::server::{Parts, Server};
-use crate::systemd::Systemd;
+use crate::service::systemd::Systemd;
 
 /// Other servers are not read while the log lags by this many times the limit for clients. So the
 /// ensemble continues while clients wait.

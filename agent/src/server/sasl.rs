@@ -13,7 +13,7 @@ use zk_core::{ConnId, Event};
 use zk_secure::sasl::digest::{self, Users};
 use zk_secure::sasl::{Step, gssapi};
 
-use crate::admin::secured::count_sasl;
+use crate::metrics::tls::count_sasl;
 use crate::server::Server;
 use crate::settings::SaslSettings;
 use crate::settings::sasl::Judge;

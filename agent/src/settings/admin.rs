@@ -7,9 +7,9 @@ use nix::unistd::User;
 use zk_core::ip;
 use zk_secure::tls::{ClientCertificates, Server};
 
-use crate::settings::given::{Refusal, Scope, Values};
-use crate::settings::load::Source;
+use crate::settings::source::Source;
 use crate::settings::stores::Stores;
+use crate::settings::values::{Refusal, Scope, Values};
 use crate::settings::{PortKind, hosts, quorum, secure};
 
 const INT_MAX: i64 = i32::MAX as i64;

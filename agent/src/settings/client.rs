@@ -5,9 +5,9 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use crate::settings::given::{Refusal, Scope, Values};
-use crate::settings::load::Source;
 use crate::settings::servers::{HostPort, ServerLine, ServerList};
+use crate::settings::source::Source;
+use crate::settings::values::{Refusal, Scope, Values};
 use crate::settings::{PortKind, hosts, stores};
 
 /// The port of a server that is started without a file.

@@ -6,7 +6,7 @@ use std::io::{Error, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use crate::settings::files::may_pass;
-use crate::settings::given::{Origin, Refusal};
+use crate::settings::values::{Origin, Refusal};
 
 /// Longest secret in bytes.
 const BYTES_MAX: u64 = 64 << 10;

@@ -7,9 +7,9 @@ use std::fmt;
 
 use zk_wire::properties::is_secret;
 
-use crate::settings::given::Values;
 use crate::settings::keys::{self, Key, Part, Support};
 use crate::settings::paths::as_utf8;
+use crate::settings::values::Values;
 
 #[derive(Clone, Debug, Default)]
 pub struct Effective {

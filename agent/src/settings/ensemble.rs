@@ -8,10 +8,9 @@ use std::{fs, io};
 use zk_core::{EmptyDisk, EnsembleConfig, Members};
 
 use crate::settings::files::{self, read_entries, without_mark};
-use crate::settings::given::{Origin, Refusal, Scope, Values};
-use crate::settings::keys;
 use crate::settings::servers::{HostPort, ServerLine, ServerList};
-use crate::settings::{EnsembleSettings, PeerSettings, hosts, own_id, paths};
+use crate::settings::values::{Origin, Refusal, Scope, Values};
+use crate::settings::{EnsembleSettings, PeerSettings, hosts, keys, own_id, paths};
 
 const INT_MAX: i64 = i32::MAX as i64;
 /// How long to wait for a better vote once a quorum agrees, in ms.

@@ -5,8 +5,8 @@ use std::{fs, io};
 
 pub use zk_wire::properties::without_mark;
 
-use crate::settings::given::{Origin, Refusal, Scope};
 use crate::settings::properties::{Entry, parse_properties};
+use crate::settings::values::{Origin, Refusal, Scope};
 
 /// A larger file cannot be a config file.
 const FILE_BYTES_MAX: u64 = 1 << 20;

@@ -4,7 +4,7 @@
 use zk_secure::identity::{Alternative, ClientId, Kind};
 use zk_secure::pattern::Pattern;
 
-use crate::settings::given::{Refusal, Values};
+use crate::settings::values::{Refusal, Values};
 
 const TYPE: &str = "ssl.x509.clientCertIdType";
 const KIND: &str = "ssl.x509.clientCertIdSanMatchType";
@@ -55,7 +55,7 @@ pub fn read(values: &Values) -> Result<ClientId, Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::given::Origin;
+    use crate::settings::values::Origin;
 
     fn given(text: &str) -> Result<ClientId, String> {
         let mut values = Values::of(None);

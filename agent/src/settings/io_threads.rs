@@ -1,6 +1,6 @@
 //! `ioThreads`: how many threads read and write the sockets of clients.
 
-use crate::settings::given::{Refusal, Values};
+use crate::settings::values::{Refusal, Values};
 
 const KEY: &str = "ioThreads";
 /// The most threads that can be set.

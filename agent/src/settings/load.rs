@@ -1,6 +1,5 @@
 //! Reads the file, the command line and the environment, and fills in [`Settings`].
 
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use zk_core::{Config, LocalSessions};
@@ -9,9 +8,10 @@ use zk_secure::identity::ClientId;
 use crate::settings::effective::Effective;
 use crate::settings::ensemble::{Locations, check_client_address, ensemble, server_list};
 use crate::settings::files::{parse, read_entries};
-use crate::settings::given::{Origin, Refusal, Scope, Values};
 use crate::settings::io_threads::IoThreads;
 use crate::settings::properties::Entry;
+use crate::settings::source::Source;
+use crate::settings::values::{Origin, Refusal, Scope, Values};
 use crate::settings::{
     ClientLimits, DiskSettings, EnsembleSettings, PortKind, Settings, ThrottleSettings, Whitelist,
     Word, admin, client, credentials, digest, paths, quorum, quorum_sasl, sasl, secure,
@@ -20,24 +20,6 @@ use crate::settings::{
 const INT_MAX: i64 = i32::MAX as i64;
 /// Minimum time without a leader before read-only clients are served, in ms.
 const READ_ONLY_AFTER_MS: i64 = 2000;
-
-#[derive(Clone, Debug, Default)]
-pub struct Source {
-    /// The file; none for a standalone server on loopback.
-    pub file: Option<PathBuf>,
-    /// `-Dname=value`, as `(name, value)`. As in Apache's server, the last of a name counts, and the file
-    /// wins over these.
-    pub overrides: Vec<(String, String)>,
-    /// Where data goes without a file and without `dataDir`.
-    pub state_dir: Option<PathBuf>,
-    /// The service manager's directory of credentials, if any.
-    pub credentials: Option<PathBuf>,
-    /// Returns the addresses of this host, by which a server without `myid` finds itself in the
-    /// list. `None` if the caller must not look up names.
-    pub own_addresses: Option<fn() -> Vec<IpAddr>>,
-    /// The settings are only checked. Refusals of a narrower scope than this become warnings.
-    pub only_checks: Option<Scope>,
-}
 
 /// Reads and checks everything.
 pub fn load(source: &Source) -> Result<Settings, Refusal> {

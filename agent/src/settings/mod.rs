@@ -5,11 +5,12 @@
 //! reason, or is refused with file, line and remedy.
 
 pub mod properties;
-pub mod words;
+pub mod four_letter;
 pub mod digest;
-pub mod meant;
+pub mod misspelt;
 pub mod hosts;
-pub mod given;
+pub mod values;
+pub mod source;
 pub mod servers;
 pub mod files;
 pub mod paths;
@@ -37,16 +38,17 @@ use zk_core::{Config, EnsembleConfig};
 pub use zk_wire::keys;
 
 use effective::Effective;
-pub use given::{Refusal, Warning};
+pub use four_letter::{Whitelist, Word};
 pub use io_threads::IoThreads;
 use keys::Part;
-pub use load::{Source, load};
+pub use load::load;
 pub use quorum::QuorumTls;
 pub use quorum_sasl::QuorumSasl;
 pub use sasl::SaslSettings;
 pub use secure::SecureSettings;
 use servers::ServerLine;
-pub use words::{Whitelist, Word};
+pub use source::Source;
+pub use values::{Refusal, Warning};
 
 /// Everything that can be set, with Apache's defaults filled in.
 #[derive(Clone, Debug)]

@@ -86,7 +86,7 @@ fn is_own(ip: IpAddr, own: &[IpAddr]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::given::Origin;
+    use crate::settings::values::Origin;
 
     fn list(lines: &[(i64, &str)]) -> ServerList {
         let mut list = ServerList::default();

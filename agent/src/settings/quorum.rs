@@ -8,10 +8,9 @@ use zk_core::{PeerNames, is_named};
 use zk_secure::certificate::{hosts_named, printable};
 use zk_secure::tls::{Client, ClientCertificates, Server, trial};
 
-use crate::settings::given::{Refusal, Scope, Values};
-use crate::settings::secure;
 use crate::settings::stores::{Fault, Opened, Stores, is_off, serve_admin};
-use crate::settings::{EnsembleSettings, PortKind, ensemble};
+use crate::settings::values::{Refusal, Scope, Values};
+use crate::settings::{EnsembleSettings, PortKind, ensemble, secure};
 
 /// The prefix of the keys.
 pub const FAMILY: &str = "ssl.quorum.";

@@ -13,9 +13,9 @@ use zk_secure::sasl::digest::Users;
 use zk_secure::sasl::gssapi::{Acceptor, Initiator, Library};
 use zk_secure::sasl::jaas::{File, Mechanism, Section};
 
-use crate::settings::given::{Refusal, Values};
-use crate::settings::load::Source;
 use crate::settings::sasl::{self, BETWEEN_SERVERS as ENABLED, FIPS, JAAS};
+use crate::settings::source::Source;
+use crate::settings::values::{Refusal, Values};
 use crate::settings::{EnsembleSettings, keys};
 
 const DIALS: &str = "quorum.auth.learnerRequireSasl";

@@ -18,9 +18,9 @@ use zk_secure::sasl::principal::{Naming, Rules};
 
 use crate::settings::PortKind;
 use crate::settings::files::{SAVE_AS_UTF8, may_pass, scope, without_mark};
-use crate::settings::given::{Origin, Refusal, Scope, Values};
-use crate::settings::load::Source;
 use crate::settings::paths::as_utf8;
+use crate::settings::source::Source;
+use crate::settings::values::{Origin, Refusal, Scope, Values};
 use crate::sys::process::set_variable;
 
 /// The key that names the JAAS file.

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use zk_secure::identity::ClientId;
 use zk_secure::tls::{ClientCertificates, Server};
 
-use crate::settings::given::{Refusal, Scope, Values};
 use crate::settings::ids;
-use crate::settings::load::Source;
+use crate::settings::source::Source;
 use crate::settings::stores::{Fault, Opened, Stores};
+use crate::settings::values::{Refusal, Scope, Values};
 
 /// The settings of TLS for clients.
 #[derive(Clone, Debug)]

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use zk_core::{Member, Members};
 use zk_wire::ensemble::{Ensemble, Fault, Rules};
 
-use crate::settings::given::{Origin, Refusal};
 use crate::settings::hosts;
+use crate::settings::values::{Origin, Refusal};
 
 /// Host and port; an empty host is any.
 pub type HostPort = (String, u16);

@@ -11,7 +11,7 @@ use zk_secure::certificate::{self, Facts};
 use zk_secure::store::{self, Loaded, StoreError};
 use zk_secure::tls::{Ciphers, ClientCertificates, Names, Protocols, Settings as Tls};
 
-use crate::settings::given::{Refusal, Scope, Values};
+use crate::settings::values::{Refusal, Scope, Values};
 use crate::settings::{credentials, files, paths};
 
 /// Longest password in a file, in bytes.
@@ -364,7 +364,7 @@ fn refuse_what_is_missing(values: &Values, family: &str) -> Result<(), Refusal> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::given::Origin;
+    use crate::settings::values::Origin;
 
     #[test]
     fn credentials_stand_in_for_what_is_not_named() {

@@ -8,10 +8,11 @@ use zk_core::{Cluster, Config, EmptyDisk, Epochs, Recovered, Replica};
 use zk_wire::Zxid;
 
 use super::{Failure, chance, system};
-use crate::disk::identity::Identity;
-use crate::disk::layout::LOCK_PAUSE;
-use crate::disk::load::{Loaded, load, without_data};
-use crate::disk::{DataDir, Disk, DiskError, EXIT_REFUSED, LogPosition, aside, provenance};
+use crate::disk::directory::identity::Identity;
+use crate::disk::directory::layout::LOCK_PAUSE;
+use crate::disk::directory::{aside, provenance};
+use crate::disk::recovery::load::{Loaded, load, without_data};
+use crate::disk::{DataDir, Disk, DiskError, EXIT_REFUSED, LogPosition};
 use crate::settings::Settings;
 use crate::sys::clock;
 use crate::worker::Wake;

@@ -7,8 +7,8 @@ use std::path::Path;
 use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
 
 use super::Failure;
-use crate::disk::extent::Extent;
-use crate::disk::folders::{APACHES, OURS};
+use crate::disk::directory::extent::Extent;
+use crate::disk::directory::folders::{APACHES, OURS};
 use crate::settings::Settings;
 
 /// The exit code, as in Apache's server.

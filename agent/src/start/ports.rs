@@ -10,9 +10,9 @@ use crate::admin::port::{self, Listening};
 use crate::net::certificates::{Certificates, InUse};
 use crate::net::clients::Entrance;
 use crate::net::{Clients, PassedSockets, Peers, Ports, peers};
+use crate::service::systemd::Systemd;
 use crate::settings::own_id::own_addresses;
 use crate::settings::{PeerSettings, PortKind, Settings};
-use crate::systemd::Systemd;
 use crate::worker::Wake;
 
 /// Opens the ports for clients: with TLS, without, or both.

@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use mio::{Events, Interest};
-use zk_agent::net::conn::Place;
+use zk_agent::net::clients::conn::Place;
 use zk_agent::server::{DISK, Parts};
 use zk_agent::settings::{self, Source};
 use zk_agent::start::assemble;

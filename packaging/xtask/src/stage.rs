@@ -79,7 +79,7 @@ pub fn make(layout: &Layout, out: &Path, root: &Path, target: &Path) -> Result<(
 
 /// The version of the data directory format, which the package scripts check before a downgrade.
 pub fn format(root: &Path) -> Result<String, String> {
-    let file = root.join("agent/src/disk/identity.rs");
+    let file = root.join("agent/src/disk/directory/identity.rs");
     let text = host::read(&file)?;
     let line = text.lines().find_map(|line| line.strip_prefix("pub const FORMAT: u32 = "));
     let number = line.and_then(|line| line.strip_suffix(';'));

@@ -3,9 +3,9 @@
 use std::fs;
 use std::os::unix::fs::FileExt;
 
-use zk_agent::disk::layout::list_segments;
-use zk_agent::disk::record;
-use zk_agent::disk::segment::RECORDS_START;
+use zk_agent::disk::directory::layout::list_segments;
+use zk_agent::disk::log::record;
+use zk_agent::disk::log::segment::RECORDS_START;
 use zk_wire::Zxid;
 
 use super::Ensemble;

@@ -6,14 +6,15 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use zk_agent::disk::Replay;
 use zk_agent::disk::apache::export::ApacheSnapshotWriter;
 use zk_agent::disk::apache::log::{LogReader, Next, put_header, put_record};
 use zk_agent::disk::apache::snapshot::read_stream;
-use zk_agent::disk::record::{Kind, draft, drafted_bytes, seal};
-use zk_agent::disk::scan::{Part, scan_log};
-use zk_agent::disk::segment::{Header, RECORDS_START};
-use zk_agent::disk::snapshot::{SnapshotFile, SnapshotReader};
-use zk_agent::disk::{Replay, layout};
+use zk_agent::disk::directory::layout;
+use zk_agent::disk::log::record::{Kind, draft, drafted_bytes, seal};
+use zk_agent::disk::log::scan::{Part, scan_log};
+use zk_agent::disk::log::segment::{Header, RECORDS_START};
+use zk_agent::disk::snapshots::snapshot::{SnapshotFile, SnapshotReader};
 use zk_wire::{StatPersisted, Zxid};
 
 use crate::scratch::Scratch;

@@ -12,7 +12,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use zk_agent::journal::events::EVENTS;
+use zk_agent::service::journal::events::EVENTS;
 use zk_tests::fixture::Conn;
 use zk_tests::ports::free_address;
 use zk_tests::process::{self, Process};

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, Read, Write};
 
-use crate::admin::json::{Json, object};
+use crate::json::{Json, object};
 use crate::sys::clock;
 use crate::sys::date::Date;
 

@@ -16,8 +16,8 @@ use zk_wire::{Id, perms};
 use super::origin::Origin;
 use super::rights::{Rights, missing_login};
 use super::shared::{Outcome, Shared};
-use crate::admin::desk::Unanswered;
 use crate::admin::http::{Request, Response};
+use crate::admin::queries::Unanswered;
 use crate::settings::admin::Console;
 
 const PERMISSIONS: [i32; 5] =

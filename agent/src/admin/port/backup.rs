@@ -15,14 +15,14 @@ use zk_wire::Zxid;
 
 use super::access::{Caller, Refusal};
 use super::shared::{RateLimit, Shared};
-use crate::admin::desk::{Unanswered, lock};
 use crate::admin::ensemble::NOT_SERVING;
 use crate::admin::http::Link;
 use crate::admin::http::body::Body;
+use crate::admin::queries::{Unanswered, lock};
 use crate::admin::view::Order;
 use crate::disk::apache::export::ApacheSnapshotWriter;
-use crate::disk::layout::temporary_path;
-use crate::disk::restore;
+use crate::disk::directory::layout::temporary_path;
+use crate::disk::recovery::restore;
 use crate::sys::file::{random_u64, space};
 
 /// Bytes of the database that one turn of the loop encodes, as for a snapshot of its own.

@@ -10,16 +10,17 @@ use super::backup::{self, unanswered};
 use super::rights::Rights;
 use super::shared::Shared;
 use super::{ensemble, lists};
-use crate::admin::desk::{Unanswered, lock};
+use crate::admin::collect;
 use crate::admin::ensemble::{NOT_SERVING, mode, peer_state};
 use crate::admin::format::{mean, minimum};
-use crate::admin::four_letter::version;
+use crate::admin::four_letter::{environment, version};
 use crate::admin::http::body::Body;
 use crate::admin::http::response::Content;
 use crate::admin::http::{Link, Request, Response};
-use crate::admin::json::{Json, object};
+use crate::admin::queries::{Unanswered, lock};
 use crate::admin::view::View;
-use crate::admin::{apache_metrics, environment, figures};
+use crate::json::{Json, object};
+use crate::metrics::apache;
 use crate::sys::file::dir_bytes;
 
 /// Every command, sorted: its name, then its aliases.
@@ -212,7 +213,7 @@ fn reset(shared: &Shared, name: &str) -> Result<Json, Unanswered> {
         "stat_reset" => shared.asker.ask(|view| {
             view.core.reset_stats();
             view.clients.reset_counters();
-            figures::reset(view);
+            collect::reset(view);
         }),
         "connection_stat_reset" => shared.asker.ask(|view| {
             view.core.reset_conn_stats();
@@ -231,7 +232,7 @@ fn monitor(shared: &Shared) -> Result<Json, Unanswered> {
     let figures = shared.figures()?.since_reset();
     let head = object! { "version": version(), "server_state": mode(&figures.role) };
     let peer = Json::map(peer_state(&figures.role).map(|state| ("peer_state", state)));
-    Ok(head.and(peer).and(apache_metrics::monitor(&figures)))
+    Ok(head.and(peer).and(apache::monitor(&figures)))
 }
 
 fn buffer_sizes(Sizes { last, min, max }: Sizes) -> Json {

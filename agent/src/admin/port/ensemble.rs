@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 
 use zk_core::replica::{Overview, ServerRole, ZabPhase};
 
-use crate::admin::json::{Json, object};
 use crate::admin::view::View;
+use crate::json::{Json, object};
 use crate::net::resolver::HostPort;
 
 /// `host:port`, with brackets around an IPv6 address.

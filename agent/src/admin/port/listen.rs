@@ -18,15 +18,15 @@ use zk_secure::tls::Server;
 use super::origin::Origin;
 use super::route::{self, COST, Offer};
 use super::shared::{CONNECTIONS_MAX, ClientRules, Shared, Taken};
-use crate::admin::desk::{self, Desk, lock};
 use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Response};
-use crate::admin::secured::Secured;
+use crate::admin::queries::{self, Desk, lock};
+use crate::metrics::tls::Secured;
 use crate::net::Listener;
 use crate::net::certificates::{Certificates, InUse};
 use crate::net::log_limit::LogLimit;
 use crate::net::stream::Stream;
-use crate::reload_result;
+use crate::service::reload_result;
 use crate::settings::admin::HttpPort;
 use crate::settings::{PortKind, Settings};
 use crate::sys::clock;
@@ -115,7 +115,7 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
     if doors.is_empty() {
         return Ok(None);
     }
-    let (desk, asker) = desk::open(wake);
+    let (desk, asker) = queries::open(wake);
     let shared = Arc::new(Shared::new(settings, secured, asker));
     let started = UnixStream::pair().and_then(|(stop, stopped)| {
         let shared = Arc::clone(&shared);

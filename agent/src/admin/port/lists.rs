@@ -13,10 +13,10 @@ use zk_core::tree::{DataTree, Kind};
 
 use super::rights::Rights;
 use super::shared::Shared;
-use crate::admin::desk::Unanswered;
 use crate::admin::format::{interest, minimum};
-use crate::admin::json::{Json, object};
+use crate::admin::queries::Unanswered;
 use crate::admin::view::View;
+use crate::json::{Json, object};
 
 /// Entries that one piece copies.
 pub const ITEMS_PER_PIECE: usize = 256;

@@ -12,10 +12,10 @@ use zk_wire::Zxid;
 
 use super::ensemble::place;
 use super::shared::{Outcome, Shared};
-use crate::admin::desk::lock;
+use crate::admin::collect::{lag_ms, lag_txns};
 use crate::admin::ensemble::mode;
-use crate::admin::figures::{lag_ms, lag_txns};
-use crate::admin::json::{Json, object};
+use crate::admin::queries::lock;
+use crate::json::{Json, object};
 use crate::net::resolver::HostPort;
 use crate::settings::hosts;
 

@@ -13,8 +13,8 @@ use super::access::Caller;
 use super::shared::{Outcome, Shared};
 use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Request, Response};
-use crate::admin::json::{Json, object};
 use crate::admin::view::{self, View};
+use crate::json::{Json, object};
 
 /// How long the leader may take to answer.
 const ANSWER: Duration = Duration::from_secs(2);

@@ -11,8 +11,8 @@ use zk_core::tree::znode::ROOT;
 use zk_wire::{Id, path, perms};
 
 use super::shared::{Outcome, Shared};
-use crate::admin::desk::lock;
 use crate::admin::http::Response;
+use crate::admin::queries::lock;
 
 /// An answer holds its text this many times: as a copy, and in a buffer that grows by doubling.
 const COPIES: usize = 3;

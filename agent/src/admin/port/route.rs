@@ -7,13 +7,14 @@ use super::access::{Caller, Refusal, is_from_another_site, names_this_host};
 use super::origin::Origin;
 use super::shared::{Outcome, Shared};
 use super::{commands, members, orders, sessions, status, tree, writes};
-use crate::admin::desk::lock;
-use crate::admin::exposition::{Exposition, Kind};
+use crate::admin::health;
 use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Request, Response};
-use crate::admin::json::{Json, object};
-use crate::admin::{apache_metrics, health, own_metrics};
-use crate::logging;
+use crate::admin::queries::lock;
+use crate::json::{Json, object};
+use crate::metrics::exposition::{Exposition, Kind};
+use crate::metrics::{apache, own};
+use crate::service::logging;
 
 /// What a request or a connection books on the pace: 250 of them pass in a second.
 pub const COST: Duration = Duration::from_millis(4);
@@ -194,16 +195,11 @@ fn metrics(shared: &Shared, request: &Request) -> Outcome {
     let (mut out, settings) = (Exposition::of(wanted.collect()), &shared.settings);
     let mut window = lock(&shared.scrapes);
     window.advance(&figures.values, figures.now_ms);
-    apache_metrics::write(&mut out, &figures, &window, settings.naming, settings.jvm_names);
+    apache::write(&mut out, &figures, &window, settings.naming, settings.jvm_names);
     drop(window);
-    own_metrics::write(&mut out, &figures);
-    own_metrics::write_disk(
-        &mut out,
-        &shared.data_dir,
-        &shared.log_dir,
-        snapshot.map(|(_, at_s, _)| at_s),
-    );
-    own_metrics::write_process(&mut out, &figures, settings.jvm_names.then_some(settings.naming));
+    own::write(&mut out, &figures);
+    own::write_disk(&mut out, &shared.data_dir, &shared.log_dir, snapshot.map(|(_, at_s, _)| at_s));
+    own::write_process(&mut out, &figures, settings.jvm_names.then_some(settings.naming));
     shared
         .secured
         .write_metrics(&mut out, figures.overview.as_ref().map(|overview| &overview.members));

@@ -11,8 +11,8 @@ use super::lists::{self, ITEMS_PER_PIECE};
 use super::shared::{Outcome, Shared};
 use super::tree::limit;
 use crate::admin::http::{Request, Response};
-use crate::admin::json::{Json, object};
 use crate::admin::view::View;
+use crate::json::{Json, object};
 
 /// Ephemerals, and watches, that are shown of one session.
 const DETAILS_MAX: usize = 200;

@@ -13,14 +13,14 @@ use zk_secure::tls::ClientCertificates;
 use zk_wire::Zxid;
 
 use super::origin::TrustedUsers;
-use crate::admin::desk::{Asker, Pace, Unanswered, lock};
-use crate::admin::figures::{Figures, Value};
+use crate::admin::collect::{Figures, Value};
 use crate::admin::http::Response;
-use crate::admin::json::Json;
-use crate::admin::secured::Secured;
-use crate::admin::window::Window;
-use crate::disk::layout::list_snapshots;
-use crate::memory;
+use crate::admin::queries::{Asker, Pace, Unanswered, lock};
+use crate::disk::directory::layout::list_snapshots;
+use crate::json::Json;
+use crate::metrics::tls::Secured;
+use crate::metrics::window::Window;
+use crate::service::memory;
 use crate::settings::admin::AdminSettings;
 use crate::settings::{PortKind, SecureSettings, Settings};
 

@@ -7,17 +7,17 @@ use zk_core::histogram::Histogram;
 use super::access::Caller;
 use super::rights::Rights;
 use super::shared::{Outcome, Shared};
-use crate::admin::desk::lock;
+use crate::admin::collect::Value;
 use crate::admin::ensemble::mode;
-use crate::admin::figures::Value;
 use crate::admin::four_letter::version;
 use crate::admin::health;
 use crate::admin::http::{Request, Response};
-use crate::admin::json::{Json, object};
+use crate::admin::queries::lock;
 use crate::admin::view::View;
-use crate::meters::hot::{Hit, hottest};
+use crate::json::{Json, object};
+use crate::metrics::meters::hot::{Hit, hottest};
+use crate::service::{logging, memory};
 use crate::sys::process;
-use crate::{logging, memory};
 
 /// Hot paths, and hot clients, that are shown.
 const TOP_MAX: usize = 100;

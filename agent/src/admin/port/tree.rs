@@ -15,10 +15,10 @@ use super::lists::{ITEMS_PER_PIECE, SLOTS_PER_PIECE};
 use super::rights::Rights;
 use super::shared::{Outcome, Shared};
 use super::status::visible;
-use crate::admin::figures;
+use crate::admin::collect;
 use crate::admin::http::{Request, Response};
-use crate::admin::json::{Json, object};
 use crate::admin::view::View;
+use crate::json::{Json, object};
 
 /// Entries of one answer at most.
 const LIMIT_MAX: usize = 1000;
@@ -197,7 +197,7 @@ pub fn search(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Js
 }
 
 pub fn quotas(shared: &Shared, caller: &Caller) -> Outcome<Json> {
-    let all = figures::quotas(&shared.asker)?;
+    let all = collect::quotas(&shared.asker)?;
     let paths = visible(shared, &caller.rights, all.iter().map(|quota| quota.0.clone()).collect())?;
     let rows = all.iter().zip(paths).filter_map(|((_, limits, usage), path)| {
         let limit = |key: &str| Some(limits.get(key)).filter(|limit| *limit >= 0);

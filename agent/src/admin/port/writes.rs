@@ -19,8 +19,8 @@ use super::shared::{Outcome, Shared};
 use super::tree::path_of;
 use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Request, Response};
-use crate::admin::json::{Json, object};
 use crate::admin::view::Order;
+use crate::json::{Json, object};
 
 /// How long the server may take for each reply.
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -14,7 +14,7 @@ use nix::sys::signal::{SigSet, SigmaskHow, Signal, kill};
 use nix::unistd::Pid;
 
 use super::{HEADING, Host, member, read, refused, servers, write_settings};
-use crate::disk::provenance::MEMBERS;
+use crate::disk::directory::provenance::MEMBERS;
 use crate::settings::load::load_bytes;
 
 /// Keeps the last member of an ensemble a member, so that others can join it again.

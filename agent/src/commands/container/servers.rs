@@ -10,7 +10,7 @@
 //! Blanks, commas or semicolons separate the entries. An entry in none of these forms is refused.
 
 use crate::settings::hosts::odd_character;
-use crate::settings::meant::names_a_server;
+use crate::settings::misspelt::names_a_server;
 
 /// The usual quorum and election ports.
 const PORTS: &str = "2888:3888";

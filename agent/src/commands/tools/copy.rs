@@ -14,10 +14,10 @@ use zk_wire::Zxid;
 use super::state::{load_snapshot, write_state};
 use super::stored::{self, PREFIX, Stored, is_backup};
 use crate::disk::apache::export::Export;
+use crate::disk::directory::folders::{Folders, dated};
+use crate::disk::directory::identity::Identity;
 use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::folders::{Folders, dated};
-use crate::disk::identity::Identity;
-use crate::disk::restore;
+use crate::disk::recovery::restore;
 use crate::sys::file::sync_dir;
 
 /// The prefix of a directory that is incomplete, or about to be removed.

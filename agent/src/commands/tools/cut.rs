@@ -3,13 +3,13 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
+use crate::disk::directory::extent::WAS_CUT;
+use crate::disk::directory::identity::replace;
+use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::extent::WAS_CUT;
-use crate::disk::identity::replace;
-use crate::disk::layout::list_segments;
-use crate::disk::recover::wipe;
-use crate::disk::scan::SegmentFile;
-use crate::disk::segment::RECORDS_START;
+use crate::disk::log::scan::SegmentFile;
+use crate::disk::log::segment::RECORDS_START;
+use crate::disk::recovery::recover::wipe;
 use crate::sys::file::{sync_dir, try_lock};
 
 /// Wipes a segment from an offset on and sets the later segments aside as `cut-log-...`, so that

@@ -9,9 +9,9 @@ use zk_wire::Zxid;
 use super::describe::{Data, json_line, text_line};
 use crate::disk::apache::log::{LogReader, Next};
 use crate::disk::apache::names::ApacheFiles;
+use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::layout::list_segments;
-use crate::disk::scan::{Part, SegmentFile, scan_log};
+use crate::disk::log::scan::{Part, SegmentFile, scan_log};
 use crate::disk::source::MappedFile;
 
 /// What to show, and how.

@@ -68,7 +68,7 @@ impl Json {
 /// A text as JSON: quoted, with what must be escaped.
 pub fn quoted(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
-    crate::admin::json::put_quoted(&mut out, text);
+    crate::json::put_quoted(&mut out, text);
     out
 }
 

@@ -12,19 +12,19 @@ use zk_wire::Zxid;
 
 use super::describe::{Data, acl_json, utc};
 use super::json::{Json, quoted};
-use crate::disk::ahead::each_piece;
 use crate::disk::apache::export::{ApacheSnapshotWriter, Export};
 use crate::disk::apache::names::{ApacheFiles, Packing};
 use crate::disk::apache::snapshot::{OPEN_ACL_ID, read_snapshot};
+use crate::disk::directory::identity::Identity;
+use crate::disk::directory::layout::{DataDir, list_snapshots};
 use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::identity::Identity;
-use crate::disk::layout::{DataDir, list_snapshots};
-use crate::disk::loading::Loading;
-use crate::disk::recover::recover;
+use crate::disk::log::scan::{SegmentFile, scan_log};
+use crate::disk::log::segment::SegmentInfo;
+use crate::disk::recovery::loading::Loading;
+use crate::disk::recovery::recover::recover;
 use crate::disk::replay::Replay;
-use crate::disk::scan::{SegmentFile, scan_log};
-use crate::disk::segment::SegmentInfo;
-use crate::disk::snapshot::SnapshotReader;
+use crate::disk::snapshots::ahead::each_piece;
+use crate::disk::snapshots::snapshot::SnapshotReader;
 use crate::disk::source::MappedFile;
 
 /// Znodes with a TTL that a refused export names.

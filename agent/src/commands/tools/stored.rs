@@ -8,10 +8,11 @@ use zk_wire::Zxid;
 
 use super::state::{load_snapshot, packing_of};
 use crate::disk::apache::stream::open;
+use crate::disk::directory::folders::Folders;
+use crate::disk::directory::whole;
 use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::folders::Folders;
-use crate::disk::loading::Loading;
-use crate::disk::{recover, restore, whole};
+use crate::disk::recovery::loading::Loading;
+use crate::disk::recovery::{recover, restore};
 
 /// What a backup's name begins with.
 pub const PREFIX: &str = "zk-";
@@ -46,7 +47,7 @@ pub fn of_folders(folders: &Folders, through: Option<Zxid>, config: &Config) -> 
             return Ok(stored);
         }
         // The end of a log that grows looks damaged, so the next attempt stops before it.
-        std::thread::sleep(crate::disk::writer::IDLE);
+        std::thread::sleep(crate::disk::log::writer::IDLE);
         end = through.or(Some(whole::stored_zxid(folders)?).filter(|now| *now != before));
     }
     read(folders, end, config)

@@ -15,11 +15,11 @@ use super::dump::{DumpOptions, dump};
 use super::verify::{Verdict, verify};
 use crate::commands::line::{Command, parse};
 use crate::disk::apache::export::ApacheSnapshotWriter;
-use crate::disk::layout::{list_segments, segment_path};
-use crate::disk::snapshot::SnapshotFile;
-use crate::disk::testing::Collect;
-use crate::disk::testing::{Log, no_wake, recover_all};
-use crate::disk::{DataDir, DiskError, LogPosition, LogWriter, apache, recover};
+use crate::disk::directory::layout::{list_segments, segment_path};
+use crate::disk::recover;
+use crate::disk::snapshots::snapshot::SnapshotFile;
+use crate::disk::testing::{Collect, Log, no_wake, recover_all};
+use crate::disk::{DataDir, DiskError, LogPosition, LogWriter, apache};
 
 fn session_txn(zxid: i64) -> Vec<u8> {
     let mut out = Vec::new();
@@ -57,7 +57,7 @@ fn segment(test: &TempDir, serial: u64) -> PathBuf {
 
 fn damage(test: &TempDir, serial: u64, record: u64) -> u64 {
     let file = fs::File::options().write(true).open(segment(test, serial)).unwrap();
-    let offset = crate::disk::segment::RECORDS_START + record * 80;
+    let offset = crate::disk::log::segment::RECORDS_START + record * 80;
     file.write_all_at(b"damage", offset + 40).unwrap();
     offset
 }
@@ -115,7 +115,7 @@ fn verify_finds_damage_in_every_kind_of_file() {
     let test = written();
     assert_eq!(findings(&test), (true, vec![]));
     let ours = test.path().join("zk-agent");
-    let snapshot = crate::disk::layout::snapshot_path(&ours, Zxid(10));
+    let snapshot = crate::disk::directory::layout::snapshot_path(&ours, Zxid(10));
     let good = fs::read(&snapshot).unwrap();
     fs::write(&snapshot, &good[..good.len() - 1]).unwrap();
     assert_eq!(findings(&test), (true, vec![]), "the log holds it all");

@@ -8,17 +8,17 @@ use super::dump::Progress;
 use crate::disk::apache::import;
 use crate::disk::apache::log::{LogReader, Next};
 use crate::disk::apache::snapshot::read_snapshot;
+use crate::disk::directory::folders::Folders;
+use crate::disk::directory::identity::{Identity, load_epochs};
+use crate::disk::directory::layout::{list_segments, list_snapshots};
+use crate::disk::directory::whole::{check_end, check_folders, stored_zxid};
 use crate::disk::error::{Context, DiskError, Result};
-use crate::disk::folders::Folders;
-use crate::disk::identity::{Identity, load_epochs};
-use crate::disk::layout::{list_segments, list_snapshots};
-use crate::disk::replay::Replay;
-use crate::disk::scan::{
+use crate::disk::log::scan::{
     Outcome, Part, SegmentFile, first_watermark, first_zxid, part_above, scan_log,
 };
-use crate::disk::snapshot::SnapshotReader;
+use crate::disk::replay::Replay;
+use crate::disk::snapshots::snapshot::SnapshotReader;
 use crate::disk::source::MappedFile;
-use crate::disk::whole::{check_end, check_folders, stored_zxid};
 
 /// What a finding means for the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,7 +129,7 @@ impl Check<'_> {
                 Err(error) => self.say(false, error.to_string()),
             }
         }
-        if let Err(error) = crate::disk::provenance::load(&dirs.data) {
+        if let Err(error) = crate::disk::directory::provenance::load(&dirs.data) {
             self.say(false, error.to_string());
         }
         let (mut newest, mut damaged) = (None, Vec::new());

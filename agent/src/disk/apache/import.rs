@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use zk_core::Epochs;
 use zk_wire::Zxid;
 
+use super::super::directory::identity::check_epoch;
 use super::super::error::{Context, DiskError, Result};
-use super::super::identity::check_epoch;
 use super::super::replay::Replay;
 use super::super::source::{MappedFile, Source};
 use super::log::{HEADER_BYTES, LogReader, LogRecord, Next};

@@ -229,7 +229,8 @@ fn a_first_start_reads_apaches_files_and_the_log_goes_on_from_there() {
     assert!(error.contains("now it ends at"), "{error}");
     let ours = made.test.path().join("zk-agent");
     let mut file =
-        super::super::snapshot::SnapshotFile::create(&ours, Zxid(START + 4), cluster).unwrap();
+        super::super::snapshots::snapshot::SnapshotFile::create(&ours, Zxid(START + 4), cluster)
+            .unwrap();
     file.piece(b"all of it").unwrap();
     file.finish().unwrap();
     let (_dir, recovery, state) = recover_all(made.test.path()).unwrap();
@@ -250,17 +251,18 @@ fn files_that_need_their_other_folder_are_refused() {
 /// Both histories end at one zxid, so the new log would fit onto either.
 #[test]
 fn a_replaced_history_never_falls_back_on_the_import() {
-    use crate::disk::rewrite::{received_path, replace_history};
+    use crate::disk::recovery::rewrite::{received_path, replace_history};
     let made = Version2::with_snapshot();
     let (mut dir, ..) = recover_all(made.test.path()).unwrap();
     let (received, cluster) = (received_path(dir.data()), dir.identity().cluster);
-    crate::disk::snapshot::SnapshotFile::create_as(received, Zxid(START), cluster)
+    crate::disk::snapshots::snapshot::SnapshotFile::create_as(received, Zxid(START), cluster)
         .unwrap()
         .finish()
         .unwrap();
     Log::start_at(replace_history(&mut dir, Zxid(START)).unwrap())
         .write(START + 1..=START + 1, 100);
-    fs::write(crate::disk::layout::snapshot_path(dir.data(), Zxid(START)), "damaged").unwrap();
+    fs::write(crate::disk::directory::layout::snapshot_path(dir.data(), Zxid(START)), "damaged")
+        .unwrap();
     drop(dir);
     assert!(recover_all(made.test.path()).unwrap_err().is_damage());
 }

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use zk_core::refusal::Cause;
 
 use super::Clients;
-use crate::net::conn::Place;
-use crate::net::io_thread::Order;
+use crate::net::clients::conn::Place;
+use crate::net::clients::io_thread::Order;
 
 /// Clients that have hung up and are closed in one turn. Thousands at once would keep the others waiting.
 const PARTING_PER_TURN: usize = 64;

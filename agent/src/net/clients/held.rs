@@ -5,7 +5,7 @@
 
 use super::Clients;
 use super::threads::find;
-use crate::net::io_thread::ClientId;
+use crate::net::clients::io_thread::ClientId;
 
 /// Pause between two checks of these clients, in ms.
 const CHECK_MS: i64 = 100;

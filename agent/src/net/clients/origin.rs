@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use zk_secure::certificate::{self, printable};
 
-use crate::net::conn::Conn;
+use crate::net::clients::conn::Conn;
 use crate::settings::hosts;
 use crate::worker::{Pool, Wake};
 

@@ -4,9 +4,9 @@ use zk_core::refusal::Cause;
 
 use super::threads::find;
 use super::{Clients, Threads};
-use crate::net::conn::{OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, Place};
-use crate::net::io_thread::Order;
-use crate::net::queue::Sent;
+use crate::net::clients::conn::{OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, Place};
+use crate::net::clients::io_thread::Order;
+use crate::net::clients::queue::Sent;
 
 /// Clients that are flushed or closed in one turn although they wait for no reply. An event for
 /// 50,000 watchers takes many turns, in which other clients are served.

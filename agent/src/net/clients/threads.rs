@@ -11,11 +11,11 @@ use std::{fmt, io};
 use mio::Registry;
 
 use super::Clients;
-use crate::net::conn::{Conn, Lent, OUTPUT_SOFT_BYTES, Place};
-use crate::net::io_thread::{
+use crate::net::clients::conn::{Conn, Lent, OUTPUT_SOFT_BYTES, Place};
+use crate::net::clients::io_thread::{
     ClientId, IoThread, Order, Post, REPORTS_BYTES_MAX, Report, WINDOW_BYTES,
 };
-use crate::net::mailbox::{Bell, Mail};
+use crate::net::clients::mailbox::{Bell, Mail};
 use crate::settings::IoThreads;
 use crate::worker::Wake;
 

@@ -3,8 +3,8 @@
 use std::fs;
 
 use super::*;
-use crate::settings::given::Scope;
 use crate::settings::keys::{self, Key, Support, ValueType};
+use crate::settings::values::Scope;
 
 const ALONE: &str = "dataDir=HERE\nclientPort=1\n";
 /// Its stores are missing, so it is only checked.

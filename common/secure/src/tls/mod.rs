@@ -14,9 +14,9 @@ mod tally;
 mod error;
 mod settings;
 mod verify;
-mod ends;
 mod engine;
 mod sealed;
+mod ends;
 mod trial;
 
 pub use ends::{Client, Refusal, Server};

@@ -12,8 +12,10 @@ use crate::admin::http::{Admin, PORT_ON, standalone};
 fn keys_and_events_stay() {
     let keys = zk_agent::settings::keys::all().map(|key| key.name.to_owned()).collect();
     check("keys.txt", &keys);
-    let ids =
-        zk_agent::journal::events::EVENTS.iter().map(|(id, _)| format!("{id:032x}")).collect();
+    let ids = zk_agent::service::journal::events::EVENTS
+        .iter()
+        .map(|(id, _)| format!("{id:032x}"))
+        .collect();
     record("events.txt", &ids);
     check_with("events.txt", &ids, |text| parse(&text.replace('_', "").replace("0x", "")));
 }

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 
-use zk_agent::net::throttle::Throttle;
+use zk_agent::net::clients::throttle::Throttle;
 use zk_agent::settings::{Source, ThrottleSettings, Word, load};
 use zk_core::{Config, Now};
 use zk_secure::tls::{Names, Settings};

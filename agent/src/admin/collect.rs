@@ -1,0 +1,464 @@
+//! Copies all metrics from the loop, in a few short questions. Other modules format them.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use zk_core::Replica;
+use zk_core::histogram::{Distribution, Histogram};
+use zk_core::measures::{Queue, Sizes, by_namespace};
+use zk_core::replica::{LearnerStatus, Overview, ServerRole};
+use zk_core::tree::quota::Track;
+use zk_wire::{Op, Zxid};
+
+use crate::admin::health::{self, Check};
+use crate::admin::info::Facts;
+use crate::admin::queries::{Asker, Unanswered};
+use crate::admin::view::View;
+use crate::admin::{ensemble, format};
+use crate::metrics::baseline::Baseline;
+use crate::net::Clients;
+use crate::sys::limits;
+
+/// Quotas that are copied by one question.
+const QUOTAS_PER_PIECE: usize = 32;
+/// The same for namespaces. Each has two histograms, of up to 8 KiB in use.
+const NAMESPACES_PER_PIECE: usize = 8;
+const PER_NAMESPACE: [&str; 2] = ["read_per_namespace", "write_per_namespace"];
+/// Operations by Apache's names for their counters.
+const OPS: [(&str, &[Op]); 22] = [
+    ("add_watch", &[Op::ADD_WATCH]),
+    ("check", &[Op::CHECK]),
+    ("check_watches", &[Op::CHECK_WATCHES]),
+    ("close_session", &[Op::CLOSE_SESSION]),
+    ("create", &[Op::CREATE, Op::CREATE2, Op::CREATE_CONTAINER, Op::CREATE_TTL, Op::RESTORE_ZNODE]),
+    ("delete", &[Op::DELETE]),
+    ("exists", &[Op::EXISTS]),
+    ("get_acl", &[Op::GET_ACL]),
+    ("get_all_children_number", &[Op::GET_ALL_CHILDREN_NUMBER]),
+    ("get_children", &[Op::GET_CHILDREN, Op::GET_CHILDREN2]),
+    ("get_data", &[Op::GET_DATA]),
+    ("get_ephemerals", &[Op::GET_EPHEMERALS]),
+    ("multi", &[Op::MULTI]),
+    ("multi_read", &[Op::MULTI_READ]),
+    ("ping", &[Op::PING]),
+    ("reconfig", &[Op::RECONFIG]),
+    ("remove_watches", &[Op::REMOVE_WATCHES]),
+    ("set_acl", &[Op::SET_ACL]),
+    ("set_data", &[Op::SET_DATA]),
+    ("set_watches", &[Op::SET_WATCHES, Op::SET_WATCHES2]),
+    ("sync", &[Op::SYNC]),
+    ("who_am_i", &[Op::WHO_AM_I]),
+];
+
+/// The value of a metric.
+#[derive(Clone, Debug)]
+pub enum Value {
+    /// A counter or a gauge.
+    Int(i64),
+    /// A gauge with a fraction.
+    Decimal(f64),
+    /// One counter or gauge for each key.
+    Keyed(Vec<(String, i64)>),
+    /// Distributions by key, which is empty if the metric has only one. The number is how many of their
+    /// units make one of the metric: 1000 for µs in a metric of ms.
+    Summary(Vec<(String, Distribution)>, f64),
+}
+
+impl Value {
+    /// The summary of a histogram in the metric's own unit.
+    pub fn of(histogram: &Histogram) -> Value {
+        Value::Summary(vec![(String::new(), histogram.distribution())], 1.0)
+    }
+
+    fn of_us(histogram: &Histogram) -> Value {
+        Value::Summary(vec![(String::new(), histogram.distribution())], 1000.0)
+    }
+
+    fn by_key<'h, K: ToString>(histograms: impl IntoIterator<Item = (K, &'h Histogram)>) -> Value {
+        let all = histograms.into_iter().map(|(key, it)| (key.to_string(), it.distribution()));
+        Value::Summary(all.collect(), 1.0)
+    }
+}
+
+type Values = Vec<(&'static str, Value)>;
+
+/// All metrics at about one time.
+#[derive(Debug)]
+pub struct Figures {
+    /// By Apache's name, or by ours without `zk_agent_`.
+    pub values: BTreeMap<&'static str, Value>,
+    /// This server's role.
+    pub role: ServerRole,
+    /// Its health.
+    pub checks: Vec<Check>,
+    /// The ensemble, if it is a member.
+    pub overview: Option<Overview>,
+    /// The newest txn that it has logged.
+    pub logged: Zxid,
+    /// The time, `Now::mono_ms`.
+    pub now_ms: i64,
+    baseline: Arc<Baseline>,
+}
+
+impl Figures {
+    /// Asks the loop.
+    ///
+    /// # Errors
+    /// When it does not answer.
+    pub fn collect(asker: &Asker) -> Result<Figures, Unanswered> {
+        let mut figures = asker.ask(Figures::begin)?;
+        let values = &mut figures.values;
+        values.extend(asker.ask(summaries)?);
+        values.extend(asker.ask(summaries_of_writes)?);
+        values.extend(PER_NAMESPACE.into_iter().zip(namespaces(asker)?));
+        values.extend(quota_gauges(&quotas(asker)?));
+        values.insert("open_file_descriptor_count", Value::Int(limits::open_files() as i64));
+        values.insert("max_file_descriptor_count", Value::Int(limits::open_files_max() as i64));
+        Ok(figures)
+    }
+
+    /// The same in one piece and without open files, for the word `mntr`, which the loop answers.
+    pub fn of_view(view: &mut View<'_>) -> Figures {
+        let mut figures = Figures::begin(view);
+        figures.values.extend(all_summaries(view));
+        figures.values.extend(quota_gauges(&quotas_after(view, "", usize::MAX)));
+        figures
+    }
+
+    /// With the counters and gauges.
+    fn begin(view: &mut View<'_>) -> Figures {
+        let mut figures = Figures::of_gauges(view.core, view.clients, view.facts, view.now.mono_ms);
+        figures.values.extend(counters(view).into_iter().chain(own_numbers(view)));
+        figures.checks = health::of_view(view);
+        figures
+    }
+
+    /// Only Apache's gauges, and no checks.
+    pub fn of_gauges(core: &mut Replica, clients: &Clients, facts: &Facts, now_ms: i64) -> Figures {
+        Figures {
+            values: gauges(core, clients, facts, now_ms).into_iter().collect(),
+            role: core.role(),
+            checks: Vec::new(),
+            overview: core.overview(),
+            logged: core.status().logged,
+            now_ms,
+            baseline: Arc::clone(&facts.baseline),
+        }
+    }
+
+    /// What was added since the last [`reset`]. Keys without anything new are left out.
+    pub fn since_reset(mut self) -> Figures {
+        let Baseline { counts, distributions } = &*self.baseline;
+        for (name, value) in &mut self.values {
+            let count = |key: &str| counts.get(&(*name, key.to_owned())).unwrap_or(&0);
+            match value {
+                Value::Int(number) => *number -= count(""),
+                Value::Keyed(all) => all.iter_mut().for_each(|(key, number)| *number -= count(key)),
+                Value::Summary(all, _) => all.retain_mut(|(key, now)| {
+                    let Some(before) = distributions.get(&(*name, key.clone())) else {
+                        return true;
+                    };
+                    *now = now.since(before).narrowed();
+                    key.is_empty() || now.count > 0
+                }),
+                Value::Decimal(_) => {}
+            }
+        }
+        self
+    }
+
+    /// A counter or a gauge; 0 if there is none.
+    pub fn int(&self, name: &str) -> i64 {
+        if let Some(Value::Int(number)) = self.values.get(name) { *number } else { 0 }
+    }
+}
+
+/// `srst`: counters and summaries begin again for `mntr` and `monitor`, unless Apache's provider for
+/// Prometheus is configured, which resets nothing.
+pub fn reset(view: &mut View<'_>) {
+    view.core.measures().replies = Sizes::default();
+    if view.facts.has_metrics_port {
+        return;
+    }
+    let mut baseline = Baseline::default();
+    for (name, value) in counters(view).into_iter().chain(all_summaries(view)) {
+        match value {
+            Value::Int(number) => _ = baseline.counts.insert((name, String::new()), number),
+            Value::Keyed(all) => {
+                baseline.counts.extend(all.into_iter().map(|(key, n)| ((name, key), n)))
+            }
+            Value::Summary(all, _) => {
+                baseline.distributions.extend(all.into_iter().map(|(key, it)| ((name, key), it)))
+            }
+            Value::Decimal(_) => {}
+        }
+    }
+    view.facts.baseline = Arc::new(baseline);
+}
+
+fn all_summaries(view: &mut View<'_>) -> Values {
+    let mut all = summaries(view);
+    all.extend(summaries_of_writes(view));
+    let namespaces = [&view.meters.traffic.read_bytes, &view.meters.traffic.write_bytes];
+    all.extend(PER_NAMESPACE.into_iter().zip(namespaces.map(Value::by_key)));
+    all
+}
+
+/// How many txns a learner lacks, when `last` is the newest.
+pub fn lag_txns(last: Zxid, has: Zxid) -> i64 {
+    let had = if has.epoch() >= last.epoch() { i64::from(has.counter()) } else { 0 };
+    (i64::from(last.counter()) - had).max(0)
+}
+
+/// For how many ms a follower has owed an acknowledgement.
+pub fn lag_ms(learner: &LearnerStatus, now_ms: i64) -> i64 {
+    learner.owes_since_ms.map_or(0, |since_ms| now_ms - since_ms)
+}
+
+fn ints<const COUNT: usize>(all: [(&'static str, i64); COUNT]) -> Values {
+    all.into_iter().map(|(name, number)| (name, Value::Int(number))).collect()
+}
+
+fn gauges(core: &mut Replica, clients: &Clients, facts: &Facts, now_ms: i64) -> Values {
+    let (status, role, replies) = (core.status(), core.role(), core.measures().replies);
+    let (stats, counters) = (&status.stats, &clients.counters);
+    let mut all = ints([
+        ("approximate_data_size", status.content_bytes as i64),
+        ("auth_failed_count", stats.auth_failed as i64),
+        ("ephemerals_count", status.ephemerals as i64),
+        ("global_sessions", status.sessions as i64),
+        ("local_sessions", status.local_sessions as i64),
+        ("last_client_response_size", replies.last),
+        ("max_client_response_size", replies.max),
+        ("min_client_response_size", replies.min),
+        ("max_latency", stats.max_latency_ms),
+        ("min_latency", format::minimum(stats.min_latency_ms, stats.count)),
+        ("non_mtls_local_conn_count", counters.plain_local as i64),
+        ("non_mtls_remote_conn_count", counters.plain_remote as i64),
+        ("num_alive_connections", clients.count() as i64),
+        ("outstanding_requests", status.outstanding as i64),
+        ("outstanding_tls_handshake", clients.handshakes() as i64),
+        ("packets_received", counters.packets_received as i64),
+        ("packets_sent", (stats.sent + counters.words_answered) as i64),
+        ("uptime", now_ms - facts.started_ms),
+        ("watch_count", (status.data_watches + status.child_watches) as i64),
+        ("znode_count", status.znodes as i64),
+    ]);
+    all.push((
+        "avg_latency",
+        Value::Decimal(format::mean(stats.total_latency_ms as f64, stats.count)),
+    ));
+    all.push(("connection_drop_probability", Value::Decimal(clients.drop_probability)));
+    if let Some(facts) = facts.ensemble.as_ref().filter(|_| role != ServerRole::ReadOnly) {
+        let figures = ensemble::figures(&role, facts, now_ms);
+        all.extend(figures.into_iter().map(|(name, number)| (name, Value::Int(number))));
+    }
+    if role == ServerRole::Following {
+        // Observers connect only to the leader.
+        all.push(("synced_observers", Value::Int(0)));
+    }
+    if role == ServerRole::Observing {
+        let leader = core.overview().and_then(|overview| overview.leader);
+        all.push(("observer_master_id", Value::Int(leader.unwrap_or(-1))));
+    }
+    all
+}
+
+fn counters(view: &mut View<'_>) -> Values {
+    let expired = view.core.status().stats.sessions_expired;
+    let (measures, meters, net) = (view.core.measures(), &*view.meters, &view.clients.counters);
+    let (counts, commits) = (&measures.counts, &meters.commits);
+    let plain = [
+        ("bytes_received_count", net.bytes_received),
+        ("cnxn_closed_without_zk_server_running", counts.connects_unserved),
+        ("commit_count", commits.led.committed),
+        ("connection_drop_count", net.dropped),
+        ("connection_rejected", net.rejected),
+        ("connection_request_count", counts.connects),
+        ("connection_revalidate_count", counts.resumes),
+        ("diff_count", counts.diffs),
+        ("digest_mismatches_count", counts.mismatches),
+        ("ensemble_auth_fail", counts.ensemble_wrong),
+        ("ensemble_auth_success", counts.ensemble_right),
+        ("large_requests_rejected", net.large_rejected),
+        ("learner_commit_received_count", commits.learned.committed),
+        ("learner_proposal_received_count", commits.learned.logged),
+        ("looking_count", meters.phases.elections),
+        ("proposal_count", commits.led.logged),
+        ("request_throttle_wait_count", counts.throttled),
+        ("response_bytes", net.bytes_sent),
+        ("revalidate_count", counts.revalidations),
+        ("sessionless_connections_expired", net.handshake_late),
+        ("snap_count", counts.databases),
+        ("stale_requests_dropped", counts.throttled_dropped),
+        ("stale_sessions_expired", expired),
+        ("sync_processor_request_queued", commits.batch_txns.distribution().sum),
+        ("throttled_ops", counts.throttled_refused),
+        ("tls_handshake_exceeded", net.handshakes_exceeded),
+        ("ttl_node_created_count", counts.ttl_created),
+        ("ttl_node_deleted_count", counts.ttl_deleted),
+        ("unsuccessful_handshake", view.facts.secured.failed_handshakes()),
+        ("watch_bytes", counts.watch_bytes),
+    ];
+    let mut all = ints(plain.map(|(name, count)| (name, count as i64)));
+    let refusals = measures.quota_refusals.iter().map(|(key, count)| (key.clone(), *count as i64));
+    all.push(("quota_exceeded_error_per_namespace", Value::Keyed(refusals.collect())));
+    let of = |ops: &[Op]| ops.iter().map(|op| meters.traffic.of(*op)).sum::<u64>();
+    let sessions = ("create_session", counts.connects - counts.resumes - counts.connects_unserved);
+    let ops = OPS.iter().map(|(name, ops)| (*name, of(ops))).chain([sessions]);
+    all.push((
+        "requests",
+        Value::Keyed(ops.map(|(op, count)| (op.to_owned(), count as i64)).collect()),
+    ));
+    all
+}
+
+fn own_numbers(view: &mut View<'_>) -> Values {
+    let ([znodes, data, index], history) =
+        (view.core.tree().memory_bytes(), view.core.history_bytes());
+    let ((input, output), log_queue) = (view.clients.buffered_bytes(), view.disk.queued_bytes());
+    let kinds = ["znodes", "data", "index", "history", "input", "output", "log_queue"];
+    let memory = kinds.iter().zip([znodes, data, index, history, input, output, log_queue]);
+    let memory = memory.map(|(kind, bytes)| ((*kind).to_owned(), bytes as i64));
+    let facts = view.facts.ensemble.as_ref();
+    let mut all = ints([
+        ("server_id", facts.map_or(0, |facts| facts.me)),
+        ("epoch", facts.map_or(0, |facts| facts.epoch)),
+        ("log_queue_bytes", log_queue as i64),
+        ("slow_requests", (view.core.measures().slow_writes + view.meters.slow.reads) as i64),
+        ("repairs", view.facts.ensemble.as_ref().map_or(0, |facts| facts.repairs)),
+        ("snapshot_failures", view.meters.snapshots.failures as i64),
+    ]);
+    let refusals = view.clients.refusals.counts().map(|(cause, n)| (cause.to_owned(), n as i64));
+    all.push(("client_refusals", Value::Keyed(refusals.collect())));
+    all.push(("memory_bytes", Value::Keyed(memory.collect())));
+    all
+}
+
+fn summaries(view: &mut View<'_>) -> Values {
+    let (measures, meters) = (view.core.measures(), &*view.meters);
+    let (phases, started) = (&meters.phases, &meters.started);
+    let [created, deleted, changed, children] = measures.watchers.each_ref().map(Value::of);
+    let once = |value: i64| Value::Summary(vec![(String::new(), Distribution::of_one(value))], 1.0);
+    vec![
+        ("dbinittime", once(started.took_ms)),
+        ("election_time", Value::of(&phases.election_ms)),
+        ("follower_sync_time", Value::of(&phases.follower_sync_ms)),
+        ("fsynctime", Value::of_us(&meters.sync_us)),
+        ("jvm_pause_time_ms", Value::of(&meters.stall_ms)),
+        ("leader_unavailable_time", Value::of(&phases.leader_unavailable_ms)),
+        ("node_changed_watch_count", changed),
+        ("node_children_watch_count", children),
+        ("node_created_watch_count", created),
+        ("node_deleted_watch_count", deleted),
+        ("observer_sync_time", Value::of(&phases.observer_sync_ms)),
+        ("readlatency", Value::of_us(&meters.read_us)),
+        ("snapshottime", Value::of(&meters.snapshots.took_ms)),
+        ("startup_snap_load_time", once(started.snapshot_ms)),
+        ("startup_txns_load_time", once(started.took_ms - started.snapshot_ms)),
+        ("startup_txns_loaded", once(started.txns as i64)),
+        ("unavailable_time", Value::of(&phases.unavailable_ms)),
+        ("loop_turn", Value::of_us(&meters.turn_us)),
+        ("admin_loop", Value::of_us(&meters.admin_us)),
+    ]
+}
+
+/// A question of its own, so that neither copies many wide histograms.
+fn summaries_of_writes(view: &mut View<'_>) -> Values {
+    let (measures, commits) = (view.core.measures(), &view.meters.commits);
+    let of_queues = |part: fn(&Queue) -> &Histogram| {
+        Value::by_key(measures.queues.iter().map(|(sid, queue)| (sid, part(queue))))
+    };
+    vec![
+        ("ack_latency", Value::by_key(&measures.ack_ms)),
+        ("learner_handler_qp_size", of_queues(|queue| &queue.packets)),
+        ("learner_handler_qp_time_ms", of_queues(|queue| &queue.wait_ms)),
+        ("propagation_latency", Value::of(&measures.propagation_ms)),
+        ("quorum_ack_latency", Value::of_us(&commits.led_us)),
+        ("sync_processor_batch_size", Value::of(&commits.batch_txns)),
+        ("sync_processor_queue_and_flush_time_ms", Value::of_us(&commits.log_us)),
+        ("updatelatency", Value::of(&measures.write_ms)),
+        ("commit_quorum", Value::of_us(&commits.quorum_us)),
+        ("commit_total", Value::of_us(&commits.total_us)),
+    ]
+}
+
+/// The bytes of reads, and those of writes, by namespace.
+fn namespaces(asker: &Asker) -> Result<[Value; 2], Unanswered> {
+    let piece = |after: [String; 2], view: &mut View<'_>| {
+        let (traffic, mut next) = (&view.meters.traffic, after.clone());
+        let found = [0, 1].map(|at| {
+            let later = [&traffic.read_bytes, &traffic.write_bytes][at]
+                .range::<String, _>((Bound::Excluded(&after[at]), Bound::Unbounded));
+            let copies = later.map(|(name, sizes)| (name.clone(), sizes.distribution()));
+            let copies: Vec<_> = copies.take(NAMESPACES_PER_PIECE).collect();
+            copies.last().into_iter().for_each(|(name, _)| next[at].clone_from(name));
+            copies
+        });
+        let has_more = found.iter().any(|copies| copies.len() == NAMESPACES_PER_PIECE);
+        (found, has_more.then_some(next))
+    };
+    let mut all = [Vec::new(), Vec::new()];
+    asker.in_pieces(Default::default(), piece, |found| {
+        all.iter_mut().zip(found).for_each(|(all, found)| all.extend(found));
+    })?;
+    Ok(all.map(|all| Value::Summary(all, 1.0)))
+}
+
+/// A subtree with its limits and its usage.
+pub type Quota = (String, Track, Track);
+
+/// All quotas, by path.
+///
+/// # Errors
+/// When the loop does not answer.
+pub fn quotas(asker: &Asker) -> Result<Vec<Quota>, Unanswered> {
+    let piece = |after: String, view: &mut View<'_>| {
+        let found = quotas_after(view, &after, QUOTAS_PER_PIECE);
+        let next = found.get(QUOTAS_PER_PIECE - 1).map(|last| last.0.clone());
+        (found, next)
+    };
+    let mut all = Vec::new();
+    asker.in_pieces(String::new(), piece, |found| all.extend(found))?;
+    Ok(all)
+}
+
+fn quotas_after(view: &View<'_>, after: &str, count: usize) -> Vec<Quota> {
+    let later = view.core.tree().quotas_after(after).take(count);
+    later.map(|(path, limits, usage)| (path.to_owned(), limits, usage)).collect()
+}
+
+/// The sums of each namespace. A hard limit counts instead of a soft one.
+fn quota_gauges(quotas: &[Quota]) -> Values {
+    let sum = |value: &dyn Fn(&Quota) -> i64| {
+        let mut sums: BTreeMap<String, i64> = BTreeMap::new();
+        for quota in quotas.iter().filter(|quota| value(quota) >= 0) {
+            if let Some(sum) = by_namespace(&mut sums, &quota.0) {
+                *sum = sum.saturating_add(value(quota));
+            }
+        }
+        Value::Keyed(sums.into_iter().collect())
+    };
+    let limit =
+        |limits: &Track, hard, soft| limits.get(if limits.get(hard) < 0 { soft } else { hard });
+    vec![
+        ("quota_count_limit_per_namespace", sum(&|it| limit(&it.1, "countHardLimit", "count"))),
+        ("quota_bytes_limit_per_namespace", sum(&|it| limit(&it.1, "byteHardLimit", "bytes"))),
+        ("quota_count_usage_per_namespace", sum(&|it| it.2.get("count"))),
+        ("quota_bytes_usage_per_namespace", sum(&|it| it.2.get("bytes"))),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_learner_of_the_last_epoch_lacks_only_the_txns_of_this_one() {
+        let lag = |last, has| lag_txns(Zxid(last), Zxid(has));
+        assert_eq!(lag(0x2_0000_0009, 0x2_0000_0004), 5);
+        assert_eq!(lag(0x2_0000_0003, 0x1_0000_0777), 3);
+        assert_eq!(lag(0x2_0000_0003, 0x2_0000_0004), 0);
+    }
+}

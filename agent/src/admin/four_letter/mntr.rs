@@ -1,0 +1,35 @@
+//! The lines of the word `mntr` that Apache's `monitor` lacks or that are text. `apache_metrics`
+//! adds all others.
+
+use std::fmt::{Display, Write};
+
+use zk_core::{Now, Replica};
+
+use crate::admin::ensemble;
+use crate::admin::info::Facts;
+use crate::net::Clients;
+use crate::sys::limits;
+
+/// The first lines.
+pub fn text(version: &str, core: &Replica, clients: &Clients, facts: &Facts, now: Now) -> String {
+    let mut out = String::new();
+    let mut line = |key: &str, value: &dyn Display| {
+        let _ = writeln!(out, "zk_{key}\t{value}");
+    };
+    let (role, counters) = (core.role(), &clients.counters);
+    let (input_bytes, output_bytes) = clients.buffered_bytes();
+    line("version", &version);
+    line("server_state", &ensemble::mode(&role));
+    if let Some(state) = ensemble::peer_state(&role) {
+        line("peer_state", &state);
+    }
+    line("max_file_descriptor_count", &limits::open_files_max());
+    line("open_file_descriptor_count", &limits::open_files());
+    line("agent_output_overflows", &counters.output_overflows);
+    line("agent_buffered_input_bytes", &input_bytes);
+    line("agent_buffered_output_bytes", &output_bytes);
+    for (name, number) in facts.secured.figures(counters.handshakes_exceeded, now) {
+        line(name, &number);
+    }
+    out
+}

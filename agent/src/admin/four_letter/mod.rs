@@ -1,0 +1,429 @@
+//! The answers to the four-letter words.
+
+pub mod environment;
+pub mod mntr;
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use zk_core::measures::Sizes;
+use zk_core::start::clients_znodes;
+use zk_core::{ConnId, Now, Replica};
+use zk_wire::ensemble::hosts_checksum;
+
+use crate::admin::ensemble::{self, NOT_SERVING};
+use crate::admin::format::{average, connections, expiry_sets, groups, minimum, peer, session};
+use crate::admin::info::Facts;
+use crate::net::Clients;
+use crate::settings::{Whitelist, Word};
+use crate::sys::date::Date;
+use zk_core::replica::ServerRole;
+
+/// The words that a server answers without a quorum.
+const WITHOUT_QUORUM: [Word; 6] =
+    [Word::Ruok, Word::Envi, Word::Gtmk, Word::Stmk, Word::Itself, Word::Telnet];
+
+/// The version as clients and operators parse it.
+pub fn version() -> String {
+    let seconds: i64 = env!("ZK_AGENT_BUILT").parse().unwrap_or(0);
+    format!(
+        "3.9.5-zk-agent-{}-{}, built on {}",
+        env!("CARGO_PKG_VERSION"),
+        env!("ZK_AGENT_COMMIT"),
+        Date::from_ms(seconds * 1000).minutes()
+    )
+}
+
+/// A four-letter word from a client, with what is needed to answer it.
+pub struct Asked<'a> {
+    /// The word.
+    pub word: Word,
+    /// The mask after `stmk`, if there is one.
+    pub mask: Option<i64>,
+    /// The words that are answered.
+    pub whitelist: &'a Whitelist,
+    /// The current time.
+    pub now: Now,
+    /// The time of the core's last step, `Now::mono_ms`.
+    pub stepped_ms: i64,
+    /// Bytes on disk: of snapshots, of the log. Called only if needed: it reads directories.
+    pub sizes: &'a dyn Fn() -> (u64, u64),
+}
+
+/// The answer to a word.
+pub fn answer(
+    asked: Asked<'_>,
+    core: &mut Replica,
+    clients: &mut Clients,
+    facts: &mut Facts,
+) -> String {
+    let Asked { word, mask, whitelist, now, stepped_ms, sizes } = asked;
+    if !whitelist.allows(word) {
+        return format!("{word} is not executed because it is not in the whitelist.\n");
+    }
+    let role = core.role();
+    if role == ServerRole::Looking && !WITHOUT_QUORUM.contains(&word) {
+        return match word {
+            Word::Isro => "null".to_owned(),
+            Word::Hash => NOT_SERVING.trim_end().to_owned(),
+            _ => NOT_SERVING.to_owned(),
+        };
+    }
+    match word {
+        Word::Ruok => "imok".to_owned(),
+        Word::Isro if role == ServerRole::ReadOnly => "ro".to_owned(),
+        Word::Isro => "rw".to_owned(),
+        Word::Conf => conf(facts, clients, role, sizes()),
+        Word::Cons => {
+            let mut out = String::new();
+            connections(&mut out, core, clients, true);
+            out
+        }
+        Word::Crst => {
+            core.reset_conn_stats();
+            clients.reset_received();
+            "Connection stats reset.\n".to_owned()
+        }
+        Word::Dirs => {
+            let (data, log) = sizes();
+            format!("datadir_size: {data}\nlogdir_size: {log}\n")
+        }
+        Word::Dump => dump(core, clients, now, stepped_ms),
+        Word::Envi => environment::text(&version()),
+        Word::Gtmk => facts.trace_mask.to_string(),
+        Word::Stmk => mask.map_or_else(String::new, |mask| {
+            facts.trace_mask = mask;
+            mask.to_string()
+        }),
+        Word::Hash => hash(core),
+        Word::Mntr => mntr::text(&version(), core, clients, facts, now),
+        Word::Srst => {
+            core.reset_stats();
+            clients.reset_counters();
+            "Server stats reset.\n".to_owned()
+        }
+        Word::Srvr => heading(role) + &srvr(core, clients, facts, now),
+        Word::Stat => {
+            let mut out = heading(role) + "Clients:\n";
+            connections(&mut out, core, clients, false);
+            out + &srvr(core, clients, facts, now)
+        }
+        Word::Wchs => watch_counts(core),
+        Word::Wchc => watches_by_session(core),
+        Word::Wchp => watches_by_path(core),
+        Word::Itself => itself(core, facts),
+        Word::Telnet => String::new(),
+    }
+}
+
+fn watch_counts(core: &Replica) -> String {
+    let (sessions, paths) = (paths_by_session(core).len(), core.watched_paths().len());
+    let watches = core.status().data_watches;
+    format!("{sessions} connections watching {paths} paths\nTotal watches:{watches}\n")
+}
+
+/// What `zkctl` needs to tell members apart, to compare the data of those without a quorum, and to check
+/// the settings of a new one.
+fn itself(core: &Replica, facts: &Facts) -> String {
+    let Facts { quorum_tls, quorum_sasl, address, .. } = facts;
+    let plain = match facts.plain_port() {
+        -1 => "none",
+        _ if address.ip().is_loopback() => "loopback",
+        _ => "open",
+    };
+    let login = !core.config().enforced_schemes.is_empty();
+    let (overview, zxid) = (core.overview(), core.status().logged);
+    let (id, epoch) = overview.as_ref().map_or((0, zxid.epoch()), |it| (it.me, it.accepted_epoch));
+    let last_txn = overview.as_ref().map_or(zxid, |it| it.last_txn);
+    let servers = overview.iter().flat_map(|it| &it.members.servers);
+    let hosts = hosts_checksum(servers.map(|(id, member)| (*id, &*member.quorum[0].0)));
+    let of_file = core.config().ensemble.iter().map(|ensemble| &ensemble.members);
+    let lists = of_file.chain(overview.iter().map(|it| &it.members));
+    let learners = overview.iter().flat_map(|it| &it.learners).map(|learner| &learner.sid);
+    let id_max = lists.flat_map(|list| list.servers.keys()).chain(learners).max().unwrap_or(&0);
+    let (mode, znodes) = (ensemble::mode(&core.role()), clients_znodes(core.tree()));
+    let agreed = overview.as_ref().map(|it| it.id).filter(|it| it.agreed);
+    let ensemble = agreed.map_or(String::new(), |it| format!("Ensemble: {:032x}\n", it.id));
+    format!(
+        "Id: {id}\nMode: {mode}\nZxid: {zxid}\nEpoch: {epoch}\nZnodes: {znodes}\n\
+         Highest id: {id_max}\nLast txn: {last_txn}\nHosts: {hosts}\n\
+         Quorum TLS: {quorum_tls}\nQuorum SASL: {quorum_sasl}\nPlain port: {plain}\n\
+         Login: {login}\n{ensemble}"
+    )
+}
+
+/// The first lines of `srvr` and `stat`.
+fn heading(role: ServerRole) -> String {
+    let mut out = format!("Zookeeper version: {}\n", version());
+    if role == ServerRole::ReadOnly {
+        out.push_str("READ-ONLY mode; serving only read-only clients\n");
+    }
+    out
+}
+
+fn conf(
+    facts: &Facts,
+    clients: &Clients,
+    role: ServerRole,
+    (data_bytes, log_bytes): (u64, u64),
+) -> String {
+    let (least, most) = facts.timeouts_ms;
+    let mut out = String::new();
+    let mut line = |key: &str, value: &dyn std::fmt::Display| {
+        let _ = writeln!(out, "{key}={value}");
+    };
+    let secure = facts.secure_address.map_or(-1, |address| i32::from(address.port()));
+    line("clientPort", &facts.plain_port());
+    line("secureClientPort", &secure);
+    line("dataDir", &facts.data_dir);
+    line("dataDirSize", &data_bytes);
+    line("dataLogDir", &facts.log_dir);
+    line("dataLogSize", &log_bytes);
+    line("tickTime", &facts.tick_ms);
+    line("maxClientCnxns", &clients.limits().connections_per_ip_max);
+    line("minSessionTimeout", &least);
+    line("maxSessionTimeout", &most);
+    line("clientPortListenBacklog", &facts.backlog);
+    line("serverId", &facts.ensemble.as_ref().map_or(0, |ensemble| ensemble.me));
+    if let Some(ensemble) = &facts.ensemble {
+        out.push_str(match role {
+            ServerRole::ReadOnly => ensemble.conf_read_only(),
+            _ => ensemble.conf(),
+        });
+    }
+    out
+}
+
+fn srvr(core: &Replica, clients: &Clients, facts: &Facts, now: Now) -> String {
+    let (status, role) = (core.status(), core.role());
+    let stats = &status.stats;
+    let (min, max) = (minimum(stats.min_latency_ms, stats.count), stats.max_latency_ms);
+    let average = average(stats.total_latency_ms, stats.count);
+    let mut out = format!("Latency min/avg/max: {min}/{average}/{max}\n");
+    let _ = writeln!(out, "Received: {}", clients.counters.packets_received);
+    let _ = writeln!(out, "Sent: {}", stats.sent + clients.counters.words_answered);
+    let _ = writeln!(out, "Connections: {}", clients.count());
+    let _ = writeln!(out, "Outstanding: {}", status.outstanding);
+    let _ = writeln!(out, "Zxid: 0x{:x}", status.zxid.0);
+    let _ = writeln!(out, "Mode: {}", ensemble::mode(&role));
+    let _ = writeln!(out, "Node count: {}", status.znodes);
+    if let (ServerRole::Leading(_), Some(facts)) = (role, &facts.ensemble) {
+        let Sizes { last, min, max } = facts.proposals;
+        let _ = writeln!(out, "Proposal sizes last/min/max: {last}/{min}/{max}");
+    }
+    // Apache's server has no such lines. They appear only when they apply; `zkctl health` reads them.
+    if let Some(warning) = crate::service::memory::tree_warning(core) {
+        let _ = writeln!(out, "Memory: {warning}");
+    }
+    if !status.disk_has_room {
+        out.push_str("Disk: full\n");
+    }
+    out.push_str(&facts.secured.line(now));
+    out
+}
+
+fn paths_by_session(core: &Replica) -> BTreeMap<i64, Vec<String>> {
+    let mut by_session: BTreeMap<i64, Vec<String>> = BTreeMap::new();
+    for (path, sessions) in core.watched_paths() {
+        sessions.into_iter().for_each(|id| by_session.entry(id).or_default().push(path.clone()));
+    }
+    by_session
+}
+
+fn watches_by_session(core: &Replica) -> String {
+    let mut out = String::new();
+    let all = paths_by_session(core).into_iter();
+    groups(&mut out, all.map(|(id, paths)| (session(id), paths)));
+    out
+}
+
+fn watches_by_path(core: &Replica) -> String {
+    let mut out = String::new();
+    let named = |ids: Vec<i64>| ids.into_iter().map(session).collect();
+    let all = core.watched_paths().into_iter();
+    groups(&mut out, all.map(|(path, ids)| (path, named(ids))));
+    out
+}
+
+fn hash(core: &Replica) -> String {
+    let mut out = String::new();
+    for (zxid, digest) in core.digests() {
+        let _ = writeln!(out, "{:x}: {digest}", zxid.0);
+    }
+    out
+}
+
+fn dump(core: &Replica, clients: &Clients, now: Now, stepped_ms: i64) -> String {
+    let mut out = String::from("SessionTracker dump:\n");
+    dump_sessions(&mut out, core, now, stepped_ms);
+    let ephemerals = core.ephemerals();
+    out.push_str("ephemeral nodes dump:\n");
+    let _ = writeln!(out, "Sessions with Ephemerals ({}):", ephemerals.len());
+    for (id, paths) in ephemerals {
+        let _ = writeln!(out, "{}:", session(id));
+        for path in paths {
+            let _ = writeln!(out, "\t{path}");
+        }
+    }
+    out.push_str("Connections dump:\n");
+    expiry_sets(&mut out, "Connections Sets", now, &connection_sets(core, clients, now));
+    out
+}
+
+/// The sessions of `dump`. A learner does not know when global sessions expire.
+fn dump_sessions(out: &mut String, core: &Replica, now: Now, stepped_ms: i64) {
+    let named = |ids: Vec<i64>| ids.into_iter().map(session).collect();
+    let named = |sets: BTreeMap<i64, Vec<i64>>| -> Vec<(i64, Vec<String>)> {
+        sets.into_iter().map(|(ms, ids)| (stepped_ms + ms, named(ids))).collect()
+    };
+    let locals = core.local_sessions_by_expiry();
+    if let Some(sets) = &locals {
+        expiry_sets(out, "Local Session Sets", now, &named(sets.clone()));
+    }
+    match core.role() {
+        ServerRole::Following | ServerRole::Observing | ServerRole::ReadOnly => {
+            let sessions = core.sessions().collect::<Vec<_>>();
+            let _ = writeln!(out, "Global Sessions({}):", sessions.len());
+            for (id, timeout_ms) in sessions {
+                let _ = writeln!(out, "{}\t{timeout_ms}ms", session(id));
+            }
+        }
+        _ => {
+            let name = if locals.is_some() { "Global Session Sets" } else { "Session Sets" };
+            expiry_sets(out, name, now, &named(core.sessions_by_expiry()));
+        }
+    }
+}
+
+/// Groups the connections by when Apache's server would expire them if they stayed silent.
+fn connection_sets(core: &Replica, clients: &Clients, now: Now) -> Vec<(i64, Vec<String>)> {
+    let width_ms = clients.limits().handshake_ms;
+    let mut sets: BTreeMap<i64, Vec<String>> = BTreeMap::new();
+    for (slot, conn) in clients.iter() {
+        let status = core.conn_status(ConnId(slot));
+        let (id, timeout_ms) = status.map_or((0, 0), |status| (status.session, status.timeout_ms));
+        let idle_ms = if id == 0 { width_ms } else { timeout_ms.into() };
+        let expiry_ms = ((now.mono_ms + idle_ms) / width_ms + 1) * width_ms;
+        let address = peer(conn.peer);
+        let line = format!("ip: {address} sessionId: {}", session(id));
+        sets.entry(expiry_ms).or_default().push(line);
+    }
+    sets.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::collect::Figures;
+    use crate::metrics::apache::complete_mntr;
+    use crate::settings::{self, Source};
+    use zk_wire::{StatPersisted, Zxid};
+
+    const FIRST: i64 = 0x1000026d6a20000;
+    const SECOND: i64 = 0x1000026d6a20001;
+
+    /// The tree and the sessions of the Apache server whose answers the tests expect.
+    fn sample(config: &zk_core::Config, now: Now) -> Replica {
+        let mut loader = zk_core::Loader::new(config);
+        loader.session(FIRST, 4000);
+        loader.session(SECOND, 4000);
+        for (path, owner) in [("", 0), ("/a", 0), ("/e", FIRST), ("/e2", FIRST), ("/a/f", SECOND)] {
+            let stat = StatPersisted { ephemeral_owner: owner, ..StatPersisted::default() };
+            loader.znode(path, None, -1, &stat).unwrap();
+        }
+        loader.snapshot_end(Zxid(6)).unwrap();
+        Replica::new(config.clone(), loader.finish(), now)
+    }
+
+    fn asked(word: Word) -> String {
+        let overrides = [("dataDir", "/tmp/d"), ("tickTime", "2000"), ("maxClientCnxns", "0")];
+        let overrides = overrides.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
+        let settings = settings::load(&Source { overrides, ..Source::default() }).unwrap();
+        let now = Now { mono_ms: 0, wall_ms: 1_795_418_330_000 };
+        let mut facts = Facts::new(&settings, "127.0.0.1:23811".parse().unwrap(), 0, now);
+        let mut clients = Clients::new(settings.limits.clone(), 10);
+        clients.counters.packets_received = 23;
+        clients.counters.words_answered = 23;
+        let (whitelist, _) = Whitelist::parse("*");
+        let sizes = &|| (67_109_358, 67_109_358);
+        let asked = Asked { word, mask: None, whitelist: &whitelist, now, stepped_ms: 0, sizes };
+        let mut core = sample(&settings.core, now);
+        let mut text = answer(asked, &mut core, &mut clients, &mut facts);
+        if word == Word::Mntr {
+            complete_mntr(&mut text, &Figures::of_gauges(&mut core, &clients, &facts, 0));
+        }
+        text
+    }
+
+    /// Goal: answers are Apache's to the byte.
+    /// Method: what a genuine 3.9.5 answered with this state; words that need connections
+    /// are tested in `tests/system/event_loop.rs`.
+    #[test]
+    fn answers_are_apaches() {
+        let srvr = "Latency min/avg/max: 0/0.0/0\nReceived: 23\nSent: 23\nConnections: 0\n\
+                    Outstanding: 0\nZxid: 0x6\nMode: standalone\nNode count: 9\n";
+        let version = format!("Zookeeper version: {}\n", version());
+        for (word, text) in [
+            (Word::Ruok, "imok".to_owned()),
+            (Word::Isro, "rw".to_owned()),
+            (Word::Gtmk, "306".to_owned()),
+            (Word::Stmk, String::new()),
+            (Word::Srvr, format!("{version}{srvr}")),
+            (Word::Stat, format!("{version}Clients:\n\n{srvr}")),
+            (Word::Cons, "\n".to_owned()),
+            (Word::Crst, "Connection stats reset.\n".to_owned()),
+            (Word::Srst, "Server stats reset.\n".to_owned()),
+            (Word::Dirs, "datadir_size: 67109358\nlogdir_size: 67109358\n".to_owned()),
+        ] {
+            assert_eq!(asked(word), text, "{word}");
+        }
+    }
+
+    #[test]
+    fn conf_and_dump_are_apaches() {
+        assert_eq!(
+            asked(Word::Conf),
+            "clientPort=23811\nsecureClientPort=-1\ndataDir=/tmp/d/version-2\n\
+             dataDirSize=67109358\ndataLogDir=/tmp/d/version-2\ndataLogSize=67109358\n\
+             tickTime=2000\nmaxClientCnxns=0\nminSessionTimeout=4000\nmaxSessionTimeout=40000\n\
+             clientPortListenBacklog=-1\nserverId=0\n"
+        );
+        assert_eq!(
+            asked(Word::Dump),
+            "SessionTracker dump:\nSession Sets (1)/(2):\n\
+             2 expire at Mon Nov 23 07:18:56 UTC 2026:\n\
+             \t0x1000026d6a20000\n\t0x1000026d6a20001\n\
+             ephemeral nodes dump:\nSessions with Ephemerals (2):\n0x1000026d6a20000:\n\t/e\n\
+             \t/e2\n0x1000026d6a20001:\n\t/a/f\n\
+             Connections dump:\nConnections Sets (0)/(0):\n"
+        );
+    }
+
+    #[test]
+    fn figures_for_monitoring_have_apaches_names_and_values() {
+        let text = asked(Word::Mntr);
+        assert!(text.starts_with("zk_version\t3.9.5-zk-agent-"), "{text}");
+        assert_eq!(text.lines().nth(1), Some("zk_server_state\tstandalone"));
+        for line in [
+            "zk_avg_latency\t0.0",
+            "zk_packets_received\t23",
+            "zk_packets_sent\t23",
+            "zk_znode_count\t9",
+            "zk_ephemerals_count\t3",
+            "zk_approximate_data_size\t55",
+            "zk_watch_count\t0",
+            "zk_global_sessions\t2",
+            "zk_connection_drop_probability\t0.0",
+        ] {
+            assert!(text.lines().any(|other| other == line), "{line} is missing in {text}");
+        }
+    }
+
+    #[test]
+    fn versions_look_like_apaches() {
+        let version = version();
+        let (name, built) = version.split_once(", built on ").unwrap();
+        assert!(name.starts_with("3.9.5-zk-agent-"), "{name}");
+        assert_eq!(built.len(), "2026-02-11 20:18 UTC".len(), "{built}");
+    }
+}

@@ -1,0 +1,422 @@
+//! `zk-agent container`: the settings of a server in a container, from the variables that people know
+//! from the official ZooKeeper image, Bitnami's and Confluent's.
+//!
+//! Reads the environment, the files that it names, and the host's name and addresses. Writes only
+//! `conf/zoo.cfg`, password files beside it, and `myid`, all in the data directory. A `zoo.cfg` in
+//! the configuration directory overrides all variables but the id. An error about a value names its variable.
+//!
+//! The file is rewritten at each start, so that a changed variable takes effect on an existing
+//! volume. Only a membership that reconfigs have made is kept.
+
+mod variables;
+mod passwords;
+mod servers;
+mod secure;
+mod images;
+mod list;
+mod lost;
+mod voters;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use zk_core::members::LENIENT;
+use zk_wire::ensemble::Server;
+use zk_wire::properties::Document;
+
+use crate::settings::files::without_mark;
+use crate::settings::load::load_bytes;
+use crate::settings::values::{Origin, Refusal};
+use crate::settings::{Source, keys, offline, paths};
+use images::Asked;
+pub use list::{follow_list, restarts};
+pub use passwords::{execute_again, hide_passwords};
+pub use voters::await_list;
+
+/// The environment variables.
+pub type Variables = BTreeMap<String, String>;
+
+/// The default directories.
+const CONF_DIR: &str = "/conf";
+const DATA_DIR: &str = "/data";
+const LOG_DIR: &str = "/datalog";
+
+/// The first line of the settings.
+const HEADING: &str = "# Made at each start from the variables ZOO_*.";
+
+/// The default client port.
+const CLIENT_PORT: u16 = 2181;
+
+/// Longest `myid` or settings file of a former start that is read, in bytes.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// What the server is started with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Prepared {
+    /// The file of the settings.
+    pub config: PathBuf,
+    /// Warnings for the operator.
+    pub remarks: Vec<String>,
+}
+
+/// The name and the addresses of this host.
+#[derive(Clone, Debug, Default)]
+pub struct Host {
+    /// Its name.
+    pub name: String,
+    /// Its addresses, without that of the loopback.
+    pub addresses: Vec<std::net::IpAddr>,
+}
+
+impl Host {
+    /// Asks the kernel.
+    pub fn here() -> Host {
+        let name = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
+        let found = nix::ifaddrs::getifaddrs().into_iter().flatten();
+        let addresses = found.filter_map(|interface| {
+            let address = interface.address?;
+            let v4 = address.as_sockaddr_in().map(|a| std::net::IpAddr::V4(a.ip()));
+            v4.or_else(|| address.as_sockaddr_in6().map(|a| std::net::IpAddr::V6(a.ip())))
+        });
+        let addresses = addresses.filter(|ip| !ip.is_loopback()).collect();
+        Host { name, addresses }
+    }
+
+    /// The number after the last dash of the name, as in the pods of a StatefulSet.
+    fn ordinal(&self) -> Option<i64> {
+        let label = self.name.split('.').next().unwrap_or_default();
+        let (_, digits) = label.rsplit_once('-')?;
+        let plain = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+        if plain { digits.parse().ok() } else { None }
+    }
+
+    /// Whether a host in a server's line is this one: by its address, its name, or the first part
+    /// of that.
+    fn is(&self, host: &str) -> bool {
+        match host.parse::<std::net::IpAddr>() {
+            Ok(ip) => self.addresses.contains(&ip),
+            Err(_) => {
+                let first = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
+                !self.name.is_empty() && first(host) == first(&self.name)
+            }
+        }
+    }
+}
+
+/// A key, its value, and the variable that it comes from.
+#[derive(Clone, Debug)]
+struct Setting {
+    key: String,
+    value: String,
+    variable: String,
+}
+
+impl Setting {
+    fn new(key: &str, value: &str, variable: &str) -> Setting {
+        Setting { key: key.to_owned(), value: value.to_owned(), variable: variable.to_owned() }
+    }
+}
+
+/// The lines of the settings, each with the variable it comes from.
+struct Lines(Vec<(String, String)>);
+
+impl Lines {
+    /// Adds a line as it was given.
+    fn add(&mut self, line: &str, from: &str) {
+        self.0.push((line.to_owned(), from.to_owned()));
+    }
+
+    fn set(&mut self, key: &str, value: &str, from: &str) {
+        let mut line = Document::default();
+        line.set(key, value);
+        self.add(String::from_utf8_lossy(&line.bytes()).trim_end(), from);
+    }
+
+    fn text(&self) -> String {
+        let lines = self.0.iter().map(|(line, _)| format!("{line}\n"));
+        format!("{HEADING}\n{}", lines.collect::<String>())
+    }
+
+    /// The variable that a line of the text comes from; the first line is 1, and a comment.
+    fn variable(&self, line: usize) -> Option<String> {
+        self.0.get(line.checked_sub(2)?).map(|(_, from)| from.clone())
+    }
+}
+
+/// A member as its line names it: id, host, and its port for clients.
+struct Member {
+    id: i64,
+    /// Empty if the line is invalid, which the settings report.
+    host: String,
+    client_port: Option<u16>,
+}
+
+fn member(line: &str) -> Option<Member> {
+    let (id, rest) = line.strip_prefix("server.")?.split_once('=')?;
+    let server = Server::parse(rest, &LENIENT).ok();
+    Some(Member {
+        id: id.trim().parse().ok()?,
+        host: server.as_ref().map_or(String::new(), |it| it.addresses[0].host.clone()),
+        client_port: server.and_then(|it| Some(it.client?.port)),
+    })
+}
+
+fn refused(variable: &str, value: &str, reason: &str, remedy: &str) -> String {
+    let given = if value.is_empty() { String::new() } else { format!("={value}") };
+    format!("${variable}{given}: {reason}; {remedy}")
+}
+
+fn failed(path: &Path, variable: &str, error: &std::io::Error) -> String {
+    let remedy = "mount a volume there that the container's user may write";
+    refused(variable, "", &format!("{}: {error}", path.display()), remedy)
+}
+
+/// A small file, if it is there.
+fn read(path: &Path) -> Option<String> {
+    let length = fs::metadata(path).ok()?.len();
+    let bytes = if length > FILE_BYTES_MAX { return None } else { fs::read(path).ok()? };
+    String::from_utf8(without_mark(&bytes).ok()?.to_owned()).ok()
+}
+
+/// A directory that a variable names.
+fn directory(variable: &str, given: Option<&str>, default: &str) -> Result<PathBuf, String> {
+    let path = given.unwrap_or(default);
+    match paths::slip(path).filter(|_| !Path::new(path).exists()) {
+        Some((why, remedy)) => Err(refused(variable, path, why, remedy)),
+        None => Ok(PathBuf::from(path)),
+    }
+}
+
+/// Writes the settings file and `myid`. The error is a line for the operator.
+pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
+    let folder = variables.get("ZOO_CONF_DIR").map(|it| it.trim()).filter(|it| !it.is_empty());
+    let mounted = Path::new(folder.unwrap_or(CONF_DIR)).join("zoo.cfg");
+    if mounted.is_file() {
+        lost::check_mounted(&mounted, variables)?;
+        write_id_beside(&mounted, variables)?;
+        return Ok(Prepared {
+            remarks: images::beside_a_file(variables, &mounted),
+            config: mounted,
+        });
+    }
+    let mut asked = Asked::by(variables)?;
+    let variables = &asked.variables.clone();
+    let get = |name: &str| variables.get(name).map(|v| v.trim());
+    let data = directory("ZOO_DATA_DIR", get("ZOO_DATA_DIR"), DATA_DIR)?;
+    let log = directory("ZOO_DATA_LOG_DIR", get("ZOO_DATA_LOG_DIR"), LOG_DIR)?;
+    if get("ZOO_DATA_DIR").is_none() {
+        check_other_volumes(&data, &images::DATA_DIRS.map(Path::new))?;
+    }
+    let extra = get("ZOO_CFG_EXTRA").unwrap_or("").split_whitespace();
+    let extra: Vec<&str> = extra.filter(|entry| entry.starts_with("server.")).collect();
+    let list = match get("ZOO_SERVERS") {
+        Some(list) => list.to_owned(),
+        None if extra.is_empty() && !has_plain_port(&asked) => "localhost".to_owned(),
+        None if extra.is_empty() => "server.1=localhost:2888:3888;2181".to_owned(),
+        None => extra.join(" "),
+    };
+    let given_id = variables::id(get("ZOO_MY_ID"), get("ZOO_SERVER_ID"))?;
+    let (conf, config) = (data.join("conf"), data.join("conf/zoo.cfg"));
+    let servers = match list::file(&list) {
+        Some(file) => list::at_start(file, &config, given_id, host)?,
+        None => server_lines(&list)?,
+    };
+    let mut secure = secure::from(variables, &conf)?;
+    secure.settings.iter().try_for_each(|it| asked.set(&it.key, &it.value, &it.variable))?;
+    secure.hide_passwords(&mut asked.settings, &conf);
+    fs::create_dir_all(&conf).map_err(|error| failed(&conf, "ZOO_DATA_DIR", &error))?;
+    fs::create_dir_all(&log).map_err(|error| failed(&log, "ZOO_DATA_LOG_DIR", &error))?;
+
+    let id = identity(given_id, &servers, &data, host)?;
+    let before = read(&config);
+    let lines = lines(&asked, &servers, [&data, &log], id, before.as_deref());
+    let text = lines.text();
+    lost::check_written(&text, &asked)?;
+    // Loading the settings needs these files. They are removed again if the settings are refused.
+    secure.write(&conf)?;
+    let path = data.join("myid");
+    let fresh = !path.exists();
+    if fresh {
+        fs::write(&path, format!("{id}\n")).map_err(|e| failed(&path, "ZOO_DATA_DIR", &e))?;
+    }
+    // The server itself waits for a name that does not resolve yet.
+    if let Err(refusal) = load_bytes(&config, text.as_bytes())
+        && !refusal.may_pass
+    {
+        secure::forget(&conf)?;
+        if fresh {
+            fs::remove_file(&path).map_err(|e| failed(&path, "ZOO_DATA_DIR", &e))?;
+        }
+        return Err(by_variable(refusal, &lines));
+    }
+    if before.as_deref() != Some(&text) {
+        write_settings(&config, &text)?;
+    }
+    Ok(Prepared { config, remarks: [asked.remarks, secure.remarks].concat() })
+}
+
+/// Confluent's image opens only the ports that are named.
+fn has_plain_port(asked: &Asked) -> bool {
+    let is_named = |key| asked.value_of(key).is_some();
+    !asked.is_confluent || is_named("clientPort") || !is_named("secureClientPort")
+}
+
+/// A server that begins empty beside another image's volume would seem to have lost everything.
+fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> {
+    let has_data = |dir: &Path| ["version-2", "zk-agent"].iter().any(|it| dir.join(it).exists());
+    let Some(other) = others.iter().find(|other| has_data(other) && !has_data(data)) else {
+        return Ok(());
+    };
+    let reason = format!("not given, and {} holds data", other.display());
+    Err(refused(
+        "ZOO_DATA_DIR",
+        "",
+        &reason,
+        "name it, and the volume of the log in ZOO_DATA_LOG_DIR",
+    ))
+}
+
+/// Gives a new data directory of a mounted file its `myid`, as the official image does.
+fn write_id_beside(config: &Path, variables: &Variables) -> Result<(), String> {
+    let source = Source { file: Some(config.to_owned()), ..Source::default() };
+    // The start reports what is wrong with the file.
+    let Ok(data) = offline::load(&source, false).map(|it| it.data_dir) else { return Ok(()) };
+    let path = data.join("myid");
+    if path.exists() || data.join("zk-agent").exists() {
+        return Ok(());
+    }
+    let get = |name: &str| variables.get(name).map(|v| v.trim()).filter(|v| !v.is_empty());
+    let other = get("ZOO_SERVER_ID").or(get("ZOOKEEPER_SERVER_ID"));
+    let Some(id) = variables::id(get("ZOO_MY_ID"), other)? else { return Ok(()) };
+    let written = fs::create_dir_all(&data).and_then(|()| fs::write(&path, format!("{id}\n")));
+    written.map_err(|error| failed(&path, "ZOO_MY_ID", &error))
+}
+
+fn server_lines(list: &str) -> Result<Vec<String>, String> {
+    servers::lines(list).map_err(|(entry, reason, remedy)| {
+        refused("ZOO_SERVERS", "", &format!("{entry}: {reason}"), remedy)
+    })
+}
+
+/// Durably, because the next start may need the list in them.
+fn write_settings(config: &Path, text: &str) -> Result<(), String> {
+    let fresh = config.with_extension("cfg.new");
+    let written = fs::write(&fresh, text).and_then(|()| fs::File::open(&fresh)?.sync_all());
+    let renamed = written.and_then(|()| fs::rename(&fresh, config));
+    renamed.map_err(|error| failed(config, "ZOO_DATA_DIR", &error))
+}
+
+/// Replaces the line number in a refusal by the variable.
+fn by_variable(refusal: Refusal, lines: &Lines) -> String {
+    let origin = match &refusal.origin {
+        Origin::File(_, line) => lines.variable(*line).map(Origin::Environment),
+        _ => None,
+    };
+    let origin = origin.unwrap_or(refusal.origin.clone());
+    Refusal { origin, ..refusal }.to_string()
+}
+
+/// This server's id, from the first of: `myid` on the volume, `ZOO_MY_ID`, the only server line,
+/// the line with this host, the StatefulSet ordinal plus 1.
+fn identity(
+    given: Option<i64>,
+    servers: &[String],
+    data: &Path,
+    host: &Host,
+) -> Result<i64, String> {
+    let path = data.join("myid");
+    if path.exists() {
+        let text = read(&path).unwrap_or_default();
+        let kept = text.trim().parse::<i64>().map_err(|_| {
+            let remedy = "write this server's number into it, or remove it";
+            refused("ZOO_DATA_DIR", "", &format!("{}: no whole number", path.display()), remedy)
+        })?;
+        return match given {
+            Some(id) if id != kept => {
+                let reason =
+                    format!("{} says {kept}: these are another member's data", path.display());
+                let remedy = "mount this member's volume, or give its number";
+                Err(refused("ZOO_MY_ID", &id.to_string(), &reason, remedy))
+            }
+            _ => Ok(kept),
+        };
+    }
+    if let Some(id) = given {
+        return Ok(id);
+    }
+    let members: Vec<Member> = servers.iter().filter_map(|line| member(line)).collect();
+    if let [only] = &members[..] {
+        return Ok(only.id);
+    }
+    let mut mine = members.iter().filter(|member| host.is(&member.host));
+    if let (Some(member), None) = (mine.next(), mine.next()) {
+        return Ok(member.id);
+    }
+    let by_ordinal = host.ordinal().map(|ordinal| ordinal + 1);
+    match by_ordinal.filter(|id| members.iter().any(|member| member.id == *id)) {
+        Some(id) => Ok(id),
+        None => {
+            let reason = format!("not given, and no server in $ZOO_SERVERS is {}", host.name);
+            Err(refused("ZOO_MY_ID", "", &reason, "give the N of this server's server.N"))
+        }
+    }
+}
+
+fn lines(
+    asked: &Asked,
+    servers: &[String],
+    [data, log]: [&Path; 2],
+    id: i64,
+    before: Option<&str>,
+) -> Lines {
+    let get = |name: &str| asked.variables.get(name).map(|v| v.trim());
+    let mut lines = Lines(Vec::new());
+    lines.set("dataDir", &data.to_string_lossy(), "ZOO_DATA_DIR");
+    lines.set("dataLogDir", &log.to_string_lossy(), "ZOO_DATA_LOG_DIR");
+    // A key in `ZOO_CFG_EXTRA` wins; with both lines there would be a warning.
+    let extra: Vec<&str> = get("ZOO_CFG_EXTRA").unwrap_or("").split_whitespace().collect();
+    let in_extra =
+        |key: &str| extra.iter().rev().find_map(|it| it.strip_prefix(key)?.strip_prefix('='));
+    let value_of = |key: &str| in_extra(key).or(asked.value_of(key));
+    let stays_member =
+        get("ZOO_SERVERS").and_then(list::file).is_some() && before.is_some_and(list::is_member);
+    for (key, value) in asked.defaults().filter(|(key, _)| value_of(key).is_none()) {
+        let value = if stays_member && key == "standaloneEnabled" { "false" } else { value };
+        lines.set(key, value, "ZOO_SERVERS");
+    }
+    let is_dynamic = value_of("reconfigEnabled").is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    let reconfigured = kept_members(before).filter(|_| is_dynamic);
+    for Setting { key, value, variable } in &asked.settings {
+        if in_extra(key).is_none() && !(reconfigured.is_some() && keys::is_server_list_key(key)) {
+            lines.set(key, value, variable);
+        }
+    }
+    match &reconfigured {
+        Some(kept) => {
+            let kept = kept.iter().filter(|(key, _)| value_of(key).is_none());
+            kept.for_each(|(key, value)| lines.set(key, value, "ZOO_DATA_DIR"));
+        }
+        None => {
+            let me = servers.iter().filter_map(|line| member(line)).find(|member| member.id == id);
+            let named = me.is_some_and(|member| member.client_port.is_some());
+            if !named && value_of("clientPort").is_none() && has_plain_port(asked) {
+                lines.set("clientPort", &CLIENT_PORT.to_string(), "ZOO_PORT");
+            }
+            let once = servers.iter().filter(|line| !extra.contains(&line.as_str()));
+            once.for_each(|line| lines.add(line, "ZOO_SERVERS"));
+        }
+    }
+    extra.iter().for_each(|entry| lines.add(entry, "ZOO_CFG_EXTRA"));
+    lines
+}
+
+/// The keys of the previous settings file that hold the membership made by reconfigs, with their values.
+fn kept_members(before: Option<&str>) -> Option<Vec<(&'static str, String)>> {
+    let before = Document::parse(before?.as_bytes()).ok()?;
+    let kept = ["dynamicConfigFile", "clientPort"].map(|key| Some((key, before.path(key)?)));
+    Path::new(&kept[0].as_ref()?.1).is_file().then(|| kept.into_iter().flatten().collect())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,93 @@
+//! Sets all data of a server aside, and puts prepared files in its place if there are any.
+//!
+//! The files move into `zk-agent/aside-TIME/` of their own directory, so they stay on their
+//! filesystem. Nothing removes that folder. The intent is saved first in the file `set-aside`, and
+//! the next process that locks the directory finishes it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::folders::{APACHES, Folders, LOCK, dated};
+use super::identity::{Fields, read, replace, seal};
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::files::{exists, make_dir, move_all, names, remove};
+
+const PREFIX: &str = "aside-";
+const INTENT: &str = "set-aside";
+/// The folder of the new files, until they are in place.
+pub const PREPARED: &str = "prepared";
+const TITLE: &str = "zk-agent set-aside";
+const REMEDY: &str = "remove the file, and repeat the command that was interrupted";
+
+/// Leaves a server without data; `myid` stays. Returns the folder below `data_dir` that has the old
+/// files, or `None` if there were none. Those of `log_dir` get a folder of the same name there.
+///
+/// # Errors
+/// [`DiskError::Locked`] while the directory is open, also in this process.
+pub fn set_aside(data_dir: &Path, log_dir: Option<&Path>, wall_ms: i64) -> Result<Option<PathBuf>> {
+    let folders = Folders::new(data_dir, log_dir);
+    let _locks = folders.lock()?;
+    let earlier = finish(&folders)?;
+    Ok(exchange(&folders, wall_ms, |_| Ok(()))?.or(earlier))
+}
+
+/// As [`set_aside`] in locked folders without an unfinished intent. `prepare` first writes the new
+/// files into the folder that it gets.
+pub(crate) fn exchange(
+    folders: &Folders,
+    wall_ms: i64,
+    prepare: impl FnOnce(&Path) -> Result<()>,
+) -> Result<Option<PathBuf>> {
+    super::whole::check_no_move(folders)?;
+    let prepared = folders.data.join(PREPARED);
+    if exists(&prepared)? {
+        fs::remove_dir_all(&prepared).context("remove", &prepared)?;
+    }
+    make_dir(&prepared)?;
+    prepare(&prepared)?;
+    save(folders, folders.free_time(PREFIX, wall_ms), "out")?;
+    finish(folders)
+}
+
+fn save(folders: &Folders, time_ms: i64, step: &str) -> Result<()> {
+    replace(&folders.data.join(INTENT), &seal(format!("{TITLE}\ntime_ms={time_ms}\nstep={step}\n")))
+}
+
+/// Whether an exchange was interrupted.
+pub fn is_unfinished(folders: &Folders) -> Result<bool> {
+    exists(&folders.data.join(INTENT))
+}
+
+/// Carries out the saved intent in locked folders. Returns the folder that has got old files.
+pub(crate) fn finish(folders: &Folders) -> Result<Option<PathBuf>> {
+    let path = folders.data.join(INTENT);
+    let Some(text) = read(&path)? else { return Ok(None) };
+    let refuse = |detail: String| DiskError::Identity { path: path.clone(), detail };
+    let fields = Fields::parse(&text, TITLE, REMEDY).map_err(refuse)?;
+    let time_ms = fields.number("time_ms", 10).map_err(refuse)?;
+    let [data, logs] = [&folders.data, &folders.logs].map(|dir| dir.join(dated(PREFIX, time_ms)));
+    if fields.get("step") == Some("out") {
+        for (ours, apaches, aside) in [
+            (&folders.logs, &folders.apache_logs, &logs),
+            (&folders.data, &folders.apache_data, &data),
+        ] {
+            if !names(apaches)?.is_empty() {
+                make_dir(aside)?;
+            }
+            move_all(apaches, &aside.join(APACHES), |_| true)?;
+            // A mount point stays, and does no harm while it is empty.
+            let _ = fs::remove_dir(apaches);
+            move_all(ours, aside, |name| name != LOCK && name != INTENT)?;
+        }
+        // With this file the emptied member would vote at once.
+        move_all(&folders.log_dir, &logs, |name| name == "initialize")?;
+        save(folders, time_ms, "in")?;
+    }
+    let prepared = folders.data.join(PREPARED);
+    if exists(&prepared)? {
+        move_all(&prepared, &folders.data, |_| true)?;
+        fs::remove_dir(&prepared).context("remove", &prepared)?;
+    }
+    remove(&path)?;
+    Ok([data, logs].into_iter().find(|aside| aside.is_dir()))
+}

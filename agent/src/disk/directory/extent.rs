@@ -1,0 +1,224 @@
+//! What a server has stored at least, so that a start can tell all of its files from a part of them.
+//!
+//! ```text
+//! <dataDir>/zk-agent/extent                <dataLogDir>/zk-agent/generation
+//! generation=<hex>   new at each rewrite   generation=<hex>   the same
+//! zxid=0x100000002   was durable
+//! has_log=1          a segment was made
+//! log_dir=/log       only if it is another place
+//! ```
+//! Each file is one sector and is overwritten in place, which needs no free space. `zxid` is raised only
+//! after the log is durable, so that needs no sync. Older releases have neither file and ignore both.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
+use std::time::{Duration, Instant};
+
+use zk_wire::Zxid;
+
+use super::folders::Folders;
+use super::identity::{Fields, read, replace, seal};
+use crate::disk::error::{Context, Result};
+use crate::disk::files::remove;
+use crate::sys::file::random_u64;
+use crate::worker::{Task, Wake, Worker};
+
+/// The file beside the snapshots.
+pub const EXTENT: &str = "extent";
+/// The file beside the log.
+pub const GENERATION: &str = "generation";
+/// An empty file beside a log that the operator has cut, until the next start.
+pub const WAS_CUT: &str = "was-cut";
+
+const TITLE: &str = "zk-agent extent";
+/// How long the file lags behind the log at most, unless its disk is slow.
+const RECORD_EVERY: Duration = Duration::from_millis(20);
+const SECTOR_BYTES: usize = 512;
+/// A longer `dataLogDir` is not recorded; `move-data` must be given it.
+const PATH_BYTES_MAX: usize = 384;
+
+/// The content of the file `extent`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Extent {
+    /// Tells a log from its copies that were made before the history changed.
+    pub generation: u64,
+    /// The history reaches at least this far.
+    pub zxid: Zxid,
+    /// The log has a segment.
+    pub has_log: bool,
+    /// Where the log was. No check depends on it, so that directories can be moved whole.
+    pub log_dir: Option<PathBuf>,
+}
+
+impl Extent {
+    /// Reads it from our data folder; `None` when it is missing or damaged.
+    ///
+    /// # Errors
+    /// An error of the operating system.
+    pub fn load(data: &Path) -> Result<Option<Extent>> {
+        Ok(read(&data.join(EXTENT))?.and_then(|text| {
+            let fields = Fields::parse(&text, TITLE, "").ok()?;
+            Some(Extent {
+                generation: fields.number("generation", 16).ok()?,
+                zxid: Zxid(fields.number("zxid", 16).ok()?),
+                has_log: fields.get("has_log")? == "1",
+                log_dir: fields.get("log_dir").map(PathBuf::from),
+            })
+        }))
+    }
+
+    /// Saves it durably in our data folder.
+    pub(crate) fn save(&self, data: &Path) -> Result<()> {
+        overwrite(&data.join(EXTENT), &self.encode())
+    }
+
+    /// Saves both files durably, with the place of the log.
+    pub(crate) fn save_in(&mut self, folders: &Folders) -> Result<()> {
+        self.log_dir = std::path::absolute(&folders.log_dir).ok().filter(|_| folders.is_split());
+        self.save(&folders.data)?;
+        if generation_of(&folders.logs)? == Some(self.generation) {
+            return Ok(());
+        }
+        overwrite(&folders.logs.join(GENERATION), &sector(self.generation, ""))
+    }
+
+    /// Begins a new generation, whose history ends at `zxid`.
+    pub(crate) fn renew(folders: &Folders, zxid: Zxid, has_log: bool) -> Result<()> {
+        let generation = random_u64().context("draw an id for", &folders.logs)?;
+        Extent { generation, zxid, has_log, log_dir: None }.save_in(folders)
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let mut lines = format!("zxid={}\nhas_log={}\n", self.zxid, u8::from(self.has_log));
+        let fits = |dir: &&str| dir.len() <= PATH_BYTES_MAX && !dir.contains(char::is_control);
+        if let Some(dir) = self.log_dir.as_deref().and_then(Path::to_str).filter(fits) {
+            lines.push_str(&format!("log_dir={dir}\n"));
+        }
+        sector(self.generation, &lines)
+    }
+}
+
+/// The generation of the log in this folder; `None` when its file is missing or damaged.
+pub(crate) fn generation_of(logs: &Path) -> Result<Option<u64>> {
+    let text = read(&logs.join(GENERATION))?;
+    Ok(text.and_then(|text| Fields::parse(&text, TITLE, "").ok()?.number("generation", 16).ok()))
+}
+
+fn sector(generation: u64, lines: &str) -> Vec<u8> {
+    let mut bytes = seal(format!("{TITLE}\ngeneration={generation:016x}\n{lines}"));
+    assert!(bytes.len() < SECTOR_BYTES, "{} bytes", bytes.len());
+    bytes.resize(SECTOR_BYTES - 1, b' ');
+    bytes.push(b'\n');
+    bytes
+}
+
+fn open(path: &Path) -> io::Result<File> {
+    File::options().write(true).custom_flags(libc::O_NOFOLLOW).open(path)
+}
+
+fn overwrite(path: &Path, sector: &[u8]) -> Result<()> {
+    if !path.symlink_metadata().is_ok_and(|found| found.len() == SECTOR_BYTES as u64) {
+        return replace(path, sector);
+    }
+    let file = open(path).context("open", path)?;
+    file.write_all_at(sector, 0).and_then(|()| file.sync_data()).context("write", path)
+}
+
+/// Raises the extent while the log grows. It has a thread, so that the log never waits for the disk of
+/// the snapshots.
+pub(crate) struct Recorder {
+    worker: Worker<Recording>,
+    news: Arc<News>,
+}
+
+struct News {
+    zxid: AtomicI64,
+    /// The thread will look at `zxid` again without an order.
+    is_awake: AtomicBool,
+}
+
+struct Recording {
+    extent: Extent,
+    file: File,
+    news: Arc<News>,
+    next: Option<Instant>,
+    has_failed: bool,
+}
+
+impl Recorder {
+    /// Records that the log has a segment and ends at `zxid`. `None` on a full disk, where a server
+    /// starts all the same.
+    pub(crate) fn start(folders: &Folders, zxid: Zxid) -> Result<Option<Recorder>> {
+        let mut extent =
+            Extent { zxid, has_log: true, ..Extent::load(&folders.data)?.unwrap_or_default() };
+        match extent.save_in(folders) {
+            Err(error) if error.is_full() => {
+                log::warn!("disk: extent_not_saved error=\"{error}\"");
+                return Ok(None);
+            }
+            other => other?,
+        }
+        remove(&folders.logs.join(WAS_CUT))?;
+        let path = folders.data.join(EXTENT);
+        let file = open(&path).context("open", &path)?;
+        let news = Arc::new(News { zxid: zxid.0.into(), is_awake: false.into() });
+        let task =
+            Recording { extent, file, news: Arc::clone(&news), next: None, has_failed: false };
+        let worker = Worker::start("zk-extent", task, &(Arc::new(|| ()) as Wake));
+        Ok(Some(Recorder { worker: worker.context("start a thread for", &path)?, news }))
+    }
+
+    /// Has a durable zxid recorded soon, at the latest when this is dropped.
+    pub(crate) fn record(&self, zxid: Zxid) {
+        if self.news.zxid.swap(zxid.0, SeqCst) != zxid.0 && !self.news.is_awake.swap(true, SeqCst) {
+            self.worker.order(());
+        }
+    }
+}
+
+impl Task for Recording {
+    type Order = ();
+    type Report = ();
+
+    fn on_order(&mut self, (): ()) -> Option<()> {
+        self.next = Some(Instant::now() + RECORD_EVERY);
+        self.write();
+        None
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.next
+    }
+
+    fn on_deadline(&mut self) -> Option<()> {
+        self.next = None;
+        self.news.is_awake.store(false, SeqCst);
+        self.write();
+        None
+    }
+}
+
+impl Drop for Recording {
+    fn drop(&mut self) {
+        self.write();
+    }
+}
+
+impl Recording {
+    fn write(&mut self) {
+        let zxid = Zxid(self.news.zxid.load(SeqCst));
+        if std::mem::replace(&mut self.extent.zxid, zxid) == zxid {
+            return;
+        }
+        // After a failure the older zxid stays, which is still true.
+        let written = self.file.write_all_at(&self.extent.encode(), 0);
+        if let (Err(error), false) = (&written, self.has_failed) {
+            log::warn!("disk: extent_not_saved error=\"{error}\"");
+        }
+        self.has_failed = written.is_err();
+    }
+}

@@ -1,0 +1,120 @@
+//! The folders that `dataDir` and `dataLogDir` lead to, and their locks.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::files::{make_dir, own_like};
+use crate::sys::date::Date;
+use crate::sys::file::{FileLock, try_lock};
+
+/// The name of our folder in both directories.
+pub const OURS: &str = "zk-agent";
+/// The name of the folder of Apache's server.
+pub const APACHES: &str = "version-2";
+/// What the name of a segment begins with.
+pub const LOG_PREFIX: &str = "log-";
+/// What the name of a snapshot begins with.
+pub const SNAPSHOT_PREFIX: &str = "snapshot-";
+/// The name of the file that is locked.
+pub const LOCK: &str = "lock";
+
+/// Where the files of one server are.
+#[derive(Clone, Debug)]
+pub struct Folders {
+    /// As in zoo.cfg.
+    pub data_dir: PathBuf,
+    /// As in zoo.cfg, or `data_dir`.
+    pub log_dir: PathBuf,
+    /// Our snapshots and small files.
+    pub data: PathBuf,
+    /// Our log.
+    pub logs: PathBuf,
+    /// Apache's snapshots and epoch files.
+    pub apache_data: PathBuf,
+    /// Apache's logs.
+    pub apache_logs: PathBuf,
+}
+
+impl Folders {
+    /// The folders of a server; `log_dir` is `data_dir` when not set.
+    pub fn new(data_dir: &Path, log_dir: Option<&Path>) -> Folders {
+        let log_dir = log_dir.unwrap_or(data_dir);
+        Folders {
+            data_dir: data_dir.to_owned(),
+            log_dir: log_dir.to_owned(),
+            data: data_dir.join(OURS),
+            logs: log_dir.join(OURS),
+            apache_data: data_dir.join(APACHES),
+            apache_logs: log_dir.join(APACHES),
+        }
+    }
+
+    /// As [`Folders::new`], for tools that read: a path may also hold the files itself, as a folder
+    /// that was set aside does.
+    pub fn named(data_dir: &Path, log_dir: Option<&Path>) -> Folders {
+        let mut all = Folders::new(data_dir, log_dir);
+        for (dir, ours, apaches) in [
+            (&all.data_dir, &mut all.data, &mut all.apache_data),
+            (&all.log_dir, &mut all.logs, &mut all.apache_logs),
+        ] {
+            if !ours.is_dir() && dir.join("identity").is_file() {
+                ours.clone_from(dir);
+            }
+            if dir.ends_with(APACHES) && !apaches.is_dir() {
+                apaches.clone_from(dir);
+            }
+        }
+        all
+    }
+
+    /// Whether the log has a folder of its own.
+    pub fn is_split(&self) -> bool {
+        !is_same(&self.data, &self.logs)
+    }
+
+    /// Makes our folders where they are missing, and locks them.
+    ///
+    /// # Errors
+    /// [`DiskError::Locked`] at once when another process has one.
+    pub fn lock(&self) -> Result<Vec<FileLock>> {
+        let mut locks = vec![lock(&self.data)?];
+        if self.is_split() {
+            if !self.logs.is_dir() {
+                make_dir(&self.logs)?;
+                own_like(&self.logs, &self.data)?;
+            }
+            locks.push(lock(&self.logs)?);
+        }
+        Ok(locks)
+    }
+
+    /// The first time from `wall_ms` on whose [`dated`] name is free in both folders.
+    pub fn free_time(&self, prefix: &str, mut wall_ms: i64) -> i64 {
+        while [&self.data, &self.logs].iter().any(|dir| dir.join(dated(prefix, wall_ms)).exists()) {
+            wall_ms += 1000;
+        }
+        wall_ms
+    }
+}
+
+/// A name such as `damaged-20260706T100101Z`.
+pub fn dated(prefix: &str, wall_ms: i64) -> String {
+    format!("{prefix}{}", Date::from_ms(wall_ms).seconds().replace(['-', ':'], ""))
+}
+
+/// Whether two paths lead to one directory, also by links or mounts.
+pub fn is_same(a: &Path, b: &Path) -> bool {
+    let id = |path: &Path| path.metadata().ok().map(|found| (found.dev(), found.ino()));
+    a == b || id(a).is_some_and(|a| Some(a) == id(b))
+}
+
+/// Makes one of our folders and takes its lock, before anything in it is read.
+pub(crate) fn lock(dir: &Path) -> Result<FileLock> {
+    make_dir(dir)?;
+    let path = dir.join(LOCK);
+    match try_lock(&path).context("lock", &path)? {
+        Some(lock) => own_like(&path, dir).map(|()| lock),
+        None => Err(DiskError::Locked { path }),
+    }
+}

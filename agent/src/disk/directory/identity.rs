@@ -1,0 +1,314 @@
+//! Small text files that are replaced as a whole: the identity of a data directory, and its epochs.
+//!
+//! ```text
+//! zk-agent identity          zk-agent epochs
+//! format=1                   accepted=5
+//! cluster=<32 hex digits>    current=5
+//! server=1                   crc=<8 hex digits>
+//! created_ms=1700000000000
+//! ensemble=<32 hex digits>           once a leader has given it out
+//! agreed=1                           once every voter has it
+//! imported_zxid=0x100000002          only after a first start on Apache's files
+//! ended_import=0x100000002           in its place, once that history was replaced
+//! recovered_epoch=1005               only if `zk-agent recover` made the directory
+//! crc=<8 hex digits>                 crc32c of every byte before this line
+//! ```
+//! A file is written under another name, synced, renamed, and its directory synced.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+
+use zk_core::Epochs;
+use zk_wire::Zxid;
+
+use crate::disk::error::{Context, DiskError, Result};
+use crate::sys::file::random_u64;
+
+/// The only format this version writes and reads.
+pub const FORMAT: u32 = 1;
+
+/// Bytes of such a file at most.
+const FILE_BYTES_MAX: u64 = 4096;
+
+const IDENTITY_TITLE: &str = "zk-agent identity";
+const EPOCHS_TITLE: &str = "zk-agent epochs";
+/// The identity cannot be recreated: all other files of the directory contain its id.
+const IDENTITY_REMEDY: &str =
+    "restore the file from a copy, or run `zkctl cluster replace` on a member";
+const EPOCHS_REMEDY: &str = "restore the file from a copy, or remove it: the next start takes the \
+                             epoch of the newest txn";
+
+/// The highest epoch that a server can be in. The next one must fit the 32 bits of a packet too.
+pub const EPOCH_MAX: i64 = i32::MAX as i64 - 1;
+
+/// The identity of a data directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Identity {
+    /// Random, made with the directory. Distinguishes its files from those of another directory.
+    pub cluster: u128,
+    /// The id of its ensemble, and whether all have agreed on it; `None` when it never joined one.
+    pub ensemble: Option<(u128, bool)>,
+    /// The server id (`myid`) it was made for.
+    pub server_id: i64,
+    /// When it was made, in ms since 1970.
+    pub created_ms: i64,
+    /// The zxid up to which Apache's files were read at the first start, if they were.
+    pub imported_zxid: Option<Zxid>,
+    /// The former `imported_zxid`, once the history was replaced: Apache's files are never read again.
+    pub ended_import: Option<Zxid>,
+    /// The epoch that `zk-agent recover` began this directory with.
+    pub recovered_epoch: Option<i64>,
+}
+
+impl Identity {
+    /// A new identity.
+    ///
+    /// # Errors
+    /// When the kernel gives no random bytes.
+    pub fn draw(server_id: i64, created_ms: i64) -> io::Result<Identity> {
+        let cluster = (u128::from(random_u64()?) << 64) | u128::from(random_u64()?);
+        Ok(Identity { cluster, server_id, created_ms, ..Identity::default() })
+    }
+
+    /// Reads it; `None` when there is no such file.
+    ///
+    /// # Errors
+    /// When it cannot be read, is damaged, or of another format.
+    pub fn load(path: &Path) -> Result<Option<Identity>> {
+        let Some(text) = read(path)? else { return Ok(None) };
+        let refuse = |detail: String| DiskError::Identity { path: path.to_owned(), detail };
+        let fields = Fields::parse(&text, IDENTITY_TITLE, IDENTITY_REMEDY).map_err(refuse)?;
+        let format: u32 = fields.number("format", 10).map_err(refuse)?;
+        if format != FORMAT {
+            return Err(refuse(format!(
+                "format {format} was written by another version of zk-agent, this one reads \
+                 format {FORMAT}; start that version, or move the directory away"
+            )));
+        }
+        let optional = |key, radix| {
+            fields.get(key).map(|_| fields.number(key, radix)).transpose().map_err(refuse)
+        };
+        let ensemble = match fields.get("ensemble") {
+            None => None,
+            Some(_) => {
+                let id = fields.number("ensemble", 16).map_err(refuse)?;
+                Some((id, fields.get("agreed").is_some()))
+            }
+        };
+        Ok(Some(Identity {
+            ensemble,
+            cluster: fields.number("cluster", 16).map_err(refuse)?,
+            server_id: fields.number("server", 10).map_err(refuse)?,
+            created_ms: fields.number("created_ms", 10).map_err(refuse)?,
+            imported_zxid: optional("imported_zxid", 16)?.map(Zxid),
+            ended_import: optional("ended_import", 16)?.map(Zxid),
+            recovered_epoch: optional("recovered_epoch", 10)?,
+        }))
+    }
+
+    /// Replaces the file durably.
+    ///
+    /// # Errors
+    /// An error of the operating system.
+    pub fn save(&self, path: &Path) -> Result<()> {
+        let mut text = format!(
+            "{IDENTITY_TITLE}\nformat={FORMAT}\ncluster={:032x}\nserver={}\ncreated_ms={}\n",
+            self.cluster, self.server_id, self.created_ms
+        );
+        if let Some((id, agreed)) = self.ensemble {
+            let agreed = if agreed { "agreed=1\n" } else { "" };
+            text.push_str(&format!("ensemble={id:032x}\n{agreed}"));
+        }
+        if let Some(zxid) = self.imported_zxid {
+            text.push_str(&format!("imported_zxid={zxid}\n"));
+        }
+        if let Some(zxid) = self.ended_import {
+            text.push_str(&format!("ended_import={zxid}\n"));
+        }
+        if let Some(epoch) = self.recovered_epoch {
+            text.push_str(&format!("recovered_epoch={epoch}\n"));
+        }
+        replace(path, &seal(text))
+    }
+}
+
+/// Reads the epochs file; `None` when it does not exist.
+///
+/// # Errors
+/// When the file cannot be read or is damaged.
+pub fn load_epochs(path: &Path) -> Result<Option<Epochs>> {
+    let Some(text) = read(path)? else { return Ok(None) };
+    let refuse = |detail: String| DiskError::Identity { path: path.to_owned(), detail };
+    let fields = Fields::parse(&text, EPOCHS_TITLE, EPOCHS_REMEDY).map_err(refuse)?;
+    let epoch = |key: &str| {
+        let epoch = fields.number(key, 10).map_err(refuse)?;
+        check_epoch(epoch).map_err(|detail| refuse(format!("{key}={detail}; {EPOCHS_REMEDY}")))
+    };
+    Ok(Some(Epochs { accepted: epoch("accepted")?, current: epoch("current")? }))
+}
+
+/// Replaces the epochs file durably.
+///
+/// # Errors
+/// An error of the operating system.
+pub fn save_epochs(path: &Path, Epochs { accepted, current }: Epochs) -> Result<()> {
+    replace(path, &seal(format!("{EPOCHS_TITLE}\naccepted={accepted}\ncurrent={current}\n")))
+}
+
+/// Returns the epoch if it is in the valid range.
+///
+/// # Errors
+/// The number and its bounds.
+pub fn check_epoch(epoch: i64) -> std::result::Result<i64, String> {
+    match epoch {
+        0..=EPOCH_MAX => Ok(epoch),
+        _ => Err(format!("{epoch} is not an epoch: the range is from 0 to {EPOCH_MAX}")),
+    }
+}
+
+/// The lines of such a file.
+pub(crate) struct Fields<'a> {
+    lines: Vec<(&'a str, &'a str)>,
+    /// The remedy for a damaged file.
+    remedy: &'static str,
+}
+
+impl<'a> Fields<'a> {
+    pub(crate) fn parse(
+        text: &'a str,
+        title: &str,
+        remedy: &'static str,
+    ) -> std::result::Result<Fields<'a>, String> {
+        let (body, crc) = text
+            .rsplit_once("crc=")
+            .ok_or_else(|| format!("the file has no crc line; {remedy}"))?;
+        if crc.trim_end() != format!("{:08x}", crc32c::crc32c(body.as_bytes())) {
+            return Err(format!("the crc does not match the contents; {remedy}"));
+        }
+        let mut lines = body.lines();
+        if lines.next() != Some(title) {
+            return Err(format!("the first line is not \"{title}\"; {remedy}"));
+        }
+        Ok(Fields { lines: lines.filter_map(|line| line.split_once('=')).collect(), remedy })
+    }
+
+    pub(crate) fn get(&self, key: &str) -> Option<&'a str> {
+        self.lines.iter().find(|(name, _)| *name == key).map(|(_, value)| *value)
+    }
+
+    pub(crate) fn number<T: TryFrom<i128> + TryFrom<u128>>(
+        &self,
+        key: &str,
+        radix: u32,
+    ) -> std::result::Result<T, String> {
+        let remedy = self.remedy;
+        let value = self.get(key).ok_or_else(|| format!("{key} is missing; {remedy}"))?;
+        let bad = || format!("{key}={value} is not a number in range; {remedy}");
+        if radix == 16 {
+            let digits = value.strip_prefix("0x").unwrap_or(value);
+            let number = u128::from_str_radix(digits, 16).map_err(|_| bad())?;
+            return T::try_from(number).map_err(|_| bad());
+        }
+        T::try_from(value.parse::<i128>().map_err(|_| bad())?).map_err(|_| bad())
+    }
+}
+
+/// Adds the crc line.
+pub(crate) fn seal(mut text: String) -> Vec<u8> {
+    text.push_str(&format!("crc={:08x}\n", crc32c::crc32c(text.as_bytes())));
+    text.into_bytes()
+}
+
+/// Reads such a file; `None` when there is none.
+pub(crate) fn read(path: &Path) -> Result<Option<String>> {
+    let file = match File::open(path) {
+        Ok(file) => file,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(error).context("open", path),
+    };
+    let mut bytes = Vec::new();
+    io::Read::read_to_end(&mut io::Read::take(file, FILE_BYTES_MAX), &mut bytes)
+        .context("read", path)?;
+    Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+/// Replaces a file durably.
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
+    crate::disk::files::write(path, |file| file.write_all(bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_saved_is_loaded_and_every_flipped_bit_is_seen() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("identity");
+        let mut identity = Identity::draw(3, 1_700_000_000_000).unwrap();
+        identity.imported_zxid = Some(Zxid::new(5, 0x2a));
+        identity.ended_import = Some(Zxid(7));
+        identity.recovered_epoch = Some(1005);
+        identity.ensemble = Some((0x1234, true));
+        identity.save(&path).unwrap();
+        assert_eq!(Identity::load(&path).unwrap(), Some(identity.clone()));
+        let good = std::fs::read(&path).unwrap();
+        for bit in 0..good.len() * 8 {
+            let mut bad = good.clone();
+            bad[bit / 8] ^= 1 << (bit % 8);
+            std::fs::write(&path, &bad).unwrap();
+            // Only the last newline can change without an error.
+            match Identity::load(&path) {
+                Ok(read) => assert_eq!(read, Some(identity.clone()), "bit {bit}"),
+                Err(error) => assert_eq!(error.exit_code(), crate::disk::EXIT_REFUSED),
+            }
+        }
+        std::fs::remove_file(&path).unwrap();
+        assert_eq!(Identity::load(&path).unwrap(), None);
+    }
+
+    #[test]
+    fn epochs_survive_and_an_empty_file_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("epochs");
+        let epochs = Epochs { accepted: 7, current: 6 };
+        save_epochs(&path, epochs).unwrap();
+        assert_eq!(load_epochs(&path).unwrap(), Some(epochs));
+        std::fs::write(&path, b"").unwrap();
+        let error = load_epochs(&path).unwrap_err().to_string();
+        assert!(error.contains("crc"), "{error}");
+    }
+
+    /// Goal: invalid values are refused even when the crc is correct.
+    #[test]
+    fn values_that_cannot_be_are_refused_with_file_value_and_remedy() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        let highest = Epochs { accepted: EPOCH_MAX, current: 0 };
+        save_epochs(&path, highest).unwrap();
+        assert_eq!(load_epochs(&path).unwrap(), Some(highest));
+        for value in ["2147483647", "-1", "x", "", "9223372036854775808"] {
+            for (accepted, current) in [(value, "1"), ("1", value)] {
+                let text = format!("{EPOCHS_TITLE}\naccepted={accepted}\ncurrent={current}\n");
+                std::fs::write(&path, seal(text)).unwrap();
+                let error = load_epochs(&path).unwrap_err().to_string();
+                let file = path.display().to_string();
+                for part in [&file, &format!("={value} is no"), "remove it"] {
+                    assert!(error.contains(part), "{error}: no {part}");
+                }
+            }
+        }
+        for line in
+            ["server=x", "server=99999999999999999999", "server=", "cluster=-1", "created_ms=1e9"]
+        {
+            let key = line.split('=').next().unwrap();
+            let good = format!("{IDENTITY_TITLE}\nformat=1\ncluster=1\nserver=1\ncreated_ms=1\n");
+            let lines = good.lines().map(|old| if old.starts_with(key) { line } else { old });
+            let text: String = lines.map(|line| format!("{line}\n")).collect();
+            std::fs::write(&path, seal(text)).unwrap();
+            let error = Identity::load(&path).unwrap_err().to_string();
+            assert!(error.contains(line) && error.contains("from a copy"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,334 @@
+//! The names of the files in a data directory, its lock and its owner.
+//!
+//! ```text
+//! <dataDir>/
+//!   version-2/            Apache's files: read once, never written
+//!   zk-agent/
+//!     lock                locked while a process uses the directory
+//!     identity, epochs    see `identity`
+//!     extent              see `extent`; its partner beside the log is `generation`
+//!     snapshot-<zxid>     16 hex digits
+//! <dataLogDir>/           the same place unless set
+//!   zk-agent/
+//!     lock, identity      only when it is another place than the above
+//!     log-<serial>        16 hex digits; one segment each, counted up, without holes
+//!     spare-<serial>      a used-up segment that waits to be written again
+//! tmp-*                   unfinished: removed at start
+//! ```
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use zk_wire::Zxid;
+
+use super::aside;
+use super::extent::{Extent, WAS_CUT};
+use super::folders::{Folders, LOG_PREFIX, SNAPSHOT_PREFIX};
+use super::identity::Identity;
+use super::whole::check_folders;
+use crate::disk::error::{Context, DiskError, Result};
+pub use crate::disk::files::temporary_path;
+use crate::disk::files::{TEMPORARY_PREFIX, exists, remove};
+use crate::sys::file::FileLock;
+
+const SPARE_PREFIX: &str = "spare-";
+
+/// How often a starting server asks for the lock, and the pause between: 10 s in all.
+pub const LOCK_ATTEMPTS: u32 = 100;
+/// See [`LOCK_ATTEMPTS`].
+pub const LOCK_PAUSE: Duration = Duration::from_millis(100);
+
+/// The directories of one server, locked for this process.
+#[derive(Debug)]
+pub struct DataDir {
+    folders: Folders,
+    identity: Identity,
+    _locks: Vec<FileLock>,
+}
+
+impl DataDir {
+    /// Makes the directories where missing, locks them, and checks their identity.
+    ///
+    /// - `data_dir`, `log_dir`: as in zoo.cfg; `log_dir` is `data_dir` when not set.
+    /// - `server_id`: from `myid`; a directory made for another one is refused.
+    /// - `wall_ms`: goes into the identity of a new directory.
+    ///
+    /// # Errors
+    /// [`DiskError::Locked`] at once when another process has the directory.
+    pub fn open(
+        data_dir: &Path,
+        log_dir: Option<&Path>,
+        server_id: i64,
+        wall_ms: i64,
+    ) -> Result<DataDir> {
+        let folders = Folders::new(data_dir, log_dir);
+        let locks = folders.lock()?;
+        aside::finish(&folders)?;
+        check_folders(&folders)?;
+        let Folders { data, logs, .. } = &folders;
+        let path = data.join("identity");
+        let found = Identity::load(&path)?;
+        let mut identity = match found {
+            Some(identity) => identity,
+            None => {
+                let drawn = Identity::draw(server_id, wall_ms).context("draw an id for", &path)?;
+                // First, because an identity without it is that of an older release, which had a log.
+                Extent::default().save(data)?;
+                drawn.save(&path)?;
+                drawn
+            }
+        };
+        if identity.server_id == 0 && server_id != 0 {
+            // A standalone server has become a member.
+            identity.server_id = server_id;
+            identity.save(&path)?;
+        }
+        if identity.server_id != server_id && server_id != 0 {
+            let detail = format!(
+                "this directory belongs to server {}, but myid says {server_id}; set the right \
+                 dataDir or myid",
+                identity.server_id
+            );
+            return Err(DiskError::Identity { path, detail });
+        }
+        if folders.is_split() && !exists(&logs.join("identity"))? {
+            identity.save(&logs.join("identity"))?;
+        }
+        if exists(&logs.join(WAS_CUT))? {
+            // The operator has given up txns that this file calls committed.
+            remove(&data.join("provenance"))?;
+        }
+        remove_temporaries(data)?;
+        remove_temporaries(logs)?;
+        Ok(DataDir { folders, identity, _locks: locks })
+    }
+
+    /// As [`DataDir::open`], for a server: a predecessor that was killed may hold the lock until its
+    /// last write has returned. `pause` runs between two of at most [`LOCK_ATTEMPTS`] attempts.
+    ///
+    /// # Errors
+    /// As [`DataDir::open`].
+    pub fn open_waiting(
+        data_dir: &Path,
+        log_dir: Option<&Path>,
+        server_id: i64,
+        wall_ms: i64,
+        mut pause: impl FnMut(),
+    ) -> Result<DataDir> {
+        for attempt in 1..LOCK_ATTEMPTS {
+            match DataDir::open(data_dir, log_dir, server_id, wall_ms) {
+                Err(DiskError::Locked { path }) => {
+                    if attempt == 1 {
+                        log::warn!("disk: waiting_for_lock file={}", path.display());
+                    }
+                    pause();
+                }
+                other => return other,
+            }
+        }
+        DataDir::open(data_dir, log_dir, server_id, wall_ms)
+    }
+
+    /// All its folders.
+    pub fn folders(&self) -> &Folders {
+        &self.folders
+    }
+
+    /// Where our snapshots are.
+    pub fn data(&self) -> &Path {
+        &self.folders.data
+    }
+
+    /// Where our log segments are.
+    pub fn logs(&self) -> &Path {
+        &self.folders.logs
+    }
+
+    /// Where Apache's snapshots and epoch files would be.
+    pub fn apache_data(&self) -> &Path {
+        &self.folders.apache_data
+    }
+
+    /// Where Apache's logs would be.
+    pub fn apache_logs(&self) -> &Path {
+        &self.folders.apache_logs
+    }
+
+    /// The identity of the directory.
+    pub fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    /// Saves durably up to which zxid Apache's files were read.
+    ///
+    /// # Errors
+    /// An error of the operating system.
+    pub fn save_imported(&mut self, zxid: Zxid) -> Result<()> {
+        self.save(Identity { imported_zxid: Some(zxid), ..self.identity.clone() })
+    }
+
+    /// Saves durably that the history no longer continues Apache's files.
+    pub(crate) fn end_import(&mut self) -> Result<()> {
+        let ended_import @ Some(_) = self.identity.imported_zxid else { return Ok(()) };
+        self.save(Identity { imported_zxid: None, ended_import, ..self.identity.clone() })
+    }
+
+    /// Saves the id of the ensemble durably; `agreed`: all of its voters have the id.
+    ///
+    /// # Errors
+    /// An error of the operating system.
+    pub fn save_ensemble(&mut self, id: u128, agreed: bool) -> Result<()> {
+        self.save(Identity { ensemble: Some((id, agreed)), ..self.identity.clone() })
+    }
+
+    fn save(&mut self, identity: Identity) -> Result<()> {
+        identity.save(&self.data().join("identity"))?;
+        self.identity = identity;
+        Ok(())
+    }
+
+    /// The file of the epochs.
+    pub fn epochs_path(&self) -> PathBuf {
+        self.data().join("epochs")
+    }
+}
+
+/// Log segments of a directory by serial number, ascending.
+///
+/// # Errors
+/// When the directory cannot be read. A missing one is an empty one.
+pub fn list_segments(dir: &Path) -> Result<Vec<(u64, PathBuf)>> {
+    list(dir, LOG_PREFIX)
+}
+
+/// Snapshots of a directory by zxid, ascending.
+///
+/// # Errors
+/// When the directory cannot be read. A missing one is an empty one.
+pub fn list_snapshots(dir: &Path) -> Result<Vec<(Zxid, PathBuf)>> {
+    let found = list(dir, SNAPSHOT_PREFIX)?;
+    Ok(found.into_iter().map(|(zxid, path)| (Zxid(zxid as i64), path)).collect())
+}
+
+/// Segments that wait to be recycled.
+///
+/// # Errors
+/// When the directory cannot be read.
+pub fn list_spares(dir: &Path) -> Result<Vec<PathBuf>> {
+    Ok(list(dir, SPARE_PREFIX)?.into_iter().map(|(_, path)| path).collect())
+}
+
+/// The file of a segment.
+pub fn segment_path(dir: &Path, serial: u64) -> PathBuf {
+    dir.join(format!("{LOG_PREFIX}{serial:016x}"))
+}
+
+/// The file of a used-up segment.
+pub fn spare_path(dir: &Path, serial: u64) -> PathBuf {
+    dir.join(format!("{SPARE_PREFIX}{serial:016x}"))
+}
+
+/// The file of a snapshot.
+pub fn snapshot_path(dir: &Path, zxid: Zxid) -> PathBuf {
+    dir.join(format!("{SNAPSHOT_PREFIX}{:016x}", zxid.0))
+}
+
+fn list(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>> {
+    let entries = match fs::read_dir(dir) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) => return Err(error).context("list", dir),
+    };
+    let mut found = Vec::new();
+    for entry in entries {
+        let entry = entry.context("list", dir)?;
+        let name = entry.file_name();
+        let digits = name.to_str().and_then(|name| name.strip_prefix(prefix));
+        let Some(digits) = digits.filter(|d| d.len() == 16) else { continue };
+        if let Ok(number) = u64::from_str_radix(digits, 16) {
+            found.push((number, entry.path()));
+        }
+    }
+    found.sort();
+    Ok(found)
+}
+
+/// Removes the files that were not written to their end.
+pub(crate) fn remove_temporaries(dir: &Path) -> Result<()> {
+    for entry in fs::read_dir(dir).context("list", dir)? {
+        let entry = entry.context("list", dir)?;
+        if entry.file_name().to_string_lossy().starts_with(TEMPORARY_PREFIX) {
+            fs::remove_file(entry.path()).context("remove", &entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::error::EXIT_LOCKED;
+
+    #[test]
+    fn a_directory_is_locked_and_keeps_its_identity() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path().join("data");
+        let first = DataDir::open(&dir, None, 1, 5).unwrap();
+        assert!(matches!(DataDir::open(&dir, None, 1, 6), Err(DiskError::Locked { .. })));
+        let identity = first.identity().clone();
+        fs::write(dir.join("zk-agent/tmp-x"), b"").unwrap();
+        drop(first);
+        let again = DataDir::open(&dir, None, 1, 7).unwrap();
+        assert_eq!(again.identity(), &identity);
+        assert!(!dir.join("zk-agent/tmp-x").exists());
+        drop(again);
+        let error = DataDir::open(&dir, None, 2, 8).unwrap_err();
+        assert!(error.to_string().contains("belongs to server 1"), "{error}");
+    }
+
+    #[test]
+    fn a_lock_that_is_held_for_a_moment_is_waited_for() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path().join("data");
+        let mut held = Some(DataDir::open(&dir, None, 1, 5).unwrap());
+        let mut pauses = 0;
+        let opened = DataDir::open_waiting(&dir, None, 1, 5, || {
+            pauses += 1;
+            if pauses == 3 {
+                held = None;
+            }
+        });
+        let _held_again = opened.unwrap();
+        assert_eq!(pauses, 3);
+        let mut pauses = 0;
+        let error = DataDir::open_waiting(&dir, None, 1, 5, || pauses += 1).unwrap_err();
+        assert_eq!((pauses, error.exit_code()), (LOCK_ATTEMPTS - 1, EXIT_LOCKED));
+    }
+
+    #[test]
+    fn logs_of_another_data_directory_are_refused() {
+        let temp = tempfile::tempdir().unwrap();
+        let [dir, other, logs] = ["a", "b", "logs"].map(|name| temp.path().join(name));
+        drop(DataDir::open(&dir, Some(&logs), 1, 5).unwrap());
+        drop(DataDir::open(&other, None, 1, 5).unwrap());
+        let error = DataDir::open(&other, Some(&logs), 1, 5).unwrap_err();
+        assert!(error.to_string().contains("dataLogDir"), "{error}");
+        drop(DataDir::open(&dir, Some(&logs), 1, 5).unwrap());
+    }
+
+    #[test]
+    fn only_names_of_ours_are_listed() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path().join("data");
+        fs::create_dir_all(&dir).unwrap();
+        for name in ["log-0000000000000002", "log-000000000000000a", "log-2", "log-x", "snap"] {
+            fs::write(dir.join(name), b"").unwrap();
+        }
+        fs::write(snapshot_path(&dir, Zxid::new(1, 2)), b"").unwrap();
+        let serials: Vec<u64> = list_segments(&dir).unwrap().iter().map(|s| s.0).collect();
+        assert_eq!(serials, [2, 10]);
+        assert_eq!(list_snapshots(&dir).unwrap()[0].0, Zxid::new(1, 2));
+    }
+}

@@ -1,0 +1,248 @@
+//! Moves the files of a stopped server to a new `dataDir` or `dataLogDir`.
+//!
+//! Meanwhile every folder has the file `moving`, with which no server starts. That of the new data
+//! folder is written first and removed last. An old folder keeps its `identity`, so that a server with
+//! the old settings is refused instead of starting empty.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use super::aside;
+use super::extent::{EXTENT, Extent, GENERATION, WAS_CUT};
+use super::folders::{Folders, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same, lock};
+use super::identity::{Identity, replace};
+use super::layout::{list_segments, list_snapshots, remove_temporaries};
+use super::whole::{MOVING, check_folders};
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::files::{
+    TEMPORARY_PREFIX, copy, exists, make_dir, move_all, names, own_like, remove,
+};
+use crate::sys::file::space;
+
+/// Brings the files to `new`. Returns where they were, or `None` if they are there already.
+///
+/// - `data_dir`: the old `dataDir`, if it has changed.
+/// - `log_dir`: the old `dataLogDir`; without it, that of the last start.
+///
+/// # Errors
+/// When a server runs, the old folders are incomplete, or the new ones hold other data.
+pub fn move_data(
+    new: &Folders,
+    data_dir: Option<&Path>,
+    log_dir: Option<&Path>,
+) -> Result<Option<Folders>> {
+    let begun = interrupted(new)?;
+    let old = match begun.clone() {
+        Some((old, _)) => old,
+        None => match source(new, data_dir.unwrap_or(&new.data_dir), log_dir)? {
+            Some(old) => old,
+            None => return Ok(None),
+        },
+    };
+    for (dir, model) in [
+        (&new.data_dir, &old.data_dir),
+        (&new.log_dir, &old.log_dir),
+        (&new.data, &old.data),
+        (&new.logs, &old.logs),
+    ] {
+        make_like(dir, model)?;
+    }
+    let (mut all, mut locks) = (Vec::<&Path>::new(), Vec::new());
+    for dir in [&new.data, &new.logs, &old.data, &old.logs] {
+        if !all.iter().any(|other| is_same(other, dir)) {
+            locks.push(lock(dir)?);
+            all.push(dir);
+        }
+    }
+    // A refused start by root may have made the new folders.
+    for dir in [&new.data, &new.logs] {
+        own_like(dir, &old.data)?;
+        own_like(&dir.join(LOCK), dir)?;
+    }
+    let intent = encode(&old, new)?;
+    if begun.is_none() {
+        check_target(&old, new)?;
+        check_space(&old, new)?;
+        Extent::load(&old.data)?
+            .unwrap_or(Extent { has_log: true, ..Extent::default() })
+            .save_in(&old)?;
+    }
+    if begun.is_some_and(|(_, is_back)| is_back) {
+        // The disk may be full, and the first intent describes the way back too.
+        remove_temporaries(&old.data)?;
+        remove_temporaries(&old.logs)?;
+    } else {
+        all.iter().try_for_each(|dir| replace(&dir.join(MOVING), &intent))?;
+    }
+    move_files(&old, new)?;
+    all.iter().rev().try_for_each(|dir| remove(&dir.join(MOVING)))?;
+    Ok(Some(old))
+}
+
+fn refuse<T>(detail: String, remedy: &str) -> Result<T> {
+    Err(DiskError::History { detail, remedy: remedy.to_owned() })
+}
+
+/// The four directories, separated by zeros.
+fn encode(old: &Folders, new: &Folders) -> Result<Vec<u8>> {
+    let mut paths = Vec::new();
+    for dir in [&old.data_dir, &old.log_dir, &new.data_dir, &new.log_dir] {
+        paths.push(dir.canonicalize().context("find", dir)?.as_os_str().as_bytes().to_vec());
+    }
+    Ok(paths.join(&0))
+}
+
+/// The source of a move that was begun, and whether that move is taken back.
+fn interrupted(new: &Folders) -> Result<Option<(Folders, bool)>> {
+    let path = new.data.join(MOVING);
+    if !exists(&path)? {
+        return Ok(None);
+    }
+    let bytes = fs::read(&path).context("read", &path)?;
+    let dirs: Vec<PathBuf> =
+        bytes.split(|byte| *byte == 0).map(|dir| OsStr::from_bytes(dir).into()).collect();
+    let [old_data, old_logs, data, logs] = &dirs[..] else {
+        return refuse(format!("{} is damaged", path.display()), "copy it from the old folder");
+    };
+    let (from, to) = (Folders::new(old_data, Some(old_logs)), Folders::new(data, Some(logs)));
+    let is_mounted =
+        [&from.data, &from.logs, &to.data, &to.logs].iter().all(|dir| dir.join(LOCK).exists());
+    for (source, target, is_back) in [(&from, &to, false), (&to, &from, true)] {
+        if is_mounted && is_same(&target.data, &new.data) && is_same(&target.logs, &new.logs) {
+            return Ok(Some((source.clone(), is_back)));
+        }
+    }
+    refuse(
+        format!(
+            "a move from {old_data:?} and {old_logs:?} to dataDir {data:?} and dataLogDir {logs:?} was interrupted"
+        ),
+        "mount all four, and finish it with the new settings or take it back with the old ones",
+    )
+}
+
+/// The old folders; `None` if the new ones have their files.
+fn source(new: &Folders, data_dir: &Path, log_dir: Option<&Path>) -> Result<Option<Folders>> {
+    const REMEDY: &str = "name the old dataDir with --from, and the old dataLogDir with --from-log";
+    let data = Folders::new(data_dir, None).data;
+    let cluster =
+        |dir: &Path| Identity::load(&dir.join("identity")).map(|found| found.map(|it| it.cluster));
+    let ours @ Some(_) = cluster(&data)? else {
+        return refuse(format!("{} holds no data of zk-agent", data_dir.display()), REMEDY);
+    };
+    let recorded = Extent::load(&data)?.and_then(|extent| extent.log_dir);
+    // An older release has recorded nothing: its log is in dataDir, or has kept its place.
+    let kept = (list_segments(&data)?.is_empty() && !exists(&data.join(EXTENT))?)
+        .then_some(new.log_dir.as_path());
+    let old = Folders::new(data_dir, log_dir.or(recorded.as_deref()).or(kept));
+    if aside::is_unfinished(&old)? {
+        return refuse(
+            format!("{} is being set aside", data_dir.display()),
+            "repeat that command first",
+        );
+    }
+    match check_folders(&old) {
+        Ok(()) if is_same(&old.data, &new.data) && is_same(&old.logs, &new.logs) => Ok(None),
+        Ok(()) => Ok(Some(old)),
+        Err(error @ DiskError::Io { .. }) => Err(error),
+        Err(_) if cluster(&new.data)? == ours && check_folders(new).is_ok() => Ok(None),
+        Err(error) => refuse(error.cause(), REMEDY),
+    }
+}
+
+/// Makes a directory with the owner and the mode of another, unless it exists.
+fn make_like(dir: &Path, model: &Path) -> Result<()> {
+    if exists(dir)? || !exists(model)? {
+        return Ok(());
+    }
+    make_dir(dir)?;
+    own_like(dir, model)?;
+    let mode = model.metadata().context("find", model)?.permissions();
+    fs::set_permissions(dir, mode).context("change the mode of", dir)
+}
+
+/// Refuses to overwrite anything, or to mix the files with others.
+fn check_target(old: &Folders, new: &Folders) -> Result<()> {
+    const REMEDY: &str = "choose an empty directory; if a server has started there by mistake, run `zk-agent \
+                          set-aside` with the new settings first";
+    let ours = Identity::load(&old.data.join("identity"))?.map(|found| found.cluster);
+    for (from, to, prefixes) in [
+        (&old.data, &new.data, &[SNAPSHOT_PREFIX, EXTENT, "epochs", MOVING][..]),
+        (&old.logs, &new.logs, &[LOG_PREFIX, MOVING]),
+    ] {
+        let is_others =
+            Identity::load(&to.join("identity"))?.is_some_and(|found| Some(found.cluster) != ours);
+        let is_taken = names(to)?.iter().any(|name| begins(name, prefixes));
+        if !is_same(from, to) && (is_others || is_taken) {
+            return refuse(format!("{} holds data already", to.display()), REMEDY);
+        }
+    }
+    if needs_apaches(old)? {
+        let detail =
+            format!("{} has no snapshot of its own yet, and needs version-2", old.data.display());
+        return refuse(detail, "start the server once with the old settings");
+    }
+    Ok(())
+}
+
+/// Refuses a move to a filesystem that lacks the room.
+fn check_space(old: &Folders, new: &Folders) -> Result<()> {
+    let device = |dir: &Path| dir.metadata().map(|found| found.dev()).context("find", dir);
+    let mut needed = BTreeMap::new();
+    for (from, to, is_log) in [(&old.logs, &new.logs, true), (&old.data, &new.data, false)] {
+        if device(from)? == device(to)? {
+            continue;
+        }
+        let files = names(from)?.into_iter().filter(|name| is_of_log(name) == is_log);
+        let bytes: &mut u64 = needed.entry(device(to)?).or_default();
+        *bytes +=
+            files.filter_map(|name| Some(from.join(name).metadata().ok()?.len())).sum::<u64>();
+        let (free, _) = space(to).context("find the free space of", to)?;
+        if *bytes > free {
+            let detail = format!("{} has {free} bytes free, and needs {bytes}", to.display());
+            return refuse(
+                detail,
+                "nothing was moved; make room, or set the directories as they were",
+            );
+        }
+    }
+    Ok(())
+}
+
+fn needs_apaches(old: &Folders) -> Result<bool> {
+    Ok(list_snapshots(&old.data)?.is_empty()
+        && (Identity::load(&old.data.join("identity"))?
+            .is_some_and(|found| found.imported_zxid.is_some())
+            || list_segments(&old.logs)?.is_empty() && !names(&old.apache_data)?.is_empty()))
+}
+
+fn begins(name: &str, prefixes: &[&str]) -> bool {
+    prefixes.iter().any(|prefix| name.starts_with(prefix))
+}
+
+fn is_of_log(name: &str) -> bool {
+    begins(name, &[LOG_PREFIX, "spare-", "cut-log-", "tail-", GENERATION, WAS_CUT])
+}
+
+fn move_files(old: &Folders, new: &Folders) -> Result<()> {
+    if !is_same(&old.logs, &new.logs) {
+        if !exists(&new.logs.join("identity"))? {
+            copy(&old.data.join("identity"), &new.logs.join("identity"))?;
+        }
+        move_all(&old.logs, &new.logs, is_of_log)?;
+    }
+    if !is_same(&old.data, &new.data) {
+        copy(&old.data.join("identity"), &new.data.join("identity"))?;
+        let [myid, new_myid] = [old, new].map(|folders| folders.data_dir.join("myid"));
+        if exists(&myid)? && !exists(&new_myid)? {
+            copy(&myid, &new_myid)?;
+            own_like(&new_myid, &myid)?;
+        }
+        let stays = |name: &str| begins(name, &[LOCK, MOVING, "identity", TEMPORARY_PREFIX]);
+        move_all(&old.data, &new.data, |name| !is_of_log(name) && !stays(name))?;
+    }
+    Extent::load(&new.data)?.map_or(Ok(()), |mut extent| extent.save_in(new))
+}

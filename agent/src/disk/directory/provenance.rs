@@ -1,0 +1,175 @@
+//! The files `provenance` and `members`. They are text with a crc line, like `identity`.
+//!
+//! ```text
+//! zk-agent provenance                       zk-agent members
+//! format=1                                  format=1
+//! floor=0x500000017                         in_force=LINES      the lines of a list, separated by tabs
+//! lineage=BRANCH BRANCH ..                  file=LINES
+//! standalone_after=0x0      optional        proposed=LINES      optional
+//! repair=fetching           optional        edited=1            optional
+//! repaired_ms=1700000000000 optional        without_list=2 3
+//!
+//! BRANCH = first zxid:zxid before it:parent epoch:id, each as 64 bits in hex
+//! ```
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use zk_core::Members;
+use zk_core::provenance::{Branch, Lineage, Provenance, Repair, StoredList};
+use zk_core::start::Stored;
+use zk_wire::Zxid;
+
+use super::identity::{Fields, seal};
+use crate::disk::error::{Context, DiskError, Result};
+
+/// The name of the file with lineage and commit floor.
+pub const PROVENANCE: &str = "provenance";
+/// The name of the file with the list of members.
+pub const MEMBERS: &str = "members";
+
+const FORMAT: u32 = 1;
+const REMEDY: &str =
+    "on a member run `zkctl cluster replace`; on a standalone server remove the file";
+const REPAIRS: [(Repair, &str); 3] = [
+    (Repair::Waiting, "waiting"),
+    (Repair::Fetching, "fetching"),
+    (Repair::CatchingUp, "catching_up"),
+];
+
+/// A file's name and its contents.
+pub type Encoded = (&'static str, Vec<u8>);
+
+/// Reads both files of our folder in `dataDir`.
+///
+/// # Errors
+/// When one cannot be read, is damaged, or has another format.
+pub fn load(dir: &Path) -> Result<Stored> {
+    let provenance = read(dir, PROVENANCE, decode_provenance)?;
+    Ok(Stored { provenance, list: read(dir, MEMBERS, decode_list)? })
+}
+
+type Decoded<T> = std::result::Result<T, String>;
+
+fn read<T>(dir: &Path, name: &str, decode: fn(&Fields<'_>) -> Decoded<T>) -> Result<Option<T>> {
+    let path = dir.join(name);
+    let bytes = match std::fs::read(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        other => other.context("read", &path)?,
+    };
+    let text = String::from_utf8_lossy(&bytes);
+    let decoded = Fields::parse(&text, &format!("zk-agent {name}"), REMEDY).and_then(|fields| {
+        match fields.number("format", 10)? {
+            FORMAT => decode(&fields),
+            other => Err(format!("format {other} is another version's; start that version")),
+        }
+    });
+    decoded.map(Some).map_err(|detail| DiskError::Identity { path, detail })
+}
+
+fn encode(name: &'static str, fields: &[(&str, Option<String>)]) -> Encoded {
+    let lines =
+        fields.iter().filter_map(|(key, value)| Some(format!("{key}={}\n", value.as_ref()?)));
+    (name, seal(format!("zk-agent {name}\nformat={FORMAT}\n{}", String::from_iter(lines))))
+}
+
+fn optional<T>(
+    fields: &Fields<'_>,
+    key: &str,
+    parse: impl Fn(&str) -> Option<T>,
+) -> Decoded<Option<T>> {
+    let parsed = |text| parse(text).ok_or_else(|| format!("{key}={text} is not valid; {REMEDY}"));
+    fields.get(key).map(parsed).transpose()
+}
+
+fn hex(text: &str) -> Option<i64> {
+    u64::from_str_radix(text.trim_start_matches("0x"), 16).ok().map(|number| number as i64)
+}
+
+/// The file `provenance`.
+pub fn encode_provenance(of: &Provenance) -> Encoded {
+    let branches = of.lineage.branches().iter().map(|Branch { first, after, parent_epoch, id }| {
+        format!("{:x}:{:x}:{parent_epoch:x}:{id:x}", first.0, after.0)
+    });
+    let repair = REPAIRS.iter().find(|(step, _)| Some(*step) == of.repair);
+    let fields = [
+        ("floor", Some(of.floor.to_string())),
+        ("lineage", Some(Vec::from_iter(branches).join(" "))),
+        ("standalone_after", of.standalone_after.map(|zxid| zxid.to_string())),
+        ("repair", repair.map(|(_, name)| (*name).to_owned())),
+        ("repaired_ms", of.repaired_ms.map(|ms| ms.to_string())),
+    ];
+    encode(PROVENANCE, &fields)
+}
+
+fn decode_provenance(fields: &Fields<'_>) -> Decoded<Provenance> {
+    let branch = |text: &str| {
+        let numbers: Vec<i64> = text.split(':').map(hex).collect::<Option<_>>()?;
+        let [first, after, parent_epoch, id] = numbers[..] else { return None };
+        Some(Branch { first: Zxid(first), after: Zxid(after), parent_epoch, id: id as u64 })
+    };
+    let lineage =
+        |text: &str| Lineage::of(text.split_whitespace().map(branch).collect::<Option<_>>()?);
+    let repair = |text: &str| Some(REPAIRS.iter().find(|(_, name)| *name == text)?.0);
+    Ok(Provenance {
+        lineage: optional(fields, "lineage", lineage)?.unwrap_or_default(),
+        floor: Zxid(fields.number("floor", 16)?),
+        standalone_after: optional(fields, "standalone_after", hex)?.map(Zxid),
+        repair: optional(fields, "repair", repair)?,
+        repaired_ms: optional(fields, "repaired_ms", |text| text.parse().ok())?,
+    })
+}
+
+/// The file `members`.
+pub fn encode_list(list: &StoredList) -> Encoded {
+    let lines = |members: &Members| members.text.replace('\n', "\t");
+    let without_list = Vec::from_iter(list.without_list.iter().map(i64::to_string));
+    let fields = [
+        ("in_force", Some(lines(&list.committed))),
+        ("file", Some(lines(&list.file))),
+        ("proposed", list.proposed.as_ref().map(lines)),
+        ("edited", list.edited.then(|| "1".to_owned())),
+        ("without_list", Some(without_list.join(" "))),
+    ];
+    encode(MEMBERS, &fields)
+}
+
+fn decode_list(fields: &Fields<'_>) -> Decoded<StoredList> {
+    let list = |key| optional(fields, key, |text| Members::parse(&text.replace('\t', "\n")).ok());
+    let required = |key| list(key)?.ok_or_else(|| format!("{key} is missing; {REMEDY}"));
+    let sids = |text: &str| text.split_whitespace().map(|sid| sid.parse().ok()).collect();
+    Ok(StoredList {
+        committed: required("in_force")?,
+        proposed: list("proposed")?,
+        file: required("file")?,
+        edited: fields.get("edited").is_some(),
+        without_list: optional(fields, "without_list", sids)?.unwrap_or_default(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_files_keep_their_format_and_damage_is_refused() {
+        let list = "server.1=a:1:2:participant;0.0.0.0:3\tserver.2=[0:0:0:0:0:0:0:1]:1:2:observer\tversion=";
+        let provenance = "floor=0x500000017\nlineage=400000000:0:ffffffffffffffff:ab 500000000:400000002:4:cd\n\
+                          standalone_after=0x500000017\nrepair=catching_up\nrepaired_ms=17\n";
+        let members = format!(
+            "in_force={list}5\nfile={list}0\nproposed={list}9\nedited=1\nwithout_list=2 3\n"
+        );
+        let files = [(PROVENANCE, provenance), (MEMBERS, &members)]
+            .map(|(name, text)| (name, seal(format!("zk-agent {name}\nformat=1\n{text}"))));
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(load(dir.path()).unwrap(), Stored::default());
+        for (name, bytes) in &files {
+            std::fs::write(dir.path().join(name), &bytes[1..]).unwrap();
+            let error = load(dir.path()).unwrap_err().to_string();
+            assert!(error.contains(name) && error.contains(REMEDY), "{error}");
+            std::fs::write(dir.path().join(name), bytes).unwrap();
+        }
+        let Stored { provenance, list } = load(dir.path()).unwrap();
+        assert_eq!([encode_provenance(&provenance.unwrap()), encode_list(&list.unwrap())], files);
+    }
+}

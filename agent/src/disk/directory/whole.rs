@@ -1,0 +1,177 @@
+//! The rule that a server never starts from a part of its files. Nothing here changes a file.
+//!
+//! The checks compare what the folders hold, never their paths. Folders that are all empty pass, and
+//! so do those that were all put back to one earlier moment: no file can tell.
+
+use std::path::Path;
+
+use zk_wire::Zxid;
+
+use super::extent::{EXTENT, Extent, GENERATION, WAS_CUT, generation_of};
+use super::folders::{Folders, LOG_PREFIX, SNAPSHOT_PREFIX};
+use super::identity::Identity;
+use crate::disk::error::{DiskError, Result};
+use crate::disk::files::{exists, names};
+
+/// The file that is in all folders of a move until it is done.
+pub const MOVING: &str = "moving";
+
+const MOVE: &str = "`zk-agent move-data --config FILE";
+
+fn has(names: &[String], prefix: &str) -> bool {
+    names.iter().any(|name| name.starts_with(prefix))
+}
+
+fn refuse(detail: String, remedy: String) -> Result<()> {
+    Err(DiskError::History { detail, remedy })
+}
+
+/// Refuses folders between which files are being moved.
+pub(crate) fn check_no_move(folders: &Folders) -> Result<()> {
+    if !exists(&folders.data.join(MOVING))? && !exists(&folders.logs.join(MOVING))? {
+        return Ok(());
+    }
+    let detail = format!("a move of the files of {} was interrupted", folders.data_dir.display());
+    refuse(
+        detail,
+        format!("repeat {MOVE}` with the new settings, or with the old ones to take it back"),
+    )
+}
+
+/// Checks that no folder is missing, empty or another one.
+///
+/// # Errors
+/// What is missing, with the remedy.
+pub fn check_folders(folders: &Folders) -> Result<()> {
+    check_no_move(folders)?;
+    let (data, logs) = (names(&folders.data)?, names(&folders.logs)?);
+    let extent = Extent::load(&folders.data)?;
+    let is_split = folders.is_split();
+    let Some(identity) = Identity::load(&folders.data.join("identity"))? else {
+        let was_used = [SNAPSHOT_PREFIX, LOG_PREFIX].iter().any(|prefix| has(&data, prefix))
+            || [LOG_PREFIX, "identity"].iter().any(|prefix| has(&logs, prefix))
+            || extent.is_some_and(|extent| extent.has_log);
+        return if was_used { without_data(folders) } else { check_depth(folders) };
+    };
+    let path = folders.logs.join("identity");
+    if is_split && Identity::load(&path)?.is_some_and(|found| found.cluster != identity.cluster) {
+        let detail = "these logs belong to another data directory; set the right dataLogDir".into();
+        return Err(DiskError::Identity { path, detail });
+    }
+    let is_data =
+        |names| [EXTENT, SNAPSHOT_PREFIX, "epochs"].iter().any(|prefix| has(names, prefix));
+    if is_data(&logs) && !is_data(&data) && has(&data, LOG_PREFIX) {
+        let detail = format!(
+            "dataDir {} holds the log, and dataLogDir the rest",
+            folders.data_dir.display()
+        );
+        return refuse(detail, "exchange the two settings".into());
+    }
+    if has(&logs, GENERATION) && !has(&data, EXTENT) {
+        return without_data(folders);
+    }
+    let is_rewritten = has(&data, "rewrite");
+    let had_log = match &extent {
+        Some(extent) => extent.has_log,
+        // An older release made a segment at its first start, unless it refused Apache's files.
+        None if is_rewritten || has(&logs, "cut-log-") => false,
+        None => {
+            is_data(&data)
+                || identity.imported_zxid.is_some()
+                || names(&folders.apache_data)?.is_empty()
+        }
+    };
+    if had_log && !has(&logs, LOG_PREFIX) && !has(&logs, WAS_CUT) {
+        let before = has(&data, LOG_PREFIX).then_some(folders.data_dir.as_path());
+        let before = extent.as_ref().and_then(|extent| extent.log_dir.as_deref()).or(before);
+        return without_log(folders, before.filter(|before| *before != folders.log_dir));
+    }
+    match (extent, generation_of(&folders.logs)?) {
+        (Some(extent), Some(found)) if found != extent.generation && !is_rewritten => refuse(
+            format!(
+                "the log in {} does not go with the snapshots in {}: one of them is an old copy",
+                folders.logs.display(),
+                folders.data.display()
+            ),
+            "set dataDir and dataLogDir as they were at the last start".into(),
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// Refuses our own folder as `dataDir`.
+fn check_depth(folders: &Folders) -> Result<()> {
+    if !matches!(Identity::load(&folders.data_dir.join("identity")), Ok(Some(_))) {
+        return Ok(());
+    }
+    refuse(
+        format!("{} itself holds the files of a server", folders.data_dir.display()),
+        format!("correct dataDir, or move them into {}", folders.data.display()),
+    )
+}
+
+fn without_data(folders: &Folders) -> Result<()> {
+    refuse(
+        format!(
+            "{} lacks the file identity or extent, but {} holds files of a server that has run",
+            folders.data.display(),
+            folders.logs.display()
+        ),
+        format!(
+            "mount or correct dataDir, or after a change of it run {MOVE} --from OLD_DATADIR`; to \
+             start without any data, run `zk-agent set-aside --config FILE`"
+        ),
+    )
+}
+
+fn without_log(folders: &Folders, before: Option<&Path>) -> Result<()> {
+    let (place, option) = match before {
+        Some(before) => (format!(" in {}", before.display()), ""),
+        None => (String::new(), " --from-log OLD_DATALOGDIR"),
+    };
+    refuse(
+        format!("{} holds no log, but this server had one{place}", folders.logs.display()),
+        format!(
+            "mount or correct dataLogDir, or after a change of it run {MOVE}{option}`; {}",
+            if_lost(folders)
+        ),
+    )
+}
+
+fn if_lost(folders: &Folders) -> String {
+    format!(
+        "if the files are lost, run `zkctl cluster replace` on a member, or go on alone with what is \
+         left: `zk-agent recover --config FILE --from {}`",
+        folders.data_dir.display()
+    )
+}
+
+/// How far the history must reach. Beside a running server, ask before reading the log.
+///
+/// # Errors
+/// An error of the operating system.
+pub fn stored_zxid(folders: &Folders) -> Result<Zxid> {
+    if exists(&folders.logs.join(WAS_CUT))? || exists(&folders.data.join("rewrite"))? {
+        return Ok(Zxid::ZERO);
+    }
+    Ok(Extent::load(&folders.data)?.unwrap_or_default().zxid)
+}
+
+/// Checks that a history that ends at `last` reaches [`stored_zxid`]. `saw_damage`: a damaged record or
+/// snapshot may have held the rest.
+///
+/// # Errors
+/// What is missing, with the remedy.
+pub fn check_end(folders: &Folders, last: Zxid, stored: Zxid, saw_damage: bool) -> Result<()> {
+    if last >= stored {
+        return Ok(());
+    }
+    let why = if saw_damage { "are damaged" } else { "are missing, or the log is an old copy" };
+    let detail = format!(
+        "this server has stored txns up to {stored}, but its snapshots and the log in {} end at \
+         {last}: files {why}",
+        folders.logs.display()
+    );
+    let remedy = format!("bring the right files back, or correct dataLogDir; {}", if_lost(folders));
+    if saw_damage { Err(DiskError::Damaged { detail, remedy }) } else { refuse(detail, remedy) }
+}

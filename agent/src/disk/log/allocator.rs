@@ -1,0 +1,489 @@
+//! Makes the next segment before it is needed, and recycles or removes old ones.
+//!
+//! It runs on a worker, so that neither the loop nor the log waits for allocation, zeros or directory
+//! syncs. A segment gets its final name only when all its bytes are durable, and is used only when the name
+//! is too. A full disk is noticed here, while the current segment still has free space.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
+
+use zk_wire::Zxid;
+
+use super::log_file::{BLOCK_BYTES, LogFile, is_refusal};
+use super::scan::{SegmentFile, part_above};
+use super::segment::{HEADER_BYTES, Header, RECORDS_START, SegmentInfo};
+use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
+use crate::sys::file::{allocate, is_full, random_u64, sync_dir, write_in_place};
+use crate::worker::{Task, Wake, Worker};
+
+/// Time between two attempts to write on a full disk.
+pub const RETRY: Duration = Duration::from_secs(1);
+/// Zeros written between two pauses.
+const ZEROS_BYTES: usize = 1 << 20;
+/// Pause after each `ZEROS_BYTES`, so that the log's syncs are not delayed.
+const PAUSE: Duration = Duration::from_millis(3);
+/// Used-up segments that are kept for the next ones.
+const SPARES_MAX: usize = 2;
+
+/// A segment without records, durable under its final name.
+#[derive(Debug)]
+pub struct EmptySegment {
+    /// Where it is.
+    pub path: PathBuf,
+    /// Open for the log.
+    pub file: LogFile,
+    /// Its header.
+    pub header: Header,
+}
+
+/// A directory of segments, with the options that all of them share.
+#[derive(Clone, Debug)]
+pub struct SegmentDir {
+    /// The directory.
+    pub dir: PathBuf,
+    /// Goes into each header.
+    pub cluster: u128,
+    /// Whether a record is on the disk when its write returns (`forceSync`).
+    pub force_sync: bool,
+}
+
+impl SegmentDir {
+    /// Makes a segment of at least `size` bytes. `pause` runs between portions of the work.
+    ///
+    /// # Errors
+    /// An error of the operating system. Nothing is left behind.
+    pub fn make(&self, serial: u64, size: u64, pause: &dyn Fn()) -> io::Result<EmptySegment> {
+        let path = segment_path(&self.dir, serial);
+        let temporary = temporary_path(&path);
+        let header = self.header(serial, size.next_multiple_of(RECORDS_START))?;
+        let made = fill(&temporary, &header, pause).and_then(|()| {
+            let file = LogFile::open(&temporary, self.force_sync)?;
+            fs::rename(&temporary, &path)?;
+            sync_dir(&self.dir)?;
+            Ok(file)
+        });
+        match made {
+            Ok(file) => Ok(EmptySegment { path, file, header }),
+            Err(error) => {
+                let _ = fs::remove_file(&temporary);
+                Err(error)
+            }
+        }
+    }
+
+    /// Makes the first segment of a history. On a full disk it recycles a spare, because the space
+    /// of spares is not freed before there is a log.
+    ///
+    /// # Errors
+    /// As [`SegmentDir::make`].
+    pub fn begin(
+        &self,
+        serial: u64,
+        size: u64,
+        spares: &mut Vec<PathBuf>,
+    ) -> io::Result<EmptySegment> {
+        self.or_used_up(self.make(serial, size, &|| ()), serial, spares)
+    }
+
+    fn or_used_up(
+        &self,
+        made: io::Result<EmptySegment>,
+        serial: u64,
+        spares: &mut Vec<PathBuf>,
+    ) -> io::Result<EmptySegment> {
+        match made {
+            Err(error) if is_full(&error) => {
+                let spare = spares.pop().ok_or(error)?;
+                self.recycle(&spare, serial).inspect_err(|_| spares.push(spare))
+            }
+            made => made,
+        }
+    }
+
+    /// The unused segment from before the last stop, if it is still there: a start on a full disk
+    /// leaves it.
+    fn left(&self, serial: u64, size: u64) -> Option<EmptySegment> {
+        let path = segment_path(&self.dir, serial);
+        let header = SegmentFile::open(&path).ok()?.ok()?.header;
+        let fits = header.serial == serial && header.cluster == self.cluster && header.size >= size;
+        let file = fits.then(|| LogFile::open(&path, self.force_sync).ok())??;
+        Some(EmptySegment { path, file, header })
+    }
+
+    /// Recycles a used-up segment. The new salt invalidates its old records.
+    fn recycle(&self, spare: &Path, serial: u64) -> io::Result<EmptySegment> {
+        let file = File::options().read(true).write(true).open(spare)?;
+        let header = self.header(serial, file.metadata()?.len())?;
+        file.write_all_at(&header.encode(), 0)?;
+        file.sync_all()?;
+        let file = LogFile::open(spare, self.force_sync)?;
+        let path = segment_path(&self.dir, serial);
+        fs::rename(spare, &path)?;
+        sync_dir(&self.dir)?;
+        Ok(EmptySegment { path, file, header })
+    }
+
+    fn header(&self, serial: u64, size: u64) -> io::Result<Header> {
+        // The tag is the low half, and a tag of zeros would fit empty space.
+        let salt = random_u64()? | 1;
+        Ok(Header { serial, salt, size, cluster: self.cluster })
+    }
+}
+
+fn fill(path: &Path, header: &Header, pause: &dyn Fn()) -> io::Result<()> {
+    let file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
+    write_in_place(&file);
+    allocate(&file, header.size)?;
+    match open_direct(path).and_then(|direct| zeros_direct(&direct, header.size, pause)) {
+        Err(error) if is_refusal(&error) => zeros_cached(&file, header.size, pause)?,
+        other => other?,
+    }
+    // A whole block, so that the kernel need not read it first.
+    let mut first = [0u8; BLOCK_BYTES];
+    first[..HEADER_BYTES].copy_from_slice(&header.encode());
+    file.write_all_at(&first, 0)?;
+    // This also makes the zeros durable, and the filesystem's record that their blocks are written.
+    file.sync_all()
+}
+
+fn open_direct(path: &Path) -> io::Result<File> {
+    File::options().write(true).custom_flags(libc::O_DIRECT).open(path)
+}
+
+/// Writes zeros past the page cache, which saves allocating, filling and dropping its pages.
+fn zeros_direct(file: &File, size: u64, pause: &dyn Fn()) -> io::Result<()> {
+    // Never written and never freed, so it takes no memory.
+    static ZEROS: LazyLock<Vec<u8>> = LazyLock::new(|| vec![0; ZEROS_BYTES + BLOCK_BYTES]);
+    let zeros = &ZEROS[ZEROS.as_ptr().align_offset(BLOCK_BYTES)..];
+    for at in (0..size).step_by(ZEROS_BYTES) {
+        if at > 0 {
+            pause();
+        }
+        file.write_all_at(&zeros[..(size - at).min(ZEROS_BYTES as u64) as usize], at)?;
+    }
+    Ok(())
+}
+
+/// Writes zeros through the page cache, a block at a time. The cache keeps the bytes of one call in
+/// one folio, and a sync writes whole folios: after larger calls, so would each sync of a record.
+fn zeros_cached(file: &File, size: u64, pause: &dyn Fn()) -> io::Result<()> {
+    for at in (0..size).step_by(BLOCK_BYTES) {
+        if at > 0 && at % ZEROS_BYTES as u64 == 0 {
+            file.sync_data()?;
+            pause();
+        }
+        file.write_all_at(&[0; BLOCK_BYTES], at)?;
+    }
+    Ok(())
+}
+
+/// The handle of the thread, shared by the loop and the log's thread.
+pub struct SegmentAllocator {
+    worker: Worker<Allocation>,
+    flags: Arc<Flags>,
+}
+
+#[derive(Default)]
+struct Flags {
+    full: AtomicBool,
+    hurry: AtomicBool,
+}
+
+enum Order {
+    /// Make a segment: its serial number and least size.
+    Make(u64, u64),
+    /// The log continues in this segment.
+    Used(SegmentInfo),
+    First(Zxid),
+    Release(Zxid),
+    Close,
+}
+
+impl SegmentAllocator {
+    /// Starts the thread. `segments`: those that exist, the current one last. `spares`: used-up ones.
+    ///
+    /// # Errors
+    /// When no thread can be started.
+    pub fn start(
+        site: SegmentDir,
+        segments: Vec<SegmentInfo>,
+        spares: Vec<PathBuf>,
+        wake: &Wake,
+    ) -> io::Result<SegmentAllocator> {
+        let flags = Arc::<Flags>::default();
+        let task = Allocation {
+            site,
+            segments,
+            spares,
+            flags: flags.clone(),
+            retry: None,
+            closing: false,
+        };
+        Ok(SegmentAllocator { worker: Worker::start("zk-log-next", task, wake)?, flags })
+    }
+
+    /// Whether the last attempt to make the next segment failed.
+    pub fn is_full(&self) -> bool {
+        self.flags.full.load(Ordering::Acquire)
+    }
+
+    /// Requests the next segment; once before each [`SegmentAllocator::take`].
+    pub fn request(&self, serial: u64, size: u64) {
+        self.worker.order(Order::Make(serial, size));
+    }
+
+    /// Lets the thread make the next segment without pauses.
+    pub fn hurry(&self) {
+        self.flags.hurry.store(true, Ordering::Relaxed);
+    }
+
+    /// Waits for segment `serial` with at least `size` bytes; `None` when the log is being closed
+    /// and the disk is full.
+    pub fn take(&self, serial: u64, size: u64) -> Option<EmptySegment> {
+        self.hurry();
+        loop {
+            let ready = self.worker.wait_for_report()?;
+            assert_eq!(ready.header.serial, serial, "segments are made in order");
+            if ready.header.size >= size {
+                let (size, path) = (ready.header.size, ready.path.clone());
+                self.worker.order(Order::Used(SegmentInfo { serial, first: None, size, path }));
+                self.flags.hurry.store(false, Ordering::Relaxed);
+                return Some(ready);
+            }
+            // A larger segment replaces the one that is too small, under the same name.
+            self.request(serial, size);
+        }
+    }
+
+    /// Records the first txn of the current segment.
+    pub fn note_first(&self, zxid: Zxid) {
+        self.worker.order(Order::First(zxid));
+    }
+
+    /// Recycles or removes all segments that hold no txn above `zxid`.
+    pub fn release(&self, zxid: Zxid) {
+        self.worker.order(Order::Release(zxid));
+    }
+
+    /// From now on [`SegmentAllocator::take`] does not wait for free space.
+    pub fn close(&self) {
+        self.hurry();
+        self.worker.order(Order::Close);
+    }
+}
+
+/// The task of the thread.
+struct Allocation {
+    site: SegmentDir,
+    segments: Vec<SegmentInfo>,
+    spares: Vec<PathBuf>,
+    flags: Arc<Flags>,
+    /// When to try again to make a segment, with its serial number and size.
+    retry: Option<(Instant, u64, u64)>,
+    closing: bool,
+}
+
+impl Task for Allocation {
+    type Order = Order;
+    /// The requested segment; `None` when the log is being closed and the disk is full.
+    type Report = Option<EmptySegment>;
+
+    fn on_order(&mut self, order: Order) -> Option<Self::Report> {
+        match order {
+            Order::Make(serial, size) => return self.attempt(serial, size),
+            Order::Used(segment) => self.segments.push(segment),
+            Order::First(zxid) => _ = self.segments.last_mut()?.first.get_or_insert(zxid),
+            Order::Release(zxid) => {
+                let firsts: Vec<_> = self.segments.iter().map(|segment| segment.first).collect();
+                let gone = self.segments.drain(..part_above(&firsts, zxid)).collect();
+                self.spares.extend(clear(&self.site, gone, self.spares.len()));
+            }
+            Order::Close => {
+                self.closing = true;
+                return self.retry.take().map(|_| None);
+            }
+        }
+        None
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.retry.map(|(at, ..)| at)
+    }
+
+    fn on_deadline(&mut self) -> Option<Self::Report> {
+        let (_, serial, size) = self.retry.take()?;
+        self.attempt(serial, size)
+    }
+}
+
+impl Allocation {
+    fn attempt(&mut self, serial: u64, size: u64) -> Option<Option<EmptySegment>> {
+        let made = self.make_or_recycle(serial, size);
+        match (&made, self.flags.full.swap(made.is_err(), Ordering::AcqRel)) {
+            (Ok(_), true) => log::info!("disk: there is room for the next log segment again"),
+            (Err(error), false) => {
+                log::error!("disk: no room for the next log segment error=\"{error}\"");
+            }
+            _ => {}
+        }
+        if made.is_err() && !self.closing {
+            self.retry = Some((Instant::now() + RETRY, serial, size));
+            return None;
+        }
+        Some(made.ok())
+    }
+
+    fn make_or_recycle(&mut self, serial: u64, size: u64) -> io::Result<EmptySegment> {
+        if let Some(ready) = self.site.left(serial, size) {
+            return Ok(ready);
+        }
+        self.spares.retain(|spare| {
+            let large = fs::metadata(spare).is_ok_and(|meta| meta.len() >= size);
+            if !large && let Err(error) = fs::remove_file(spare) {
+                log::warn!("disk: cannot remove {} error=\"{error}\"", spare.display());
+            }
+            large
+        });
+        if !self.spares.is_empty() {
+            let spare = self.spares.remove(0);
+            match self.site.recycle(&spare, serial) {
+                Ok(ready) => return Ok(ready),
+                Err(error) => {
+                    log::warn!("disk: cannot recycle {} error=\"{error}\"", spare.display())
+                }
+            }
+        }
+        self.site.make(serial, size, &|| {
+            if !self.flags.hurry.load(Ordering::Relaxed) {
+                std::thread::sleep(PAUSE);
+            }
+        })
+    }
+}
+
+/// Keeps the newest few as spares and removes the others. The oldest goes first, durably, so that
+/// the serial numbers never have a hole. After a failure the rest stays until a later start.
+fn clear(site: &SegmentDir, gone: Vec<SegmentInfo>, spares: usize) -> Vec<PathBuf> {
+    let removed = gone.len().saturating_sub(SPARES_MAX.saturating_sub(spares));
+    let mut kept = Vec::new();
+    for (index, segment) in gone.iter().enumerate() {
+        let result = if index < removed {
+            fs::remove_file(&segment.path)
+        } else {
+            let spare = spare_path(&site.dir, segment.serial);
+            fs::rename(&segment.path, &spare).map(|()| kept.push(spare))
+        };
+        if let Err(error) = result.and_then(|()| sync_dir(&site.dir)) {
+            log::warn!("disk: cannot clear {} error=\"{error}\"", segment.path.display());
+            break;
+        }
+    }
+    log::debug!("disk: cleared log segments count={} recycled={}", gone.len(), kept.len());
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::testing::no_wake;
+
+    fn site(dir: &tempfile::TempDir) -> SegmentDir {
+        SegmentDir { dir: dir.path().to_owned(), cluster: 5, force_sync: true }
+    }
+
+    #[test]
+    fn a_segment_is_made_grown_and_recycled() {
+        let dir = tempfile::tempdir().unwrap();
+        let site = site(&dir);
+        let first = site.make(1, 1 << 20, &|| ()).unwrap();
+        assert_eq!(SegmentFile::open(&first.path).unwrap().unwrap().header, first.header);
+        let info = SegmentInfo { serial: 1, first: Some(Zxid(1)), size: 1 << 20, path: first.path };
+        let allocator =
+            SegmentAllocator::start(site.clone(), vec![info], Vec::new(), &no_wake()).unwrap();
+        allocator.request(2, 1 << 20);
+        let second = allocator.take(2, 3 << 20).unwrap();
+        assert_eq!(second.header.size, 3 << 20);
+        allocator.note_first(Zxid(9));
+        allocator.release(Zxid(7));
+        allocator.request(3, 1 << 19);
+        let third = allocator.take(3, 1 << 19).unwrap();
+        assert_ne!(third.header.size, 1 << 20, "segment 1 holds txn 8 and must stay");
+        allocator.note_first(Zxid(10));
+        allocator.release(Zxid(9));
+        // The thread handles the release first, so it recycles one of the two released segments.
+        allocator.request(4, 1 << 19);
+        let fourth = allocator.take(4, 1 << 19).unwrap();
+        assert!([1 << 20, 3 << 20].contains(&fourth.header.size), "{:?}", fourth.header);
+        assert_ne!(fourth.header.salt, first.header.salt);
+        drop(allocator);
+        assert!(!segment_path(&site.dir, 1).exists());
+    }
+
+    /// Goal: both ways of writing zeros reach every byte and no further, and pause between portions.
+    #[test]
+    fn zeros_cover_the_whole_segment() {
+        const SIZE: usize = 2 * ZEROS_BYTES + 3 * BLOCK_BYTES;
+        let dir = tempfile::tempdir().unwrap();
+        let site = site(&dir);
+        let (path, pauses) = (site.dir.join("file"), std::cell::Cell::new(0));
+        let pause = || pauses.set(pauses.get() + 1);
+        for direct in [true, false] {
+            fs::write(&path, vec![0xee; SIZE + 1]).unwrap();
+            let cached = File::options().write(true).open(&path).unwrap();
+            match open_direct(&path) {
+                Ok(file) if direct => zeros_direct(&file, SIZE as u64, &pause).unwrap(),
+                _ => zeros_cached(&cached, SIZE as u64, &pause).unwrap(),
+            }
+            let first_other = fs::read(&path).unwrap().iter().position(|byte| *byte != 0);
+            assert_eq!((first_other, pauses.take()), (Some(SIZE), 2), "direct: {direct}");
+        }
+    }
+
+    #[test]
+    fn a_segment_that_is_left_in_its_place_is_the_next_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let site = site(&dir);
+        let made = site.make(2, 1 << 20, &|| ()).unwrap();
+        let allocator =
+            SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), &no_wake()).unwrap();
+        allocator.request(2, 1 << 20);
+        assert_eq!(allocator.take(2, 1 << 20).unwrap().header, made.header);
+        drop(allocator);
+        let larger =
+            SegmentAllocator::start(site.clone(), Vec::new(), Vec::new(), &no_wake()).unwrap();
+        larger.request(2, 2 << 20);
+        assert_eq!(larger.take(2, 2 << 20).unwrap().header.size, 2 << 20);
+        drop(larger);
+    }
+
+    #[test]
+    fn a_history_begins_on_a_full_disk_in_a_segment_that_was_used_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let site = site(&dir);
+        let used = site.make(3, 1 << 20, &|| ()).unwrap();
+        let spare = spare_path(&site.dir, 3);
+        fs::rename(&used.path, &spare).unwrap();
+        let failed = |code| Err(io::Error::from_raw_os_error(code));
+        let mut spares = vec![spare.clone()];
+        assert!(site.or_used_up(failed(libc::EIO), 1, &mut spares).is_err());
+        assert!(spare.exists(), "a disk that fails is not a full one");
+        let begun = site.or_used_up(failed(libc::ENOSPC), 1, &mut spares).unwrap();
+        assert_eq!((begun.header.serial, begun.path), (1, segment_path(&site.dir, 1)));
+        assert_ne!(begun.header.salt, used.header.salt, "old records must not fit");
+        assert!(spares.is_empty() && !spare.exists());
+        assert!(is_full(&site.or_used_up(failed(libc::ENOSPC), 1, &mut spares).unwrap_err()));
+    }
+
+    #[test]
+    fn a_segment_that_does_not_fit_leaves_nothing_behind() {
+        let dir = tempfile::tempdir().unwrap();
+        let site = site(&dir);
+        assert!(site.make(1, 1 << 60, &|| ()).is_err());
+        assert_eq!(fs::read_dir(&site.dir).unwrap().count(), 0);
+    }
+}

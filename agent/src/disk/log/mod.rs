@@ -1,0 +1,12 @@
+//! The transaction log: its records and segments, and how they are written and read back.
+
+pub mod report;
+pub mod record;
+pub mod log_file;
+pub mod segment;
+pub mod scan;
+pub mod reader;
+pub mod allocator;
+pub mod busy;
+pub mod writer;
+pub mod tail;

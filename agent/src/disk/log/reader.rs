@@ -1,0 +1,355 @@
+//! Reads txns from the log for learners that catch up, on a worker, while the log is being written.
+//!
+//! Only durable txns are requested. A piece continues at the cursor of the previous one, or its
+//! start is searched for. Segments are not pinned: the records of one that is recycled or removed
+//! meanwhile fail their checksum or do not follow, and the reading ends. Nothing is written here.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use zk_core::{LogPiece, PeerId};
+use zk_wire::Zxid;
+
+use super::record::Kind;
+use super::scan::{SegmentFile, first_zxid, record_at};
+use super::segment::RECORDS_START;
+use crate::disk::directory::layout::{list_segments, segment_path};
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::source::Window;
+use crate::worker::Task;
+
+/// Cursors that are kept; the least recently used one is dropped.
+const CURSORS_MAX: usize = 8;
+/// After this time without a request all cursors are dropped, and their files closed.
+const IDLE: Duration = Duration::from_secs(10);
+
+/// A request for a piece of the log.
+#[derive(Clone, Copy, Debug)]
+pub struct Ask {
+    /// The learner.
+    pub peer: PeerId,
+    /// As in the request.
+    pub after: Zxid,
+    /// It ends with this txn at the latest.
+    pub through: Zxid,
+    /// Bytes of txns after which the piece ends.
+    pub bytes_max: usize,
+    /// Bytes of the newest segment that hold no records yet.
+    pub free_bytes: u64,
+}
+
+/// The result of a request.
+#[derive(Debug)]
+pub struct Answer {
+    /// The learner.
+    pub peer: PeerId,
+    /// As in the request.
+    pub after: Zxid,
+    /// `None` when the log cannot be read there.
+    pub piece: Option<Box<LogPiece>>,
+}
+
+/// The task of the thread.
+pub struct CatchUpReader {
+    dir: PathBuf,
+    /// Where each learner's last piece ended, the least recently used first.
+    cursors: Vec<(PeerId, Cursor)>,
+    idle_at: Option<Instant>,
+}
+
+impl CatchUpReader {
+    /// A reader of the log in this directory.
+    pub fn new(dir: PathBuf) -> CatchUpReader {
+        CatchUpReader { dir, cursors: Vec::new(), idle_at: None }
+    }
+
+    fn read(&mut self, ask: &Ask) -> Result<LogPiece> {
+        let CatchUpReader { dir, cursors, .. } = self;
+        let continues = |(peer, at): &(_, Cursor)| *peer == ask.peer && at.last == Some(ask.after);
+        let (piece, cursor) = match cursors.iter().position(continues) {
+            Some(index) => cursors.remove(index).1.read(dir, ask, 0)?,
+            None => {
+                let cursor = Cursor::find(dir, ask.after)?;
+                let bytes_above = cursor.bytes_above(dir, ask.free_bytes)?;
+                cursor.read(dir, ask, bytes_above)?
+            }
+        };
+        if cursors.len() == CURSORS_MAX {
+            cursors.remove(0);
+        }
+        cursors.push((ask.peer, cursor));
+        Ok(piece)
+    }
+}
+
+impl Task for CatchUpReader {
+    type Order = Ask;
+    type Report = Answer;
+
+    fn on_order(&mut self, ask: Ask) -> Option<Answer> {
+        let read = self.read(&ask).inspect_err(|error| {
+            log::warn!("disk: log_not_read after={} error=\"{error}\"", ask.after);
+        });
+        self.idle_at = Some(Instant::now() + IDLE);
+        Some(Answer { peer: ask.peer, after: ask.after, piece: read.ok().map(Box::new) })
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.idle_at
+    }
+
+    fn on_deadline(&mut self) -> Option<Answer> {
+        self.cursors.clear();
+        self.idle_at = None;
+        None
+    }
+}
+
+/// A position in the log, after a txn.
+struct Cursor {
+    /// The txn before it; none at the beginning of the log.
+    last: Option<Zxid>,
+    segment: SegmentFile,
+    offset: u64,
+}
+
+impl Cursor {
+    fn open(path: &Path) -> Result<Cursor> {
+        let refuse = |detail| DiskError::Replay { path: path.to_owned(), detail };
+        let segment = SegmentFile::open(path)?.map_err(refuse)?;
+        Ok(Cursor { last: None, segment, offset: RECORDS_START })
+    }
+
+    /// The position after the newest txn that is not above `after`.
+    fn find(dir: &Path, after: Zxid) -> Result<Cursor> {
+        let mut found = None;
+        for (_, path) in list_segments(dir)?.into_iter().rev() {
+            let cursor = Cursor::open(&path)?;
+            let first = first_zxid(&cursor.segment.part())?;
+            let begins_below = first.is_some_and(|first| first <= after);
+            if first.is_some() || found.is_none() {
+                found = Some(cursor);
+            }
+            if begins_below {
+                break;
+            }
+        }
+        let Some(mut cursor) = found else {
+            let detail = "there is no segment".to_owned();
+            return Err(DiskError::Replay { path: dir.to_owned(), detail });
+        };
+        let mut window =
+            Window::new(&cursor.segment.source).context("read", &cursor.segment.source.path)?;
+        let (mut offset, mut last) = (cursor.offset, None);
+        while let Some(record) = record_at(&mut window, &cursor.segment.part(), offset)? {
+            if record.zxid > after {
+                // The txn just before the log's first one is not in the log, but its zxid is known.
+                last = last.or((after.next() == Some(record.zxid)).then_some(after));
+                break;
+            }
+            last = Some(record.zxid);
+            offset += record.bytes() as u64;
+        }
+        drop(window);
+        (cursor.offset, cursor.last) = (offset, last);
+        Ok(cursor)
+    }
+
+    /// Reads the next piece; returns it with the position after it.
+    fn read(mut self, dir: &Path, ask: &Ask, bytes_above: u64) -> Result<(LogPiece, Cursor)> {
+        let mut piece = LogPiece::new(self.last, bytes_above);
+        while self.read_segment(ask, &mut piece)? {
+            let Some(next) = self.next_segment(dir)? else { break };
+            // The old segment is complete only once the new one has a record: read it again.
+            if !self.read_segment(ask, &mut piece)? {
+                break;
+            }
+            self = Cursor { last: self.last, ..next };
+        }
+        Ok((piece, self))
+    }
+
+    /// The beginning of the next segment, once that has a record.
+    fn next_segment(&self, dir: &Path) -> Result<Option<Cursor>> {
+        let path = segment_path(dir, self.segment.header.serial + 1);
+        if !path.exists() {
+            return Ok(None);
+        }
+        let cursor = Cursor::open(&path)?;
+        let used = first_zxid(&cursor.segment.part())?.is_some();
+        Ok(Some(cursor).filter(|_| used))
+    }
+
+    /// Takes txns of this segment; true when it has no more of them.
+    fn read_segment(&mut self, ask: &Ask, piece: &mut LogPiece) -> Result<bool> {
+        let mut window =
+            Window::new(&self.segment.source).context("read", &self.segment.source.path)?;
+        let (mut offset, mut last) = (self.offset, self.last);
+        let ended = loop {
+            if piece.bytes() >= ask.bytes_max {
+                break false;
+            }
+            let Some(record) = record_at(&mut window, &self.segment.part(), offset)? else {
+                break true;
+            };
+            if record.zxid > ask.through {
+                break false;
+            }
+            if record.kind == Kind::Txn {
+                let follows = last.is_none_or(|last| {
+                    last.next() == Some(record.zxid) || record.zxid.epoch() > last.epoch()
+                });
+                if !follows {
+                    let detail = format!("txn {} does not follow at {offset}", record.zxid);
+                    return Err(DiskError::Replay {
+                        path: self.segment.source.path.clone(),
+                        detail,
+                    });
+                }
+                piece.push(record.zxid, record.txn);
+                last = Some(record.zxid);
+            }
+            offset += record.bytes() as u64;
+        };
+        drop(window);
+        (self.offset, self.last) = (offset, last);
+        Ok(ended)
+    }
+
+    /// Bytes of records from here to the end of the log.
+    fn bytes_above(&self, dir: &Path, free_bytes: u64) -> Result<u64> {
+        let mut bytes = self.segment.header.size.saturating_sub(self.offset);
+        for (serial, path) in list_segments(dir)? {
+            if serial > self.segment.header.serial {
+                let cursor = Cursor::open(&path)?;
+                // The next segment is there before it is needed.
+                let used = first_zxid(&cursor.segment.part())?.is_some();
+                bytes += if used { cursor.segment.header.size } else { 0 };
+            }
+        }
+        Ok(bytes.saturating_sub(free_bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tempfile::TempDir;
+
+    use super::*;
+    use crate::disk::testing::{Log, no_wake, recover_all, txn};
+    use crate::testing::PATIENCE;
+    use crate::worker::Worker;
+
+    const TXN_BYTES: usize = 1000;
+
+    struct Reading(Worker<CatchUpReader>);
+
+    impl Reading {
+        fn start(test: &TempDir) -> Reading {
+            let reader = CatchUpReader::new(test.path().join("zk-agent"));
+            Reading(Worker::start("reader", reader, &no_wake()).unwrap())
+        }
+
+        fn ask(&self, after: i64, through: i64) -> Option<Box<LogPiece>> {
+            let (after, through) = (Zxid(after), Zxid(through));
+            let ask = Ask { peer: PeerId(1), after, through, bytes_max: 50_000, free_bytes: 0 };
+            self.0.order(ask);
+            self.0.wait_for_report().piece
+        }
+    }
+
+    fn zxids(piece: &LogPiece) -> Vec<i64> {
+        piece.txns().map(|(zxid, _)| zxid.0).collect()
+    }
+
+    /// Goal: the log is read in pieces, over several segments, while it grows.
+    #[test]
+    fn pieces_follow_each_other_while_the_log_is_written() {
+        let test = tempfile::tempdir().unwrap();
+        let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+        let mut log = Log::start(recovery);
+        log.write(1..=4000, TXN_BYTES);
+        assert!(list_segments(&test.path().join("zk-agent")).unwrap().len() >= 3);
+        let reading = Reading::start(&test);
+        let (mut last, mut end, mut pieces) = (17, 4000, 0);
+        while last < 4500 {
+            let piece = reading.ask(last, end).expect("it can be read");
+            assert_eq!(piece.before, Some(Zxid(last)));
+            assert!(piece.bytes() <= 51_000);
+            for (zxid, bytes) in piece.txns() {
+                last += 1;
+                assert_eq!((zxid.0, bytes), (last, &txn(last, TXN_BYTES)[..]));
+            }
+            pieces += 1;
+            if last == 4000 {
+                assert_eq!(zxids(&reading.ask(last, end).unwrap()), [0i64; 0]);
+                log.write(4001..=4500, TXN_BYTES);
+                end = 4500;
+            }
+        }
+        assert!(pieces >= 80, "{pieces}");
+        // `bytes_above` is computed when a position is searched; the last segment counts as full.
+        let above = |after| reading.ask(after, 4500).unwrap().bytes_above;
+        let (all, half) = (above(1), above(2250));
+        assert!((4_500_000..9_500_000).contains(&all) && all - half >= 2_200_000, "{all} {half}");
+        // A learner that continues at another position.
+        assert_eq!(zxids(&reading.ask(9, 11).unwrap()), [10, 11]);
+        assert_eq!(reading.ask(0, 11).unwrap().before, Some(Zxid(0)), "the first txn follows it");
+        assert_eq!(zxids(&reading.ask(11, 12).unwrap()), [12]);
+    }
+
+    /// Goal: the answer shows when the log lacks the learner's txn, or begins after it.
+    #[test]
+    fn what_stands_before_a_piece_is_told() {
+        let test = tempfile::tempdir().unwrap();
+        let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+        let mut log = Log::start(recovery);
+        let second = Zxid::new(1, 1).0;
+        log.write(5..=9, TXN_BYTES);
+        log.write(second..=second + 1, TXN_BYTES);
+        let reading = Reading::start(&test);
+        let of = |after| {
+            let piece = reading.ask(after, second + 1).unwrap();
+            (piece.before.map(|zxid| zxid.0), piece.txns().next().map(|(zxid, _)| zxid.0))
+        };
+        assert_eq!(of(3), (None, Some(5)));
+        assert_eq!(of(4), (Some(4), Some(5)));
+        assert_eq!(of(30), (Some(9), Some(second)));
+        assert_eq!(of(second + 1), (Some(second + 1), None));
+    }
+
+    /// Goal: segments that are purged while they are read end the reading, and give no wrong txn.
+    #[test]
+    fn a_log_that_is_let_go_cannot_be_read_on() {
+        let test = tempfile::tempdir().unwrap();
+        let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+        let mut log = Log::start(recovery);
+        log.write(1..=6000, TXN_BYTES);
+        let reading = Reading::start(&test);
+        assert_eq!(zxids(&reading.ask(1, 6000).unwrap())[0], 2);
+        log.writer.purge(Zxid(5500));
+        let dir = test.path().join("zk-agent");
+        let deadline = std::time::Instant::now() + PATIENCE;
+        while list_segments(&dir).unwrap()[0].0 == 1 {
+            assert!(std::time::Instant::now() < deadline, "the log is not let go");
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        log.write(6001..=9000, TXN_BYTES);
+        let mut last = 51;
+        // What is still open may be read to its end.
+        let ended = loop {
+            match reading.ask(last, 9000) {
+                Some(piece) if piece.before == Some(Zxid(last)) && piece.bytes() > 0 => {
+                    for (zxid, bytes) in piece.txns() {
+                        last += 1;
+                        assert_eq!((zxid.0, bytes), (last, &txn(last, TXN_BYTES)[..]));
+                    }
+                }
+                _ => break last,
+            }
+        };
+        assert!(ended < 9000, "nothing was let go");
+        let piece = reading.ask(2, 9000).unwrap();
+        assert_eq!(piece.before, None, "the log begins later now");
+    }
+}

@@ -1,0 +1,67 @@
+//! Keeps the txns that a leader's order removes from the log, for an operator to look at.
+//!
+//! A tail is the file `tail-<first zxid>` beside the log, in the format of a segment, so that
+//! `zk-agent log` reads it. The server never does.
+
+use zk_wire::Zxid;
+
+use super::record::{self, Kind};
+use super::scan::{Part, SegmentFile, first_zxid, part_above, scan_log};
+use super::segment::{HEADER_BYTES, Header, RECORDS_START};
+use crate::disk::directory::identity::replace;
+use crate::disk::directory::layout::{DataDir, list_segments};
+use crate::disk::error::Result;
+use crate::disk::files::{exists, names, remove, temporary_path};
+
+const PREFIX: &str = "tail-";
+/// A tail ends with the txn that reaches this size. The oldest were the likeliest to be acknowledged.
+const TAIL_BYTES_MAX: usize = 16 << 20;
+/// Tails that are kept; those with the lowest zxids are removed.
+const TAILS_MAX: usize = 8;
+/// The file is never recycled, so any salt will do.
+const SALT: u64 = 1;
+
+/// Saves the txns above `after`, if the closed log has any. A failure is only logged: a member on a
+/// full disk must still be able to follow.
+pub fn save(dir: &DataDir, after: Zxid) {
+    if let Err(error) = try_save(dir, after) {
+        log::warn!("disk: tail_not_saved after={after} error={:?}", error.cause());
+    }
+}
+
+fn try_save(dir: &DataDir, after: Zxid) -> Result<()> {
+    let mut files = Vec::new();
+    for (_, path) in list_segments(dir.logs())? {
+        files.extend(SegmentFile::open(&path)?);
+    }
+    let parts: Vec<Part<'_>> = files.iter().map(SegmentFile::part).collect();
+    let firsts = parts.iter().map(first_zxid).collect::<Result<Vec<_>>>()?;
+    let (mut bytes, mut first, mut txns, mut left_out) =
+        (vec![0; RECORDS_START as usize], None, 0, 0);
+    let scanned = scan_log(&parts[part_above(&firsts, after)..], None, &mut |_, _, zxid, txn| {
+        let at = bytes.len();
+        if at >= TAIL_BYTES_MAX {
+            left_out += 1;
+        } else if zxid > after {
+            first.get_or_insert(zxid);
+            txns += 1;
+            record::draft(&mut bytes, Kind::Txn, zxid, txn);
+            record::seal(&mut bytes[at..], SALT, at as u64, after);
+        }
+        Ok(())
+    });
+    let Some(first) = first else { return scanned.map(drop) };
+    let path = dir.logs().join(format!("{PREFIX}{:016x}", first.0));
+    // A cut that is repeated may have wiped a part of what its first attempt saved.
+    if exists(&path)? {
+        return Ok(());
+    }
+    let older = names(dir.logs())?.into_iter().filter(|name| name.starts_with(PREFIX));
+    older.rev().skip(TAILS_MAX - 1).try_for_each(|name| remove(&dir.logs().join(name)))?;
+    let header =
+        Header { serial: 0, salt: SALT, size: bytes.len() as u64, cluster: dir.identity().cluster };
+    bytes[..HEADER_BYTES].copy_from_slice(&header.encode());
+    replace(&path, &bytes).or_else(|error| remove(&temporary_path(&path)).and(Err(error)))?;
+    log::info!("disk: tail_saved file={} txns={txns} left_out={left_out}", path.display());
+    scanned.map(drop)
+}

@@ -1,0 +1,89 @@
+//! Connects recovery to the core's loader. Every snapshot and log is loaded through it, at a start
+//! and in the tools.
+
+use zk_core::{Config, Loader};
+use zk_wire::{StatPersisted, Zxid};
+
+use crate::disk::replay::Replay;
+use crate::sys::clock;
+
+/// The core's loader as a [`Replay`].
+pub struct Loading<'a> {
+    /// Builds the state.
+    pub loader: Loader,
+    /// Called with the size of each piece, znode and txn.
+    pub progress: Option<Box<dyn FnMut(usize) + 'a>>,
+    /// Bytes of the txns that were replayed.
+    pub replayed_bytes: u64,
+    /// When the snapshot was complete, `Now::mono_ms`.
+    pub snapshot_end_ms: Option<i64>,
+    /// Gets the bytes of the newest txn, if set.
+    pub newest_txn: Option<Vec<u8>>,
+}
+
+impl<'a> Loading<'a> {
+    /// Feeds an empty loader.
+    pub fn new(config: &Config, progress: Option<Box<dyn FnMut(usize) + 'a>>) -> Loading<'a> {
+        Loading {
+            loader: Loader::new(config),
+            progress,
+            replayed_bytes: 0,
+            snapshot_end_ms: None,
+            newest_txn: None,
+        }
+    }
+
+    fn add(&mut self, bytes: usize) {
+        if let Some(progress) = &mut self.progress {
+            progress(bytes);
+        }
+    }
+}
+
+impl Replay for Loading<'_> {
+    fn piece(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.add(bytes.len());
+        self.loader.piece(bytes)
+    }
+
+    fn session(&mut self, id: i64, timeout_ms: i32) {
+        self.loader.session(id, timeout_ms);
+    }
+
+    fn acl(&mut self, id: i64, list: &[u8]) -> Result<(), String> {
+        self.loader.acl(id, list)
+    }
+
+    fn znode(
+        &mut self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl_id: i64,
+        stat: &StatPersisted,
+    ) -> Result<(), String> {
+        self.add(path.len() + data.map_or(0, <[u8]>::len));
+        self.loader.znode(path, data, acl_id, stat)
+    }
+
+    fn compare_digests_from(&mut self, zxid: Zxid) {
+        self.loader.compare_from(zxid);
+    }
+
+    fn snapshot_end(&mut self, zxid: Zxid) -> Result<(), String> {
+        self.snapshot_end_ms = Some(clock::now().mono_ms);
+        self.loader.snapshot_end(zxid)
+    }
+
+    fn reset(&mut self) {
+        self.loader.reset();
+    }
+
+    fn txn(&mut self, zxid: Zxid, bytes: &[u8]) -> Result<(), String> {
+        self.add(bytes.len());
+        self.replayed_bytes += bytes.len() as u64;
+        if let Some(newest) = &mut self.newest_txn {
+            bytes.clone_into(newest);
+        }
+        self.loader.txn(zxid, bytes)
+    }
+}

@@ -1,0 +1,7 @@
+//! From files to a state: at the start, after the log was cut, and in a restore.
+
+pub mod rewrite;
+pub mod loading;
+pub mod recover;
+pub mod load;
+pub mod restore;

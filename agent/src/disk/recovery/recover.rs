@@ -1,0 +1,512 @@
+//! From files to a state: the newest good snapshot, then the log above it.
+//!
+//! On the first start in a directory of Apache's server, its files are read instead. Nothing is
+//! served before all data that was read is known to be on disk: after a crash of the process, the
+//! page cache may hold data that was never synced.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use zk_core::Epochs;
+use zk_wire::Zxid;
+
+use super::rewrite::{Rewrite, received_path};
+use crate::disk::apache::import::import;
+use crate::disk::apache::names::ApacheFiles;
+use crate::disk::directory::extent::Extent;
+use crate::disk::directory::folders::Folders;
+use crate::disk::directory::identity::{Identity, check_epoch, load_epochs, save_epochs};
+use crate::disk::directory::layout::{
+    DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
+};
+use crate::disk::directory::whole::{check_end, stored_zxid};
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::files::{exists, remove};
+use crate::disk::log::allocator::SegmentDir;
+use crate::disk::log::scan::{
+    End, Outcome, Part, first_watermark, first_zxid, part_above, record_at, scan_through,
+};
+use crate::disk::log::segment::{Header, RECORDS_START, SegmentInfo, UNKNOWN_FORMAT};
+use crate::disk::log::tail;
+use crate::disk::log::writer::LogPosition;
+use crate::disk::replay::Replay;
+use crate::disk::snapshots::ahead::each_piece;
+use crate::disk::snapshots::snapshot::{SnapshotError, SnapshotReader};
+use crate::disk::source::{MappedFile, Window};
+use crate::sys::file::{is_full, sync_dir};
+
+/// What recovery found.
+#[derive(Debug)]
+pub struct Recovery {
+    /// The newest txn: all of them up to this one are in the state, and durable.
+    pub last: Zxid,
+    /// The epochs, as saved or as the txns prove.
+    pub epochs: Epochs,
+    /// Where the log goes on.
+    pub log: LogPosition,
+    /// The snapshot that was loaded, if there was one.
+    pub snapshot: Option<Zxid>,
+    /// Txns replayed from the log.
+    pub txns: u64,
+    /// A snapshot should be taken soon: there is none of ours for this state.
+    pub wants_snapshot: bool,
+    /// Lines for the operator's log.
+    pub notes: Vec<String>,
+}
+
+/// Reads back everything the directory holds and leaves it ready for new txns.
+///
+/// # Errors
+/// See [`DiskError`]; files that are refused stay as they are.
+pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
+    let mut notes = Vec::new();
+    let rewrite = Rewrite::load(dir)?;
+    let stored = load_epochs(&dir.epochs_path())?;
+    if let Some(rewrite) = rewrite {
+        rewrite.perform(dir)?;
+    }
+    let cut = rewrite.and_then(Rewrite::cut);
+    let (folders, identity) = (dir.folders(), dir.identity());
+    let (segments, unfinished) = open_segments(folders, identity, true)?;
+    let (loaded, FirstBase { base, wants_snapshot, epochs }) =
+        load_base(folders, identity, &segments, cut, replay, &mut notes)?;
+    if !wants_snapshot {
+        warn_of_newer(dir, &mut notes);
+    }
+    let outcome = replay_log(&segments, base, cut, replay)?;
+    let last = outcome.last.unwrap_or(base).max(base);
+    let is_torn = outcome.is_broken || unfinished.is_some();
+    let has_skipped = list_snapshots(dir.data())?.pop().map(|(zxid, _)| zxid) > loaded;
+    check_end(folders, last, stored_zxid(folders)?, is_torn || has_skipped)?;
+    if let Some(cut) = cut {
+        if last > cut {
+            return Err(DiskError::History {
+                detail: format!("the log cannot be cut to {cut}: the oldest state is {last}"),
+                remedy: "move the data directory away; the server gets its state from the others"
+                    .into(),
+            });
+        }
+        notes.push(format!("the log is cut to {cut} as the leader ordered, it ends at {last}"));
+    }
+    let epochs = proven_epochs(dir, last, stored.unwrap_or(epochs), &mut notes)?;
+    // Everything is checked; only now do files change.
+    Rewrite::forget_received(dir)?;
+    unfinished.as_deref().map_or(Ok(()), remove)?;
+    if wants_snapshot && dir.identity().imported_zxid.is_none() {
+        dir.save_imported(base)?;
+    }
+    if cut.is_some() {
+        tail::save(dir, last);
+        Extent::renew(dir.folders(), last, !segments.is_empty())?;
+    }
+    let log = settle(dir, segments, &outcome, base, cut, &mut notes)?;
+    if Some(epochs) != stored && epochs != Epochs::default() {
+        save_epochs(&dir.epochs_path(), epochs)?;
+    }
+    if let Some(rewrite) = rewrite {
+        rewrite.finish(dir)?;
+    }
+    Ok(Recovery { last, epochs, log, snapshot: loaded, txns: outcome.txns, wants_snapshot, notes })
+}
+
+/// Reads what a start would load, without a lock and without a change. Stops at `through`, or at a newer
+/// snapshot. Returns the newest txn and the epochs. Whether files are missing is left to the caller.
+///
+/// # Errors
+/// As [`recover`]; beside a running server also by chance.
+pub fn read(
+    dir: &Folders,
+    through: Option<Zxid>,
+    replay: &mut dyn Replay,
+) -> Result<(Zxid, Epochs)> {
+    let identity = &Identity::load(&dir.data.join("identity"))?.unwrap_or_default();
+    let stored = load_epochs(&dir.data.join("epochs"))?;
+    let rewrite = Rewrite::load_in(&dir.data)?;
+    if let Some(Rewrite::Replace(zxid) | Rewrite::Repair(zxid, _)) = rewrite {
+        let received = received_path(&dir.data);
+        let path = if exists(&received)? { received } else { snapshot_path(&dir.data, zxid) };
+        let loaded = load_one(&path, zxid, identity.cluster, replay);
+        loaded.map_err(|error| DiskError::Replay { path, detail: error.to_string() })?;
+        return Ok((zxid, stored.unwrap_or_default()));
+    }
+    let cut = rewrite.and_then(Rewrite::cut);
+    let (segments, _) = open_segments(dir, identity, false)?;
+    let (_, FirstBase { base, epochs, .. }) =
+        load_base(dir, identity, &segments, cut, replay, &mut Vec::new())?;
+    let end = cut.or(through).map(|end| end.max(base));
+    let last = replay_log(&segments, base, end, replay)?.last.unwrap_or(base).max(base);
+    Ok((last, stored.unwrap_or(epochs)))
+}
+
+/// Loads the state that the log continues. Also returns its zxid if it is a snapshot of ours.
+fn load_base(
+    dir: &Folders,
+    identity: &Identity,
+    segments: &[Opened],
+    cut: Option<Zxid>,
+    replay: &mut dyn Replay,
+    notes: &mut Vec<String>,
+) -> Result<(Option<Zxid>, FirstBase)> {
+    let mut unread = None;
+    let loaded = load_newest(&dir.data, identity.cluster, cut, replay, notes, &mut unread)?;
+    let base = match loaded {
+        Some(base) => FirstBase { base, wants_snapshot: false, epochs: Epochs::default() },
+        // A read error does not mean that the state is lost: another start may succeed.
+        None => first_base(dir, identity, segments, replay, notes)
+            .map_err(|refused| unread.unwrap_or(refused))?,
+    };
+    Ok((loaded, base))
+}
+
+/// A segment that was opened and whose header is good.
+struct Opened {
+    source: MappedFile,
+    header: Header,
+    first: Option<Zxid>,
+}
+
+impl Opened {
+    fn part(&self) -> Part<'_> {
+        Part { path: &self.source.path, header: self.header, source: &self.source }
+    }
+}
+
+/// Also returns the newest file if it is empty.
+fn open_segments(
+    dir: &Folders,
+    identity: &Identity,
+    writes: bool,
+) -> Result<(Vec<Opened>, Option<PathBuf>)> {
+    let mut unfinished = None;
+    let mut listed = list_segments(&dir.logs)?;
+    if let Some((_, path)) = listed.last() {
+        // An empty file holds no record.
+        if std::fs::metadata(path).context("read", path)?.len() == 0 {
+            unfinished = listed.pop().map(|(_, path)| path);
+        }
+    }
+    let mut opened: Vec<Opened> = Vec::new();
+    for (serial, path) in listed {
+        if let Some(before) = opened.last().filter(|before| before.header.serial + 1 != serial) {
+            return Err(DiskError::Damaged {
+                detail: format!(
+                    "{} is followed by {}: the log segments between are missing",
+                    before.source.path.display(),
+                    path.display()
+                ),
+                remedy: "restore them from a copy".into(),
+            });
+        }
+        let file = File::options().read(true).write(writes).open(&path).context("open", &path)?;
+        let refuse = |detail: String| DiskError::Corrupt {
+            path: path.clone(),
+            offset: 0,
+            last_good: opened.last().and_then(|before| before.first).unwrap_or(Zxid::ZERO),
+            detail,
+        };
+        let source = MappedFile::new(file, &path);
+        let header = match Header::read(&source).context("read", &path)? {
+            Err(detail) if detail.ends_with(UNKNOWN_FORMAT) => {
+                let detail = format!("{detail}; start the version that wrote it");
+                return Err(DiskError::Identity { path, detail });
+            }
+            other => other.map_err(refuse)?,
+        };
+        if header.serial != serial || header.cluster != identity.cluster {
+            let detail = "this segment belongs elsewhere: its header has another serial number \
+                          or cluster id than its place";
+            return Err(DiskError::Identity { path, detail: detail.into() });
+        }
+        // Only data on disk counts, so the file is synced before it is read. (After a failed write,
+        // `LogFile` has dropped the cached pages.)
+        if writes {
+            source.file.sync_data().context("sync", &path)?;
+        }
+        opened.push(Opened { source, header, first: None });
+    }
+    for segment in &mut opened {
+        segment.first = first_zxid(&segment.part())?;
+    }
+    if writes {
+        sync_dir(&dir.logs).context("sync", &dir.logs)?;
+    }
+    Ok((opened, unfinished))
+}
+
+/// Loads the newest good snapshot in `data`, if there is one, and notes the bad ones. Snapshots
+/// above `through` are ignored. `unread` is set when the operating system could not read one.
+///
+/// # Errors
+/// When the directory cannot be read.
+fn load_newest(
+    data: &Path,
+    cluster: u128,
+    through: Option<Zxid>,
+    replay: &mut dyn Replay,
+    notes: &mut Vec<String>,
+    unread: &mut Option<DiskError>,
+) -> Result<Option<Zxid>> {
+    let mut snapshots = list_snapshots(data)?;
+    snapshots.retain(|(zxid, _)| through.is_none_or(|through| *zxid <= through));
+    let mut damaged = None;
+    for (zxid, path) in snapshots.iter().rev() {
+        match load_one(path, *zxid, cluster, replay) {
+            Ok(()) => return Ok(Some(*zxid)),
+            Err(detail) => {
+                notes.push(format!("snapshot {} is skipped: {detail}", path.display()));
+                if let SnapshotError::Io(error) = detail {
+                    *unread = Some(DiskError::Io { what: "read", path: path.clone(), error });
+                }
+                damaged.get_or_insert(path);
+                replay.reset();
+            }
+        }
+    }
+    if let Some(path) = damaged {
+        notes.push(format!(
+            "none of {} snapshots can be read, the newest being {}",
+            snapshots.len(),
+            path.display()
+        ));
+    }
+    Ok(None)
+}
+
+fn load_one(
+    path: &Path,
+    zxid: Zxid,
+    cluster: u128,
+    replay: &mut dyn Replay,
+) -> std::result::Result<(), SnapshotError> {
+    let reader = SnapshotReader::new(MappedFile::open(path)?)?;
+    if reader.zxid() != zxid || reader.cluster() != cluster {
+        let detail = "its header has another zxid or cluster id than its place";
+        return Err(SnapshotError::Refused(detail.to_owned()));
+    }
+    each_piece(reader, |piece| replay.piece(piece))?;
+    replay.snapshot_end(zxid).map_err(SnapshotError::Refused)
+}
+
+/// The state the log begins at when there is no snapshot of ours.
+struct FirstBase {
+    base: Zxid,
+    wants_snapshot: bool,
+    /// The epochs from Apache's files.
+    epochs: Epochs,
+}
+
+/// Empty, or what Apache's server left, if the log begins there.
+fn first_base(
+    dir: &Folders,
+    identity: &Identity,
+    segments: &[Opened],
+    replay: &mut dyn Replay,
+    notes: &mut Vec<String>,
+) -> Result<FirstBase> {
+    let first = segments.iter().find(|segment| segment.first.is_some());
+    let has_snapshots = !list_snapshots(&dir.data)?.is_empty();
+    let ours = first.is_some() || has_snapshots || identity.ended_import.is_some();
+    let imported = identity.imported_zxid;
+    let mut found =
+        FirstBase { base: Zxid::ZERO, wants_snapshot: false, epochs: Epochs::default() };
+    if imported.is_some() || !ours {
+        let read = import(&dir.apache_data, &dir.apache_logs, replay)?;
+        if let Some(read) = read {
+            notes.push(format!(
+                "read the files of an Apache server in {} snapshot={} txns={} last={}; they stay \
+                 as they are",
+                dir.apache_data.display(),
+                read.snapshot.unwrap_or(Zxid::ZERO),
+                read.txns,
+                read.last
+            ));
+            notes.extend(read.notes);
+            found = FirstBase { base: read.last, wants_snapshot: true, epochs: read.epochs };
+        }
+        match imported {
+            None => {}
+            Some(zxid) if zxid == found.base => {}
+            Some(zxid) => {
+                return Err(DiskError::History {
+                    detail: format!(
+                        "the first start read {} up to {zxid}, now it ends at {}, and there is no \
+                         snapshot of our own yet",
+                        dir.apache_data.display(),
+                        found.base
+                    ),
+                    remedy: format!(
+                        "restore version-2 as it was, or move {} away to read it again and lose \
+                         what was written since",
+                        dir.data.display()
+                    ),
+                });
+            }
+        }
+    }
+    // The watermark of a log's first record is the state that the log began with.
+    let began = first.map(|segment| first_watermark(&segment.part())).transpose()?.flatten();
+    if ours && began != Some(found.base) {
+        let detail = format!(
+            "{} holds no snapshot that can be read, and the log does not begin at the first txn",
+            dir.data.display()
+        );
+        let remedy = "restore a snapshot from a copy".into();
+        return Err(match has_snapshots {
+            true => DiskError::Damaged { detail, remedy },
+            false => DiskError::History { detail, remedy },
+        });
+    }
+    Ok(found)
+}
+
+/// Warns when Apache's files are newer than the state that was imported from them.
+fn warn_of_newer(dir: &DataDir, notes: &mut Vec<String>) {
+    let newest = [dir.apache_data(), dir.apache_logs()]
+        .into_iter()
+        .filter_map(|path| ApacheFiles::list(path).ok()?.newest_name())
+        .max();
+    if newest > dir.identity().imported_zxid.or(dir.identity().ended_import) {
+        notes.push(format!(
+            "{} holds files of an Apache server that are not part of this state and are not read; \
+             to start from them, move {} away",
+            dir.apache_data().display(),
+            dir.data().display()
+        ));
+    }
+}
+
+/// Replays the txns above `base` and finds the end of the log.
+fn replay_log(
+    segments: &[Opened],
+    base: Zxid,
+    cut: Option<Zxid>,
+    replay: &mut dyn Replay,
+) -> Result<Outcome> {
+    let firsts: Vec<Option<Zxid>> = segments.iter().map(|segment| segment.first).collect();
+    let from = part_above(&firsts, base);
+    let parts: Vec<Part<'_>> = segments[from..].iter().map(Opened::part).collect();
+    let mut visit = |_: &Path, _: u64, zxid: Zxid, bytes: &[u8]| replay.txn(zxid, bytes);
+    let mut outcome = scan_through(&parts, Some(base), cut, &mut visit)?;
+    // Without a record the log begins where the scan did.
+    let fresh = End { index: 0, offset: RECORDS_START, dirty: false, dropped: 0 };
+    outcome.end.get_or_insert(fresh).index += from;
+    Ok(outcome)
+}
+
+/// Wipes the bytes after the end, retires unused segments, and returns where the log continues.
+fn settle(
+    dir: &DataDir,
+    mut segments: Vec<Opened>,
+    outcome: &Outcome,
+    base: Zxid,
+    cut: Option<Zxid>,
+    notes: &mut Vec<String>,
+) -> Result<LogPosition> {
+    let (dir_path, cluster) = (dir.logs().to_owned(), dir.identity().cluster);
+    let site = SegmentDir { dir: dir_path, cluster, force_sync: true };
+    let end = outcome.end.expect("replay_log gives one to every log");
+    let last = outcome.last.unwrap_or(base).max(base);
+    // The newest is retired first, and all before the wipe: after a crash at any point the next
+    // start finds a log without holes and with the same end.
+    let later = segments.split_off(segments.len().min(end.index + 1));
+    for Opened { source: MappedFile { path, .. }, header, .. } in later.iter().rev() {
+        let spare = spare_path(dir.logs(), header.serial);
+        match std::fs::rename(path, &spare) {
+            // On btrfs a rename needs free space. A file without records may stay: the next segment
+            // replaces it.
+            Err(error) if is_full(&error) && end.dropped == 0 => break,
+            other => other.context("rename", path)?,
+        }
+    }
+    sync_dir(dir.logs()).context("sync", dir.logs())?;
+    let mut current = None;
+    let mut kept = Vec::new();
+    for (index, segment) in segments.into_iter().enumerate() {
+        if index == end.index && end.dirty {
+            wipe_after(&segment, end.offset)?;
+        }
+        let Opened { source: MappedFile { path, .. }, header, first, .. } = segment;
+        if index == end.index {
+            if end.dirty {
+                let what = match cut {
+                    None => "an unfinished batch after it, never acknowledged, was wiped",
+                    Some(_) => "what followed it was wiped",
+                };
+                notes.push(format!(
+                    "{} ends at offset {} with txn {last}; {what} records={}",
+                    path.display(),
+                    end.offset,
+                    end.dropped
+                ));
+            }
+            // After a log that ends below the snapshot a new segment must begin.
+            if outcome.last.is_none_or(|logged| logged >= base) {
+                current = Some((path.clone(), header, end.offset));
+            } else {
+                notes.push(format!(
+                    "{} ends below the snapshot at {base}; the log goes on in a new segment",
+                    path.display()
+                ));
+            }
+        }
+        kept.push(SegmentInfo { serial: header.serial, first, size: header.size, path });
+    }
+    let spares = list_spares(dir.logs())?;
+    Ok(LogPosition {
+        folders: Some(dir.folders().clone()),
+        site,
+        last,
+        current,
+        segments: kept,
+        spares,
+    })
+}
+
+/// Wipes the end of a segment. A good record at `offset` is wiped last: while it exists, a start
+/// knows that the log is being cut here and is not damaged.
+fn wipe_after(segment: &Opened, offset: u64) -> Result<()> {
+    let Opened { source: source @ MappedFile { path, file, .. }, header, .. } = segment;
+    let mut window = Window::new(source).context("read", path)?;
+    let record = record_at(&mut window, &segment.part(), offset)?;
+    let behind = offset + record.map_or(0, |record| record.bytes() as u64);
+    wipe(file, behind, header.size).context("wipe the end of", path)?;
+    wipe(file, offset, behind).context("wipe the end of", path)
+}
+
+/// Overwrites everything from an offset on with zeros, durably.
+pub(crate) fn wipe(file: &File, from: u64, size: u64) -> std::io::Result<()> {
+    let zeros = vec![0u8; 1 << 20];
+    let mut at = from;
+    while at < size {
+        let bytes = (size - at).min(zeros.len() as u64);
+        file.write_all_at(&zeros[..bytes as usize], at)?;
+        at += bytes;
+    }
+    file.sync_data()
+}
+
+/// The saved epochs, raised to what the order of writes proves: a txn of an epoch is only logged
+/// after that epoch was accepted and followed.
+fn proven_epochs(
+    dir: &DataDir,
+    last: Zxid,
+    saved: Epochs,
+    notes: &mut Vec<String>,
+) -> Result<Epochs> {
+    // An empty member that was stopped while it caught up must not vote as if it had all data.
+    let was_catching_up = saved.current == 0 && saved.accepted >= last.epoch();
+    let current = if was_catching_up { 0 } else { saved.current.max(last.epoch()) };
+    let epochs = Epochs { accepted: saved.accepted.max(current), current };
+    check_epoch(epochs.accepted).map_err(|detail| DiskError::History {
+        detail: format!("the newest txn is {last}: {detail}"),
+        remedy: format!("restore {} from a copy", dir.data().display()),
+    })?;
+    if saved != Epochs::default() && saved != epochs {
+        notes.push(format!(
+            "epochs raised from accepted={} current={} to accepted={} current={} by the log",
+            saved.accepted, saved.current, epochs.accepted, epochs.current
+        ));
+    }
+    Ok(epochs)
+}

@@ -1,0 +1,81 @@
+//! Prepares a restore beside the running server: loads a snapshot of Apache's format, and writes it in ours.
+//!
+//! Nothing here changes the server's history. [`Disk::restore`](crate::disk::Disk::restore) does that.
+
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use zk_core::{Config, Recovered};
+use zk_wire::Zxid;
+
+use super::loading::Loading;
+use super::rewrite::received_path;
+use crate::disk::apache::snapshot::read_stream;
+use crate::disk::snapshots::snapshot::SnapshotFile;
+
+/// Bytes of a piece of the snapshot.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// Loads a snapshot.
+///
+/// # Errors
+/// One line about what is wrong with it.
+pub fn load(snapshot: impl Read, config: &Config) -> Result<Recovered, String> {
+    let seed = crate::sys::file::random_u64().map_err(|error| error.to_string())?;
+    let mut loading = Loading::new(&Config { seed, ..config.clone() }, None);
+    let summary = read_stream(snapshot, &mut loading)?;
+    if let Some(path) = loading.loader.without_acl().first() {
+        return Err(format!("it lacks the ACL of {path:?}"));
+    }
+    loading.loader.snapshot_end(Zxid::ZERO)?;
+    let mut state = loading.loader.finish();
+    // Snapshots before 3.9, and those of `zk-agent backup`, have their zxid only in their name.
+    let mut last =
+        summary.last_zxid.max(summary.digest.map(|(zxid, _)| zxid)).unwrap_or(Zxid::ZERO);
+    for node in state.tree.in_slots(0, u32::MAX).0.map(|number| state.tree.node(number)) {
+        last = last.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
+    }
+    if last < Zxid::ZERO || last.0 > i64::MAX / 2 {
+        return Err(format!("its zxid {last} is impossible"));
+    }
+    state.tree.applied(last);
+    Ok(state)
+}
+
+/// Writes a state into the file `received` of the data directory, durably.
+///
+/// # Errors
+/// An error of the operating system; the file is removed then.
+pub fn write_received(state: &mut Recovered, dir: &Path, cluster: u128) -> io::Result<()> {
+    write_snapshot(state, received_path(dir), cluster)
+}
+
+/// As [`write_received`], into any file.
+pub(crate) fn write_snapshot(
+    state: &mut Recovered,
+    path: PathBuf,
+    cluster: u128,
+) -> io::Result<()> {
+    let mut file = SnapshotFile::create_as(path, state.tree.last_zxid(), cluster)?;
+    let (mut written, mut piece, mut is_last) = (Ok(()), Vec::new(), false);
+    let mut put = |bytes: &[u8]| {
+        if written.is_ok() {
+            written = file.piece(bytes);
+        }
+    };
+    state.tree.snapshot_begin(state.sessions.iter().map(|(id, ms)| (*id, *ms)), &mut put);
+    while !is_last {
+        is_last = state.tree.snapshot_slice(PIECE_BYTES, &mut piece);
+        put(&piece);
+        piece.clear();
+    }
+    state.tree.snapshot_end(&mut piece);
+    put(&piece);
+    match written {
+        Ok(()) => file.finish(),
+        Err(error) => {
+            file.discard();
+            Err(error)
+        }
+    }
+}

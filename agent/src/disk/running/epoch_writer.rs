@@ -1,0 +1,129 @@
+//! Saves the epochs on a helper thread. That takes four syncs, and clients may be connected when a
+//! leader begins the next epoch without an election.
+//!
+//! A full disk is no failure: the write is tried again every second. Until it succeeds nothing is
+//! reported, so this server acknowledges no epoch that is not on its disk.
+
+use std::path::PathBuf;
+use std::time::Instant;
+
+use zk_core::Epochs;
+
+use crate::disk::directory::identity::save_epochs;
+use crate::disk::error::{DiskError, Result};
+use crate::disk::log::allocator::RETRY;
+use crate::worker::{Pool, Wake};
+
+/// The loop's handle of the thread.
+pub struct EpochWriter {
+    path: PathBuf,
+    pool: Pool<(Epochs, Result<()>)>,
+    /// The result of a write on the loop, when no thread could be started.
+    inline: Option<(Epochs, Result<()>)>,
+    wake: Wake,
+    /// Epochs that wait for free space, and when to try again.
+    waiting: Option<(Epochs, Instant)>,
+    /// The full disk has been logged.
+    logged: bool,
+}
+
+impl EpochWriter {
+    /// Writes this file. `wake` runs when there is a report.
+    pub fn new(path: PathBuf, wake: Wake) -> EpochWriter {
+        let pool = Pool::new("zk-epochs", 1, &wake);
+        EpochWriter { path, pool, inline: None, wake, waiting: None, logged: false }
+    }
+
+    /// Starts to replace the epochs durably; one call at a time.
+    pub fn save(&mut self, epochs: Epochs) {
+        let path = self.path.clone();
+        let save = move || (epochs, save_epochs(&path, epochs));
+        if self.pool.run(save.clone()).is_err() {
+            self.inline = Some(save());
+            (self.wake)();
+        }
+    }
+
+    /// Returns the epochs once they are on disk, or the error. Call it at least once a second: it
+    /// also starts the next attempt on a full disk.
+    pub fn next_report(&mut self) -> Option<Result<Epochs>> {
+        if let Some((epochs, _)) = self.waiting.take_if(|(_, at)| *at <= Instant::now()) {
+            self.save(epochs);
+        }
+        match self.inline.take().or_else(|| self.pool.next_result())? {
+            (epochs, Ok(())) => {
+                if std::mem::take(&mut self.logged) {
+                    log::info!("disk: has_room_again for=epochs");
+                }
+                Some(Ok(epochs))
+            }
+            (epochs, Err(error)) if error.is_full() => {
+                self.wait_for_room(epochs, &error);
+                None
+            }
+            (_, Err(error)) => Some(Err(error)),
+        }
+    }
+
+    fn wait_for_room(&mut self, epochs: Epochs, error: &DiskError) {
+        if !std::mem::replace(&mut self.logged, true) {
+            log::error!(
+                "disk: waits_for_room for=epochs accepted={} current={} error=\"{error}\" (this server \
+                 takes no part in the new epoch until they are written; free some space)",
+                epochs.accepted,
+                epochs.current
+            );
+        }
+        self.waiting = Some((epochs, Instant::now() + RETRY));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::disk::directory::identity::load_epochs;
+    use crate::testing::PATIENCE;
+
+    fn wait(writer: &mut EpochWriter) -> Result<Epochs> {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            if let Some(report) = writer.next_report() {
+                return report;
+            }
+            assert!(Instant::now() < deadline, "no report");
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+
+    /// Goal: epochs that find no free space are reported once there is some, and not before.
+    /// Method: the temporary file is a link to `/dev/full`, which answers ENOSPC to every write.
+    #[test]
+    fn epochs_wait_for_room() {
+        let test = tempfile::tempdir().unwrap();
+        let temporary = test.path().join("tmp-epochs");
+        std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();
+        let mut writer = EpochWriter::new(test.path().join("epochs"), Arc::new(|| ()));
+        let epochs = Epochs { accepted: 7, current: 6 };
+        writer.save(epochs);
+        let deadline = Instant::now() + PATIENCE;
+        while writer.waiting.is_none() {
+            assert!(writer.next_report().is_none(), "reported without room");
+            assert!(Instant::now() < deadline, "the full disk was not noticed");
+        }
+        assert!(!test.path().join("epochs").exists());
+        std::fs::remove_file(&temporary).unwrap();
+        assert_eq!(wait(&mut writer).unwrap(), epochs);
+        assert_eq!(load_epochs(&test.path().join("epochs")).unwrap(), Some(epochs));
+    }
+
+    #[test]
+    fn another_error_than_a_full_disk_is_reported() {
+        let test = tempfile::tempdir().unwrap();
+        let mut writer = EpochWriter::new(test.path().join("missing/epochs"), Arc::new(|| ()));
+        writer.save(Epochs { accepted: 1, current: 1 });
+        assert!(wait(&mut writer).is_err());
+    }
+}

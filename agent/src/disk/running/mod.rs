@@ -1,0 +1,535 @@
+//! The disk of a running server, as the loop uses it: the log, snapshots, epochs, and the reader
+//! for learners.
+//!
+//! Calls hand work to threads and return; results come back as reports. Only `save_cluster`,
+//! `reload`, `restore` and the switch to a received database wait for the disk.
+
+pub mod epoch_writer;
+pub mod provenance_writer;
+pub mod snapshotter;
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use zk_core::provenance::{Provenance, StoredList};
+use zk_core::zab::epoch::first_zxid;
+use zk_core::{Cluster, Config, Epochs, PeerId, Recovered};
+use zk_wire::Zxid;
+
+use super::directory::layout::DataDir;
+use super::directory::provenance::{Encoded, encode_list, encode_provenance};
+use super::error::{Context, DiskError};
+use super::log::allocator::RETRY;
+use super::log::reader::{Answer, Ask, CatchUpReader};
+use super::log::report::Report;
+use super::log::writer::{LogPosition, LogStats, LogWriter};
+use super::recovery::load::{load, without_data};
+use super::recovery::rewrite::{Rewrite, replace_and_set_aside, replace_history};
+use super::running::epoch_writer::EpochWriter;
+use super::running::provenance_writer::ProvenanceWriter;
+use super::running::snapshotter::{SnapshotEnd, SnapshotOptions, SnapshotWriter};
+use crate::settings::Settings;
+use crate::sys::file::dir_bytes;
+use crate::worker::{Wake, Worker};
+
+/// What the disk reports to the loop.
+#[derive(Debug)]
+pub enum DiskReport {
+    /// A report of the log writer; `Failed` is also used for every other fatal disk error.
+    Log(Report),
+    /// The epochs are on disk.
+    EpochsSaved(Epochs),
+    /// The state was loaded again.
+    Reloaded(Box<Recovered>),
+    /// Txns of the log for a learner.
+    LogRead(Answer),
+    /// The running snapshot is on disk.
+    SnapshotTaken(Zxid),
+    /// The running snapshot could not be written.
+    SnapshotFailed(String),
+}
+
+/// The log of a running server.
+enum Log {
+    /// It takes txns.
+    Open(LogWriter),
+    /// The files are damaged, and stay as they are until a received database replaces them.
+    Damaged,
+    /// The history is being changed, within one call.
+    Closed,
+    /// The disk has failed, and the process ends. The reason stays here until the loop takes it as
+    /// the last report. Txns that the loop still appends in that turn are dropped, and never
+    /// acknowledged.
+    Failed(Option<String>),
+}
+
+impl Log {
+    fn writer(&self) -> Option<&LogWriter> {
+        if let Log::Open(writer) = self { Some(writer) } else { None }
+    }
+}
+
+/// Work on the loop's thread, which is repeated every second while the disk is full.
+#[derive(Clone, Copy, Debug)]
+enum Chore {
+    /// Save the id of the ensemble. Until then only this process and the other servers have it.
+    Cluster(Cluster),
+    /// Cut the log and load the state again.
+    Reload(Option<Zxid>),
+    /// Replace all data by the received database.
+    Replace(Zxid),
+}
+
+impl Chore {
+    fn name(self) -> &'static str {
+        match self {
+            Chore::Cluster(_) => "id_of_the_ensemble",
+            Chore::Reload(_) => "cut_of_the_log",
+            Chore::Replace(_) => "received_database",
+        }
+    }
+}
+
+/// The disk's threads, as the loop sees them.
+pub struct Disk {
+    dir: DataDir,
+    log: Log,
+    /// Takes the pieces of snapshots.
+    pub snapshots: SnapshotWriter,
+    epochs: EpochWriter,
+    provenance: ProvenanceWriter,
+    /// The next received database keeps the old files.
+    pub sets_aside: bool,
+    /// The folder of the files that were kept last.
+    pub aside: Option<PathBuf>,
+    /// While set, appended txns are not handed to the log writer, and epochs wait in `epochs_held`.
+    held: bool,
+    epochs_held: Option<Epochs>,
+    /// Reads the log for learners; started with the first request.
+    reader: Option<Worker<CatchUpReader>>,
+    /// Reports of the log writer that the loop has not taken, oldest first.
+    reports: Vec<Report>,
+    /// The log's figures at the last check, and the sync time between two checks that is logged, in
+    /// µs.
+    seen: LogStats,
+    slow_sync_us: u64,
+    slow_syncs: u64,
+    /// Reports of this type itself, which go before those of the threads.
+    own: VecDeque<DiskReport>,
+    /// Chores that wait for free space, and when to try again.
+    later: VecDeque<(Chore, Instant)>,
+    options: SnapshotOptions,
+    force_sync: bool,
+    wake: Wake,
+    config: Config,
+}
+
+impl Disk {
+    /// Starts the threads, with the log at the position that [`load`] returned; `None` if it is damaged.
+    ///
+    /// # Errors
+    /// When the log cannot be opened, or a thread cannot be started.
+    pub fn start(
+        dir: DataDir,
+        position: Option<LogPosition>,
+        settings: &Settings,
+        config: Config,
+        wake: &Wake,
+    ) -> Result<Disk, DiskError> {
+        let options = SnapshotOptions {
+            dir: dir.data().to_owned(),
+            cluster: dir.identity().cluster,
+            keep: settings.disk.snapshots_kept.map_or(usize::MAX, |count| count as usize),
+        };
+        let snapshots = SnapshotWriter::start(options.clone(), wake);
+        let mut disk = Disk {
+            snapshots: snapshots.context("start a thread for", dir.data())?,
+            epochs: EpochWriter::new(dir.epochs_path(), Arc::clone(wake)),
+            provenance: ProvenanceWriter::new(dir.data().to_owned(), Arc::clone(wake)),
+            sets_aside: false,
+            aside: None,
+            dir,
+            log: Log::Damaged,
+            held: false,
+            epochs_held: None,
+            reader: None,
+            reports: Vec::new(),
+            seen: LogStats::default(),
+            slow_sync_us: (settings.disk.sync_warning_ms as u64).saturating_mul(1000),
+            slow_syncs: 0,
+            own: VecDeque::new(),
+            later: VecDeque::new(),
+            options,
+            force_sync: settings.disk.sync,
+            wake: Arc::clone(wake),
+            config,
+        };
+        position.map_or(Ok(()), |position| disk.open_log(position))?;
+        Ok(disk)
+    }
+
+    /// Adds a txn to the current batch of the log.
+    #[inline]
+    pub fn append(&mut self, zxid: Zxid, txn: &[u8]) {
+        if let Log::Open(log) = &mut self.log {
+            log.append(zxid, txn);
+        }
+    }
+
+    fn is_held(&self) -> bool {
+        self.held || self.provenance.is_urgent()
+    }
+
+    /// Hands the batch to the log writer, and epochs to theirs, unless they are held.
+    pub fn submit(&mut self) {
+        if !self.provenance.is_idle()
+            && !matches!(self.log, Log::Failed(_))
+            && let Err(error) = self.provenance.advance()
+        {
+            self.fail(error.to_string());
+            return (self.wake)();
+        }
+        if self.is_held() {
+            return;
+        }
+        if let Log::Open(log) = &mut self.log {
+            log.submit();
+        }
+        if let Some(epochs) = self.epochs_held.take() {
+            self.epochs.save(epochs);
+        }
+    }
+
+    /// Saves the provenance. Unless it is saved `lazily`, later txns and epochs wait for it.
+    pub fn save_provenance(&mut self, provenance: &Provenance, lazily: bool) {
+        self.save_first(encode_provenance(provenance), !lazily);
+    }
+
+    /// Saves the list of members. Later txns and epochs wait for it.
+    pub fn save_list(&mut self, list: &StoredList) {
+        self.save_first(encode_list(list), true);
+    }
+
+    fn save_first(&mut self, file: Encoded, is_urgent: bool) {
+        self.submit();
+        self.provenance.save(file, is_urgent);
+        self.submit();
+    }
+
+    /// Holds back, or releases, all later txns and epochs, while a file that must be on disk
+    /// before them waits for free space. Earlier txns are not held.
+    pub fn hold(&mut self, on: bool) {
+        self.submit();
+        self.held = on;
+        self.submit();
+    }
+
+    /// Bytes that were appended and are not durable yet.
+    pub fn queued_bytes(&self) -> usize {
+        self.log.writer().map_or(0, |log| log.queued_bytes() as usize)
+    }
+
+    /// Takes the next report, if there is one.
+    pub fn next_report(&mut self) -> Option<DiskReport> {
+        let report = match self.log {
+            Log::Failed(_) => None,
+            _ => {
+                let done = self.try_again();
+                self.own.extend(done);
+                self.own.pop_front().or_else(|| self.next_of_threads())
+            }
+        };
+        // Taking the report may have failed the disk.
+        match &mut self.log {
+            Log::Failed(reason) => {
+                reason.take().map(|error| DiskReport::Log(Report::Failed { error }))
+            }
+            _ => report,
+        }
+    }
+
+    /// Saves the epochs; answered by [`DiskReport::EpochsSaved`].
+    pub fn save_epochs(&mut self, epochs: Epochs) {
+        match self.is_held() {
+            true => self.epochs_held = Some(epochs),
+            false => self.epochs.save(epochs),
+        }
+    }
+
+    /// Saves the id of the ensemble. Waits for the disk, which happens once.
+    pub fn save_cluster(&mut self, cluster: Cluster) {
+        // A newer id replaces one that is waiting.
+        self.later.retain(|(task, _)| !matches!(task, Chore::Cluster(_)));
+        self.perform(Chore::Cluster(cluster), false);
+    }
+
+    /// Cuts the log and loads the state again. Waits for the disk; no client is served then.
+    pub fn reload(&mut self, cut: Option<Zxid>) {
+        self.sets_aside = false;
+        if matches!(self.log, Log::Closed | Log::Failed(_)) {
+            return;
+        }
+        match self.close_log() {
+            Ok(()) => {
+                let report = self.perform(Chore::Reload(cut), false);
+                self.own.extend(report);
+            }
+            Err(error) => self.fail(error),
+        }
+        (self.wake)();
+    }
+
+    /// Reads about `bytes_max` bytes of durable txns for a learner; answered by a report.
+    pub fn read_log(&mut self, peer: PeerId, after: Zxid, through: Zxid, bytes_max: usize) {
+        if self.reader.is_none() {
+            let task = CatchUpReader::new(self.dir.logs().to_owned());
+            match Worker::start("zk-log-read", task, &self.wake) {
+                Ok(reader) => self.reader = Some(reader),
+                Err(error) => log::error!("disk: log_not_read error=\"{error}\""),
+            }
+        }
+        match &self.reader {
+            Some(reader) => {
+                let free_bytes = self.log.writer().map_or(0, LogWriter::free_bytes);
+                reader.order(Ask { peer, after, through, bytes_max, free_bytes });
+            }
+            None => {
+                self.own.push_back(DiskReport::LogRead(Answer { peer, after, piece: None }));
+                (self.wake)();
+            }
+        }
+    }
+
+    /// The duration of the log writer's current write in ms; 0 when it is idle.
+    pub fn busy_ms(&self) -> i64 {
+        self.log.writer().map_or(0, LogWriter::busy_ms)
+    }
+
+    /// Bytes on disk: of the snapshots and of the log.
+    pub fn sizes(&self) -> (u64, u64) {
+        (dir_bytes(self.dir.data()), dir_bytes(self.dir.logs()))
+    }
+
+    /// The data directory.
+    pub fn dir(&self) -> &DataDir {
+        &self.dir
+    }
+
+    /// The log's figures when its last reports were taken.
+    pub fn log_stats(&self) -> LogStats {
+        self.seen
+    }
+
+    /// How often a slow sync was logged.
+    pub fn slow_syncs(&self) -> u64 {
+        self.slow_syncs
+    }
+
+    /// Replaces all data by the snapshot in the file `received`, and waits for the disk. Returns false if the
+    /// disk has failed; the next start then finds the old data, or completes the change.
+    pub fn restore(&mut self, zxid: Zxid) -> bool {
+        let standalone_after = Some(first_zxid(zxid.epoch()));
+        self.save_provenance(&Provenance { standalone_after, ..Provenance::default() }, true);
+        let replaced = self.close_log().and_then(|()| {
+            self.end_snapshots()
+                .and_then(|()| self.replace(zxid))
+                .map_err(|error| error.to_string())
+        });
+        replaced.map_err(|error| self.fail(error)).is_ok()
+    }
+
+    /// From now on nothing is written, and only this reason is reported.
+    fn fail(&mut self, error: String) {
+        if !matches!(self.log, Log::Failed(_)) {
+            self.log = Log::Failed(Some(error));
+        }
+    }
+
+    /// The next report of one of the threads.
+    fn next_of_threads(&mut self) -> Option<DiskReport> {
+        if matches!(self.log, Log::Closed) {
+            return None;
+        }
+        if let (Log::Open(log), true) = (&mut self.log, self.reports.is_empty()) {
+            log.take_reports(&mut self.reports);
+            let stats = log.stats();
+            self.warn_of_slow_syncs(stats);
+        }
+        if let Some(saved) = self.epochs.next_report() {
+            return match saved {
+                Ok(epochs) => Some(DiskReport::EpochsSaved(epochs)),
+                Err(error) => {
+                    self.fail(error.to_string());
+                    None
+                }
+            };
+        }
+        if let Some(answer) = self.reader.as_ref().and_then(Worker::next_report) {
+            return Some(DiskReport::LogRead(answer));
+        }
+        let failure = match (!self.reports.is_empty()).then(|| self.reports.remove(0)) {
+            Some(Report::Failed { error }) => error,
+            Some(report) => return Some(DiskReport::Log(report)),
+            None => match self.snapshots.next_end()? {
+                SnapshotEnd::Failed(error) => return Some(DiskReport::SnapshotFailed(error)),
+                SnapshotEnd::Taken(zxid, oldest_kept) => {
+                    // The log stays in its segment: a new one would leave this one half empty.
+                    self.log.writer()?.purge(oldest_kept);
+                    return Some(DiskReport::SnapshotTaken(zxid));
+                }
+                SnapshotEnd::Received(zxid) => match self.close_log() {
+                    Ok(()) => return self.perform(Chore::Replace(zxid), false),
+                    Err(error) => error,
+                },
+            },
+        };
+        self.fail(failure);
+        None
+    }
+
+    /// Ends the log's thread; everything that was appended is on disk then.
+    fn close_log(&mut self) -> Result<(), String> {
+        self.reports.clear();
+        // The new history may have other txns at the same zxids.
+        self.reader = None;
+        match std::mem::replace(&mut self.log, Log::Closed) {
+            Log::Open(writer) => self.close_writer(writer),
+            other => {
+                self.log = other;
+                Ok(())
+            }
+        }
+    }
+
+    /// Ends the writer's thread. Held txns are never written.
+    fn close_writer(&mut self, mut writer: LogWriter) -> Result<(), String> {
+        // On a full disk the txns stay held. Another error is reported with the next attempt.
+        let _written = self.provenance.flush();
+        if self.is_held() {
+            writer.discard();
+        }
+        writer.close()
+    }
+
+    /// Retries the chore that waits for free space, when that is due.
+    fn try_again(&mut self) -> Option<DiskReport> {
+        let (_, at) = self.later.front()?;
+        if *at > Instant::now() {
+            return None;
+        }
+        let (task, _) = self.later.pop_front()?;
+        self.perform(task, true)
+    }
+
+    /// Does it now, or later if there is no free space on the disk. `again`: it was tried before.
+    fn perform(&mut self, task: Chore, again: bool) -> Option<DiskReport> {
+        let done = match task {
+            Chore::Cluster(cluster) => {
+                self.dir.save_ensemble(cluster.id, cluster.agreed).map(|()| None)
+            }
+            Chore::Reload(cut) => {
+                self.load_anew(cut).map(|state| Some(DiskReport::Reloaded(Box::new(state))))
+            }
+            Chore::Replace(zxid) => {
+                self.replace(zxid).map(|()| Some(DiskReport::SnapshotTaken(zxid)))
+            }
+        };
+        match done {
+            Ok(report) => {
+                if again {
+                    log::info!("disk: has_room_again for={}", task.name());
+                }
+                report
+            }
+            Err(error) if error.is_full() => {
+                if !again {
+                    log::error!(
+                        "disk: waits_for_room for={} error=\"{error}\" (it is tried again every second; \
+                         free some space)",
+                        task.name()
+                    );
+                }
+                self.later.push_back((task, Instant::now() + RETRY));
+                None
+            }
+            Err(error) => {
+                // A cut by hand would take txns from a member that it has acknowledged.
+                self.fail(match error.is_damage() && self.config.ensemble.is_some() {
+                    true => error.cause() + "; the next start repairs this member, or says why not",
+                    false => error.to_string(),
+                });
+                (self.wake)();
+                None
+            }
+        }
+    }
+
+    fn open_log(&mut self, position: LogPosition) -> Result<(), DiskError> {
+        let log = LogWriter::start(position, self.force_sync, Arc::clone(&self.wake))?;
+        self.seen = log.stats();
+        self.log = Log::Open(log);
+        Ok(())
+    }
+
+    fn replace(&mut self, zxid: Zxid) -> Result<(), DiskError> {
+        self.provenance.flush()?;
+        let position = if self.sets_aside {
+            let (position, folder) = replace_and_set_aside(&mut self.dir, zxid)?;
+            log::warn!("disk: set_aside folder={}", folder.display());
+            (self.sets_aside, self.aside) = (false, Some(folder));
+            position
+        } else {
+            let stored = super::directory::provenance::load(self.dir.data())?.provenance;
+            if let Some(stored) = stored.filter(|_| self.config.ensemble.is_some()) {
+                super::log::tail::save(&self.dir, stored.floor);
+            }
+            replace_history(&mut self.dir, zxid)?
+        };
+        self.open_log(position)
+    }
+
+    /// A running snapshot must not be finished after the history has changed, so its thread is ended first.
+    fn end_snapshots(&mut self) -> Result<(), DiskError> {
+        let fresh = SnapshotWriter::start(self.options.clone(), &self.wake);
+        let fresh = fresh.context("start a thread for", self.dir.data())?;
+        drop(std::mem::replace(&mut self.snapshots, fresh));
+        Ok(())
+    }
+
+    fn load_anew(&mut self, cut: Option<Zxid>) -> Result<Recovered, DiskError> {
+        self.end_snapshots()?;
+        if matches!(self.log, Log::Damaged) {
+            return without_data(&self.dir, &self.config);
+        }
+        if let Some(cut) = cut
+            && Rewrite::can_cut(&self.dir, cut)?
+        {
+            Rewrite::Cut(cut).save(&self.dir)?;
+        }
+        let (recovered, position, _) = load(&mut self.dir, &self.config)?;
+        self.open_log(position)?;
+        Ok(recovered)
+    }
+
+    fn warn_of_slow_syncs(&mut self, stats: LogStats) {
+        let took_us = stats.sync_us - self.seen.sync_us;
+        if took_us > self.slow_sync_us {
+            let syncs = stats.syncs - self.seen.syncs;
+            self.slow_syncs += 1;
+            log::warn!("disk: slow_sync took_ms={} syncs={syncs}", took_us / 1000);
+        }
+        self.seen = stats;
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        if let Log::Open(writer) = std::mem::replace(&mut self.log, Log::Closed)
+            && let Err(error) = self.close_writer(writer)
+        {
+            log::error!("disk: log_not_closed error={error:?}");
+        }
+    }
+}

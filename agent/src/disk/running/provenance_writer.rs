@@ -1,0 +1,130 @@
+//! Writes the files `provenance` and `members` on a helper thread. On a full disk it tries every second.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Instant;
+
+use crate::disk::directory::identity::replace;
+use crate::disk::directory::provenance::Encoded;
+use crate::disk::error::{Context, Result};
+use crate::disk::log::allocator::RETRY;
+use crate::worker::{Task, Wake, Worker};
+
+/// Files with their newest contents.
+#[derive(Clone, Default)]
+struct Files {
+    contents: BTreeMap<&'static str, Vec<u8>>,
+    /// Txns and epochs wait for them.
+    is_urgent: bool,
+}
+
+#[derive(Clone)]
+struct Folder(PathBuf);
+
+impl Folder {
+    fn write(&self, files: &Files) -> Result<()> {
+        files.contents.iter().try_for_each(|(name, bytes)| replace(&self.0.join(name), bytes))
+    }
+}
+
+impl Task for Folder {
+    type Order = Files;
+    type Report = Result<()>;
+
+    fn on_order(&mut self, files: Files) -> Option<Result<()>> {
+        Some(self.write(&files))
+    }
+}
+
+/// The loop's handle of the thread.
+pub struct ProvenanceWriter {
+    folder: Folder,
+    /// Started with the first write.
+    thread: Option<Worker<Folder>>,
+    wake: Wake,
+    running: Option<Files>,
+    waiting: Option<Files>,
+    /// The disk is full: when to try again.
+    retry_at: Option<Instant>,
+}
+
+impl ProvenanceWriter {
+    /// Writes into this folder. `wake` runs when a write has ended.
+    pub fn new(dir: PathBuf, wake: Wake) -> ProvenanceWriter {
+        let (folder, thread, retry_at) = (Folder(dir), None, None);
+        ProvenanceWriter { folder, thread, wake, running: None, waiting: None, retry_at }
+    }
+
+    /// Queues a file for the next [`Self::advance`].
+    pub fn save(&mut self, (name, bytes): Encoded, is_urgent: bool) {
+        let files = self.waiting.get_or_insert_default();
+        files.contents.insert(name, bytes);
+        files.is_urgent |= is_urgent;
+    }
+
+    /// Whether everything is written.
+    #[inline]
+    pub fn is_idle(&self) -> bool {
+        self.running.is_none() && self.waiting.is_none()
+    }
+
+    /// Whether txns and epochs must wait.
+    #[inline]
+    pub fn is_urgent(&self) -> bool {
+        self.running.iter().chain(&self.waiting).any(|files| files.is_urgent)
+    }
+
+    /// Takes the result of a write, and starts the next one.
+    ///
+    /// # Errors
+    /// An error of the operating system other than a full disk.
+    pub fn advance(&mut self) -> Result<()> {
+        if let Some(result) = self.thread.as_ref().and_then(Worker::next_report) {
+            self.on_written(result).or_else(|error| error.is_full().then_some(()).ok_or(error))?;
+        }
+        let is_due = self.running.is_none() && self.retry_at.is_none_or(|at| at <= Instant::now());
+        if let Some(files) = self.waiting.take_if(|_| is_due) {
+            let start = || Worker::start("zk-provenance", self.folder.clone(), &self.wake);
+            let thread = self.thread.take().map_or_else(start, Ok);
+            self.thread
+                .insert(thread.context("start a thread for", &self.folder.0)?)
+                .order(files.clone());
+            self.running = Some(files);
+        }
+        Ok(())
+    }
+
+    /// Writes everything now.
+    ///
+    /// # Errors
+    /// An error of the operating system; the files stay queued.
+    pub fn flush(&mut self) -> Result<()> {
+        if let (Some(thread), Some(_)) = (&self.thread, &self.running) {
+            self.on_written(thread.wait_for_report())?;
+        }
+        let Some(files) = self.waiting.take() else { return Ok(()) };
+        let result = self.folder.write(self.running.insert(files));
+        self.on_written(result)
+    }
+
+    fn on_written(&mut self, result: Result<()>) -> Result<()> {
+        let (mut files, was_full) =
+            (self.running.take().unwrap_or_default(), self.retry_at.take().is_some());
+        match &result {
+            Ok(()) if was_full => log::info!("disk: has_room_again for=provenance"),
+            Ok(()) => {}
+            Err(error) => {
+                if error.is_full() && !was_full {
+                    log::error!(
+                        "disk: waits_for_room for=provenance error=\"{error}\" (free some space)"
+                    );
+                }
+                let newer = self.waiting.take().unwrap_or_default();
+                files.contents.extend(newer.contents);
+                files.is_urgent |= newer.is_urgent;
+                (self.waiting, self.retry_at) = (Some(files), Some(Instant::now() + RETRY));
+            }
+        }
+        result
+    }
+}

@@ -1,0 +1,5 @@
+//! Snapshot files: their format, reading ahead, and removing old ones.
+
+pub mod snapshot;
+pub mod ahead;
+pub mod purge;

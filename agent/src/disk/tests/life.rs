@@ -1,0 +1,320 @@
+//! Goal: what was reported durable comes back, whatever happens to the log and its snapshots.
+//! Method: a real directory, the real threads; a "crash" leaves the files as they are.
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::time::{Duration, Instant};
+
+use tempfile::TempDir;
+use zk_wire::Zxid;
+
+use crate::disk::directory::layout::{list_segments, list_snapshots, list_spares};
+use crate::disk::snapshots::snapshot::SnapshotFile;
+use crate::disk::testing::{Log, assert_txns, recover_all, txn};
+use crate::disk::{DiskError, Report};
+use crate::testing::PATIENCE;
+
+fn take_snapshot(path: &std::path::Path, zxid: i64, cluster: u128) {
+    let dir = path.join("zk-agent");
+    let mut file = SnapshotFile::create(&dir, Zxid(zxid), cluster).unwrap();
+    file.piece(format!("state at {zxid}").as_bytes()).unwrap();
+    file.finish().unwrap();
+}
+
+#[test]
+fn a_log_grows_over_segments_and_comes_back() {
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, state) = recover_all(test.path()).unwrap();
+    assert_eq!((recovery.last, state.txns.len()), (Zxid::ZERO, 0));
+    let mut log = Log::start(recovery);
+    for batch in 0..50 {
+        log.write(batch * 100 + 1..=batch * 100 + 100, 1000);
+    }
+    assert!(log.writer.stats().syncs >= 50);
+    assert_eq!(log.writer.queued_bytes(), 0);
+    log.writer.close().unwrap();
+    drop(dir);
+    assert!(list_segments(&test.path().join("zk-agent")).unwrap().len() >= 3);
+    let (dir, recovery, state) = recover_all(test.path()).unwrap();
+    assert_txns(&state, 1..=5000, 1000);
+    assert_eq!(recovery.last, Zxid(5000));
+    let mut log = Log::start(recovery);
+    log.write(5001..=5001, 1000);
+    drop(log);
+    drop(dir);
+    let (_dir, recovery, state) = recover_all(test.path()).unwrap();
+    assert_txns(&state, 1..=5001, 1000);
+    assert_eq!(recovery.notes, Vec::<String>::new());
+}
+
+#[test]
+fn a_txn_larger_than_a_segment_gets_one_of_its_own_size() {
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    let mut log = Log::start(recovery);
+    log.writer.append(Zxid(1), &txn(1, 9 << 20));
+    log.writer.append(Zxid(2), &txn(2, 100));
+    log.writer.submit();
+    log.wait(|report| *report == Report::Durable(Zxid(2)));
+    log.writer.close().unwrap();
+    drop(dir);
+    let (_dir, _, state) = recover_all(test.path()).unwrap();
+    assert_eq!(state.txns, [(Zxid(1), txn(1, 9 << 20)), (Zxid(2), txn(2, 100))]);
+}
+
+#[test]
+fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    let cluster = dir.identity().cluster;
+    let mut log = Log::start(recovery);
+    for round in 0..8i64 {
+        log.write(round * 100 + 1..=round * 100 + 100, 8000);
+        take_snapshot(test.path(), round * 100 + 100, cluster);
+        let oldest = crate::disk::snapshots::purge::purge_snapshots(dir.data(), 3).unwrap();
+        log.writer.purge(oldest);
+    }
+    log.write(801..=801, 8000);
+    let deadline = Instant::now() + PATIENCE;
+    while list_segments(dir.logs()).unwrap()[0].0 <= 2 {
+        assert!(Instant::now() < deadline, "the first two segments hold only txns below 600");
+        std::thread::sleep(Duration::from_millis(2));
+    }
+    log.writer.close().unwrap();
+    drop(dir);
+    let (dir, recovery, state) = recover_all(test.path()).unwrap();
+    assert_eq!(state.pieces, [b"state at 800".to_vec()]);
+    assert_eq!((recovery.snapshot, recovery.last), (Some(Zxid(800)), Zxid(801)));
+    assert_txns(&state, 801..=801, 8000);
+    drop((dir, recovery));
+    let newest = list_snapshots(&test.path().join("zk-agent")).unwrap().pop().unwrap().1;
+    fs::write(&newest, b"damaged").unwrap();
+    let (_dir, recovery, state) = recover_all(test.path()).unwrap();
+    assert_eq!(state.pieces, [b"state at 700".to_vec()]);
+    assert_txns(&state, 701..=801, 8000);
+    assert!(recovery.notes[0].contains("is skipped"), "{:?}", recovery.notes);
+}
+
+#[test]
+fn a_torn_tail_is_wiped_and_the_log_goes_on() {
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    let mut log = Log::start(recovery);
+    log.write(1..=10, 200);
+    log.write(11..=20, 200);
+    // No mark: the process died.
+    drop(log);
+    drop(dir);
+    let path = list_segments(&test.path().join("zk-agent")).unwrap()[0].1.clone();
+    let file = fs::File::options().read(true).write(true).open(&path).unwrap();
+    let record = crate::disk::log::record::bytes_for(200) as u64;
+    let at = crate::disk::log::segment::RECORDS_START + 14 * record;
+    file.write_all_at(&[0xff; 16], at + 40).unwrap();
+    // The mark of the clean drop follows, and proves that 20 was durable.
+    assert!(matches!(recover_all(test.path()), Err(DiskError::Corrupt { .. })));
+    let mark = crate::disk::log::segment::RECORDS_START + 20 * record;
+    file.write_all_at(&[0; 40], mark).unwrap();
+    // A batch that was never durable has not raised the extent.
+    crate::disk::directory::extent::Extent::default().save(&test.path().join("zk-agent")).unwrap();
+    let (dir, recovery, state) = recover_all(test.path()).unwrap();
+    assert_txns(&state, 1..=14, 200);
+    assert!(recovery.notes[0].contains("wiped records=5"), "{:?}", recovery.notes);
+    let mut log = Log::start(recovery);
+    log.write(15..=15, 200);
+    drop((log, dir));
+    let (_dir, _, state) = recover_all(test.path()).unwrap();
+    assert_txns(&state, 1..=15, 200);
+}
+
+#[test]
+fn a_missing_segment_or_foreign_file_is_refused_and_an_empty_one_is_not() {
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    let mut log = Log::start(recovery);
+    for batch in 0..5 {
+        log.write(batch * 1000 + 1..=batch * 1000 + 1000, 1000);
+    }
+    log.writer.close().unwrap();
+    drop(dir);
+    let ours = test.path().join("zk-agent");
+    let next = crate::disk::directory::layout::segment_path(
+        &ours,
+        list_segments(&ours).unwrap().len() as u64 + 1,
+    );
+    fs::write(&next, b"").unwrap();
+    drop(recover_all(test.path()).unwrap());
+    assert!(!next.exists());
+    assert!(list_spares(&ours).unwrap().len() <= 2);
+    let second = crate::disk::directory::layout::segment_path(&ours, 2);
+    fs::rename(&second, test.path().join("aside")).unwrap();
+    let error = recover_all(test.path()).unwrap_err();
+    assert!(error.to_string().contains("missing"), "{error}");
+    fs::copy(crate::disk::directory::layout::segment_path(&ours, 1), &second).unwrap();
+    let error = recover_all(test.path()).unwrap_err();
+    assert!(error.to_string().contains("belongs elsewhere"), "{error}");
+}
+
+#[test]
+fn snapshots_without_any_good_one_and_without_the_whole_log_are_refused() {
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    let cluster = dir.identity().cluster;
+    drop((dir, recovery));
+    take_snapshot(test.path(), 50, cluster);
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    let mut log = Log::start(recovery);
+    log.write(51..=60, 100);
+    drop((log, dir));
+    let path = list_snapshots(&test.path().join("zk-agent")).unwrap()[0].1.clone();
+    fs::write(&path, b"").unwrap();
+    let error = recover_all(test.path()).unwrap_err();
+    assert!(error.to_string().contains("no snapshot that can be read"), "{error}");
+    assert_eq!(error.exit_code(), crate::disk::EXIT_REFUSED);
+    // A read error: a directory can be opened, but not read.
+    fs::remove_file(&path).unwrap();
+    fs::create_dir(&path).unwrap();
+    let error = recover_all(test.path()).unwrap_err();
+    assert_eq!(error.exit_code(), crate::disk::EXIT_DISK, "{error}");
+}
+
+/// Goal: when there is no free space for the next segment, writes are refused early enough that all
+/// of those handed over still fit, and go on by themselves when space is freed.
+/// Method: "no free space" is a directory that is not there: segments that are open stay writable.
+#[test]
+fn a_full_disk_refuses_early_and_recovers_by_itself() {
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    let mut log = Log::start(recovery);
+    let ours = test.path().join("zk-agent");
+    let aside = test.path().join("aside");
+    let deadline = Instant::now() + PATIENCE;
+    while list_segments(&ours).unwrap().len() < 2 {
+        assert!(Instant::now() < deadline, "the next segment is made ahead");
+        std::thread::sleep(Duration::from_millis(2));
+    }
+    fs::rename(&ours, &aside).unwrap();
+    let mut last = 0;
+    let mut reports = Vec::new();
+    while !reports.contains(&Report::Space(false)) {
+        assert!(last < 4000, "2 MiB are refused before they are full");
+        reports.clear();
+        for _ in 0..10 {
+            last += 1;
+            log.writer.append(Zxid(last), &txn(last, 1000));
+        }
+        log.writer.submit();
+        log.wait_durable_into(last, &mut reports);
+    }
+    assert!(!log.writer.has_space());
+    assert!(last > 1000, "the first segment and the reserve were used, last={last}");
+    // One more turn was already on its way.
+    log.write(last + 1..=last + 50, 1000);
+    fs::rename(&aside, &ours).unwrap();
+    log.wait(|report| *report == Report::Space(true));
+    log.write(last + 51..=last + 3000, 1000);
+    log.writer.close().unwrap();
+    drop(dir);
+    let (_dir, _, state) = recover_all(test.path()).unwrap();
+    assert_txns(&state, 1..=last + 3000, 1000);
+}
+
+/// Goal: txns that do not fit any more wait, without being acknowledged, and are not lost.
+#[test]
+fn what_was_handed_over_waits_for_room() {
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    let ours = test.path().join("zk-agent");
+    let mut log = Log::start(recovery);
+    log.write(1..=1, 10);
+    fs::rename(&ours, test.path().join("aside")).unwrap();
+    for zxid in 2..=8000 {
+        log.writer.append(Zxid(zxid), &txn(zxid, 1000));
+    }
+    log.writer.submit();
+    let report = log.wait(|report| *report == Report::Space(false));
+    assert_eq!(report, Report::Space(false));
+    assert!(log.writer.queued_bytes() > 4 << 20);
+    fs::rename(test.path().join("aside"), &ours).unwrap();
+    log.wait_durable(8000);
+    drop((log, dir));
+    let (_dir, _, state) = recover_all(test.path()).unwrap();
+    assert_eq!(state.txns.len(), 8000);
+}
+
+#[test]
+fn closing_without_room_says_what_is_not_written() {
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    let mut log = Log::start(recovery);
+    fs::rename(test.path().join("zk-agent"), test.path().join("aside")).unwrap();
+    for zxid in 1..=8000 {
+        log.writer.append(Zxid(zxid), &txn(zxid, 1000));
+    }
+    log.writer.submit();
+    log.wait(|report| *report == Report::Space(false));
+    let error = log.writer.close().unwrap_err();
+    assert!(error.contains("no free space"), "{error}");
+    fs::rename(test.path().join("aside"), test.path().join("zk-agent")).unwrap();
+    drop(dir);
+    let (_dir, recovery, state) = recover_all(test.path()).unwrap();
+    assert!(recovery.last < Zxid(8000));
+    assert_txns(&state, 1..=recovery.last.0, 1000);
+}
+
+/// Goal: a write that fails is reported as fatal, and nothing of it or after it is durable.
+/// Method: the segment is this process' memory at an address that no process has: writes there fail
+/// with EIO.
+#[test]
+fn a_failed_write_is_the_end() {
+    let test = tempfile::tempdir().unwrap();
+    let mut log = log_in(&test, "/proc/self/mem");
+    log.writer.append(Zxid(1), &txn(1, 100));
+    log.writer.submit();
+    let report = log.wait(|report| !matches!(report, Report::Space(_)));
+    let Report::Failed { error } = report else { panic!("{report:?}") };
+    assert!(error.contains("cannot write") && error.contains("os error 5"), "{error}");
+    log.writer.append(Zxid(2), &txn(2, 100));
+    assert!(log.writer.close().is_err());
+}
+
+/// Goal: a disk that has no free space even for a write into an allocated segment, as btrfs may,
+/// refuses writes and acknowledges nothing; it is no failure, and a stop does not hang.
+/// Method: the segment is `/dev/full`, which answers ENOSPC to every write.
+#[test]
+fn a_write_without_room_waits_and_refuses_the_next_ones() {
+    let test = tempfile::tempdir().unwrap();
+    let mut log = log_in(&test, "/dev/full");
+    log.writer.append(Zxid(1), &txn(1, 100));
+    log.writer.submit();
+    assert_eq!(log.wait(|_| true), Report::Space(false));
+    assert!(!log.writer.has_space());
+    let error = log.writer.close().unwrap_err();
+    assert!(error.contains("no free space on the disk for the txns after 0x0"), "{error}");
+}
+
+/// A log whose first segment is another file.
+fn log_in(test: &TempDir, file: &str) -> Log {
+    let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+    let mut position = recovery.log;
+    let made = position.site.make(1, 1 << 20, &|| ()).unwrap();
+    let path = test.path().join("other");
+    std::os::unix::fs::symlink(file, &path).unwrap();
+    position.current = Some((path, made.header, crate::disk::log::segment::RECORDS_START));
+    Log::start_at(position)
+}
+
+#[test]
+fn the_log_proves_the_epoch_unless_an_empty_member_was_catching_up() {
+    for (accepted, current, expected) in [(5, 0, 0), (4, 0, 5), (5, 4, 5)] {
+        let test = tempfile::tempdir().unwrap();
+        let (dir, recovery, _) = recover_all(test.path()).unwrap();
+        Log::start(recovery).write(Zxid::new(5, 1).0..=Zxid::new(5, 1).0, 10);
+        crate::disk::directory::identity::save_epochs(
+            &dir.epochs_path(),
+            zk_core::Epochs { accepted, current },
+        )
+        .unwrap();
+        drop(dir);
+        assert_eq!(recover_all(test.path()).unwrap().1.epochs.current, expected);
+    }
+}

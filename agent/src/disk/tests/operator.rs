@@ -1,0 +1,312 @@
+//! A search over what operators do to real directories.
+//!
+//! Goal: a start has exactly the acknowledged txns, or is refused and changes nothing; and what is
+//! allowed keeps working.
+//! Method: each seed writes, takes snapshots, changes history, moves and copies its directories; every second
+//! begins with the files of Apache's server. After each round, wrong combinations of present, old, empty and
+//! damaged directories are started on copies.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use zk_wire::Zxid;
+
+use crate::disk::apache::import_tests::{log_of, typed};
+use crate::disk::directory::extent::{EXTENT, GENERATION};
+use crate::disk::directory::folders::Folders;
+use crate::disk::directory::layout::{list_segments, list_snapshots, snapshot_path};
+use crate::disk::directory::moving::move_data;
+use crate::disk::files::names;
+use crate::disk::recover;
+use crate::disk::recovery::rewrite::{Rewrite, received_path, replace_history};
+use crate::disk::snapshots::snapshot::SnapshotFile;
+use crate::disk::testing::{Collect, Log};
+use crate::disk::{DataDir, DiskError, LogPosition, Recovery};
+
+/// `ZK_DISK_SEEDS` asks for more.
+const SEEDS: u64 = 6;
+
+struct World {
+    top: tempfile::TempDir,
+    random: u64,
+    folders: Folders,
+    /// One byte for each txn, so its length is the last zxid.
+    acknowledged: Vec<u8>,
+    copies: Vec<Folders>,
+    /// A planted bug: a replaced history still continues Apache's files.
+    keeps_import: bool,
+}
+
+fn start(folders: &Folders) -> Result<(DataDir, Recovery, Vec<u8>), DiskError> {
+    let mut dir = DataDir::open(&folders.data_dir, Some(&folders.log_dir), 0, 0)?;
+    let mut state = Collect::default();
+    let recovery = recover(&mut dir, &mut state)?;
+    let txns = state.txns.into_iter().map(|(_, txn)| txn[txn.len() - 1]);
+    Ok((dir, recovery, state.pieces.into_iter().flatten().chain(txns).collect()))
+}
+
+/// Writes a log of Apache's server. Each txn creates a session, and ends with one of these bytes.
+fn write_apache_log(folders: &Folders, txns: &[u8]) {
+    let txns = (1..).zip(txns).map(|(zxid, last)| typed(zxid, -10, (*last).into()));
+    let log = log_of(&txns.collect::<Vec<_>>());
+    fs::create_dir_all(&folders.apache_logs).unwrap();
+    fs::write(folders.apache_logs.join("log.1"), log).unwrap();
+}
+
+fn remove_all(dir: &Path, prefix: &str) {
+    for name in names(dir).unwrap().iter().filter(|name| name.starts_with(prefix)) {
+        fs::remove_file(dir.join(name)).unwrap();
+    }
+}
+
+fn listing(folders: &Folders) -> Vec<String> {
+    let all = [&folders.data, &folders.logs].into_iter().flat_map(|dir| names(dir).unwrap());
+    all.filter(|name| name != "lock").collect()
+}
+
+impl World {
+    fn draw(&mut self, below: usize) -> usize {
+        self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (self.random >> 33) as usize % below
+    }
+
+    fn empty(&self) -> PathBuf {
+        tempfile::tempdir_in(&self.top).unwrap().keep()
+    }
+
+    fn copy(&self, from: &Folders) -> Folders {
+        let to = Folders::new(&self.empty(), from.is_split().then(|| self.empty()).as_deref());
+        let ours = [(&from.data, &to.data), (&from.logs, &to.logs)];
+        let apache = [(&from.apache_data, &to.apache_data), (&from.apache_logs, &to.apache_logs)];
+        for (from, to) in ours.into_iter().chain(apache.into_iter().filter(|it| it.0.exists())) {
+            if fs::create_dir(to).is_ok() {
+                for name in names(from).unwrap().iter().filter(|name| !name.starts_with("spare-")) {
+                    fs::copy(from.join(name), to.join(name)).unwrap();
+                }
+            }
+        }
+        to
+    }
+
+    fn snapshot(&self, dir: &DataDir, path: PathBuf) {
+        let mut file = SnapshotFile::create_as(path, self.last(), dir.identity().cluster).unwrap();
+        file.piece(&self.acknowledged).unwrap();
+        file.finish().unwrap();
+    }
+
+    fn last(&self) -> Zxid {
+        Zxid(self.acknowledged.len() as i64)
+    }
+
+    fn serve(&mut self) {
+        let (mut dir, recovery, found) = start(&self.folders).unwrap();
+        assert_eq!(found, self.acknowledged);
+        if recovery.wants_snapshot {
+            self.snapshot(&dir, snapshot_path(dir.data(), self.last()));
+        }
+        let mut position = recovery.log;
+        let before = Zxid(self.last().0 - 1);
+        match self.draw(6) {
+            0 => {
+                // Another history that ends at the zxid of Apache's files is the hardest to tell from them.
+                let imported = dir.identity().imported_zxid;
+                let last = imported.map_or(1 + self.draw(6), |zxid| zxid.0 as usize + self.draw(2));
+                self.acknowledged = (0..last).map(|_| self.draw(256) as u8).collect();
+                self.snapshot(&dir, received_path(dir.data()));
+                position = replace_history(&mut dir, self.last()).unwrap();
+                if let Some(zxid) = imported.filter(|_| self.keeps_import) {
+                    dir.save_imported(zxid).unwrap();
+                }
+            }
+            1 if before.0 > 0 && Rewrite::can_cut(&dir, before).unwrap() => {
+                self.acknowledged.pop();
+                Rewrite::Cut(before).save(&dir).unwrap();
+                position = recover(&mut dir, &mut Collect::default()).unwrap().log;
+            }
+            2 | 3 => position = LogPosition { current: None, ..position },
+            _ => {}
+        }
+        let mut log = Log::start_at(position);
+        for _ in 0..self.draw(4) {
+            let txn = self.draw(256) as u8;
+            self.acknowledged.push(txn);
+            log.writer.append(self.last(), &[txn]);
+            if self.draw(4) == 0 {
+                self.snapshot(&dir, snapshot_path(dir.data(), self.last()));
+            }
+        }
+        log.writer.close().unwrap();
+    }
+
+    /// Moves the directories by hand or by the command, also back to an earlier place.
+    fn relocate(&mut self) {
+        let old = self.folders.clone();
+        let places = [old.data_dir.clone(), old.log_dir.clone(), self.empty(), self.empty()];
+        if self.draw(4) == 0 {
+            self.folders = self.copy(&old);
+            return;
+        }
+        self.folders = Folders::new(&places[self.draw(4)], Some(&places[self.draw(4)]));
+        if self.draw(3) == 0 && self.fail_to_move(&old) {
+            move_data(&old, None, None).unwrap();
+            self.judge(&self.copy(&self.folders), "the settings of a move that was taken back");
+            self.folders = old;
+            return;
+        }
+        move_data(&self.folders, Some(&old.data_dir), None).unwrap();
+        assert!(move_data(&self.folders, Some(&old.data_dir), None).unwrap().is_none());
+        self.judge(&self.copy(&old), "the settings from before a move");
+    }
+
+    /// Has a move stop at one of the files, by a folder of its name. Returns whether it has failed.
+    fn fail_to_move(&mut self, old: &Folders) -> bool {
+        let new = self.folders.clone();
+        let (from, to, prefix) = match self.draw(2) {
+            0 => (&old.logs, &new.logs, "log-"),
+            _ => (&old.data, &new.data, "snapshot-"),
+        };
+        let files =
+            Vec::from_iter(names(from).unwrap().into_iter().filter(|it| it.starts_with(prefix)));
+        if from == to || files.is_empty() {
+            return false;
+        }
+        let obstacle = to.join(&files[self.draw(files.len())]);
+        fs::create_dir_all(&obstacle).unwrap();
+        move_data(&new, Some(&old.data_dir), None).unwrap_err();
+        fs::remove_dir(obstacle).unwrap();
+        assert!(start(old).is_err() && start(&new).is_err(), "a start amid a move");
+        true
+    }
+
+    fn blunder(&mut self) {
+        let (earlier, kind) = (self.draw(self.copies.len()), self.draw(9));
+        let (now, old) = (&self.folders, &self.copies[earlier]);
+        let (data, logs, what) = match kind {
+            0 => (&now.data_dir, &self.empty(), "an empty dataLogDir"),
+            1 => (&now.data_dir, &now.data_dir, "no dataLogDir"),
+            2 => (&now.log_dir, &now.data_dir, "swapped"),
+            3 => (&self.empty(), &now.log_dir, "an empty dataDir"),
+            4 => (&now.log_dir, &now.log_dir, "the log as dataDir"),
+            5 => (&now.data_dir, &old.log_dir, "an old log"),
+            6 => (&old.data_dir, &now.log_dir, "an old dataDir"),
+            _ => (&now.data_dir, &now.log_dir, "files gone"),
+        };
+        let wrong = self.copy(&Folders::new(data, Some(logs)));
+        match kind {
+            // As an older release leaves them.
+            0..=3 if self.draw(2) == 0 => {
+                for dir in [&wrong.data, &wrong.logs] {
+                    [EXTENT, GENERATION].iter().for_each(|name| remove_all(dir, name));
+                }
+            }
+            7 => remove_all(&wrong.data, "snapshot-"),
+            8 => {
+                for (_, path) in
+                    list_segments(&wrong.logs).unwrap().iter().rev().take(1 + self.draw(3))
+                {
+                    fs::remove_file(path).unwrap();
+                }
+            }
+            _ => {}
+        }
+        self.judge(&wrong, what);
+    }
+
+    /// The server may go back to an older snapshot, or to Apache's files, only if the log leads on from there.
+    fn damage_snapshot(&self) {
+        let wrong = self.copy(&self.folders);
+        let Some((_, newest)) = list_snapshots(&wrong.data).unwrap().into_iter().max() else {
+            return;
+        };
+        fs::write(newest, "damaged").unwrap();
+        match start(&wrong) {
+            Ok((.., found)) => assert_eq!(found, self.acknowledged, "a damaged snapshot"),
+            Err(error) => assert_eq!(error.exit_code(), crate::disk::EXIT_REFUSED, "{error}"),
+        }
+    }
+
+    fn judge(&self, folders: &Folders, what: &str) {
+        let before = listing(folders);
+        match start(folders) {
+            Ok((.., found)) => assert_eq!(found, self.acknowledged, "{what}"),
+            Err(error) => {
+                assert_eq!(error.exit_code(), crate::disk::EXIT_REFUSED, "{what}: {error}");
+                assert!(!error.is_damage(), "{what}: {error}");
+                assert_eq!(listing(folders), before, "{what}");
+            }
+        }
+        [&folders.data, &folders.logs].iter().for_each(|dir| remove_all(dir, ""));
+    }
+}
+
+fn search(seed: u64, keeps_import: bool) {
+    println!("seed {seed}");
+    let top = tempfile::tempdir().unwrap();
+    let folders = Folders::new(&top.path().join("data"), None);
+    let (acknowledged, copies) = (Vec::new(), Vec::new());
+    let mut world = World { top, random: seed, folders, acknowledged, copies, keeps_import };
+    if seed % 2 == 1 {
+        world.acknowledged = (0..=world.draw(4)).map(|_| world.draw(256) as u8).collect();
+        write_apache_log(&world.folders, &world.acknowledged);
+    }
+    for _ in 0..6 {
+        world.serve();
+        world.damage_snapshot();
+        world.copies.push(world.copy(&world.folders));
+        (0..8).for_each(|_| world.blunder());
+        world.relocate();
+    }
+}
+
+#[test]
+fn a_start_has_all_acknowledged_txns_or_is_refused() {
+    let count = std::env::var("ZK_DISK_SEEDS").map_or(SEEDS, |count| count.parse().unwrap());
+    (0..count).for_each(|seed| search(seed, false));
+}
+
+#[test]
+#[should_panic(expected = "left == right` failed: a damaged snapshot")]
+fn the_search_finds_a_restore_that_is_undone() {
+    (1..200).step_by(2).for_each(|seed| search(seed, true));
+}
+
+#[test]
+fn a_move_to_a_disk_without_room_moves_nothing() {
+    let (top, small) = (tempfile::tempdir().unwrap(), tempfile::tempdir_in("/dev/shm").unwrap());
+    let old = Folders::new(top.path(), None);
+    let (dir, recovery, _) = start(&old).unwrap();
+    Log::start(recovery).write(1..=1, 100);
+    drop(dir);
+    let sparse = old.logs.join("tail-0000000000000009");
+    fs::File::create(&sparse).unwrap().set_len(1 << 42).unwrap();
+    let error = move_data(&Folders::new(top.path(), Some(small.path())), None, None).unwrap_err();
+    assert!(error.cause().contains("bytes free"), "{error}");
+    assert_eq!(start(&old).unwrap().1.last, Zxid(1));
+}
+
+/// Goal: after a crash, a flipped bit in the last batch is not taken for a torn write.
+/// Method: copies of a log that is still open are damaged, until the mark is there.
+#[test]
+fn an_idle_log_gets_a_mark() {
+    use crate::disk::log::scan::{Part, SegmentFile, scan_log};
+    let top = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = start(&Folders::new(top.path(), None)).unwrap();
+    let mut log = Log::start(recovery);
+    log.write(1..=1, 100);
+    let path = &list_segments(dir.logs()).unwrap()[0].1;
+    let (header, began) =
+        (SegmentFile::open(path).unwrap().unwrap().header, std::time::Instant::now());
+    loop {
+        let mut bytes = fs::read(path).unwrap();
+        bytes[4096 + 50] ^= 1;
+        let found =
+            scan_log(&[Part { path, header, source: &bytes }], None, &mut |_, _, _, _| Ok(()));
+        if found.is_err()
+            && crate::disk::directory::whole::stored_zxid(dir.folders()).unwrap() == Zxid(1)
+        {
+            return;
+        }
+        assert!(began.elapsed() < crate::testing::PATIENCE, "no mark, or no extent");
+        std::thread::sleep(crate::disk::log::writer::IDLE);
+    }
+}

@@ -1,0 +1,167 @@
+//! JSON values, written compactly or in the layout of Apache's admin server.
+
+use std::fmt::Write;
+
+/// A value. Objects keep the order of their fields.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Json {
+    /// `null`.
+    Null,
+    /// `true` or `false`.
+    Flag(bool),
+    /// A whole number.
+    Int(i64),
+    /// A number with a decimal point.
+    Decimal(f64),
+    /// A string.
+    Text(String),
+    /// An array.
+    List(Vec<Json>),
+    /// An object.
+    Object(Vec<(String, Json)>),
+}
+
+/// An object of `"name": value` pairs; each value is anything that converts to [`Json`].
+macro_rules! object {
+    ($($name:literal: $value:expr),* $(,)?) => {
+        $crate::json::Json::Object(vec![$(($name.to_owned(), $value.into())),*])
+    };
+}
+pub(crate) use object;
+
+macro_rules! convert {
+    ($($from:ty => $to:expr),*) => {
+        $(impl From<$from> for Json {
+            fn from(value: $from) -> Json {
+                $to(value)
+            }
+        })*
+    };
+}
+
+convert!(
+    bool => Json::Flag,
+    i64 => Json::Int,
+    f64 => Json::Decimal,
+    String => Json::Text,
+    &str => |text: &str| Json::Text(text.to_owned()),
+    i32 => |number| Json::Int(i64::from(number)),
+    u32 => |number| Json::Int(i64::from(number)),
+    u64 => |number| Json::Int(number as i64),
+    usize => |number| Json::Int(number as i64)
+);
+
+impl<T: Into<Json>> From<Option<T>> for Json {
+    fn from(value: Option<T>) -> Json {
+        value.map_or(Json::Null, Into::into)
+    }
+}
+
+impl Json {
+    /// An array.
+    pub fn list<T: Into<Json>>(values: impl IntoIterator<Item = T>) -> Json {
+        Json::List(values.into_iter().map(Into::into).collect())
+    }
+
+    /// An object whose names are data.
+    pub fn map<K: ToString, T: Into<Json>>(fields: impl IntoIterator<Item = (K, T)>) -> Json {
+        Json::Object(fields.into_iter().map(|(name, it)| (name.to_string(), it.into())).collect())
+    }
+
+    /// An id or a zxid as text, because JavaScript's numbers do not hold 64 bits.
+    pub fn hex(number: i64) -> Json {
+        Json::Text(format!("{number:#x}"))
+    }
+
+    /// This object with the fields of another one after its own.
+    pub fn and(mut self, more: Json) -> Json {
+        if let (Json::Object(fields), Json::Object(more)) = (&mut self, more) {
+            fields.extend(more);
+        }
+        self
+    }
+
+    /// The text, without spaces.
+    pub fn compact(&self) -> String {
+        let mut out = String::new();
+        self.write(&mut out, None);
+        out
+    }
+
+    /// The text as Jackson indents it.
+    pub fn pretty(&self) -> String {
+        let mut out = String::new();
+        self.write(&mut out, Some(0));
+        out
+    }
+
+    /// `depth`: of the objects around it; `None` for no spaces.
+    fn write(&self, out: &mut String, depth: Option<usize>) {
+        let space = if depth.is_some() { " " } else { "" };
+        let new_line = |out: &mut String, depth: Option<usize>| {
+            if let Some(depth) = depth {
+                out.extend(std::iter::once("\n").chain(std::iter::repeat_n("  ", depth)));
+            }
+        };
+        match self {
+            Json::Flag(flag) => _ = write!(out, "{flag}"),
+            Json::Int(number) => _ = write!(out, "{number}"),
+            Json::Decimal(number) if number.is_finite() => _ = write!(out, "{number:?}"),
+            Json::Null | Json::Decimal(_) => out.push_str("null"),
+            Json::Text(text) => put_quoted(out, text),
+            Json::List(values) => {
+                out.push('[');
+                for (at, value) in values.iter().enumerate() {
+                    out.extend([if at > 0 { "," } else { "" }, space]);
+                    value.write(out, depth);
+                }
+                out.extend([space, "]"]);
+            }
+            Json::Object(fields) if fields.is_empty() => out.extend(["{", space, "}"]),
+            Json::Object(fields) => {
+                let inner = depth.map(|depth| depth + 1);
+                for (at, (name, value)) in fields.iter().enumerate() {
+                    out.push(if at > 0 { ',' } else { '{' });
+                    new_line(out, inner);
+                    put_quoted(out, name);
+                    out.extend([space, ":", space]);
+                    value.write(out, inner);
+                }
+                new_line(out, depth);
+                out.push('}');
+            }
+        }
+    }
+}
+
+/// Writes a text as a JSON string.
+pub fn put_quoted(out: &mut String, text: &str) {
+    out.push('"');
+    for c in text.chars() {
+        match c {
+            '"' | '\\' => out.extend(['\\', c]),
+            '\n' => out.push_str("\\n"),
+            '\r' => out.push_str("\\r"),
+            '\t' => out.push_str("\\t"),
+            c if c.is_control() => _ = write!(out, "\\u{:04x}", u32::from(c)),
+            c => out.push(c),
+        }
+    }
+    out.push('"');
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_layout_is_jacksons() {
+        let inner = [object! { "b": 1.0 }, object! {}];
+        let value = object! { "a\n": Json::list(inner), "c": Json::List(vec![]), "d": None::<i64> };
+        assert_eq!(value.compact(), r#"{"a\n":[{"b":1.0},{}],"c":[],"d":null}"#);
+        assert_eq!(
+            value.pretty(),
+            "{\n  \"a\\n\" : [ {\n    \"b\" : 1.0\n  }, { } ],\n  \"c\" : [ ],\n  \"d\" : null\n}"
+        );
+    }
+}

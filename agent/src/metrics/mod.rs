@@ -1,0 +1,9 @@
+//! Metrics: what the loop measures, and the formats in which operators get it.
+
+pub mod meters;
+pub mod exposition;
+pub mod baseline;
+pub mod window;
+pub mod tls;
+pub mod apache;
+pub mod own;

@@ -1,0 +1,170 @@
+//! Figures about TLS for operators: the days until this server's certificates expire, and its handshakes.
+//!
+//! A server without TLS has no such figures. An expired certificate does not affect readiness.
+
+mod prometheus;
+
+use std::sync::Arc;
+
+use zk_core::Now;
+use zk_secure::certificate;
+use zk_secure::tls::Tally;
+
+use crate::net::certificates::days_left;
+use crate::settings::Settings;
+
+pub use prometheus::count_sasl;
+
+/// The status line names a certificate from this many days before it expires.
+const WARNING_DAYS: i64 = 30;
+
+/// The TLS counters of this server.
+#[derive(Clone, Debug, Default)]
+pub struct Secured {
+    /// For clients.
+    clients: Option<Arc<Tally>>,
+    /// For the other servers.
+    servers: Option<Arc<Tally>>,
+    /// For the admin port. Only the metrics show it.
+    admin: Option<Arc<Tally>>,
+    /// This server's id in an ensemble.
+    me: Option<i64>,
+    /// Whether clients can use SASL.
+    has_sasl: bool,
+}
+
+impl Secured {
+    /// From the settings, which have opened the stores.
+    pub fn new(settings: &Settings) -> Secured {
+        let clients = settings.secure.as_ref().and_then(|secure| secure.opened.as_ref());
+        let servers = settings.peers.as_ref().and_then(|peers| peers.tls.as_ref()?.opened.as_ref());
+        Secured {
+            clients: clients.map(|(server, _)| Arc::clone(server.tally())),
+            servers: servers.map(|(ends, _)| Arc::clone(ends.server.tally())),
+            admin: None,
+            me: settings.core.ensemble.as_ref().map(|ensemble| ensemble.me),
+            has_sasl: settings.sasl.is_some(),
+        }
+    }
+
+    /// Adds the counters of the admin port's TLS.
+    pub fn with_admin(self, tally: Arc<Tally>) -> Secured {
+        Secured { admin: Some(tally), ..self }
+    }
+
+    /// Handshakes of clients that have failed.
+    pub fn failed_handshakes(&self) -> u64 {
+        self.clients.as_ref().map_or(0, |tally| tally.failed())
+    }
+
+    /// The lines of `mntr`, as names and numbers. `exceeded`: clients refused because too many handshakes were
+    /// under way.
+    pub fn figures(&self, exceeded: u64, now: Now) -> Vec<(&'static str, i64)> {
+        let mut out = Vec::new();
+        let mut tell = |tally: &Option<Arc<Tally>>, names: [&'static str; 3]| {
+            let Some(tally) = tally else { return };
+            let days = tally
+                .expires_s()
+                .map(|expires_s| (names[0], days_left(expires_s, now.wall_ms / 1000)));
+            out.extend(days);
+            out.extend([(names[1], tally.done() as i64), (names[2], tally.failed() as i64)]);
+        };
+        // `unsuccessful_handshake` and `tls_handshake_exceeded` are Apache's names.
+        let names = ["tls_certificate_days", "tls_handshakes", "unsuccessful_handshake"];
+        tell(&self.clients, names);
+        let names = [
+            "quorum_tls_certificate_days",
+            "quorum_tls_handshakes",
+            "quorum_unsuccessful_handshake",
+        ];
+        tell(&self.servers, names);
+        if self.clients.is_some() {
+            out.push(("tls_handshake_exceeded", exceeded as i64));
+        }
+        for (tally, refused, list) in [
+            (&self.clients, "tls_files_refused", "tls_crl_days"),
+            (&self.servers, "quorum_tls_files_refused", "quorum_tls_crl_days"),
+        ] {
+            let Some(tally) = tally else { continue };
+            out.push((refused, i64::from(tally.files_refused())));
+            out.extend(
+                tally.revoked_until_s().map(|at_s| (list, days_left(at_s, now.wall_ms / 1000))),
+            );
+        }
+        out
+    }
+
+    /// The line of `srvr`, or nothing.
+    pub fn line(&self, now: Now) -> String {
+        let all: Vec<String> = self
+            .certificates()
+            .map(|(whom, expires_s)| format!("{whom} {}", days_left(expires_s, now.wall_ms / 1000)))
+            .collect();
+        match all.is_empty() {
+            true => String::new(),
+            false => format!("Certificate days left: {}\n", all.join(", ")),
+        }
+    }
+
+    /// A warning for the status line: the first certificate to expire, if soon or already, or else
+    /// refused files.
+    pub fn warning(&self, now: Now) -> Option<String> {
+        let (whom, expires_s) = self.certificates().min_by_key(|(_, expires_s)| *expires_s)?;
+        let day = certificate::day(expires_s);
+        match days_left(expires_s, now.wall_ms / 1000) {
+            ..0 => Some(format!("CERTIFICATE for {whom} expired on {day}")),
+            0..=WARNING_DAYS => Some(format!("CERTIFICATE for {whom} expires on {day}")),
+            _ => {
+                let refused = self.clients.iter().chain(&self.servers).any(|t| t.files_refused());
+                refused.then(|| "CERTIFICATE files refused, see the log".to_owned())
+            }
+        }
+    }
+
+    /// The purpose of each certificate, and when it expires.
+    fn certificates(&self) -> impl Iterator<Item = (&'static str, i64)> {
+        let all = [("clients", &self.clients), ("servers", &self.servers)];
+        all.into_iter().filter_map(|(whom, tally)| Some((whom, tally.as_ref()?.expires_s()?)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY_S: i64 = 86_400;
+
+    /// Counters of a certificate that expires at this time, in seconds since 1970.
+    fn end(expires_s: i64) -> Option<Arc<Tally>> {
+        let tally = Tally::default();
+        tally.set_expires_s(Some(expires_s));
+        Some(Arc::new(tally))
+    }
+
+    fn at_day(day: i64) -> Now {
+        Now { mono_ms: 0, wall_ms: day * DAY_S * 1000 }
+    }
+
+    #[test]
+    fn the_certificate_that_ends_first_is_named() {
+        let secured =
+            Secured { clients: end(100 * DAY_S), servers: end(90 * DAY_S), ..Secured::default() };
+        assert_eq!(secured.warning(at_day(59)), None);
+        let soon = "CERTIFICATE for servers expires on 1970-04-01";
+        assert_eq!(secured.warning(at_day(60)).as_deref(), Some(soon));
+        assert_eq!(secured.warning(at_day(90)).as_deref(), Some(soon), "it is its last moment");
+        let over = "CERTIFICATE for servers expired on 1970-04-01";
+        assert_eq!(secured.warning(at_day(91)).as_deref(), Some(over));
+        assert_eq!(secured.line(at_day(91)), "Certificate days left: clients 9, servers -1\n");
+    }
+
+    #[test]
+    fn without_tls_nothing_is_told() {
+        let secured = Secured::default();
+        assert!(secured.figures(0, at_day(0)).is_empty() && secured.line(at_day(0)).is_empty());
+        let secured = Secured { clients: end(DAY_S), ..Secured::default() };
+        let figures = secured.figures(3, at_day(0));
+        assert_eq!(figures[0], ("tls_certificate_days", 1));
+        assert_eq!(figures[3..], [("tls_handshake_exceeded", 3), ("tls_files_refused", 0)]);
+    }
+}

@@ -1,0 +1,73 @@
+//! Makes quantiles recent. The loop's histograms only grow; a reader subtracts an earlier copy.
+
+use std::collections::BTreeMap;
+
+use zk_core::histogram::Distribution;
+
+use crate::admin::collect::Value;
+
+type Copies = BTreeMap<&'static str, Vec<(String, Distribution)>>;
+
+/// Earlier copies of distributions. For regular readers the window is one to two periods long. After a
+/// pause it reaches back to the last reading.
+#[derive(Debug)]
+pub struct Window {
+    period_ms: i64,
+    older: Copies,
+    newer: Copies,
+    /// When `newer` was taken.
+    newer_ms: Option<i64>,
+    /// The reading that `newer` comes from ended a pause.
+    was_late: bool,
+}
+
+impl Window {
+    /// A window that begins at the start of the server.
+    pub fn new(period_ms: i64) -> Window {
+        Window {
+            period_ms,
+            older: Copies::new(),
+            newer: Copies::new(),
+            newer_ms: None,
+            was_late: false,
+        }
+    }
+
+    /// Moves the window on, before a reading of these values.
+    pub fn advance(&mut self, values: &BTreeMap<&'static str, Value>, now_ms: i64) {
+        let age_ms = self.newer_ms.map_or(i64::MAX, |newer_ms| now_ms - newer_ms);
+        if age_ms < self.period_ms && !self.was_late {
+            return;
+        }
+        let copies = values.iter().filter_map(|(name, value)| match value {
+            Value::Summary(all, _) => Some((*name, all.clone())),
+            _ => None,
+        });
+        self.older = std::mem::replace(&mut self.newer, copies.collect());
+        (self.newer_ms, self.was_late) = (Some(now_ms), age_ms > 2 * self.period_ms);
+    }
+
+    /// The values of a distribution that lie in the window.
+    pub fn recent(&self, name: &str, key: &str, all: &Distribution) -> Distribution {
+        let before =
+            self.older.get(name).and_then(|keys| keys.iter().find(|(known, _)| known == key));
+        before.map_or_else(|| all.clone(), |(_, before)| all.since(before))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zk_core::histogram::Histogram;
+
+    #[test]
+    fn the_window_follows_its_readers() {
+        let (mut window, mut histogram) = (Window::new(60), Histogram::default());
+        let counts = [0, 30, 60, 90, 120, 150, 1000, 1010].map(|now_ms| {
+            histogram.add(1);
+            window.advance(&BTreeMap::from([("a", Value::of(&histogram))]), now_ms);
+            window.recent("a", "", &histogram.distribution()).count
+        });
+        assert_eq!(counts, [1, 1, 2, 2, 3, 2, 1, 1]);
+    }
+}

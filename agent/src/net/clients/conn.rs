@@ -1,0 +1,260 @@
+//! One client's socket and what is kept for it: unfinished input and unsent output.
+//!
+//! An idle connection keeps no buffer. Input is read into a buffer that all connections share; only
+//! an incomplete frame is kept here, so memory grows with the bytes received, never with an
+//! announced length.
+
+use std::net::SocketAddr;
+use std::os::fd::AsFd;
+
+use mio::net::TcpStream;
+use nix::sys::socket::{setsockopt, sockopt};
+
+use crate::net::clients::client_port::Framing;
+use crate::net::clients::io_thread::SENT_BYTES_MIN;
+use crate::net::clients::queue::Queue;
+use crate::net::stream::{Readiness, Stream};
+
+/// Bytes queued for a client above which its requests are not read.
+pub const OUTPUT_SOFT_BYTES: usize = 1 << 20;
+/// Bytes queued for a client, beside its largest reply, above which nothing more is queued: it is
+/// closed, its session lives.
+pub const OUTPUT_HARD_BYTES: usize = 16 << 20;
+/// From this many bytes of an incomplete frame on, input is read directly into its buffer.
+pub const READ_DIRECT_BYTES: usize = 16 << 10;
+
+/// The stage of a connection before the core learns of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Entry {
+    /// The first byte decides whether the client speaks TLS.
+    Undecided,
+    /// The TLS handshake waits for the client.
+    Shaking,
+    /// A helper thread computes for the handshake, or looks up the names in the certificate.
+    Computing,
+    /// The core knows the client.
+    Done,
+}
+
+/// Who drives a socket. It is registered with that poll for both directions, edge-triggered.
+#[derive(Debug)]
+pub enum Place {
+    /// The loop.
+    Loop(Stream),
+    /// A network thread.
+    Thread(Lent),
+}
+
+/// What the loop knows of a socket that a network thread drives.
+#[derive(Debug)]
+pub struct Lent {
+    /// Bytes that the thread has read since its last credit.
+    pub uncredited: usize,
+    /// Bytes that the thread was given and has not reported as sent.
+    pub unsent: usize,
+    tls: Option<Box<Tls>>,
+}
+
+/// What operators see of a lent socket's TLS.
+#[derive(Debug)]
+struct Tls {
+    protocol: &'static str,
+    certificate: Option<Vec<u8>>,
+}
+
+impl Lent {
+    /// For a stream that is about to be lent.
+    pub fn of(stream: &Stream) -> Lent {
+        let certificate = stream.certificate().map(<[u8]>::to_vec);
+        let tls = stream
+            .sealed()
+            .map(|sealed| Box::new(Tls { protocol: sealed.protocol(), certificate }));
+        Lent { uncredited: 0, unsent: 0, tls }
+    }
+}
+
+impl Place {
+    /// The stream, while the loop drives it: always during a handshake.
+    #[inline]
+    pub fn stream(&mut self) -> Option<&mut Stream> {
+        match self {
+            Place::Loop(stream) => Some(stream),
+            Place::Thread(_) => None,
+        }
+    }
+
+    /// Whether a network thread drives the socket.
+    pub fn is_lent(&self) -> bool {
+        matches!(self, Place::Thread(_))
+    }
+
+    /// Whether TLS has bytes that the loop must flush.
+    #[inline]
+    pub fn owes(&self) -> bool {
+        matches!(self, Place::Loop(stream) if stream.owes())
+    }
+
+    /// The version of TLS; empty during the handshake, and `None` without TLS.
+    pub fn tls(&self) -> Option<&'static str> {
+        match self {
+            Place::Loop(stream) => {
+                stream.sealed().map(|sealed| if sealed.is_open() { sealed.protocol() } else { "" })
+            }
+            Place::Thread(lent) => lent.tls.as_ref().map(|tls| tls.protocol),
+        }
+    }
+
+    /// The client's own certificate, if it has presented one.
+    pub fn certificate(&self) -> Option<&[u8]> {
+        match self {
+            Place::Loop(stream) => stream.certificate(),
+            Place::Thread(lent) => lent.tls.as_ref()?.certificate.as_deref(),
+        }
+    }
+}
+
+/// A client's connection.
+#[derive(Debug)]
+pub struct Conn {
+    /// Who drives its socket.
+    pub place: Place,
+    /// Its stage.
+    pub entry: Entry,
+    /// Where it comes from; IPv4-mapped addresses are IPv4 here.
+    pub peer: SocketAddr,
+    /// Distinguishes this connection from an earlier one in the same slot.
+    pub generation: u32,
+    /// The state of its framing.
+    pub framing: Framing,
+    /// An incomplete frame, or frames that must wait.
+    pub partial: Vec<u8>,
+    /// Output that the kernel didn't take yet.
+    pub queue: Queue,
+    /// Frames received.
+    pub received: u64,
+    /// When it was accepted, wall clock in ms.
+    pub accepted_wall_ms: i64,
+    /// Bytes of a large request that are counted against the limit of all.
+    pub large_bytes: usize,
+    /// What the poll has reported. A lent socket is readable only when its stream has ended.
+    pub io: Readiness,
+    /// The core asked not to read.
+    pub paused: bool,
+    /// Too much output is queued to read on.
+    pub choked: bool,
+    /// Close when everything is sent.
+    pub closing: bool,
+    /// `partial` may hold whole frames.
+    pub backlog: bool,
+    /// The connection is queued for the next step of its handshake.
+    pub in_knocking: bool,
+    /// The client was read after its last flush, so it probably waits for a reply.
+    pub has_asked: bool,
+    /// The connection is queued to be flushed after those that wait for a reply.
+    pub in_later: bool,
+    /// The connection is among those whose silence is looked into.
+    pub in_held: bool,
+    /// Since the last look the client has sent something, or taken some of its output.
+    pub is_heard: bool,
+    /// It has sent a request that was too large.
+    pub was_oversized: bool,
+    /// The number of checks, 100 ms apart, until the loop reads this client again.
+    pub paused_checks: u8,
+    /// The largest piece of its output since that was last short.
+    pub largest_bytes: u32,
+}
+
+impl Conn {
+    /// Takes over a socket that was just accepted.
+    pub fn new(
+        socket: TcpStream,
+        peer: SocketAddr,
+        generation: u32,
+        wall_ms: i64,
+        keepalive: bool,
+    ) -> Conn {
+        Conn {
+            place: Place::Loop(Stream::new(socket, keepalive)),
+            entry: Entry::Done,
+            peer,
+            generation,
+            framing: Framing::default(),
+            partial: Vec::new(),
+            queue: Queue::default(),
+            received: 0,
+            accepted_wall_ms: wall_ms,
+            large_bytes: 0,
+            io: Readiness::default(),
+            paused: false,
+            choked: false,
+            closing: false,
+            backlog: false,
+            in_knocking: false,
+            has_asked: false,
+            in_later: false,
+            in_held: false,
+            is_heard: false,
+            was_oversized: false,
+            paused_checks: 0,
+            largest_bytes: 0,
+        }
+    }
+
+    /// Whether its requests may be handled now.
+    #[inline]
+    pub fn is_served(&self) -> bool {
+        !self.paused && !self.choked && !self.closing && self.paused_checks == 0
+    }
+
+    /// Whether a request of its session has begun to arrive.
+    #[inline]
+    pub fn is_within_frame(&self) -> bool {
+        self.framing.is_greeted() && !(self.partial.is_empty() && self.framing.is_at_frame())
+    }
+
+    /// Its output has grown by `bytes`, to `unsent`. Returns whether it is too long to read on.
+    #[inline]
+    pub fn note_output(&mut self, bytes: usize, unsent: usize) -> bool {
+        let before = if self.choked { self.largest_bytes } else { 0 };
+        self.largest_bytes = before.max(u32::try_from(bytes).unwrap_or(u32::MAX));
+        self.choked = unsent > OUTPUT_SOFT_BYTES;
+        self.choked
+    }
+
+    /// Whether there may be requests to handle.
+    #[inline]
+    pub fn has_work(&self) -> bool {
+        self.is_served() && self.entry == Entry::Done && (self.io.readable || self.backlog)
+    }
+
+    /// Bytes that the kernel has not taken yet. For a lent socket it is up to
+    /// [`SENT_BYTES_MIN`] too high.
+    #[inline]
+    pub fn unsent(&self) -> usize {
+        match &self.place {
+            Place::Loop(_) => self.queue.len(),
+            Place::Thread(lent) => self.queue.len() + lent.unsent,
+        }
+    }
+
+    /// Whether output waits for the client; a thread reports that only of larger amounts.
+    pub fn has_unsent(&self) -> bool {
+        !self.queue.is_empty() || self.unsent() >= SENT_BYTES_MIN
+    }
+}
+
+/// Makes the next close send a reset, so that a refused client notices at once.
+pub fn reset_on_close(socket: &impl AsFd) {
+    let linger = libc::linger { l_onoff: 1, l_linger: 0 };
+    let _ = setsockopt(socket, sockopt::Linger, &linger);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_idle_connection_is_small() {
+        assert!(size_of::<Conn>() <= 200, "{}", size_of::<Conn>());
+    }
+}

@@ -1,0 +1,504 @@
+//! The other servers: connections to and from them on the election and the quorum port.
+//!
+//! Carries bytes for the core without interpreting them. Each connection has a number that is never
+//! used again. Its end is reported exactly once, also if it was never established, and nothing is
+//! reported after that. Nothing here blocks: names are looked up on threads.
+
+mod bind;
+pub mod hosts;
+pub mod exchange;
+mod output;
+mod link;
+mod unreachable;
+mod dial;
+mod moved;
+mod secure;
+mod authenticate;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::BorrowedFd;
+
+use mio::event::Event;
+use mio::{Interest, Registry, Token};
+use zk_core::{PeerId, Port};
+
+use crate::net::Listener;
+use crate::net::clients::conn::reset_on_close;
+use crate::net::log_limit::LogLimit;
+use crate::net::resolver::Resolver;
+use crate::net::stream::Stream;
+use crate::settings::PeerSettings;
+use crate::worker::Wake;
+use authenticate::Proofs;
+pub use authenticate::SILENCE_MS;
+pub use bind::bind;
+pub use link::Shown;
+use link::{Link, Phase};
+use moved::Moves;
+use secure::Secure;
+use unreachable::Unreachable;
+
+/// The first of the peers' tokens; clients have the ones below.
+pub const TOKENS: usize = 1 << 40;
+/// Listeners at most.
+const LISTENERS_MAX: usize = 64;
+/// Bytes queued for a peer above which its connection is closed.
+pub const OUTPUT_BYTES_MAX: usize = 256 << 20;
+/// Accepted connections at most.
+pub const ACCEPTED_MAX: usize = 256;
+/// How long an accepted connection may stay silent at first, in ms.
+pub const FIRST_BYTE_MS: i64 = 10_000;
+/// How long a closing connection may take to flush, in ms.
+pub const FLUSH_MS: i64 = 2000;
+/// Size of the buffer that all connections are read into.
+const BUFFER_BYTES: usize = 64 << 10;
+/// Different lines about other hosts that are logged in a minute at most.
+const LOGGED_LINES_MAX: usize = 64;
+/// Reads of each connection in a turn.
+const READS_PER_TURN: usize = 8;
+
+/// An event for the core.
+#[derive(Debug, PartialEq, Eq)]
+pub enum News<'a> {
+    /// The other side has presented this certificate; `Accepted` or `Connected` follows.
+    Proven(PeerId, Shown),
+    /// A connection to one of our ports was accepted.
+    Accepted(PeerId, Port),
+    /// A dialed connection is established.
+    Connected(PeerId),
+    /// Bytes were received.
+    Bytes(PeerId, &'a [u8]),
+    /// A connection is gone or could not be made.
+    Closed(PeerId),
+}
+
+/// All connections to other servers.
+#[derive(Debug)]
+pub struct Peers {
+    registry: Registry,
+    listeners: Vec<(Port, Listener)>,
+    /// Where this server listens when it is reconfigured.
+    moves: Moves,
+    links: BTreeMap<PeerId, Link>,
+    accepted: usize,
+    next_accepted: u64,
+    /// A connection was refused for the limit, and that was logged.
+    full: bool,
+    resolver: Resolver<Lookup>,
+    connect_ms: i64,
+    keepalive: bool,
+    /// [`OUTPUT_BYTES_MAX`], or less under a memory limit.
+    output_bytes_max: usize,
+    news: VecDeque<News<'static>>,
+    ready: VecDeque<PeerId>,
+    dirty: Vec<PeerId>,
+    drained: Vec<PeerId>,
+    buffer: Vec<u8>,
+    reads_left: usize,
+    /// The earliest deadline of a connection or a port, `Now::mono_ms`.
+    due_ms: i64,
+    /// The addresses whose last dial failed, and why.
+    unreachable: Unreachable,
+    /// Limits log lines about connections from other hosts.
+    lines: LogLimit,
+    /// TLS; none where all connections are plain.
+    secure: Option<Box<Secure>>,
+    /// SASL; `None` when servers do not authenticate.
+    proofs: Option<Box<Proofs>>,
+}
+
+/// The purpose of a name lookup.
+#[derive(Debug)]
+enum Lookup {
+    /// A server is dialed.
+    Peer(PeerId),
+    /// This server is to listen there.
+    Listen(Port, (String, u16)),
+}
+
+/// A token is the connection's number with its highest bit rotated to the lowest.
+fn token_of(peer: PeerId) -> Token {
+    Token(TOKENS + LISTENERS_MAX + peer.0.rotate_left(1) as usize)
+}
+
+impl Peers {
+    /// Registers the listeners. `wake` wakes the poll that `registry` belongs to.
+    ///
+    /// # Errors
+    /// An error of the operating system.
+    pub fn new(
+        settings: &PeerSettings,
+        mut listeners: Vec<(Port, Listener)>,
+        registry: &Registry,
+        wake: &Wake,
+    ) -> io::Result<Peers> {
+        for (at, (_, listener)) in listeners.iter_mut().enumerate() {
+            registry.register(listener.source(), Token(TOKENS + at), Interest::READABLE)?;
+        }
+        Ok(Peers {
+            registry: registry.try_clone()?,
+            listeners,
+            moves: Moves::new(settings),
+            links: BTreeMap::new(),
+            accepted: 0,
+            next_accepted: PeerId::ACCEPTED,
+            full: false,
+            secure: Secure::new(settings.tls.as_ref(), wake),
+            proofs: Proofs::new(settings.sasl.as_ref(), wake),
+            resolver: Resolver::new(wake),
+            connect_ms: settings.connect_timeout_ms,
+            keepalive: settings.tcp_keepalive,
+            output_bytes_max: OUTPUT_BYTES_MAX,
+            news: VecDeque::new(),
+            ready: VecDeque::new(),
+            dirty: Vec::new(),
+            drained: Vec::new(),
+            buffer: vec![0; BUFFER_BYTES],
+            reads_left: 0,
+            due_ms: i64::MAX,
+            unreachable: Unreachable::default(),
+            lines: LogLimit::new(LOGGED_LINES_MAX),
+        })
+    }
+
+    /// Lowers the bytes that may be queued for one peer.
+    pub fn bound(&mut self, output_bytes: usize) {
+        self.output_bytes_max = output_bytes.min(OUTPUT_BYTES_MAX);
+    }
+
+    /// Bytes that a learner has queued for its leader.
+    pub fn bytes_for_leader(&self) -> usize {
+        let to_leader = |link: &&Link| !link.accepted && link.port == Port::Quorum;
+        self.links.values().filter(to_leader).map(Link::queued_bytes).sum()
+    }
+
+    /// Connections, made and being made.
+    pub fn count(&self) -> usize {
+        self.links.len()
+    }
+
+    /// Handles an event of the poll for one of the peers' tokens.
+    pub fn on_event(&mut self, token: usize, event: &Event) {
+        let at = token - TOKENS;
+        if at < LISTENERS_MAX {
+            if let Some((_, listener)) = self.listeners.get_mut(at) {
+                listener.on_ready();
+            }
+            return;
+        }
+        let peer = PeerId(((at - LISTENERS_MAX) as u64).rotate_right(1));
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        if link.phase == Phase::Dialing {
+            return self.look_if_connected(peer);
+        }
+        if link.phase == Phase::Proving {
+            return self.go_on_proving(peer);
+        }
+        if link.is_arriving() {
+            return self.go_on(peer);
+        }
+        let unblocked = event.is_writable() && std::mem::take(&mut link.io.blocked);
+        if link.io.on_event(event) {
+            self.make_ready(peer);
+        }
+        if unblocked {
+            self.make_dirty(peer);
+        }
+    }
+
+    fn make_ready(&mut self, peer: PeerId) {
+        if self.links.get_mut(&peer).is_some_and(|link| link.io.enter_ready()) {
+            self.ready.push_back(peer);
+        }
+    }
+
+    fn make_dirty(&mut self, peer: PeerId) {
+        if self.links.get_mut(&peer).is_some_and(|link| link.io.enter_dirty()) {
+            self.dirty.push(peer);
+        }
+    }
+
+    fn wake_by(&mut self, due_ms: i64) {
+        self.due_ms = self.due_ms.min(due_ms);
+    }
+
+    fn forget(&mut self, peer: PeerId) {
+        if self.links.remove(&peer).is_some_and(|link| link.accepted) {
+            self.accepted -= 1;
+            self.full = false;
+        }
+    }
+
+    /// Removes a connection, and reports that to the core.
+    fn drop_link(&mut self, peer: PeerId) {
+        self.forget(peer);
+        self.news.push_back(News::Closed(peer));
+    }
+
+    /// Queues bytes for a peer; they leave at [`Peers::flush`].
+    pub fn send(&mut self, peer: PeerId, bytes: &[u8]) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        if link.phase == Phase::Closing || link.broken || bytes.is_empty() {
+            return;
+        }
+        let queued = link.queued_bytes();
+        if queued + bytes.len() > self.output_bytes_max {
+            let address = link.address.map_or(String::new(), |address| address.to_string());
+            log::warn!("peers: overflow peer={peer} address={address} queued={queued}");
+            return self.drop_link(peer);
+        }
+        if link.phase == Phase::Proving {
+            return self.hold(peer, bytes);
+        }
+        link.output.push(bytes);
+        link.sends += 1;
+        link.owes_drained = true;
+        self.make_dirty(peer);
+    }
+
+    /// A connection's address, the bytes that wait for it, and how often packets were queued for it.
+    pub fn figures_of(&self, peer: PeerId) -> Option<(Option<SocketAddr>, usize, u64)> {
+        self.links.get(&peer).map(|link| (link.address, link.queued_bytes(), link.sends))
+    }
+
+    /// The address of the connection that log lines call `name`.
+    pub fn address_of(&self, name: &str) -> Option<SocketAddr> {
+        self.links.iter().find(|(peer, _)| peer.to_string() == name)?.1.address
+    }
+
+    /// Closes a connection once its output is sent, or after [`FLUSH_MS`].
+    pub fn close(&mut self, peer: PeerId, now_ms: i64) {
+        if self.close_after_proof(peer) {
+            return;
+        }
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        match link.phase {
+            Phase::Closing => {}
+            Phase::Open => {
+                link.phase = Phase::Closing;
+                link.early.clear();
+                link.due_ms = now_ms + FLUSH_MS;
+                self.wake_by(now_ms + FLUSH_MS);
+                self.make_dirty(peer);
+            }
+            _ => self.drop_link(peer),
+        }
+    }
+
+    /// Begins a turn: takes the results of helpers, accepts connections, and handles timeouts.
+    pub fn begin_turn(&mut self, now_ms: i64) {
+        while let Some((wants, addresses)) = self.resolver.next_found() {
+            match wants {
+                Lookup::Peer(peer) => self.on_resolved(peer, addresses),
+                Lookup::Listen(port, place) => {
+                    self.on_place_found(port, place, &addresses, now_ms);
+                }
+            }
+        }
+        if self.secure.is_some() {
+            self.shake_hands(now_ms);
+        }
+        self.take_proofs();
+        self.bind_moved(now_ms);
+        for at in 0..self.listeners.len() {
+            self.accept(at, now_ms);
+        }
+        if now_ms >= self.due_ms {
+            self.expire(now_ms);
+        }
+        self.reads_left = self.ready.len() * READS_PER_TURN;
+    }
+
+    fn accept(&mut self, at: usize, now_ms: i64) {
+        while self.listeners[at].1.has_work(now_ms) {
+            let (port, listener) = &mut self.listeners[at];
+            let port = *port;
+            let (mut socket, from) = match listener.accept(now_ms) {
+                Ok(Some(accepted)) => accepted,
+                Ok(None) => return,
+                Err(e) => return log::warn!("peers: accept_failed error={e}"),
+            };
+            if self.accepted >= ACCEPTED_MAX {
+                if !std::mem::replace(&mut self.full, true) {
+                    log::warn!("peers: full connections={} refused={from}", self.accepted);
+                }
+                reset_on_close(&socket);
+                continue;
+            }
+            let peer = PeerId(self.next_accepted);
+            self.next_accepted += 1;
+            let token = token_of(peer);
+            if let Err(e) = self.registry.register(&mut socket, token, Interest::READABLE) {
+                log::warn!("peers: register_failed error={e}");
+                continue;
+            }
+            let stream = Stream::new(socket, self.keepalive);
+            let mut link = Link::accepted(stream, from, port, now_ms + FIRST_BYTE_MS);
+            link.set_timeout(self.connect_ms);
+            self.links.insert(peer, link);
+            self.accepted += 1;
+            self.wake_by(now_ms + FIRST_BYTE_MS);
+            if self.secure.is_none() {
+                self.let_in(peer, None);
+            }
+        }
+    }
+
+    fn expire(&mut self, now_ms: i64) {
+        let late = |link: &Link| link.due_ms <= now_ms;
+        let late: Vec<PeerId> =
+            self.links.iter().filter(|(_, link)| late(link)).map(|(peer, _)| *peer).collect();
+        for peer in late {
+            match self.links.get(&peer).is_some_and(Link::is_arriving) {
+                true => self.give_up_late(peer),
+                false => self.drop_link(peer),
+            }
+        }
+        let due_ms = self.links.values().map(|link| link.due_ms).min().unwrap_or(i64::MAX);
+        self.due_ms = due_ms.min(self.moves_due_ms());
+    }
+
+    /// The next event for the core in this turn. While `held`, no connection is read.
+    pub fn next(&mut self, held: bool) -> Option<News<'_>> {
+        while let Some(news) = self.news.pop_front() {
+            // The core may have closed a dialed connection meanwhile.
+            let is_known = |peer| self.links.get(peer).is_some_and(Link::is_known_to_core);
+            if !matches!(&news, News::Connected(peer) if !is_known(peer)) {
+                return Some(news);
+            }
+        }
+        while self.reads_left > 0 && !held {
+            let peer = self.ready.pop_front()?;
+            self.reads_left -= 1;
+            let Some(link) = self.links.get_mut(&peer) else { continue };
+            link.io.in_ready = false;
+            if let Some(count) = link.take_early(&mut self.buffer) {
+                if link.is_open() {
+                    link.due_ms = i64::MAX;
+                }
+                self.make_ready(peer);
+                return Some(News::Bytes(peer, &self.buffer[..count]));
+            }
+            if link.phase == Phase::Proving {
+                continue;
+            }
+            let Some(count) = link.read(&mut self.buffer) else {
+                self.note_end(peer);
+                self.forget(peer);
+                return Some(News::Closed(peer));
+            };
+            if link.accepted && link.is_open() && count > 0 {
+                if link.due_ms != i64::MAX
+                    && let Some(why) = secure::why_unexpected(link, &self.buffer[..count])
+                {
+                    self.note_refused(peer, why);
+                    self.forget(peer);
+                    return Some(News::Closed(peer));
+                }
+                link.due_ms = i64::MAX;
+            }
+            if count > 0 && !link.dialing.names.is_empty() {
+                self.unreachable.forget(&std::mem::take(&mut link.dialing.names));
+            }
+            let open = link.is_open();
+            if link.io.readable {
+                self.make_ready(peer);
+            }
+            if open && count > 0 {
+                return Some(News::Bytes(peer, &self.buffer[..count]));
+            }
+        }
+        None
+    }
+
+    /// Sends what was queued.
+    pub fn flush(&mut self) {
+        let mut dirty = std::mem::take(&mut self.dirty);
+        for &peer in &dirty {
+            self.flush_one(peer);
+        }
+        dirty.clear();
+        debug_assert!(self.dirty.is_empty(), "a flush makes nothing dirty");
+        self.dirty = dirty;
+    }
+
+    fn flush_one(&mut self, peer: PeerId) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        link.io.in_dirty = false;
+        if link.broken || link.is_arriving() {
+            return;
+        }
+        match link.send(&self.registry, token_of(peer)) {
+            Ok(true) if link.phase == Phase::Closing => {
+                // Unread input would turn the close into a reset, which discards what we sent; so
+                // read until the other side closes.
+                if !std::mem::replace(&mut link.shut, true) {
+                    link.end();
+                    link.io.readable = true;
+                    self.make_ready(peer);
+                }
+            }
+            Ok(true) => {
+                if std::mem::take(&mut link.owes_drained) {
+                    self.drained.push(peer);
+                }
+            }
+            Ok(false) => link.io.blocked = true,
+            Err(_) => {
+                link.broken = true;
+                link.io.readable = true;
+                link.output.clear();
+                self.make_ready(peer);
+            }
+        }
+    }
+
+    /// Takes a connection whose output has all been sent since the last call.
+    pub fn pop_drained(&mut self) -> Option<PeerId> {
+        loop {
+            let peer = self.drained.pop()?;
+            if self.links.get(&peer).is_some_and(Link::is_open) {
+                return Some(peer);
+            }
+        }
+    }
+
+    /// Whether there is something to do at once. While `held`, no connection is read.
+    pub fn has_work(&self, now_ms: i64, held: bool) -> bool {
+        !self.news.is_empty()
+            || (!self.ready.is_empty() && !held)
+            || !self.dirty.is_empty()
+            || !self.drained.is_empty()
+            || self.listeners.iter().any(|(_, listener)| listener.has_work(now_ms))
+    }
+
+    /// When there is something to do at the latest, `Now::mono_ms`.
+    pub fn deadline_ms(&self) -> i64 {
+        let accepts = self.listeners.iter().filter_map(|(_, listener)| listener.deadline_ms());
+        let secure = self.secure.as_ref().map(|secure| secure.deadline_ms());
+        accepts.chain(secure).fold(self.due_ms, i64::min)
+    }
+
+    /// Its listeners that no socket unit holds, for the service manager to keep.
+    pub fn own_fds(&self, port: Port) -> impl Iterator<Item = BorrowedFd<'_>> {
+        let of_port = self.listeners.iter().filter(move |(of, _)| *of == port);
+        of_port.filter_map(|(_, listener)| listener.own_fd())
+    }
+
+    /// Whether a listener was opened or closed since the last call.
+    pub fn take_moved(&mut self) -> bool {
+        self.moves.take_moved()
+    }
+
+    /// Where it listens.
+    pub fn addresses(&self) -> impl Iterator<Item = (Port, SocketAddr)> + '_ {
+        self.listeners.iter().map(|(port, listener)| (*port, listener.address()))
+    }
+}
+
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
+mod sasl_tests;

@@ -1,0 +1,254 @@
+//! The log: lines `level room: event key=value` on stderr, or entries of the journal when stderr leads
+//! to it.
+//!
+//! Writing a line never blocks and never fails. Lines that the reader does not accept are dropped,
+//! and their count is logged as soon as it accepts lines again.
+
+use std::collections::VecDeque;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use env_logger::{Builder, Target};
+use log::{Level, LevelFilter, Record};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use zk_wire::wording::without_errno;
+
+use crate::service::journal::{self, Journal};
+use crate::sys::clock;
+use crate::sys::date::Date;
+
+/// Longest line: `PIPE_BUF`, which always fits into a writable pipe.
+const LINE_BYTES_MAX: usize = 4096;
+/// Bytes of the last lines that are kept in memory.
+const RECENT_BYTES_MAX: usize = 128 << 10;
+/// Lines of this target have fields between tabs.
+pub const TABBED_TARGET: &str = "audit";
+
+/// Starts logging. `RUST_LOG` wins over `level` for as long as the process lives.
+pub fn start(level: LevelFilter) {
+    let journal = Journal::of_stderr();
+    // When stderr is the journal but its socket is unreachable, as in a chroot, lines get a
+    // priority prefix.
+    let by_lines = journal.is_none() && std::env::var_os("JOURNAL_STREAM").is_some();
+    let mut builder = Builder::new();
+    match std::env::var("RUST_LOG") {
+        Ok(filters) => builder.parse_filters(&filters),
+        // Everything passes here, so that `set_level` decides.
+        Err(_) => builder.filter_level(LevelFilter::Trace),
+    };
+    builder.target(Target::Pipe(Box::new(Stderr { pipe: own_pipe() })));
+    builder.format(move |out, record| {
+        remember(record);
+        let Some(journal) = &journal else { return out.write_all(&line(record, by_lines)) };
+        put_or_count(&|entry| journal.put(entry), &entry(record), &|lost| {
+            let text = format!("report: lines_lost count={lost}");
+            let mut builder = Record::builder();
+            let record = builder.level(Level::Warn).target(module_path!()).build();
+            journal::entry(&record, &text, priority(Level::Warn))
+        });
+        Ok(())
+    });
+    if builder.try_init().is_ok() {
+        set_level(level);
+    }
+}
+
+/// The last lines, oldest first, and the sum of their lengths.
+static RECENT: Mutex<(VecDeque<Vec<u8>>, usize)> = Mutex::new((VecDeque::new(), 0));
+
+/// Keeps a line for the admin port, unless it is of the audit log, which holds clients' data. No thread waits
+/// for another here: while one has the list, the lines of the others are not kept.
+fn remember(record: &Record<'_>) {
+    let Some(mut recent) = RECENT.try_lock().ok().filter(|_| record.target() != TABBED_TARGET)
+    else {
+        return;
+    };
+    let ((lines, bytes), line) = (&mut *recent, line(record, false));
+    *bytes += line.len();
+    lines.push_back(line);
+    while *bytes > RECENT_BYTES_MAX {
+        *bytes -= lines.pop_front().map_or(0, |line| line.len());
+    }
+}
+
+/// The last lines of the log, oldest first.
+pub fn recent() -> Vec<String> {
+    let lines = RECENT.lock().map(|recent| recent.0.clone()).unwrap_or_default();
+    lines.iter().map(|line| String::from_utf8_lossy(line).trim_end().to_owned()).collect()
+}
+
+/// Changes the level while the server runs; `RUST_LOG` stays what it is.
+pub fn set_level(level: LevelFilter) {
+    if std::env::var_os("RUST_LOG").is_none() {
+        log::set_max_level(level);
+    }
+}
+
+/// Logs why the process ends: as an event if stderr is the journal, else as a plain line.
+pub fn log_failure(why: &str, exit_code: i32) {
+    if Journal::of_stderr().is_some() {
+        // Logging has not started if the settings were refused.
+        start(LevelFilter::Info);
+        log::error!("start: failed exit_code={exit_code} reason=\"{why}\"");
+    } else {
+        say(why);
+    }
+}
+
+/// Prints a line on stderr, for the user of a command or before logging has started.
+pub fn say(line: &str) {
+    let _ = writeln!(io::stderr(), "zk-agent: {}", without_errno(line));
+}
+
+/// Makes a panic log its location, call `before`, and abort the process.
+pub fn abort_on_panic(before: fn()) {
+    std::panic::set_hook(Box::new(move |panic| {
+        let what = panic.payload();
+        let text = what.downcast_ref::<&str>().map(|text| (*text).to_owned());
+        let text = text.or_else(|| what.downcast_ref::<String>().cloned()).unwrap_or_default();
+        let place = panic.location().map(ToString::to_string).unwrap_or_default();
+        log::error!("panic: place={place} reason={text:?}");
+        before();
+        std::process::abort();
+    }));
+}
+
+/// The text of a record as one line: control characters become spaces.
+fn text(record: &Record<'_>) -> String {
+    let tabs = record.target() == TABBED_TARGET;
+    let stays = |c: char| !c.is_ascii_control() || (tabs && c == '\t');
+    let text = record.args().to_string();
+    // The audit log quotes clients' paths exactly.
+    let text = if tabs { text.as_str().into() } else { without_errno(&text) };
+    text.chars().map(|c| if stays(c) { c } else { ' ' }).collect()
+}
+
+fn entry(record: &Record<'_>) -> Vec<u8> {
+    journal::entry(record, &text(record), priority(record.level()))
+}
+
+fn line(record: &Record<'_>, by_lines: bool) -> Vec<u8> {
+    let level = record.level();
+    let head = if by_lines {
+        format!("<{}>", priority(level))
+    } else {
+        let name = level.as_str().to_ascii_lowercase();
+        format!("{} {name} ", Date::from_ms(clock::now().wall_ms).seconds())
+    };
+    let mut line = head.into_bytes();
+    line.extend_from_slice(text(record).as_bytes());
+    line.truncate(LINE_BYTES_MAX - 1);
+    line.push(b'\n');
+    line
+}
+
+/// syslog(3)'s priorities.
+fn priority(level: Level) -> u8 {
+    match level {
+        Level::Error => 3,
+        Level::Warn => 4,
+        Level::Info => 6,
+        Level::Debug | Level::Trace => 7,
+    }
+}
+
+/// The number of dropped lines.
+static LOST: AtomicU64 = AtomicU64::new(0);
+
+/// Reopens stderr as non-blocking if it is a pipe. Other processes may fill it between a poll and a
+/// write, and the shared descriptor must stay blocking.
+fn own_pipe() -> Option<File> {
+    const STDERR: &str = "/proc/self/fd/2";
+    let is_pipe = fs::metadata(STDERR).is_ok_and(|found| found.file_type().is_fifo());
+    let mut open = File::options();
+    open.write(true).custom_flags(libc::O_NONBLOCK);
+    is_pipe.then(|| open.open(STDERR).ok()).flatten()
+}
+
+struct Stderr {
+    pipe: Option<File>,
+}
+
+impl Stderr {
+    /// Whether the line was taken.
+    fn put(&self, line: &[u8]) -> bool {
+        match &self.pipe {
+            Some(pipe) => {
+                let sent = (&mut &*pipe).write(line);
+                !sent.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+            }
+            None => {
+                let stderr = io::stderr();
+                let room = is_writable(&stderr);
+                if room {
+                    let _ = (&stderr).write(line);
+                }
+                room
+            }
+        }
+    }
+}
+
+/// Writes a line, after one about earlier lost lines; or counts it as lost.
+fn put_or_count(put: &dyn Fn(&[u8]) -> bool, line: &[u8], about: &dyn Fn(u64) -> Vec<u8>) {
+    let lost = LOST.swap(0, Ordering::Relaxed);
+    let told = lost == 0 || put(&about(lost));
+    if !told {
+        LOST.fetch_add(lost, Ordering::Relaxed);
+    }
+    if !told || !put(line) {
+        LOST.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+impl Write for Stderr {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        let about = |lost| format!("report: lines_lost count={lost}\n").into_bytes();
+        put_or_count(&|line| self.put(line), line, &about);
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn is_writable(fd: &impl AsFd) -> bool {
+    let mut fds = [PollFd::new(fd.as_fd(), PollFlags::POLLOUT)];
+    let count = poll(&mut fds, PollTimeout::ZERO).unwrap_or(0);
+    count > 0 && fds[0].revents().is_some_and(|r| r.contains(PollFlags::POLLOUT))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(text: &str, by_lines: bool) -> String {
+        let mut builder = Record::builder();
+        let bytes =
+            line(&builder.args(format_args!("{text}")).level(Level::Warn).build(), by_lines);
+        String::from_utf8(bytes).unwrap()
+    }
+
+    #[test]
+    fn lines_are_lines() {
+        assert_eq!(lines("net: x a=1", true), "<4>net: x a=1\n");
+        assert!(lines("net: x", false).ends_with("Z warn net: x\n"));
+        assert_eq!(lines("net: a\nb\x1b[1m", true), "<4>net: a b [1m\n");
+        assert_eq!(lines(&"x".repeat(9000), true).len(), LINE_BYTES_MAX);
+    }
+
+    #[test]
+    fn a_full_pipe_is_not_writable() {
+        let (reader, mut writer) = io::pipe().unwrap();
+        assert!(is_writable(&writer));
+        while is_writable(&writer) {
+            writer.write_all(&[0; LINE_BYTES_MAX]).unwrap();
+        }
+        drop(reader);
+    }
+}

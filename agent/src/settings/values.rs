@@ -1,0 +1,464 @@
+//! The value and origin of each key, and getters that apply its row in the table of keys.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::PathBuf;
+
+use zk_wire::properties::is_secret;
+
+use crate::settings::keys::{self, Key, Part, Support, ValueType};
+use crate::settings::misspelt;
+
+/// Where a value was given.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// In a file, on this line.
+    File(PathBuf, usize),
+    /// In a file, without a line: something is missing from it.
+    WholeFile(PathBuf),
+    /// As `-Dname=value`.
+    CommandLine,
+    /// In the environment variable of this name.
+    Environment(String),
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Origin::File(path, line) => write!(f, "{}:{line}", path.display()),
+            Origin::WholeFile(path) => write!(f, "{}", path.display()),
+            Origin::CommandLine => f.write_str("command line"),
+            Origin::Environment(name) => write!(f, "${name}"),
+        }
+    }
+}
+
+/// Why the settings can't be used: where, which key and value, what is wrong, what to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// Where the value was given.
+    pub origin: Origin,
+    /// The key and its value as given, `key=value`; only the key when it is missing.
+    pub given: String,
+    pub reason: String,
+    pub remedy: String,
+    /// The error may go away without a change of the settings, such as a name that does not resolve
+    /// yet.
+    pub may_pass: bool,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}: {}; {}", self.origin, self.given, self.reason, self.remedy)
+    }
+}
+
+impl std::error::Error for Refusal {}
+
+/// For whom a refusal holds, from the widest to the narrowest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Scope {
+    /// On every host.
+    Anywhere,
+    /// On this host, such as a file that is missing.
+    Host,
+    /// For this process. The server's unit may have other rights, and credentials.
+    Process,
+}
+
+/// Something the operator should know, but no reason not to start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Warning {
+    /// Where the value was given.
+    pub origin: Origin,
+    pub key: String,
+    pub text: String,
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}: {}", self.origin, self.key, self.text)
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Given {
+    value: String,
+    origin: Origin,
+}
+
+/// All values, the last one of each key.
+#[derive(Debug, Default)]
+pub struct Values {
+    /// The main config file.
+    file: Option<PathBuf>,
+    given: BTreeMap<String, Given>,
+    /// Values that a later line with the same key has replaced.
+    replaced: Vec<(String, Given)>,
+    /// Refusals that need not hold for the server itself.
+    deferred: RefCell<Vec<(Refusal, Scope)>>,
+    warnings: RefCell<Vec<Warning>>,
+    /// Values that follow from more than their own key; `None` where it counts for nothing.
+    settled: RefCell<BTreeMap<String, Option<String>>>,
+    asked: RefCell<BTreeSet<String>>,
+}
+
+impl Values {
+    /// An empty set of values; `file` is the main config file.
+    pub fn of(file: Option<PathBuf>) -> Values {
+        Values { file, ..Values::default() }
+    }
+
+    /// Sets a value; the last one wins, and [`Values::check_names`] reports repeated keys.
+    pub fn set(&mut self, key: &str, value: &str, origin: Origin) {
+        let given = Given { value: value.to_owned(), origin };
+        if let Some(before) = self.given.insert(key.to_owned(), given) {
+            self.replaced.push((key.to_owned(), before));
+        }
+    }
+
+    /// Sets a value unless there is one.
+    pub fn set_default(&mut self, key: &str, value: &str, origin: Origin) {
+        let Some(given) = self.given.get(key) else { return self.set(key, value, origin) };
+        let decides = keys::find(key).is_some_and(|key| key.decides.is_some());
+        if decides && given.origin != origin && given.value != value {
+            self.warn(key, "overrides an option -D with another value");
+        }
+    }
+
+    pub fn has(&self, key: &str) -> bool {
+        self.given.contains_key(key)
+    }
+
+    /// Where a key was given; the whole file when it wasn't.
+    pub fn origin(&self, key: &str) -> Origin {
+        match self.given.get(key) {
+            Some(given) => given.origin.clone(),
+            None => self.file.clone().map_or(Origin::CommandLine, Origin::WholeFile),
+        }
+    }
+
+    /// The row of a key that the server reads.
+    fn row(&self, key: &str) -> Key {
+        let row = keys::find(key).filter(|row| row.support == Support::Honoured);
+        self.asked.borrow_mut().insert(key.to_owned());
+        row.unwrap_or_else(|| panic!("{key} is read, and is not honoured in the table"))
+    }
+
+    /// The value of a key, if it is given. An empty one counts as given.
+    pub fn text(&self, key: &str) -> Option<&str> {
+        self.row(key);
+        self.given.get(key).map(|given| given.value.as_str())
+    }
+
+    /// The value of a key, or else its default, or else an empty text.
+    pub fn word(&self, key: &str) -> &str {
+        self.text(key).or(self.row(key).default_value()).unwrap_or("")
+    }
+
+    /// The whole number given for a key that need not be honoured here.
+    pub fn number(&self, key: &str) -> Option<i64> {
+        whole_number(&self.given.get(key)?.value)
+    }
+
+    /// All keys with this prefix and their values.
+    pub fn with_prefix(&self, prefix: &str) -> Vec<(&str, &str)> {
+        let all = self.given.iter().filter(|(key, _)| key.starts_with(prefix));
+        all.map(|(key, given)| (key.as_str(), given.value.as_str())).collect()
+    }
+
+    /// All known keys in the order of the file, with `***` for secrets. An unknown key may be a misspelt
+    /// one with a secret, or a line of a password, and is left out.
+    pub fn masked(&self) -> Vec<(String, String)> {
+        let mut known: Vec<_> =
+            self.given.iter().filter(|(key, _)| keys::find(key).is_some()).collect();
+        known.sort_by_key(
+            |(_, given)| if let Origin::File(_, line) = given.origin { line } else { usize::MAX },
+        );
+        let mask = |(key, given): (&String, &Given)| {
+            let is_hidden = is_secret(key) || key.to_ascii_lowercase().contains("secret");
+            (key.clone(), if is_hidden { "***".to_owned() } else { given.value.clone() })
+        };
+        known.into_iter().map(mask).collect()
+    }
+
+    /// Records the value that a key has in effect, where that is not simply the given one.
+    pub fn settle(&self, key: &str, value: impl fmt::Display) {
+        self.row(key);
+        self.settled.borrow_mut().insert(key.to_owned(), Some(value.to_string()));
+    }
+
+    /// Records that a key counts for nothing in these settings.
+    pub fn settle_as_unset(&self, key: &str) {
+        self.settled.borrow_mut().insert(key.to_owned(), None);
+    }
+
+    /// The value that a key has in effect, and whether it is more than the table's default.
+    pub fn effective(&self, name: &str, key: &Key) -> (Option<String>, bool) {
+        if let Some(settled) = self.settled.borrow().get(name) {
+            return (settled.clone(), true);
+        }
+        let Some(Given { value, .. }) = self.given.get(name) else {
+            return (key.default_value().map(str::to_owned), false);
+        };
+        let value = match (key.value_type, whole_number(value)) {
+            (ValueType::Int { least, floor, .. }, Some(number)) if number >= least => {
+                number.max(floor).to_string()
+            }
+            _ if key.is_boolean() => value.eq_ignore_ascii_case("true").to_string(),
+            _ => value.clone(),
+        };
+        (Some(value), true)
+    }
+
+    /// A whole number within its range.
+    pub fn int(&self, key: &str) -> Result<i64, Refusal> {
+        self.int_or(key, self.default_int(key))
+    }
+
+    /// The same, but a number below `least` means the default, as in Apache's server.
+    pub fn int_from(&self, key: &str, least: i64) -> Result<i64, Refusal> {
+        let number = self.int(key)?;
+        if number >= least {
+            return Ok(number);
+        }
+        self.settle(key, self.default_int(key));
+        Ok(self.default_int(key))
+    }
+
+    /// A whole number within its range, for a key whose default is derived.
+    pub fn int_or(&self, key: &str, default: i64) -> Result<i64, Refusal> {
+        let ValueType::Int { least, most, floor } = self.row(key).value_type else {
+            panic!("{key} is no whole number in the table")
+        };
+        let Some(text) = self.text(key) else { return Ok(default) };
+        let remedy = || match (least, most) {
+            (least, i64::MAX) => format!("give {least} or more"),
+            (i64::MIN, most) => format!("give {most} or less"),
+            (least, most) => format!("give a number from {least} to {most}"),
+        };
+        match whole_number(text) {
+            Some(number) if (least..=most).contains(&number) => Ok(number.max(floor)),
+            Some(_) => Err(self.refuse(key, "out of range", remedy())),
+            None => Err(self.refuse(key, "not a whole number", remedy())),
+        }
+    }
+
+    fn default_int(&self, key: &str) -> i64 {
+        let default = self.row(key).default_value().and_then(whole_number);
+        default.unwrap_or_else(|| panic!("{key} has no number for a default"))
+    }
+
+    /// A decimal number, or a fraction.
+    pub fn decimal(&self, key: &str) -> Result<f64, Refusal> {
+        let number = self.word(key).parse().unwrap_or(f64::NAN);
+        if self.row(key).value_type == ValueType::Fraction && !(0.0..=1.0).contains(&number) {
+            return Err(self.refuse(key, "not a fraction", "give a number from 0 to 1".into()));
+        }
+        match number.is_finite() {
+            true => Ok(number),
+            false => Err(self.refuse(key, "not a number", "give one such as 0.33".into())),
+        }
+    }
+
+    /// Whether a key is `true`.
+    pub fn flag(&self, key: &str) -> bool {
+        self.word(key).eq_ignore_ascii_case("true")
+    }
+
+    /// A refusal of a key. If the key is missing, the origin is the whole file.
+    pub fn refuse(&self, key: &str, reason: &str, remedy: String) -> Refusal {
+        let (given, origin) = match self.given.get(key) {
+            Some(given) if is_secret(key) => (format!("{key}=..."), given.origin.clone()),
+            Some(given) => (format!("{key}={}", given.value), given.origin.clone()),
+            None => (key.to_owned(), self.origin(key)),
+        };
+        Refusal { origin, given, reason: reason.to_owned(), remedy, may_pass: false }
+    }
+
+    /// Defers a refusal, so that loading continues: a check may be for another host, and a tool may not
+    /// use the setting.
+    pub fn defer(&self, scope: Scope, refusal: Refusal) {
+        self.deferred.borrow_mut().push((refusal, scope));
+    }
+
+    /// Removes and returns the deferred refusals.
+    pub fn take_deferred(&self) -> Vec<(Refusal, Scope)> {
+        self.deferred.take()
+    }
+
+    /// Adds a warning about a key.
+    pub fn warn(&self, key: &str, text: impl Into<String>) {
+        if let Some(given) = self.given.get(key) {
+            self.warn_at(given.origin.clone(), key, text);
+        }
+    }
+
+    /// Adds a warning about something that may be in another file.
+    pub fn warn_at(&self, origin: Origin, key: &str, text: impl Into<String>) {
+        let key = key.to_owned();
+        self.warnings.borrow_mut().push(Warning { origin, key, text: text.into() });
+    }
+
+    /// Removes and returns all warnings.
+    pub fn take_warnings(&self) -> Vec<Warning> {
+        self.warnings.take()
+    }
+
+    /// The keys that have been read.
+    pub fn asked(&self) -> BTreeSet<String> {
+        self.asked.borrow().clone()
+    }
+
+    /// Checks every key: whether it is known, has a value of the right type, and has an effect.
+    pub fn check_names(&self) -> Result<(), Refusal> {
+        self.check_repeated()?;
+        for (name, given) in &self.given {
+            match keys::find(name) {
+                // Every key of a provider of metrics has a row, also a misspelt one of ours.
+                Some(key) if key.name != name && is_in_another_case(name) => {
+                    self.check_unknown(name, &given.value)?;
+                }
+                Some(key) => self.check_known(name, &given.value, key)?,
+                None => self.check_unknown(name, &given.value)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The last value of a key counts, as in Apache's server. Two different servers with one number
+    /// are refused: dropping one would change the ensemble.
+    fn check_repeated(&self) -> Result<(), Refusal> {
+        for (key, before) in &self.replaced {
+            let now = &self.given[key];
+            let place = match (&before.origin, &now.origin) {
+                (Origin::File(a, line), Origin::File(b, _)) if a == b => format!("line {line}"),
+                (other, _) => other.to_string(),
+            };
+            if keys::is_server_list_key(key) && before.value != now.value {
+                let reason = format!("{key} is given twice, on {place} as {}", before.value);
+                let remedy = "give each server, group and weight a number of its own".to_owned();
+                return Err(self.refuse(key, &reason, remedy));
+            }
+            self.warn(key, format!("is given on {place} too; the last one counts"));
+        }
+        Ok(())
+    }
+
+    fn check_known(&self, name: &str, value: &str, key: Key) -> Result<(), Refusal> {
+        let is_true = value.eq_ignore_ascii_case("true");
+        let is_false = value.eq_ignore_ascii_case("false");
+        match key.value_type {
+            // An unused provider of metrics may have any text for its ports.
+            ValueType::Int { .. } if whole_number(value).is_none() && key.part != Part::Metrics => {
+                return Err(self.refuse(name, "not a whole number", "give digits only".into()));
+            }
+            ValueType::Decimal | ValueType::Fraction if value.parse::<f64>().is_err() => {
+                return Err(self.refuse(name, "not a number", "give one such as 0.33".into()));
+            }
+            ValueType::Flag if !is_true && !is_false => {
+                let remedy = "give true or false".into();
+                return Err(self.refuse(name, "neither true nor false", remedy));
+            }
+            ValueType::Guard if !is_true && !is_false && !value.is_empty() => {
+                let remedy = "give true or false, and a comment a line of its own".into();
+                return Err(self.refuse(name, "neither true nor false", remedy));
+            }
+            ValueType::Switch | ValueType::Guard if !is_true && !is_false => {
+                self.warn(name, "is off: only the value true turns it on");
+            }
+            _ => {}
+        }
+        let off = key.is_boolean() && !is_true;
+        match key.support {
+            Support::Later(reason) if !off => {
+                self.warn(name, format!("has no effect yet: {reason}"))
+            }
+            Support::NoEffect(reason) if !off => {
+                self.warn(name, format!("has no effect: {reason}"))
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn check_unknown(&self, name: &str, value: &str) -> Result<(), Refusal> {
+        if let Some((reason, remedy)) = misspelt::decisive(name, value) {
+            return Err(self.refuse(name, &reason, remedy));
+        }
+        if let Some(rest) = name.strip_prefix("zookeeper.")
+            && keys::find(rest).is_some()
+        {
+            self.warn(name, format!("has no effect; in a file write {rest}"));
+            return Ok(());
+        }
+        if let Some(meant) = keys::nearest(name) {
+            let remedy = format!("did you mean {meant}?");
+            return Err(self.refuse(name, "no such key", remedy));
+        }
+        let text = match (name, self.origin(name)) {
+            ("requireClientAuthScheme", _) => {
+                "has no effect: unknown key, also to Apache's server; sessionRequireClientSASLAuth=true \
+                 requires a login"
+            }
+            (_, Origin::CommandLine) => "has no effect, unless a JAAS file names it: unknown key",
+            _ => "has no effect: unknown key",
+        };
+        self.warn(name, text);
+        Ok(())
+    }
+}
+
+fn is_in_another_case(name: &str) -> bool {
+    keys::all().any(|key| key.name != name && key.name.eq_ignore_ascii_case(name))
+}
+
+/// Reads decimal digits, or hexadecimal ones after `0x` or `#` as in Java's properties.
+fn whole_number(text: &str) -> Option<i64> {
+    let (negative, digits) = match text.strip_prefix('-') {
+        Some(digits) => (true, digits),
+        None => (false, text.strip_prefix('+').unwrap_or(text)),
+    };
+    let hex = ["0x", "0X", "#"].iter().find_map(|prefix| digits.strip_prefix(prefix));
+    let (digits, radix) = hex.map_or((digits, 10), |hex| (hex, 16));
+    if digits.starts_with(['-', '+']) {
+        return None;
+    }
+    let number = i64::from_str_radix(digits, radix).ok()?;
+    Some(if negative { -number } else { number })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_javas() {
+        for (text, number) in [
+            ("12", Some(12)),
+            ("-1", Some(-1)),
+            ("+7", Some(7)),
+            ("0x10", Some(16)),
+            ("-0X10", Some(-16)),
+            ("#ff", Some(255)),
+            ("", None),
+            ("1k", None),
+            ("--1", None),
+            ("0x-1", None),
+            ("1.0", None),
+            ("99999999999999999999", None),
+        ] {
+            assert_eq!(whole_number(text), number, "{text:?}");
+        }
+    }
+
+    #[test]
+    fn secrets_are_not_shown() {
+        let mut values = Values::default();
+        let key = "DigestAuthenticationProvider.superDigest";
+        values.set(key, "super:abc", Origin::CommandLine);
+        let refusal = values.refuse(key, "bad", "fix it".into());
+        assert!(!refusal.to_string().contains("abc"));
+    }
+}

@@ -1,0 +1,301 @@
+//! Starts a server in the order that gives each step a clear error: settings, log, limits, ports,
+//! recovery, loop.
+
+mod data;
+mod directories;
+mod ports;
+
+use std::fmt;
+use std::io;
+use std::net::SocketAddr;
+
+use log::LevelFilter;
+use mio::{Poll, Waker};
+use std::hash::{BuildHasher, RandomState};
+use std::time::{Duration, Instant};
+
+use crate::admin::{self, Facts};
+use crate::dynamic::DynamicFiles;
+use crate::metrics::meters::Meters;
+use crate::net::clients::Threads;
+use crate::net::clients::throttle::Throttle;
+use crate::net::resolver::Resolver;
+use crate::net::{Clients, PassedSockets};
+use crate::server::{DISK, End, Membership, Parts, Reloader, Sasl, Server, keep_sockets};
+use crate::service::audit::AuditLog;
+use crate::service::systemd::{self, Systemd};
+use crate::service::{journal, logging, memory};
+use crate::settings::{self, Refusal, Settings, Source};
+use crate::sys::signal::{Request, Signals};
+use crate::sys::{clock, limits};
+use crate::worker::{Wake, wake_of};
+use ports::{give_back, listen_to_peers, open_admin, open_entrance, open_ports};
+
+/// Descriptors that are kept for files, signals and the poll.
+const DESCRIPTORS_RESERVED: u64 = 64;
+
+/// Why a server didn't start or ended, with the exit code for it.
+#[derive(Debug)]
+pub enum Failure {
+    /// The settings can't be used.
+    Settings(Refusal),
+    /// The data directory can't be used: the exit code, and what is wrong.
+    Data(i32, String),
+    /// The disk failed while the server ran.
+    Disk(String),
+    /// The service manager passes sockets that this server cannot use.
+    Sockets(String),
+    /// A port for the other servers cannot be bound: the address and the error.
+    Peers(String),
+    /// A port for HTTP cannot be bound: the address, the error and the remedy.
+    Admin(String),
+    /// A port for clients cannot be bound: the key that names it, its address and the error.
+    Port(&'static str, SocketAddr, io::Error),
+    /// The operating system refused something: what was tried, and the error.
+    System(String, io::Error),
+}
+
+impl Failure {
+    /// 78 for settings, 74 for the disk, 14 for the ports of peers and 4 for the admin port (as Apache's
+    /// server), else 1 or the code in `Data`.
+    pub fn exit_code(&self) -> i32 {
+        match self {
+            Failure::Settings(_) | Failure::Sockets(_) => 78,
+            Failure::Data(code, _) => *code,
+            Failure::Disk(_) => 74,
+            Failure::Peers(_) => 14,
+            Failure::Admin(_) => 4,
+            Failure::Port(..) | Failure::System(..) => 1,
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Failure::Settings(refusal) => refusal.fmt(f),
+            Failure::Data(_, what)
+            | Failure::Sockets(what)
+            | Failure::Peers(what)
+            | Failure::Admin(what) => f.write_str(what),
+            Failure::Disk(what) => write!(f, "the disk failed: {what}"),
+            Failure::Port(key, address, error) => {
+                write!(f, "cannot listen on {address}: {}", ports::explain(key, *address, error))
+            }
+            Failure::System(what, error) => write!(f, "cannot {what}: {error}"),
+        }
+    }
+}
+
+/// Runs a server until it is stopped. A failure is also reported to the service manager.
+pub fn run(source: &Source) -> Result<(), Failure> {
+    let ended = run_to_the_end(source);
+    if let Err(failure) = &ended {
+        let errno = match failure {
+            Failure::Port(.., error) | Failure::System(_, error) => error.raw_os_error(),
+            _ => None,
+        };
+        Systemd::from_environment().failed(&failure.to_string(), errno);
+    }
+    ended
+}
+
+fn run_to_the_end(source: &Source) -> Result<(), Failure> {
+    // Before the first thread, so that no thread takes a signal.
+    let mut signals = Signals::open().map_err(system("receive signals"))?;
+    let Some(settings) = settings_in_time(source, &mut signals)? else { return Ok(()) };
+    logging::start(settings.log_level);
+    // Logging may have started earlier, with another level.
+    logging::set_level(settings.log_level);
+    if let Some(ensemble) = &settings.core.ensemble {
+        journal::set_server_id(ensemble.me);
+    }
+    logging::abort_on_panic(systemd::trigger);
+    for warning in &settings.warnings {
+        log::warn!("settings: {warning}");
+    }
+    let audited = settings.core.audit;
+    let assembled = assemble(source, settings, signals);
+    if audited && assembled.is_err() {
+        AuditLog::new(true).start_failed();
+    }
+    let mut server = assembled?;
+    let end = server.run().map_err(system("poll"))?;
+    let parts = server.parts;
+    if end == End::StoppedAtOnce {
+        // All acknowledged txns are on disk, so the log need not be closed.
+        log::warn!("start: stopped_at_once");
+        std::process::exit(1);
+    }
+    // From here on the next SIGTERM ends the process, however long the disk takes.
+    parts.signals.release();
+    let Parts { core, disk, systemd, admin, clients, .. } = parts;
+    drop((admin, clients.threads));
+    systemd.closing();
+    drop(disk);
+    // Freeing a million znodes one by one would only delay the end.
+    std::mem::forget(core);
+    match end {
+        End::Stopped | End::StoppedAtOnce => {
+            log::info!("start: stopped");
+            Ok(())
+        }
+        End::DiskFailed(what) => Err(Failure::Disk(what)),
+    }
+}
+
+/// Time between two attempts to read the settings while a name does not resolve.
+const ATTEMPT_EVERY: Duration = Duration::from_secs(1);
+/// Time between two checks for a stop signal meanwhile.
+const SIGNAL_EVERY: Duration = Duration::from_millis(50);
+/// Longest time between two lines about a wait, which begin a second apart and become rarer.
+const LOG_EVERY_MAX: Duration = Duration::from_secs(300);
+
+/// Reads the settings, and retries while a name does not resolve: after a reboot the name server
+/// often starts later than this server. `None` when a signal stops the server first.
+fn settings_in_time(source: &Source, signals: &mut Signals) -> Result<Option<Settings>, Failure> {
+    let (mut tell_at, mut tell_every) = (Instant::now(), ATTEMPT_EVERY);
+    loop {
+        let refusal = match settings::load(source) {
+            Err(refusal) if refusal.may_pass => refusal,
+            read => return read.map(Some).map_err(Failure::Settings),
+        };
+        logging::start(LevelFilter::Info);
+        if Instant::now() >= tell_at {
+            log::warn!("settings: waiting reason=\"{refusal}\"");
+            tell_at = Instant::now() + tell_every;
+            tell_every = (tell_every * 2).min(LOG_EVERY_MAX);
+        }
+        Systemd::from_environment().long_step(&format!("Waiting: {refusal}"));
+        let again = Instant::now() + ATTEMPT_EVERY;
+        while Instant::now() < again {
+            if signals.next_request() == Some(Request::Stop) {
+                log::info!("start: stopped");
+                return Ok(None);
+            }
+            std::thread::sleep(SIGNAL_EVERY);
+        }
+    }
+}
+
+/// Opens the ports, recovers the state and returns a server whose loop has not turned yet.
+///
+/// # Errors
+/// The first step that fails.
+pub fn assemble(
+    source: &Source,
+    mut settings: Settings,
+    signals: Signals,
+) -> Result<Server, Failure> {
+    let started = clock::now();
+    let systemd = Systemd::from_environment();
+    let descriptors = descriptors_for_clients(&settings);
+    limits::grow_descriptor_table(std::io::stderr());
+    let poll = Poll::new().map_err(system("poll"))?;
+    let wake = &wake_of(Waker::new(poll.registry(), DISK).map_err(system("make a waker"))?);
+    let mut passed = PassedSockets::take().map_err(Failure::Sockets)?;
+    // Before recovery, which may take long, so that a port in use is reported at once.
+    let ports = open_ports(&settings, &mut passed)?;
+    let (address, secure_address) = (ports.main.address(), ports.secure_address());
+    let peers = match &settings.peers {
+        Some(peers) => Some(listen_to_peers(peers, &mut passed, &poll, wake)?),
+        None => None,
+    };
+    give_back(&passed, &systemd);
+    drop(passed);
+    keep_sockets(&systemd, &ports, peers.as_deref());
+    let admin = open_admin(&settings, wake)?;
+    let memory = memory::Watch::new(settings.tree_memory_percent, &mut settings.core);
+    directories::check(&settings)?;
+    directories::warn_of_data_left_behind(&settings, source.state_dir.as_deref());
+    let members = membership(&settings, wake)?;
+    let (core, disk, loaded, epoch) = data::recover(&settings, wake)?;
+    warn_of_ttls(&core);
+    let mut clients = Clients::new(settings.limits.clone(), descriptors as usize);
+    clients.start_threads(poll.registry(), wake).map_err(system("start the network threads"))?;
+    let certificates = open_entrance(&settings, &mut clients, wake);
+    let now = clock::now();
+    let parts = Parts {
+        core,
+        wants_snapshot: loaded.wants_snapshot,
+        disk,
+        poll,
+        ports,
+        certificates,
+        sasl: Sasl::new(settings.sasl.clone(), wake),
+        peers,
+        members,
+        clients,
+        signals,
+        systemd,
+        audit: AuditLog::new(settings.core.audit),
+        throttle: Throttle::new(settings.throttle.clone(), now.mono_ms),
+        whitelist: settings.whitelist,
+        facts: Facts { secure_address, ..Facts::new(&settings, address, epoch, started) },
+        memory,
+        reloader: Reloader::new(source.clone(), &settings, wake),
+        meters: Meters::new(loaded),
+        admin,
+    };
+    let id = parts.facts.ensemble.as_ref().map_or(0, |it| it.me);
+    let mut server = Server::new(parts).map_err(system("register with the poll"))?;
+    log::info!(
+        "start: serving address={address} data={} log={} took_ms={} version={} id={id}",
+        settings.data_dir.display(),
+        settings.log_dir.display(),
+        now.mono_ms - started.mono_ms,
+        env!("CARGO_PKG_VERSION")
+    );
+    server.on_list_read();
+    server.announce();
+    Ok(server)
+}
+
+fn warn_of_ttls(core: &zk_core::Replica) {
+    if core.config().ttl_if_present && core.tree().has_had_ttl() {
+        log::warn!(
+            "start: the data has znodes with a TTL, so clients may create more until a start finds \
+             none; set extendedTypesEnabled=true to keep that"
+        );
+    }
+}
+
+/// Raises the limit of open files, and returns how many of them clients may have.
+fn descriptors_for_clients(settings: &Settings) -> u64 {
+    let has_http = settings.admin.port.is_some() || settings.admin.metrics_port.is_some();
+    let reserved = DESCRIPTORS_RESERVED + if has_http { admin::port::DESCRIPTORS_MAX } else { 0 };
+    let threads = Threads::descriptors(settings.limits.io_threads);
+    limits::raise_open_files().saturating_sub(reserved + threads).max(1)
+}
+
+/// With `reconfigEnabled`, configurations are saved beside the settings file.
+fn membership(settings: &Settings, wake: &Wake) -> Result<Option<Membership>, Failure> {
+    let Some(ensemble) = &settings.core.ensemble else { return Ok(None) };
+    let mut files = None;
+    if let Some(file) = settings.file.as_ref().filter(|_| settings.core.reconfig_enabled) {
+        let what = format!(
+            "write configurations beside {}, as reconfigEnabled=true requires; let this user write \
+             there, or leave it out",
+            file.display()
+        );
+        let proposed = ensemble.proposed.as_ref();
+        let mut beside = DynamicFiles::new(file, ensemble.me, proposed).map_err(system(&what))?;
+        if settings.lists_servers {
+            beside.back_up().map_err(|error| Failure::System(what, io::Error::other(error)))?;
+        }
+        files = Some(beside);
+    }
+    let mut members = Membership::new(ensemble.me, files, settings.backlog, Resolver::new(wake));
+    members.moves_ports = settings.core.reconfig_enabled;
+    Ok(Some(members))
+}
+
+fn system(what: &str) -> impl FnOnce(io::Error) -> Failure + use<> {
+    let what = what.to_owned();
+    move |error| Failure::System(what, error)
+}
+
+/// A number that differs from start to start.
+fn chance() -> u64 {
+    RandomState::new().hash_one(0)
+}
