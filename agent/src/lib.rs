@@ -1,7 +1,7 @@
 //! The daemon around the core: it handles disk, sockets, signals and the service manager, and
 //! decides nothing about the protocol.
 //!
-//! The order of the modules below is the floor plan: a module uses only those above it.
+//! A module uses only those that are declared above it.
 #![deny(unsafe_code)]
 
 #[cfg(test)]

@@ -238,7 +238,7 @@ pub fn load(
 
 /// Everything about a znode that outlives a restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Facts {
+pub struct Info {
     /// As a client sees it.
     pub stat: Stat,
     /// Owner as it is stored, with the marks of containers and TTL znodes.
@@ -253,7 +253,7 @@ pub struct Facts {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Portrait {
     /// Znodes by path; the root is the empty path.
-    pub znodes: BTreeMap<String, Facts>,
+    pub znodes: BTreeMap<String, Info>,
     /// Sessions. Not their timeouts: one that is renewed with another timeout makes no txn of it.
     pub sessions: BTreeSet<i64>,
     /// Paths of each session's ephemerals.
@@ -276,7 +276,7 @@ impl Portrait {
         let mut znodes = BTreeMap::new();
         tree.walk(|path, number| {
             let node = tree.node(number);
-            let facts = Facts {
+            let info = Info {
                 stat: tree.stat(number),
                 owner: node.stat.ephemeral_owner,
                 data: tree.data(number).map(<[u8]>::to_vec),
@@ -284,7 +284,7 @@ impl Portrait {
             };
             assert_eq!(tree.find(path), Some(number), "{path:?} stands in the index");
             assert_eq!(tree.children(number).count(), node.children as usize, "{path:?}");
-            znodes.insert(path.to_owned(), facts);
+            znodes.insert(path.to_owned(), info);
         });
         assert_eq!(znodes.len(), tree.len(), "every znode hangs on the root");
         let owned = tree.owners();

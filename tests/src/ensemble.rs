@@ -22,7 +22,7 @@ use crate::fixture::Conn;
 use crate::history::{Entry, Promises, Summary};
 use crate::raw::Reply;
 use crate::server::{Kind, Options, Server};
-use crate::{record, wait, words};
+use crate::{four_letter, record, wait};
 
 /// Whether a server has logged that its tree differs from its leader's. Such a line is ignored from
 /// Apache's servers while they catch up or read their own files, because their snapshots are fuzzy;
@@ -109,7 +109,7 @@ impl Ensemble {
 
     /// The mode of a server; `None` when it doesn't serve.
     pub fn mode(&self, at: usize) -> Option<String> {
-        words::mode(self.address(at))
+        four_letter::mode(self.address(at))
     }
 
     /// The epoch of a server that serves. Each election begins a new one.
@@ -160,12 +160,12 @@ impl Ensemble {
     /// # Panics
     /// When the logs contradict each other or the clients, or a server has found that its tree is
     /// not its leader's.
-    pub fn judge(mut self, entries: Vec<Entry>, promises: &Promises) -> Summary {
+    pub fn verify(mut self, entries: Vec<Entry>, promises: &Promises) -> Summary {
         self.servers.iter_mut().for_each(Server::kill);
         self.assert_no_mismatch();
         let now: Vec<Left> =
             (0..self.servers.len()).map(|at| Left::of(&self.data_dir(at))).collect();
-        load::judge(entries, &self.witness.finish(&now), promises)
+        load::verify(entries, &self.witness.finish(&now), promises)
     }
 
     /// Waits until `count` servers serve, one of them as leader; returns the leader.

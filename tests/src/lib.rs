@@ -3,7 +3,7 @@
 //!
 //! May touch everything of ours and start processes on loopback; nothing of ours may import it.
 //!
-//! The order of the modules below is the floor plan: a module uses only those above it.
+//! A module uses only those that are declared above it.
 #![forbid(unsafe_code)]
 
 pub mod rng;
@@ -17,11 +17,11 @@ pub mod raw;
 pub mod certificates;
 pub mod tunnel;
 pub mod record;
-pub mod words;
+pub mod four_letter;
 pub mod server;
 pub mod secured;
 pub mod realm;
-pub mod stranger;
+pub mod fake_server;
 pub mod fixture;
 pub mod lossy;
 pub mod diff;

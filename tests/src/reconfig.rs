@@ -14,7 +14,7 @@ use crate::fixture::Conn;
 use crate::ports::free_address;
 use crate::raw::Reply;
 use crate::server::{Kind, Server};
-use crate::{record, wait, words};
+use crate::{four_letter, record, wait};
 
 /// The line of zoo.cfg with Apache's documented example, for `super:test`.
 pub const SUPER_DIGEST: &str =
@@ -77,7 +77,7 @@ impl Changing {
 
     /// The mode of a server; `None` when it doesn't serve.
     pub fn mode(&self, sid: i64) -> Option<String> {
-        words::mode(self.address(sid))
+        four_letter::mode(self.address(sid))
     }
 
     /// The one that leads, if there is one.

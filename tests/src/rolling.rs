@@ -112,7 +112,7 @@ impl Rolling {
     pub fn finish(self, load: Load) {
         let places: Vec<_> = (0..self.kinds.len()).map(|at| self.ensemble.address(at)).collect();
         load.settle(&places);
-        let summary = self.ensemble.judge(load.finish(), &PROMISES);
+        let summary = self.ensemble.verify(load.finish(), &PROMISES);
         println!("{summary:?}");
         assert!(summary.txns > 500, "{summary:?}");
     }

@@ -1,4 +1,4 @@
-//! Servers as processes: ours and genuine Apache ones, on loopback, with a directory of their own.
+//! Servers as processes: ours and Apache's, on loopback, with a directory of their own.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -9,19 +9,19 @@ use crate::process::{self, Process};
 use crate::program::our_binary;
 use crate::scratch::Scratch;
 use crate::tools::{self, Release};
-use crate::{wait, words};
+use crate::{four_letter, wait};
 
 /// Which program serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Our binary.
     Ours,
-    /// A genuine one.
+    /// An Apache one.
     Apache(Release),
 }
 
 impl Kind {
-    /// What the tests run against: ours, or with `ZK_TEST_TARGET=apache` (or `apache38`) a genuine
+    /// What the tests run against: ours, or with `ZK_TEST_TARGET=apache` (or `apache38`) an Apache
     /// server, to test the tests.
     pub fn from_env() -> Kind {
         match std::env::var("ZK_TEST_TARGET").as_deref() {
@@ -31,7 +31,7 @@ impl Kind {
         }
     }
 
-    /// True for a genuine server.
+    /// True for an Apache server.
     pub fn is_apache(self) -> bool {
         self != Kind::Ours
     }
@@ -251,7 +251,7 @@ impl Server {
     fn wait_started(&mut self) -> Result<(), ExitStatus> {
         wait::value("the start of a server", || match self.process.status() {
             Some(status) => Some(Err(status)),
-            None => words::mode(self.address).map(|_| Ok(())),
+            None => four_letter::mode(self.address).map(|_| Ok(())),
         })
     }
 }
@@ -287,7 +287,7 @@ fn command(options: &Options, config: &Path) -> Command {
     command
 }
 
-/// Writes settings that make a genuine server log from INFO up; returns their path.
+/// Writes settings that make an Apache server log from INFO up; returns their path.
 fn log_settings(config: &Path) -> String {
     const TEXT: &str = r#"<Configuration status="WARN"><Appenders><Console name="C">
 <PatternLayout pattern="%d{ISO8601} %-5p [%t:%C{1}@%L] - %m%n"/></Console></Appenders>

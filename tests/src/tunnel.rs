@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use zk_secure::store;
-use zk_secure::tls::{Client, Names, Sealed, Settings};
+use zk_secure::tls::{Client, Names, Settings, TlsStream};
 
 /// Time between two looks at a connection on which nothing happens.
 const PAUSE: Duration = Duration::from_micros(200);
@@ -73,7 +73,7 @@ impl Tunnel {
 }
 
 /// Carries bytes both ways until one side ends.
-fn carry(plain: &TcpStream, server: SocketAddr, mut sealed: Sealed) -> io::Result<()> {
+fn carry(plain: &TcpStream, server: SocketAddr, mut sealed: TlsStream) -> io::Result<()> {
     let mut secure = TcpStream::connect(server)?;
     for stream in [plain, &secure] {
         stream.set_nodelay(true)?;

@@ -208,7 +208,7 @@ impl PendingQueue {
         }
     }
 
-    /// Lends the bytes out while entries are applied; `put_bytes` returns them.
+    /// Takes the bytes out while entries are applied; `put_bytes` returns them.
     pub fn take_bytes(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.bytes)
     }

@@ -1,6 +1,6 @@
 //! Values under small numbers, in a table that shrinks again.
 //!
-//! A new value gets the lowest free number. So the end of the table empties when a crowd has left,
+//! A new value gets the lowest free number. So the end of the table empties when many have left,
 //! and the order in which values were removed has no influence on later numbers.
 
 use std::cmp::Reverse;
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_returns_in_whichever_order_a_crowd_leaves() {
+    fn memory_returns_in_whichever_order_many_leave() {
         for stride in [1, 7919, 49_999] {
             let mut slots = Slots::default();
             (0..=50_000).for_each(|value| assert_eq!(slots.insert(value), value));

@@ -61,7 +61,7 @@ impl Stored {
         }
     }
 
-    /// Judges a state that was loaded without an error. `owner`: the server id that the directory had.
+    /// Verifies a state that was loaded without an error. `owner`: the server id that the directory had.
     pub fn on_loaded(&mut self, config: &Config, owner: Sid, state: &Recovered) -> Start {
         let (last, epochs) = (state.tree.last_zxid(), state.epochs);
         let assumed = self.assumed(epochs);

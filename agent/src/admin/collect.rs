@@ -1,4 +1,4 @@
-//! Copies all metrics from the loop, in a few short questions. Other modules format them.
+//! Copies all metrics from the loop, in a few short queries. Other modules format them.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -12,15 +12,15 @@ use zk_core::tree::quota::Track;
 use zk_wire::{Op, Zxid};
 
 use crate::admin::health::{self, Check};
-use crate::admin::info::Facts;
-use crate::admin::queries::{Asker, Unanswered};
+use crate::admin::info::Info;
+use crate::admin::queries::{QueryHandle, Unanswered};
 use crate::admin::view::View;
 use crate::admin::{ensemble, format};
 use crate::metrics::baseline::Baseline;
 use crate::net::Clients;
 use crate::sys::limits;
 
-/// Quotas that are copied by one question.
+/// Quotas that are copied by one query.
 const QUOTAS_PER_PIECE: usize = 32;
 /// The same for namespaces. Each has two histograms, of up to 8 KiB in use.
 const NAMESPACES_PER_PIECE: usize = 8;
@@ -85,7 +85,7 @@ type Values = Vec<(&'static str, Value)>;
 
 /// All metrics at about one time.
 #[derive(Debug)]
-pub struct Figures {
+pub struct Metrics {
     /// By Apache's name, or by ours without `zk_agent_`.
     pub values: BTreeMap<&'static str, Value>,
     /// This server's role.
@@ -101,54 +101,54 @@ pub struct Figures {
     baseline: Arc<Baseline>,
 }
 
-impl Figures {
+impl Metrics {
     /// Asks the loop.
     ///
     /// # Errors
     /// When it does not answer.
-    pub fn collect(asker: &Asker) -> Result<Figures, Unanswered> {
-        let mut figures = asker.ask(Figures::begin)?;
-        let values = &mut figures.values;
-        values.extend(asker.ask(summaries)?);
-        values.extend(asker.ask(summaries_of_writes)?);
-        values.extend(PER_NAMESPACE.into_iter().zip(namespaces(asker)?));
-        values.extend(quota_gauges(&quotas(asker)?));
+    pub fn collect(queries: &QueryHandle) -> Result<Metrics, Unanswered> {
+        let mut metrics = queries.ask(Metrics::begin)?;
+        let values = &mut metrics.values;
+        values.extend(queries.ask(summaries)?);
+        values.extend(queries.ask(summaries_of_writes)?);
+        values.extend(PER_NAMESPACE.into_iter().zip(namespaces(queries)?));
+        values.extend(quota_gauges(&quotas(queries)?));
         values.insert("open_file_descriptor_count", Value::Int(limits::open_files() as i64));
         values.insert("max_file_descriptor_count", Value::Int(limits::open_files_max() as i64));
-        Ok(figures)
+        Ok(metrics)
     }
 
     /// The same in one piece and without open files, for the word `mntr`, which the loop answers.
-    pub fn of_view(view: &mut View<'_>) -> Figures {
-        let mut figures = Figures::begin(view);
-        figures.values.extend(all_summaries(view));
-        figures.values.extend(quota_gauges(&quotas_after(view, "", usize::MAX)));
-        figures
+    pub fn of_view(view: &mut View<'_>) -> Metrics {
+        let mut metrics = Metrics::begin(view);
+        metrics.values.extend(all_summaries(view));
+        metrics.values.extend(quota_gauges(&quotas_after(view, "", usize::MAX)));
+        metrics
     }
 
     /// With the counters and gauges.
-    fn begin(view: &mut View<'_>) -> Figures {
-        let mut figures = Figures::of_gauges(view.core, view.clients, view.facts, view.now.mono_ms);
-        figures.values.extend(counters(view).into_iter().chain(own_numbers(view)));
-        figures.checks = health::of_view(view);
-        figures
+    fn begin(view: &mut View<'_>) -> Metrics {
+        let mut metrics = Metrics::of_gauges(view.core, view.clients, view.info, view.now.mono_ms);
+        metrics.values.extend(counters(view).into_iter().chain(own_numbers(view)));
+        metrics.checks = health::of_view(view);
+        metrics
     }
 
     /// Only Apache's gauges, and no checks.
-    pub fn of_gauges(core: &mut Replica, clients: &Clients, facts: &Facts, now_ms: i64) -> Figures {
-        Figures {
-            values: gauges(core, clients, facts, now_ms).into_iter().collect(),
+    pub fn of_gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> Metrics {
+        Metrics {
+            values: gauges(core, clients, info, now_ms).into_iter().collect(),
             role: core.role(),
             checks: Vec::new(),
             overview: core.overview(),
             logged: core.status().logged,
             now_ms,
-            baseline: Arc::clone(&facts.baseline),
+            baseline: Arc::clone(&info.baseline),
         }
     }
 
     /// What was added since the last [`reset`]. Keys without anything new are left out.
-    pub fn since_reset(mut self) -> Figures {
+    pub fn since_reset(mut self) -> Metrics {
         let Baseline { counts, distributions } = &*self.baseline;
         for (name, value) in &mut self.values {
             let count = |key: &str| counts.get(&(*name, key.to_owned())).unwrap_or(&0);
@@ -178,7 +178,7 @@ impl Figures {
 /// Prometheus is configured, which resets nothing.
 pub fn reset(view: &mut View<'_>) {
     view.core.measures().replies = Sizes::default();
-    if view.facts.has_metrics_port {
+    if view.info.has_metrics_port {
         return;
     }
     let mut baseline = Baseline::default();
@@ -194,7 +194,7 @@ pub fn reset(view: &mut View<'_>) {
             Value::Decimal(_) => {}
         }
     }
-    view.facts.baseline = Arc::new(baseline);
+    view.info.baseline = Arc::new(baseline);
 }
 
 fn all_summaries(view: &mut View<'_>) -> Values {
@@ -220,7 +220,7 @@ fn ints<const COUNT: usize>(all: [(&'static str, i64); COUNT]) -> Values {
     all.into_iter().map(|(name, number)| (name, Value::Int(number))).collect()
 }
 
-fn gauges(core: &mut Replica, clients: &Clients, facts: &Facts, now_ms: i64) -> Values {
+fn gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> Values {
     let (status, role, replies) = (core.status(), core.role(), core.measures().replies);
     let (stats, counters) = (&status.stats, &clients.counters);
     let mut all = ints([
@@ -241,7 +241,7 @@ fn gauges(core: &mut Replica, clients: &Clients, facts: &Facts, now_ms: i64) -> 
         ("outstanding_tls_handshake", clients.handshakes() as i64),
         ("packets_received", counters.packets_received as i64),
         ("packets_sent", (stats.sent + counters.words_answered) as i64),
-        ("uptime", now_ms - facts.started_ms),
+        ("uptime", now_ms - info.started_ms),
         ("watch_count", (status.data_watches + status.child_watches) as i64),
         ("znode_count", status.znodes as i64),
     ]);
@@ -250,9 +250,9 @@ fn gauges(core: &mut Replica, clients: &Clients, facts: &Facts, now_ms: i64) -> 
         Value::Decimal(format::mean(stats.total_latency_ms as f64, stats.count)),
     ));
     all.push(("connection_drop_probability", Value::Decimal(clients.drop_probability)));
-    if let Some(facts) = facts.ensemble.as_ref().filter(|_| role != ServerRole::ReadOnly) {
-        let figures = ensemble::figures(&role, facts, now_ms);
-        all.extend(figures.into_iter().map(|(name, number)| (name, Value::Int(number))));
+    if let Some(info) = info.ensemble.as_ref().filter(|_| role != ServerRole::ReadOnly) {
+        let metrics = ensemble::metrics(&role, info, now_ms);
+        all.extend(metrics.into_iter().map(|(name, number)| (name, Value::Int(number))));
     }
     if role == ServerRole::Following {
         // Observers connect only to the leader.
@@ -298,7 +298,7 @@ fn counters(view: &mut View<'_>) -> Values {
         ("tls_handshake_exceeded", net.handshakes_exceeded),
         ("ttl_node_created_count", counts.ttl_created),
         ("ttl_node_deleted_count", counts.ttl_deleted),
-        ("unsuccessful_handshake", view.facts.secured.failed_handshakes()),
+        ("unsuccessful_handshake", view.info.secured.failed_handshakes()),
         ("watch_bytes", counts.watch_bytes),
     ];
     let mut all = ints(plain.map(|(name, count)| (name, count as i64)));
@@ -321,13 +321,13 @@ fn own_numbers(view: &mut View<'_>) -> Values {
     let kinds = ["znodes", "data", "index", "history", "input", "output", "log_queue"];
     let memory = kinds.iter().zip([znodes, data, index, history, input, output, log_queue]);
     let memory = memory.map(|(kind, bytes)| ((*kind).to_owned(), bytes as i64));
-    let facts = view.facts.ensemble.as_ref();
+    let info = view.info.ensemble.as_ref();
     let mut all = ints([
-        ("server_id", facts.map_or(0, |facts| facts.me)),
-        ("epoch", facts.map_or(0, |facts| facts.epoch)),
+        ("server_id", info.map_or(0, |info| info.me)),
+        ("epoch", info.map_or(0, |info| info.epoch)),
         ("log_queue_bytes", log_queue as i64),
         ("slow_requests", (view.core.measures().slow_writes + view.meters.slow.reads) as i64),
-        ("repairs", view.facts.ensemble.as_ref().map_or(0, |facts| facts.repairs)),
+        ("repairs", view.info.ensemble.as_ref().map_or(0, |info| info.repairs)),
         ("snapshot_failures", view.meters.snapshots.failures as i64),
     ]);
     let refusals = view.clients.refusals.counts().map(|(cause, n)| (cause.to_owned(), n as i64));
@@ -364,7 +364,7 @@ fn summaries(view: &mut View<'_>) -> Values {
     ]
 }
 
-/// A question of its own, so that neither copies many wide histograms.
+/// A query of its own, so that neither copies many wide histograms.
 fn summaries_of_writes(view: &mut View<'_>) -> Values {
     let (measures, commits) = (view.core.measures(), &view.meters.commits);
     let of_queues = |part: fn(&Queue) -> &Histogram| {
@@ -385,7 +385,7 @@ fn summaries_of_writes(view: &mut View<'_>) -> Values {
 }
 
 /// The bytes of reads, and those of writes, by namespace.
-fn namespaces(asker: &Asker) -> Result<[Value; 2], Unanswered> {
+fn namespaces(queries: &QueryHandle) -> Result<[Value; 2], Unanswered> {
     let piece = |after: [String; 2], view: &mut View<'_>| {
         let (traffic, mut next) = (&view.meters.traffic, after.clone());
         let found = [0, 1].map(|at| {
@@ -400,7 +400,7 @@ fn namespaces(asker: &Asker) -> Result<[Value; 2], Unanswered> {
         (found, has_more.then_some(next))
     };
     let mut all = [Vec::new(), Vec::new()];
-    asker.in_pieces(Default::default(), piece, |found| {
+    queries.in_pieces(Default::default(), piece, |found| {
         all.iter_mut().zip(found).for_each(|(all, found)| all.extend(found));
     })?;
     Ok(all.map(|all| Value::Summary(all, 1.0)))
@@ -413,14 +413,14 @@ pub type Quota = (String, Track, Track);
 ///
 /// # Errors
 /// When the loop does not answer.
-pub fn quotas(asker: &Asker) -> Result<Vec<Quota>, Unanswered> {
+pub fn quotas(queries: &QueryHandle) -> Result<Vec<Quota>, Unanswered> {
     let piece = |after: String, view: &mut View<'_>| {
         let found = quotas_after(view, &after, QUOTAS_PER_PIECE);
         let next = found.get(QUOTAS_PER_PIECE - 1).map(|last| last.0.clone());
         (found, next)
     };
     let mut all = Vec::new();
-    asker.in_pieces(String::new(), piece, |found| all.extend(found))?;
+    queries.in_pieces(String::new(), piece, |found| all.extend(found))?;
     Ok(all)
 }
 

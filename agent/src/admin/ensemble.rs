@@ -1,4 +1,4 @@
-//! Facts and figures about the ensemble, for operators.
+//! Information and metrics about the ensemble, for operators.
 
 use std::fmt::Write;
 
@@ -16,9 +16,9 @@ pub const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving 
 /// The line before the members in `conf`.
 const MEMBERSHIP: &str = "membership: \n";
 
-/// Facts about this member of an ensemble that the core does not provide.
+/// Information about this member of an ensemble that the core does not provide.
 #[derive(Clone, Debug)]
-pub struct EnsembleFacts {
+pub struct EnsembleInfo {
     /// The server's id.
     pub me: i64,
     /// The current epoch on disk; 0 before the first.
@@ -38,20 +38,20 @@ pub struct EnsembleFacts {
     pub repairs: i64,
 }
 
-impl EnsembleFacts {
+impl EnsembleInfo {
     /// From the settings; `None` for a standalone server.
     pub fn new(
         core: &Config,
         peers: Option<&PeerSettings>,
         epoch: i64,
         now_ms: i64,
-    ) -> Option<EnsembleFacts> {
+    ) -> Option<EnsembleInfo> {
         let (ensemble, peers) = (core.ensemble.as_ref()?, peers?);
         let mut limits = String::new();
         let _ = writeln!(limits, "initLimit={}", ensemble.init_ticks);
         let _ = writeln!(limits, "syncLimit={}", ensemble.sync_ticks);
         limits.push_str("electionAlg=3\n");
-        let mut facts = EnsembleFacts {
+        let mut info = EnsembleInfo {
             me: ensemble.me,
             epoch,
             voters: 0,
@@ -62,8 +62,8 @@ impl EnsembleFacts {
             since_ms: now_ms,
             repairs: 0,
         };
-        facts.describe(&ensemble.members, &peers.election, &peers.quorum);
-        Some(facts)
+        info.describe(&ensemble.members, &peers.election, &peers.quorum);
+        Some(info)
     }
 
     /// Another configuration is in force.
@@ -133,8 +133,8 @@ pub fn mode(role: &ServerRole) -> &'static str {
 }
 
 /// The lines of `mntr` about the ensemble, as names and numbers.
-pub fn figures(role: &ServerRole, facts: &EnsembleFacts, now_ms: i64) -> Vec<(&'static str, i64)> {
-    let mut out = vec![("quorum_size", facts.voters as i64)];
+pub fn metrics(role: &ServerRole, info: &EnsembleInfo, now_ms: i64) -> Vec<(&'static str, i64)> {
+    let mut out = vec![("quorum_size", info.voters as i64)];
     if let ServerRole::Leading(leading) = role {
         out.extend([
             ("learners", leading.learners as i64),
@@ -142,10 +142,10 @@ pub fn figures(role: &ServerRole, facts: &EnsembleFacts, now_ms: i64) -> Vec<(&'
             ("synced_non_voting_followers", leading.synced_non_voting as i64),
             ("synced_observers", leading.synced_observers as i64),
             ("pending_syncs", leading.pending_syncs as i64),
-            ("leader_uptime", now_ms - facts.since_ms),
-            ("last_proposal_size", facts.proposals.last),
-            ("max_proposal_size", facts.proposals.max),
-            ("min_proposal_size", facts.proposals.min),
+            ("leader_uptime", now_ms - info.since_ms),
+            ("last_proposal_size", info.proposals.last),
+            ("max_proposal_size", info.proposals.max),
+            ("min_proposal_size", info.proposals.min),
         ]);
     }
     out
@@ -163,8 +163,8 @@ pub fn peer_state(role: &ServerRole) -> Option<&'static str> {
 }
 
 /// The role, for the status line of the service manager.
-pub fn role_line(role: &ServerRole, facts: &EnsembleFacts, now_ms: i64) -> String {
-    let (epoch, apart_s) = (facts.epoch, (now_ms - facts.since_ms) / 1000);
+pub fn role_line(role: &ServerRole, info: &EnsembleInfo, now_ms: i64) -> String {
+    let (epoch, apart_s) = (info.epoch, (now_ms - info.since_ms) / 1000);
     match role {
         ServerRole::Standalone => "standalone".to_owned(),
         ServerRole::Looking => format!("NO QUORUM for {apart_s} s"),
@@ -173,7 +173,7 @@ pub fn role_line(role: &ServerRole, facts: &EnsembleFacts, now_ms: i64) -> Strin
             "leading epoch {}, {}/{} followers synced",
             leading.epoch,
             leading.synced_followers,
-            facts.voters.saturating_sub(1)
+            info.voters.saturating_sub(1)
         ),
         ServerRole::Following => format!("following, epoch {epoch}"),
         ServerRole::Observing => format!("observing, epoch {epoch}"),
@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn a_leader_tells_more_than_a_follower() {
-        let facts = EnsembleFacts {
+        let info = EnsembleInfo {
             me: 2,
             epoch: 7,
             voters: 3,
@@ -200,10 +200,10 @@ mod tests {
         };
         let leading = LeadingStatus { epoch: 7, synced_followers: 2, ..LeadingStatus::default() };
         let leading = ServerRole::Leading(leading);
-        assert_eq!(figures(&ServerRole::Following, &facts, 2000), [("quorum_size", 3)]);
-        let all = figures(&leading, &facts, 2500);
+        assert_eq!(metrics(&ServerRole::Following, &info, 2000), [("quorum_size", 3)]);
+        let all = metrics(&leading, &info, 2500);
         assert!(all.contains(&("synced_followers", 2)) && all.contains(&("leader_uptime", 1500)));
-        let line = |role, now_ms| role_line(role, &facts, now_ms);
+        let line = |role, now_ms| role_line(role, &info, now_ms);
         assert_eq!(line(&leading, 0), "leading epoch 7, 2/2 followers synced");
         assert_eq!(line(&ServerRole::Looking, 5200), "NO QUORUM for 4 s");
         assert_eq!(line(&ServerRole::Following, 0), "following, epoch 7");

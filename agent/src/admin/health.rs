@@ -4,7 +4,7 @@
 
 use zk_core::replica::{ServerRole, Trouble};
 
-use crate::admin::queries::{Asker, Unanswered};
+use crate::admin::queries::{QueryHandle, Unanswered};
 use crate::admin::view::View;
 
 /// How long one write of the log may take before the server counts as hung, in ms. A restart rarely
@@ -32,12 +32,12 @@ pub fn of_view(view: &View<'_>) -> Vec<Check> {
     let role = view.core.role();
     let apart = matches!(role, ServerRole::Looking | ServerRole::ReadOnly);
     let quorum =
-        view.facts.ensemble.as_ref().zip(view.peers).filter(|_| apart).map(|(facts, peers)| {
-            let apart_s = (view.now.mono_ms - facts.since_ms) / 1000;
+        view.info.ensemble.as_ref().zip(view.peers).filter(|_| apart).map(|(info, peers)| {
+            let apart_s = (view.now.mono_ms - info.since_ms) / 1000;
             let notes = view.core.warnings(view.now).into_iter().map(|note| format!("; {note}"));
             format!(
                 "no quorum for {apart_s} s: {}{}",
-                facts.unreachable(view.core, peers),
+                info.unreachable(view.core, peers),
                 String::from_iter(notes)
             )
         });
@@ -57,8 +57,8 @@ pub fn of_view(view: &View<'_>) -> Vec<Check> {
 }
 
 /// All checks that can be made now.
-pub fn checks(asker: &Asker) -> Vec<Check> {
-    asker.ask_at_once(|view| of_view(view)).unwrap_or_else(|why| {
+pub fn checks(queries: &QueryHandle) -> Vec<Check> {
+    queries.ask_at_once(|view| of_view(view)).unwrap_or_else(|why| {
         let (name, is_vital) = match why {
             Unanswered::Starting => ("started", false),
             // The loop itself loads the state again after a cut of the log, which may take long.

@@ -1,18 +1,18 @@
-//! Facts for operators that the core does not know.
+//! Information for operators that the core does not know.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use zk_core::Now;
 
-use crate::admin::ensemble::EnsembleFacts;
+use crate::admin::ensemble::EnsembleInfo;
 use crate::metrics::baseline::Baseline;
 use crate::metrics::tls::Secured;
 use crate::settings::Settings;
 
-/// Facts from the settings, and the trace mask, which has no effect here.
+/// Information from the settings, and the trace mask, which has no effect here.
 #[derive(Clone, Debug)]
-pub struct Facts {
+pub struct Info {
     /// Where clients connect.
     pub address: SocketAddr,
     /// The port that accepts only TLS.
@@ -32,7 +32,7 @@ pub struct Facts {
     /// Set by `stmk`, returned by `gtmk`.
     pub trace_mask: i64,
     /// `None` for a standalone server.
-    pub ensemble: Option<EnsembleFacts>,
+    pub ensemble: Option<EnsembleInfo>,
     /// TLS.
     pub secured: Secured,
     /// Whether Apache's provider for Prometheus is configured.
@@ -45,18 +45,18 @@ pub struct Facts {
     pub quorum_sasl: bool,
 }
 
-impl Facts {
+impl Info {
     /// Apache's mask at the start.
     pub const TRACE_MASK: i64 = 306;
 
     /// From the settings, and the address that was bound.
-    pub fn new(settings: &Settings, address: SocketAddr, epoch: i64, now: Now) -> Facts {
+    pub fn new(settings: &Settings, address: SocketAddr, epoch: i64, now: Now) -> Info {
         let version_2 = |dir: &std::path::Path| {
             let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
             dir.join("version-2").display().to_string()
         };
         let peers = settings.peers.as_ref();
-        Facts {
+        Info {
             address,
             secure_address: None,
             data_dir: version_2(&settings.data_dir),
@@ -67,8 +67,8 @@ impl Facts {
             },
             backlog: settings.backlog.unwrap_or(-1),
             started_ms: now.mono_ms,
-            trace_mask: Facts::TRACE_MASK,
-            ensemble: EnsembleFacts::new(&settings.core, peers, epoch, now.mono_ms),
+            trace_mask: Info::TRACE_MASK,
+            ensemble: EnsembleInfo::new(&settings.core, peers, epoch, now.mono_ms),
             secured: Secured::new(settings),
             has_metrics_port: settings.admin.metrics_port.is_some(),
             baseline: Arc::default(),

@@ -15,4 +15,4 @@ pub mod http;
 pub mod port;
 
 pub use four_letter::{Asked, answer};
-pub use info::Facts;
+pub use info::Info;

@@ -1,7 +1,7 @@
-//! Passes questions from the threads of the admin port to the loop, which answers one in a turn.
+//! Passes queries from the threads of the admin port to the loop, which answers one in a turn.
 //!
-//! A question is a closure that copies a bounded amount from a [`View`]; everything else is done by the
-//! thread that asks. Long lists are copied by many questions. A [`Pace`] keeps them to a small share of the
+//! A query is a closure that copies a bounded amount from a [`View`]; everything else is done by the
+//! thread that asks. Long lists are copied by many queries. A [`Pace`] keeps them to a small share of the
 //! loop's time. The loop takes no lock here.
 
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -13,17 +13,17 @@ use crate::admin::view::View;
 use crate::sys::clock;
 use crate::worker::Wake;
 
-/// Questions that wait; more than there are connections.
-const QUESTIONS_MAX: usize = 128;
+/// Queries that wait; more than there are connections.
+const QUERIES_MAX: usize = 128;
 /// The loop turns at least once a second. After this long without a turn it counts as stalled, in ms.
 const STALLED_MS: i64 = 3000;
-/// After a question, the next one waits this many times as long as it took: 1 % of the loop's time.
+/// After a query, the next one waits this many times as long as it took: 1 % of the loop's time.
 const REST_TIMES: u32 = 100;
 /// How much unused time a pace saves up.
 const SAVED_MAX: Duration = Duration::from_millis(500);
 
-/// A question with the way back for its answer.
-pub type Question = Box<dyn FnOnce(&mut View<'_>) + Send>;
+/// A query with the way back for its answer.
+pub type Query = Box<dyn FnOnce(&mut View<'_>) + Send>;
 
 /// Why the loop does not answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,54 +85,54 @@ impl Pace {
 
 /// The loop's side.
 #[derive(Debug)]
-pub struct Desk {
-    questions: Receiver<Question>,
+pub struct QueryQueue {
+    queries: Receiver<Query>,
     /// When the loop last turned, `Now::mono_ms`; 0 before the first turn.
     turned_ms: Arc<AtomicI64>,
-    /// The last turn had a question, so another one may be waiting.
+    /// The last turn had a query, so another one may be waiting.
     pub may_have_more: bool,
 }
 
 /// The side of the admin port.
-pub struct Asker {
-    questions: SyncSender<Question>,
+pub struct QueryHandle {
+    queries: SyncSender<Query>,
     turned_ms: Arc<AtomicI64>,
     wake: Wake,
     pace: Pace,
 }
 
 /// Both sides.
-pub fn open(wake: &Wake) -> (Desk, Asker) {
-    let ((sender, questions), turned_ms) = (sync_channel(QUESTIONS_MAX), Arc::default());
+pub fn open(wake: &Wake) -> (QueryQueue, QueryHandle) {
+    let ((sender, queries), turned_ms) = (sync_channel(QUERIES_MAX), Arc::default());
     let (wake, pace) = (Arc::clone(wake), Pace::default());
-    let asker = Asker { questions: sender, turned_ms: Arc::clone(&turned_ms), wake, pace };
-    (Desk { questions, turned_ms, may_have_more: false }, asker)
+    let handle = QueryHandle { queries: sender, turned_ms: Arc::clone(&turned_ms), wake, pace };
+    (QueryQueue { queries, turned_ms, may_have_more: false }, handle)
 }
 
-impl Desk {
-    /// Notes a turn, and takes the next question.
+impl QueryQueue {
+    /// Notes a turn, and takes the next query.
     #[inline]
-    pub fn next(&mut self, now_ms: i64) -> Option<Question> {
+    pub fn next(&mut self, now_ms: i64) -> Option<Query> {
         self.turned_ms.store(now_ms.max(1), Relaxed);
-        let question = self.questions.try_recv().ok();
-        self.may_have_more = question.is_some();
-        question
+        let query = self.queries.try_recv().ok();
+        self.may_have_more = query.is_some();
+        query
     }
 }
 
-impl Asker {
+impl QueryHandle {
     /// Has the loop run a closure, when the pace allows.
     ///
     /// # Errors
     /// When the loop does not turn. The closure may still run later.
     pub fn ask<T: Send + 'static>(
         &self,
-        question: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
+        query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
     ) -> Result<T, Unanswered> {
         self.pace.wait(Duration::ZERO);
         let (answer, took) = self.ask_at_once(|view| {
             let began = Instant::now();
-            (question(view), began.elapsed())
+            (query(view), began.elapsed())
         })?;
         self.pace.book(took * REST_TIMES);
         Ok(answer)
@@ -141,7 +141,7 @@ impl Asker {
     /// Asks for `piece` with a cursor until it returns no next one, and gives each result to `take`.
     ///
     /// # Errors
-    /// As [`Asker::ask`].
+    /// As [`QueryHandle::ask`].
     pub fn in_pieces<C: Send + 'static, T: Send + 'static>(
         &self,
         first: C,
@@ -158,16 +158,16 @@ impl Asker {
         Ok(())
     }
 
-    /// As [`Asker::ask`], without the pace: for probes, and for the slices of a snapshot.
+    /// As [`QueryHandle::ask`], without the pace: for probes, and for the slices of a snapshot.
     ///
     /// # Errors
-    /// As [`Asker::ask`].
+    /// As [`QueryHandle::ask`].
     pub fn ask_at_once<T: Send + 'static>(
         &self,
-        question: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
+        query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
     ) -> Result<T, Unanswered> {
         self.check_loop()?;
-        let answer = self.submit(question);
+        let answer = self.submit(query);
         loop {
             match answer.recv_timeout(Duration::from_millis(100)) {
                 Ok(answer) => return Ok(answer),
@@ -177,24 +177,24 @@ impl Asker {
         }
     }
 
-    /// Asks, and waits however long the loop takes: for a question whose effect must be known.
+    /// Asks, and waits however long the loop takes: for a query whose effect must be known.
     ///
     /// # Errors
     /// When the server ends first.
     pub fn insist<T: Send + 'static>(
         &self,
-        question: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
+        query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
     ) -> Result<T, Unanswered> {
-        self.submit(question).recv().map_err(|_| Unanswered::Ended)
+        self.submit(query).recv().map_err(|_| Unanswered::Ended)
     }
 
     fn submit<T: Send + 'static>(
         &self,
-        question: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
+        query: impl FnOnce(&mut View<'_>) -> T + Send + 'static,
     ) -> Receiver<T> {
         let (reply, answer) = sync_channel(1);
         // If either side is gone, the receiver reports that.
-        let _ = self.questions.send(Box::new(move |view| drop(reply.try_send(question(view)))));
+        let _ = self.queries.send(Box::new(move |view| drop(reply.try_send(query(view)))));
         (self.wake)();
         answer
     }
@@ -215,14 +215,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_loop_that_does_not_turn_is_reported_and_gets_no_question() {
-        let (mut desk, asker) = open(&(Arc::new(|| ()) as Wake));
-        assert_eq!(asker.ask(|_| ()), Err(Unanswered::Starting));
-        assert!(desk.next(1).is_none());
-        assert!(matches!(asker.ask(|_| ()), Err(Unanswered::Stalled(STALLED_MS..))));
-        assert!(desk.next(clock::now().mono_ms).is_none());
-        drop(desk);
-        assert_eq!(asker.insist(|_| ()), Err(Unanswered::Ended));
+    fn a_loop_that_does_not_turn_is_reported_and_gets_no_query() {
+        let (mut queue, queries) = open(&(Arc::new(|| ()) as Wake));
+        assert_eq!(queries.ask(|_| ()), Err(Unanswered::Starting));
+        assert!(queue.next(1).is_none());
+        assert!(matches!(queries.ask(|_| ()), Err(Unanswered::Stalled(STALLED_MS..))));
+        assert!(queue.next(clock::now().mono_ms).is_none());
+        drop(queue);
+        assert_eq!(queries.insist(|_| ()), Err(Unanswered::Ended));
     }
 
     #[test]

@@ -6,12 +6,12 @@ use mio::net::TcpStream;
 use zk_core::replica::ServerRole;
 use zk_core::{Now, Recovered, Replica};
 
-use crate::admin::info::Facts;
+use crate::admin::info::Info;
 use crate::disk::Disk;
 use crate::metrics::meters::Meters;
 use crate::net::{Clients, Peers};
 
-/// Something that only the loop can do. It does so right after the question that gave the order.
+/// Something that only the loop can do. It does so right after the query that gave the order.
 #[derive(Debug)]
 pub enum Order {
     /// Takes a snapshot, unless one runs.
@@ -25,14 +25,14 @@ pub enum Order {
     Admit(TcpStream, SocketAddr, Option<String>, bool),
 }
 
-/// The server, lent to one question.
+/// The server, as one query sees it.
 pub struct View<'a> {
     /// The core. Only statistics and exports may be changed through it.
     pub core: &'a mut Replica,
     /// The connections of clients.
     pub clients: &'a mut Clients,
-    /// Facts from the settings.
-    pub facts: &'a mut Facts,
+    /// Information from the settings.
+    pub info: &'a mut Info,
     /// The loop's measurements.
     pub meters: &'a mut Meters,
     /// The disk.
@@ -47,7 +47,7 @@ pub struct View<'a> {
     pub stepped_ms: i64,
     /// Whether the server is stopping.
     pub is_stopping: bool,
-    /// The question's order.
+    /// The query's order.
     pub order: Option<Order>,
 }
 

@@ -4,7 +4,7 @@
 //! failed sync is fatal. Txns and pieces of snapshots are plain bytes here: only `apache` looks
 //! into them.
 //!
-//! The order of the modules below is the floor plan: a module uses only those above it.
+//! A module uses only those that are declared above it.
 
 pub mod error;
 pub mod files;

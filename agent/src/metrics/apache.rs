@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use zk_core::histogram::Distribution;
 
-use crate::admin::collect::{Figures, Value};
+use crate::admin::collect::{Metrics, Value};
 use crate::admin::format::mean;
 use crate::json::Json;
 use crate::metrics::exposition::{Exposition, Kind};
@@ -94,7 +94,7 @@ const PAUSES: &str = "jvm_pause_time_ms";
 /// A metric with its value; zero if it is not measured.
 type Metric = (&'static str, Type, Value);
 
-fn all(figures: &Figures, with_pauses: bool) -> impl Iterator<Item = Metric> {
+fn all(metrics: &Metrics, with_pauses: bool) -> impl Iterator<Item = Metric> {
     let pauses = with_pauses.then_some((Type::Quantiles, false, PAUSES));
     OF_3_9.into_iter().chain(pauses).flat_map(move |(kind, is_keyed, names)| {
         names.split(' ').filter_map(move |name| {
@@ -104,18 +104,18 @@ fn all(figures: &Figures, with_pauses: bool) -> impl Iterator<Item = Metric> {
                 (_, true) => Some(Value::Keyed(Vec::new())),
                 _ => Some(Value::Summary(vec![(String::new(), Distribution::default())], 1.0)),
             };
-            Some((name, kind, figures.values.get(name).cloned().or(zero)?))
+            Some((name, kind, metrics.values.get(name).cloned().or(zero)?))
         })
     })
 }
 
 /// The fields of the command `monitor`.
-pub fn monitor(figures: &Figures) -> Json {
+pub fn monitor(metrics: &Metrics) -> Json {
     let mut fields: Vec<(String, Json)> = Vec::new();
     let keyed = |key: &str, name: &str| {
         if key.is_empty() { name.to_owned() } else { format!("{key}_{name}") }
     };
-    for (name, kind, value) in all(figures, true) {
+    for (name, kind, value) in all(metrics, true) {
         match value {
             Value::Int(number) => fields.push((name.to_owned(), number.into())),
             Value::Decimal(number) => fields.push((name.to_owned(), number.into())),
@@ -136,8 +136,8 @@ pub fn monitor(figures: &Figures) -> Json {
 }
 
 /// Adds to the answer of `mntr` the fields of `monitor` that it lacks.
-pub fn complete_mntr(text: &mut String, figures: &Figures) {
-    let Json::Object(fields) = monitor(figures) else { return };
+pub fn complete_mntr(text: &mut String, metrics: &Metrics) {
+    let Json::Object(fields) = monitor(metrics) else { return };
     let known: BTreeSet<&str> =
         text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
     let mut more = String::new();
@@ -173,7 +173,7 @@ fn summary_fields(
 /// Writes them for Prometheus. Quantiles are those of the `window`.
 pub fn write(
     out: &mut Exposition,
-    figures: &Figures,
+    metrics: &Metrics,
     window: &Window,
     naming: Naming,
     with_pauses: bool,
@@ -183,7 +183,7 @@ pub fn write(
         Naming::New => &[0.5, 0.95, 0.99],
         Naming::Both => &[0.5, 0.9, 0.95, 0.99],
     };
-    for (name, kind, value) in all(figures, with_pauses) {
+    for (name, kind, value) in all(metrics, with_pauses) {
         match kind {
             Type::Gauge => numbers(out.family(name, Kind::Gauge, name), &value),
             Type::Counter if naming == Naming::New => new_counter(out, name, &value),
@@ -205,14 +205,14 @@ pub fn write(
             }
         }
     }
-    if let (true, Some(Value::Keyed(ops))) = (naming != Naming::Old, figures.values.get("requests"))
+    if let (true, Some(Value::Keyed(ops))) = (naming != Naming::Old, metrics.values.get("requests"))
     {
         new_counter(out, "op_count", &Value::Int(ops.iter().map(|(_, count)| count).sum()));
         for (op, count) in ops {
             new_counter(out, &format!("op_count_{op}"), &Value::Int(*count));
         }
         for name in ["ttl_node_created_count", "ttl_node_deleted_count"] {
-            new_counter(out, name, &Value::Int(figures.int(name)));
+            new_counter(out, name, &Value::Int(metrics.int(name)));
         }
     }
 }

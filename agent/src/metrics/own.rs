@@ -5,7 +5,7 @@ use std::path::Path;
 use zk_core::histogram::Distribution;
 use zk_core::replica::{Overview, ServerRole};
 
-use crate::admin::collect::{Figures, Value, lag_ms, lag_txns};
+use crate::admin::collect::{Metrics, Value, lag_ms, lag_txns};
 use crate::admin::ensemble::mode;
 use crate::metrics::exposition::{Exposition, Kind, Labels};
 use crate::service::memory;
@@ -28,17 +28,17 @@ fn counter<'o>(out: &'o mut Exposition, name: &str, help: &str) -> &'o mut Expos
 }
 
 /// Writes what the loop has measured.
-pub fn write(out: &mut Exposition, figures: &Figures) {
+pub fn write(out: &mut Exposition, metrics: &Metrics) {
     let version = [("version", env!("CARGO_PKG_VERSION")), ("revision", env!("ZK_AGENT_COMMIT"))];
     gauge(out, "build_info", "The version of the program.").sample(&version, 1.0);
     gauge(out, "role", "1 for the server's current role.");
     for role in ROLES {
-        out.sample(&[("role", role)], f64::from(role == mode(&figures.role)));
+        out.sample(&[("role", role)], f64::from(role == mode(&metrics.role)));
     }
-    let is_ready = figures.checks.iter().all(|check| check.failure.is_none());
+    let is_ready = metrics.checks.iter().all(|check| check.failure.is_none());
     gauge(out, "ready", "1 if clients can read and write here.").sample(&[], f64::from(is_ready));
     gauge(out, "check_ok", "1 for each check of /health/ready that passes.");
-    for check in &figures.checks {
+    for check in &metrics.checks {
         out.sample(&[("check", check.name)], f64::from(check.failure.is_none()));
     }
     for (name, help) in [
@@ -46,50 +46,50 @@ pub fn write(out: &mut Exposition, figures: &Figures) {
         ("epoch", "The current epoch."),
         ("log_queue_bytes", "Bytes of txns that are not on disk yet."),
     ] {
-        gauge(out, name, help).sample(&[], figures.int(name) as f64);
+        gauge(out, name, help).sample(&[], metrics.int(name) as f64);
     }
     for (name, help) in [
         ("slow_requests", "Requests that took agent.slowRequestMs or longer."),
         ("repairs", "Times that this server has replaced damaged files or a wrong tree."),
         ("snapshot_failures", "Snapshots that could not be written."),
     ] {
-        counter(out, name, help).sample(&[], figures.int(name) as f64);
+        counter(out, name, help).sample(&[], metrics.int(name) as f64);
     }
-    keyed(gauge(out, "memory_bytes", "Memory by what it holds."), "kind", figures, "memory_bytes");
+    keyed(gauge(out, "memory_bytes", "Memory by what it holds."), "kind", metrics, "memory_bytes");
     keyed(
         counter(out, "requests", "Requests of this server's clients."),
         "op",
-        figures,
+        metrics,
         "requests",
     );
     let help = "Connections and oversized requests that were refused.";
-    keyed(counter(out, "client_refusals", help), "cause", figures, "client_refusals");
-    write_times(out, figures);
-    if let (Some(overview), ServerRole::Leading(_)) = (&figures.overview, figures.role) {
-        write_members(out, overview, figures);
+    keyed(counter(out, "client_refusals", help), "cause", metrics, "client_refusals");
+    write_times(out, metrics);
+    if let (Some(overview), ServerRole::Leading(_)) = (&metrics.overview, metrics.role) {
+        write_members(out, overview, metrics);
     }
 }
 
-fn keyed(out: &mut Exposition, label: &str, figures: &Figures, name: &str) {
-    if let Some(Value::Keyed(all)) = figures.values.get(name) {
+fn keyed(out: &mut Exposition, label: &str, metrics: &Metrics, name: &str) {
+    if let Some(Value::Keyed(all)) = metrics.values.get(name) {
         all.iter().for_each(|(key, number)| _ = out.sample(&[(label, key)], *number as f64));
     }
 }
 
-fn distribution(figures: &Figures, name: &str) -> Distribution {
-    match figures.values.get(name) {
+fn distribution(metrics: &Metrics, name: &str) -> Distribution {
+    match metrics.values.get(name) {
         Some(Value::Summary(all, _)) => all.first().map(|(_, it)| it.clone()).unwrap_or_default(),
         _ => Distribution::default(),
     }
 }
 
-fn write_times(out: &mut Exposition, figures: &Figures) {
-    let stalls = distribution(figures, "jvm_pause_time_ms");
+fn write_times(out: &mut Exposition, metrics: &Metrics) {
+    let stalls = distribution(metrics, "jvm_pause_time_ms");
     counter(out, "loop_stalls", "Turns that began 500 ms late or more.")
         .sample(&[], stalls.count as f64);
     counter(out, "loop_stall_seconds", "How late they began.").sample(&[], stalls.sum as f64 / 1e3);
     let histogram = |out: &mut Exposition, labels: Labels<'_>, name: &str| {
-        let times = distribution(figures, name);
+        let times = distribution(metrics, name);
         let buckets = BOUNDS_US.map(|us| (us as f64 / 1e6, times.count_through(us)));
         out.histogram(labels, &buckets, times.count, times.sum as f64 / 1e6);
     };
@@ -112,7 +112,7 @@ fn write_times(out: &mut Exposition, figures: &Figures) {
     histogram(out, &[("stage", "total")], "commit_total");
 }
 
-fn write_members(out: &mut Exposition, overview: &Overview, figures: &Figures) {
+fn write_members(out: &mut Exposition, overview: &Overview, metrics: &Metrics) {
     gauge(out, "member_up", "On the leader: 1 for each other member that has caught up.");
     for sid in overview.members.servers.keys().filter(|sid| **sid != overview.me) {
         let is_up = overview.learners.iter().any(|learner| learner.sid == *sid && learner.serves);
@@ -129,7 +129,7 @@ fn write_members(out: &mut Exposition, overview: &Overview, figures: &Figures) {
     for follower in followers() {
         out.sample(
             &[("sid", &follower.sid.to_string())],
-            lag_txns(figures.logged, follower.has) as f64,
+            lag_txns(metrics.logged, follower.has) as f64,
         );
     }
     gauge(
@@ -140,7 +140,7 @@ fn write_members(out: &mut Exposition, overview: &Overview, figures: &Figures) {
     for follower in followers() {
         out.sample(
             &[("sid", &follower.sid.to_string())],
-            lag_ms(follower, figures.now_ms) as f64 / 1e3,
+            lag_ms(follower, metrics.now_ms) as f64 / 1e3,
         );
     }
 }
@@ -160,7 +160,7 @@ pub fn write_disk(out: &mut Exposition, data_dir: &Path, log_dir: &Path, snapsho
 }
 
 /// Writes the metrics that every client library of Prometheus has. With `jvm`, the memory also as a heap.
-pub fn write_process(out: &mut Exposition, figures: &Figures, jvm: Option<Naming>) {
+pub fn write_process(out: &mut Exposition, metrics: &Metrics, jvm: Option<Naming>) {
     let (usage, limit) = (process::usage(), memory::limit().map(|limit| limit.bytes as f64));
     if let Some(bytes) = limit {
         gauge(out, "memory_limit_bytes", "The memory limit of the control group.")
@@ -168,10 +168,10 @@ pub fn write_process(out: &mut Exposition, figures: &Figures, jvm: Option<Naming
     }
     out.family("process_cpu_seconds_total", Kind::Counter, "Processor time.")
         .sample(&[], usage.cpu_s);
-    let started_s = (clock::now().wall_ms - figures.int("uptime")) / 1000;
+    let started_s = (clock::now().wall_ms - metrics.int("uptime")) / 1000;
     for (name, help, value) in [
-        ("process_max_fds", "The limit of open files.", figures.int("max_file_descriptor_count")),
-        ("process_open_fds", "Open files.", figures.int("open_file_descriptor_count")),
+        ("process_max_fds", "The limit of open files.", metrics.int("max_file_descriptor_count")),
+        ("process_open_fds", "Open files.", metrics.int("open_file_descriptor_count")),
         ("process_resident_memory_bytes", "Resident memory.", usage.resident_bytes as i64),
         ("process_virtual_memory_bytes", "Virtual memory.", usage.virtual_bytes as i64),
         (

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use zk_secure::certificate::{self, Facts, printable};
-use zk_secure::tls::{Client, Server, Tally};
+use zk_secure::certificate::{self, Info, printable};
+use zk_secure::tls::{Client, Server, Stats};
 
 use crate::settings::admin::HttpPort;
 use crate::settings::stores::{Stamp, Stores};
@@ -120,14 +120,14 @@ impl InUse {
         Some(InUse { stores: tls.stores.clone(), server, client, expires_s })
     }
 
-    /// Records handshakes and expiry times in `tally`.
-    fn count_by(&mut self, tally: &Arc<Tally>) {
-        tally.set_expires_s(self.expires_s);
-        tally.set_revoked_until_s(self.server.tally().revoked_until_s());
-        tally.set_authorities_expire_s(self.server.tally().authorities_expire_s());
-        self.server.count_by(tally);
+    /// Records handshakes and expiry times in `stats`.
+    fn count_by(&mut self, stats: &Arc<Stats>) {
+        stats.set_expires_s(self.expires_s);
+        stats.set_revoked_until_s(self.server.stats().revoked_until_s());
+        stats.set_authorities_expire_s(self.server.stats().authorities_expire_s());
+        self.server.count_by(stats);
         if let Some(client) = &mut self.client {
-            client.count_by(tally);
+            client.count_by(stats);
         }
     }
 }
@@ -141,8 +141,8 @@ impl Certificates {
     /// Watches the files of these certificates. Accepted and dialed handshakes are counted
     /// together.
     pub fn new(mut in_use: InUse, wake: &Wake) -> Certificates {
-        let tally = Arc::clone(in_use.server.tally());
-        in_use.count_by(&tally);
+        let stats = Arc::clone(in_use.server.stats());
+        in_use.count_by(&stats);
         let stamps = in_use.stores.stamps();
         let helper = Pool::new("certificates", 1, wake);
         let mut new = Certificates {
@@ -180,8 +180,8 @@ impl Certificates {
             self.refuse(&reason);
             return Err(reason);
         }
-        in_use.count_by(self.in_use.server.tally());
-        in_use.server.tally().count_reload(true);
+        in_use.count_by(self.in_use.server.stats());
+        in_use.server.stats().count_reload(true);
         let stamps = in_use.stores.stamps();
         if let Some((file, _)) = stamps.iter().find(|stamp| !self.stamps.contains(stamp)) {
             log::info!("certificates: renewed file={}", file.display());
@@ -193,27 +193,27 @@ impl Certificates {
     }
 
     fn refuse(&self, reason: &str) {
-        self.in_use.server.tally().count_reload(false);
+        self.in_use.server.stats().count_reload(false);
         log::error!("certificates: refused reason=\"{reason}\" (the old ones stay in use)");
     }
 
     fn watch_own(&mut self) {
         self.own = self.in_use.expires_s.map(Expiry::new);
-        self.revoked = self.in_use.server.tally().revoked_until_s().map(Expiry::new);
+        self.revoked = self.in_use.server.stats().revoked_until_s().map(Expiry::new);
         self.log_expiry();
     }
 
     /// Watches the expiry of another server's certificate.
-    pub fn watch_other(&mut self, facts: &Facts) {
-        let hosts = certificate::hosts_named(facts);
-        let name = printable(&format!("{} for {}", facts.subject, hosts.join(", ")));
-        self.in_use.server.tally().note_peer(hosts, facts.not_after);
+    pub fn watch_other(&mut self, info: &Info) {
+        let hosts = certificate::hosts_named(info);
+        let name = printable(&format!("{} for {}", info.subject, hosts.join(", ")));
+        self.in_use.server.stats().note_peer(hosts, info.not_after);
         let is_new = match self.others.get(&name) {
-            Some(known) => known.at_s != facts.not_after,
+            Some(known) => known.at_s != info.not_after,
             None => self.others.len() < OTHERS_MAX,
         };
         if is_new {
-            self.others.insert(name, Expiry::new(facts.not_after));
+            self.others.insert(name, Expiry::new(info.not_after));
             self.log_expiry();
         }
     }

@@ -32,6 +32,6 @@ pub mod peers;
 pub use clients::Clients;
 pub use clients::client_port::{Framing, Item};
 pub use listen::Listener;
-pub use peers::{News, Peers};
+pub use peers::{PeerEvent, Peers};
 pub use ports::Ports;
 pub use socket_activation::PassedSockets;

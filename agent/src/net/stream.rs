@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use mio::event::Event;
 use mio::net::TcpStream;
 use nix::sys::socket::{setsockopt, sockopt};
-use zk_secure::tls::{Error, Sealed};
+use zk_secure::tls::{Error, TlsStream};
 
 /// The first byte of a connection with TLS. Without TLS a client begins with 0 to 3 or a letter, a
 /// server with 0 (proposals, votes of old versions), 0xff (votes) or 0x5f (SASL).
@@ -16,13 +16,13 @@ pub const TLS_FIRST_BYTE: u8 = 0x16;
 const LAST_READS_MAX: usize = 16;
 
 /// The result of a handshake step: the connection's TLS state, and whether the handshake is complete.
-pub type Shaken = (Box<Sealed>, Result<bool, Error>);
+pub type Shaken = (Box<TlsStream>, Result<bool, Error>);
 
 /// A connection's bytes.
 #[derive(Debug)]
 pub struct Stream {
     socket: TcpStream,
-    sealed: Option<Box<Sealed>>,
+    sealed: Option<Box<TlsStream>>,
 }
 
 /// What the edge-triggered poll has reported of a socket, and in which queues of its table the
@@ -96,7 +96,7 @@ impl Stream {
     }
 
     /// Puts TLS on the connection.
-    pub fn seal(&mut self, sealed: Box<Sealed>) {
+    pub fn seal(&mut self, sealed: Box<TlsStream>) {
         self.sealed = Some(sealed);
     }
 
@@ -115,12 +115,12 @@ impl Stream {
     }
 
     /// The socket and the TLS state.
-    pub fn parts(&mut self) -> (&mut TcpStream, Option<&mut Sealed>) {
+    pub fn parts(&mut self) -> (&mut TcpStream, Option<&mut TlsStream>) {
         (&mut self.socket, self.sealed.as_deref_mut())
     }
 
     /// The connection's TLS, if it has one.
-    pub fn sealed(&self) -> Option<&Sealed> {
+    pub fn sealed(&self) -> Option<&TlsStream> {
         self.sealed.as_deref()
     }
 

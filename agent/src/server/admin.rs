@@ -1,11 +1,11 @@
-//! The loop's side of operators: four-letter words, questions of the admin port, and slow reads.
+//! The loop's side of operators: four-letter words, queries of the admin port, and slow reads.
 
 use mio::net::TcpStream;
 use zk_core::{ConnId, Event, Recovered, Replica};
 use zk_wire::Reader;
 use zk_wire::header::RequestHeader;
 
-use crate::admin::collect::{self, Figures};
+use crate::admin::collect::{self, Metrics};
 use crate::admin::view::{Order, View};
 use crate::admin::{self, Asked};
 use crate::metrics::apache::complete_mntr;
@@ -17,17 +17,17 @@ use crate::sys::clock;
 
 impl Server {
     pub(super) fn answer_word(&mut self, slot: u32, word: Word, mask: Option<i64>) {
-        let Parts { core, clients, facts, whitelist, disk, .. } = &mut self.parts;
+        let Parts { core, clients, info, whitelist, disk, .. } = &mut self.parts;
         let (now, stepped_ms) = (self.now, self.stepped.mono_ms);
         let asked = Asked { word, mask, whitelist, now, stepped_ms, sizes: &|| disk.sizes() };
         clients.count_word(slot);
-        let mut text = admin::answer(asked, core, clients, facts);
+        let mut text = admin::answer(asked, core, clients, info);
         let trouble = core.trouble().filter(|_| whitelist.allows(word));
         if whitelist.allows(word) && self.view().serves() {
             match word {
                 Word::Srst => collect::reset(&mut self.view()),
                 Word::Mntr => {
-                    complete_mntr(&mut text, &Figures::of_view(&mut self.view()).since_reset())
+                    complete_mntr(&mut text, &Metrics::of_view(&mut self.view()).since_reset())
                 }
                 _ => {}
             }
@@ -42,11 +42,11 @@ impl Server {
     }
 
     fn view(&mut self) -> View<'_> {
-        let Parts { core, clients, facts, meters, disk, peers, reloader, .. } = &mut self.parts;
+        let Parts { core, clients, info, meters, disk, peers, reloader, .. } = &mut self.parts;
         View {
             core,
             clients,
-            facts,
+            info,
             meters,
             disk,
             peers: peers.as_deref(),
@@ -58,13 +58,13 @@ impl Server {
         }
     }
 
-    /// Answers one question of the admin port, if one is waiting.
+    /// Answers one query of the admin port, if one is waiting.
     #[inline]
-    pub(super) fn answer_question(&mut self) {
+    pub(super) fn answer_query(&mut self) {
         let Some(admin) = self.parts.admin.as_mut().filter(|_| self.end.is_none()) else { return };
-        let Some(question) = admin.desk.next(self.now.mono_ms) else { return };
+        let Some(query) = admin.queue.next(self.now.mono_ms) else { return };
         let (began_us, mut view) = (clock::mono_us(), self.view());
-        question(&mut view);
+        query(&mut view);
         let order = view.order;
         self.parts.meters.admin_us.add(clock::mono_us() - began_us);
         match order {

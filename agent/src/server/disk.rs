@@ -18,8 +18,8 @@ impl Server {
                     self.step(Event::Durable { zxid });
                 }
                 DiskReport::EpochsSaved(epochs) => {
-                    if let Some(facts) = &mut self.parts.facts.ensemble {
-                        facts.epoch = epochs.current;
+                    if let Some(info) = &mut self.parts.info.ensemble {
+                        info.epoch = epochs.current;
                     }
                     self.step(Event::EpochsSaved { epochs });
                 }

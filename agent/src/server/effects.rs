@@ -5,7 +5,7 @@ use zk_core::{Effect, Effects};
 
 use super::members;
 use super::peers::Ensemble;
-use crate::admin::Facts;
+use crate::admin::Info;
 use crate::disk::Disk;
 use crate::net::Peers;
 use crate::server::{End, Parts, Server};
@@ -21,13 +21,13 @@ impl Server {
             self.effects.list.clear();
         }
         self.send_lone_reply();
-        let Parts { clients, disk, peers, members, facts, systemd, audit, sasl, meters, .. } =
+        let Parts { clients, disk, peers, members, info, systemd, audit, sasl, meters, .. } =
             &mut self.parts;
         let Effects { list, bytes } = &mut self.effects;
         for effect in list.drain(..) {
             match effect {
                 Effect::Append { zxid, txn } => {
-                    if let Some(ensemble) = &mut facts.ensemble {
+                    if let Some(ensemble) = &mut info.ensemble {
                         ensemble.proposals.add(txn.len());
                     }
                     disk.append(zxid, &bytes[txn]);
@@ -37,7 +37,7 @@ impl Server {
                 Effect::Send { conn, frames } => clients.send(conn.0, &bytes[frames]),
                 Effect::Close { conn } => clients.close(conn.0, self.now.mono_ms),
                 Effect::Pause { conn } => clients.set_paused(conn.0, true),
-                Effect::Authenticate { conn, token } => sasl.judge(conn.0, &bytes[token]),
+                Effect::Authenticate { conn, token } => sasl.verify(conn.0, &bytes[token]),
                 Effect::Resume { conn } => clients.set_paused(conn.0, false),
                 Effect::SnapshotBegin { zxid, replaces } => {
                     meters.snapshots.began_ms = self.now.mono_ms;
@@ -52,7 +52,7 @@ impl Server {
                 }
                 Effect::SaveList { list } => disk.save_list(&list),
                 Effect::SetAside => disk.sets_aside = true,
-                Effect::Repaired => on_repaired(facts, disk),
+                Effect::Repaired => on_repaired(info, disk),
                 Effect::Reload { cut } => disk.reload(cut),
                 Effect::ReadLog { peer, after, through, bytes_max } => {
                     disk.read_log(peer, after, through, bytes_max);
@@ -67,7 +67,7 @@ impl Server {
                 }
                 Effect::MembersInForce { members: next, kept } => {
                     if let Some(members) = members {
-                        members.activate(&next, kept, facts, peers.as_deref_mut());
+                        members.activate(&next, kept, info, peers.as_deref_mut());
                     }
                 }
                 Effect::Log { level, line } => {
@@ -78,8 +78,8 @@ impl Server {
                 }
                 Effect::Audit(line) => audit.change(&line),
                 other => {
-                    let (peers, facts) = (peers.as_deref_mut(), facts.ensemble.as_mut());
-                    let ensemble = Ensemble { peers, facts, systemd, clients };
+                    let (peers, info) = (peers.as_deref_mut(), info.ensemble.as_mut());
+                    let ensemble = Ensemble { peers, info, systemd, clients };
                     ensemble.carry_out(other, bytes, self.now);
                 }
             }
@@ -108,8 +108,8 @@ impl Server {
     }
 }
 
-fn on_repaired(facts: &mut Facts, disk: &Disk) {
-    facts.ensemble.iter_mut().for_each(|facts| facts.repairs += 1);
+fn on_repaired(info: &mut Info, disk: &Disk) {
+    info.ensemble.iter_mut().for_each(|info| info.repairs += 1);
     // An earlier process may have moved the files.
     let folder = disk.aside.clone().unwrap_or_else(|| disk.dir().data().join("damaged-*"));
     log::warn!("repair: done folder={}", folder.display());

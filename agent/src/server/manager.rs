@@ -56,7 +56,7 @@ impl Server {
         let Parts { systemd, disk, memory, clients, core, .. } = &mut self.parts;
         memory.look_at_tree(core, self.now.mono_ms);
         memory.look(self.now.mono_ms);
-        if memory.crowd.has_left(clients.count(), self.now.mono_ms) {
+        if memory.peak.has_left(clients.count(), self.now.mono_ms) {
             clients.shrink();
             heap::trim();
         }
@@ -84,29 +84,28 @@ impl Server {
 
     /// Sends the status line when it is due.
     fn notify_status(&mut self) {
-        let Parts { core, clients, systemd, facts, peers, memory, .. } = &mut self.parts;
+        let Parts { core, clients, systemd, info, peers, memory, .. } = &mut self.parts;
         let now_ms = self.now.mono_ms;
         if self.stop_by_ms.is_some() || !systemd.wants_status(now_ms) {
             return;
         }
         let (status, role) = (core.status(), core.role());
         let apart = matches!(role, ServerRole::Looking | ServerRole::ReadOnly);
-        let role = match &facts.ensemble {
+        let role = match &info.ensemble {
             None => "Standalone".to_owned(),
-            Some(facts) => {
-                let role = role_line(&role, facts, now_ms);
-                format!("Server {} {role}", facts.me)
+            Some(info) => {
+                let role = role_line(&role, info, now_ms);
+                format!("Server {} {role}", info.me)
             }
         };
         let zxid = status.zxid;
         let line = if apart {
-            let both = facts.ensemble.as_ref().zip(peers.as_deref());
-            let away =
-                both.map(|(facts, peers)| facts.unreachable(core, peers)).unwrap_or_default();
+            let both = info.ensemble.as_ref().zip(peers.as_deref());
+            let away = both.map(|(info, peers)| info.unreachable(core, peers)).unwrap_or_default();
             format!("{role}: {away}; zxid {zxid}")
         } else {
             let (sessions, znodes, count) = (status.sessions, status.znodes, clients.count());
-            let address = facts.address;
+            let address = info.address;
             format!(
                 "{role}, zxid {zxid}, {sessions} sessions, {znodes} znodes; {count} connections on \
                  {address}"
@@ -118,7 +117,7 @@ impl Server {
             Trouble::Repairing => format!("REPAIRING: {why}"),
             Trouble::Diverged | Trouble::WrongTree => format!("DIVERGED: {why}"),
         });
-        let warnings = trouble.into_iter().chain(scarce).chain(facts.secured.warning(self.now));
+        let warnings = trouble.into_iter().chain(scarce).chain(info.secured.warning(self.now));
         systemd.status(&(warnings.map(|warning| warning + ". ").collect::<String>() + &line));
         if apart {
             systemd.status_is_bad(now_ms);

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use mio::{Interest, Registry};
 use zk_core::Members;
 
-use crate::admin::Facts;
+use crate::admin::Info;
 use crate::disk::Disk;
 use crate::dynamic::DynamicFiles;
 use crate::net::resolver::{self, Resolver};
@@ -148,7 +148,7 @@ impl Membership {
         &mut self,
         members: &Members,
         kept: bool,
-        facts: &mut Facts,
+        info: &mut Info,
         peers: Option<&mut Peers>,
     ) {
         if kept {
@@ -156,8 +156,8 @@ impl Membership {
             // Another attempt is due at once.
             self.write(members, 0, false);
         }
-        if let Some(facts) = &mut facts.ensemble {
-            facts.set_members(members);
+        if let Some(info) = &mut info.ensemble {
+            info.set_members(members);
         }
         let own = members.servers.get(&self.me).filter(|_| self.moves_ports);
         if let Some(peers) = peers {
@@ -203,7 +203,7 @@ impl Membership {
         &mut self,
         now_ms: i64,
         listener: &mut Listener,
-        facts: &mut Facts,
+        info: &mut Info,
         to: &Registry,
     ) -> bool {
         self.take_found();
@@ -231,8 +231,8 @@ impl Membership {
             .and_then(|()| to.register(listener.source(), LISTENER, Interest::READABLE));
         match moved {
             Ok(()) => {
-                facts.address = listener.address();
-                log::info!("server: listening address={}", facts.address);
+                info.address = listener.address();
+                log::info!("server: listening address={}", info.address);
             }
             Err(error) => {
                 log::error!("server: client_port_refused address={wanted} error=\"{error}\"");
@@ -262,13 +262,13 @@ pub(super) fn propose(
 impl Server {
     /// The core has been given the list of the settings. Goes by the list that it has put into force.
     pub fn on_list_read(&mut self) {
-        let Parts { core, facts, peers, .. } = &mut self.parts;
-        let (Some(overview), Some(facts), Some(peers)) =
-            (core.overview(), &mut facts.ensemble, peers)
+        let Parts { core, info, peers, .. } = &mut self.parts;
+        let (Some(overview), Some(info), Some(peers)) =
+            (core.overview(), &mut info.ensemble, peers)
         else {
             return;
         };
-        facts.set_members(&overview.members);
+        info.set_members(&overview.members);
         peers.know_members(&overview.members, true);
         overview.proposed.or(overview.edited).inspect(|next| peers.know_members(next, false));
         core.warnings(self.now).iter().for_each(|warning| log::warn!("ensemble: note {warning}"));

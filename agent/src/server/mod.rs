@@ -24,7 +24,7 @@ use zk_core::refusal::Cause;
 use zk_core::replica::ConnStatus;
 use zk_core::{ConnId, Effect, Effects, Event, Now, Replica};
 
-use crate::admin::Facts;
+use crate::admin::Info;
 use crate::admin::port::Listening;
 use crate::disk::Disk;
 use crate::metrics::meters::Meters;
@@ -62,8 +62,8 @@ const STALL_TURNS_MAX: u32 = 256;
 /// Clients that are served in one turn. Peers and the disk have their turn before the next ones.
 const CLIENTS_PER_TURN_MAX: usize = 128;
 /// A client whose socket a network thread drives counts as this fraction of one.
-const LENT_PER_CLIENT: usize = 8;
-/// Connections that are accepted in one turn. Each brings several requests, so a crowd that
+const HANDED_OFF_PER_CLIENT: usize = 8;
+/// Connections that are accepted in one turn. Each brings several requests, so a burst of clients that
 /// connects at once waits in the kernel and not in front of the connected clients.
 const ACCEPTS_PER_TURN_MAX: usize = 16;
 /// The same while more clients wait than a turn serves.
@@ -122,8 +122,8 @@ pub struct Parts {
     pub throttle: Throttle,
     /// Four-letter words that are answered.
     pub whitelist: Whitelist,
-    /// Facts for the four-letter words.
-    pub facts: Facts,
+    /// Information for the four-letter words.
+    pub info: Info,
     /// Reads the settings again.
     pub reloader: Reloader,
     /// The memory limit.
@@ -222,7 +222,7 @@ impl Server {
         self.notify_manager();
         let Parts { meters, core, clients, .. } = &mut self.parts;
         meters.end_turn(core, clients, self.now);
-        self.answer_question();
+        self.answer_query();
         self.end_if_stopped();
         Ok(())
     }
@@ -296,12 +296,12 @@ impl Server {
             || parts.clients.has_gone()
             || parts.clients.dirty_count() > 0
             || parts.clients.has_handshakes()
-            || parts.sasl.has_judged()
+            || parts.sasl.has_verified()
             || self.peers_have_work()
             || parts.ports.have_work(self.now.mono_ms)
             || self.stall_turns > 0
             || parts.wants_snapshot
-            || parts.admin.as_ref().is_some_and(|admin| admin.desk.may_have_more)
+            || parts.admin.as_ref().is_some_and(|admin| admin.queue.may_have_more)
             || parts.disk.snapshots.wanted_bytes() > 0;
         if busy {
             return 0;
@@ -323,11 +323,11 @@ impl Server {
 
     fn accept_clients(&mut self) {
         let (mut count, now) = (0, self.now);
-        let Parts { members, ports, facts, poll, .. } = &mut self.parts;
+        let Parts { members, ports, info, poll, .. } = &mut self.parts;
         if let Some(members) = members.as_mut().filter(|_| self.stop_by_ms.is_none())
             && ports.kind != PortKind::Secure
         {
-            self.moved |= members.listen(now.mono_ms, &mut ports.main, facts, poll.registry());
+            self.moved |= members.listen(now.mono_ms, &mut ports.main, info, poll.registry());
         }
         let is_busy = self.parts.clients.ready_count() > CLIENTS_PER_TURN_MAX;
         let count_max = if is_busy { ACCEPTS_WHEN_BUSY_MAX } else { ACCEPTS_PER_TURN_MAX };
@@ -384,8 +384,11 @@ impl Server {
         let mut ready = self.parts.clients.ready_count();
         let mut batches = std::mem::take(&mut self.batches);
         // After a stall only a limited number of turns is left to read all clients.
-        let mut share =
-            if self.stall_turns > 0 { usize::MAX } else { CLIENTS_PER_TURN_MAX * LENT_PER_CLIENT };
+        let mut share = if self.stall_turns > 0 {
+            usize::MAX
+        } else {
+            CLIENTS_PER_TURN_MAX * HANDED_OFF_PER_CLIENT
+        };
         while ready > 0 && share > 0 && self.may_serve() {
             // Read several clients first, so that the core can prefetch their znodes together.
             let count = ready.min(crate::net::clients::BATCHES_MAX);
@@ -396,7 +399,11 @@ impl Server {
             }
             self.parts.core.warm(batches.iter().filter_map(|(_, batch)| batch.requests()));
             for (slot, batch) in batches.drain(..) {
-                share = share.saturating_sub(if batch.is_lent { 1 } else { LENT_PER_CLIENT });
+                share = share.saturating_sub(if batch.is_handed_off {
+                    1
+                } else {
+                    HANDED_OFF_PER_CLIENT
+                });
                 self.serve_client(slot, batch);
             }
         }

@@ -3,8 +3,8 @@
 use zk_core::measures::Sizes;
 use zk_core::{Effect, Event, Now};
 
-use crate::admin::ensemble::EnsembleFacts;
-use crate::net::{Clients, News, Peers};
+use crate::admin::ensemble::EnsembleInfo;
+use crate::net::{Clients, PeerEvent, Peers};
 use crate::server::{Parts, Server};
 use crate::service::systemd::Systemd;
 
@@ -17,7 +17,7 @@ const REFILLS_PER_TURN: usize = 8;
 /// What the effects of an ensemble need.
 pub(super) struct Ensemble<'a> {
     pub peers: Option<&'a mut Peers>,
-    pub facts: Option<&'a mut EnsembleFacts>,
+    pub info: Option<&'a mut EnsembleInfo>,
     pub systemd: &'a mut Systemd,
     pub clients: &'a mut Clients,
 }
@@ -35,9 +35,9 @@ impl Ensemble<'_> {
             Effect::Serve { on } => {
                 log::info!("server: serves={on}");
                 self.clients.set_served(on);
-                if let Some(facts) = self.facts {
-                    facts.since_ms = now.mono_ms;
-                    facts.proposals = Sizes::default();
+                if let Some(info) = self.info {
+                    info.since_ms = now.mono_ms;
+                    info.proposals = Sizes::default();
                 }
                 self.systemd.status_is_due();
             }
@@ -68,16 +68,18 @@ impl Server {
         let held = self.peers_are_held();
         loop {
             let Parts { peers, core, .. } = &mut self.parts;
-            let Some(news) = peers.as_mut().and_then(|peers| peers.next(held)) else { return };
-            let event = match &news {
-                News::Proven(peer, shown) => {
+            let Some(peer_event) = peers.as_mut().and_then(|peers| peers.next(held)) else {
+                return;
+            };
+            let event = match &peer_event {
+                PeerEvent::Proven(peer, shown) => {
                     let (subject, names) = (shown.subject.as_str(), &shown.names[..]);
                     Event::PeerProven { peer: *peer, subject, names }
                 }
-                News::Accepted(peer, port) => Event::PeerAccepted { peer: *peer, port: *port },
-                News::Connected(peer) => Event::PeerConnected { peer: *peer },
-                News::Bytes(peer, bytes) => Event::PeerBytes { peer: *peer, bytes },
-                News::Closed(peer) => Event::PeerClosed { peer: *peer },
+                PeerEvent::Accepted(peer, port) => Event::PeerAccepted { peer: *peer, port: *port },
+                PeerEvent::Connected(peer) => Event::PeerConnected { peer: *peer },
+                PeerEvent::Bytes(peer, bytes) => Event::PeerBytes { peer: *peer, bytes },
+                PeerEvent::Closed(peer) => Event::PeerClosed { peer: *peer },
             };
             self.stepped = self.now;
             core.step(self.now, event, &mut self.effects);

@@ -16,7 +16,7 @@ use zk_secure::sasl::{Step, gssapi};
 use crate::metrics::tls::count_sasl;
 use crate::server::Server;
 use crate::settings::SaslSettings;
-use crate::settings::sasl::Judge;
+use crate::settings::sasl::Verifier;
 use crate::sys::file::random_bytes;
 use crate::worker::{Pool, Wake};
 
@@ -35,10 +35,10 @@ pub struct Sasl {
     exchanges: HashMap<u32, Exchange>,
     /// Exchanges that have begun since the start. A slot is used again, a number is not.
     begun: u64,
-    helpers: Pool<(usize, Judged)>,
+    helpers: Pool<(usize, Verified)>,
     /// Bytes of the tokens that the helpers have.
     waiting_bytes: usize,
-    judged: Vec<Judged>,
+    verified: Vec<Verified>,
 }
 
 #[derive(Debug)]
@@ -67,7 +67,7 @@ impl std::fmt::Debug for Side {
 
 /// The result of a token.
 #[derive(Debug)]
-struct Judged {
+struct Verified {
     slot: u32,
     number: u64,
     side: Side,
@@ -83,7 +83,7 @@ impl Sasl {
             begun: 0,
             helpers: Pool::new("sasl", THREADS, wake),
             waiting_bytes: 0,
-            judged: Vec::new(),
+            verified: Vec::new(),
         }
     }
 
@@ -97,8 +97,8 @@ impl Sasl {
     pub fn replace(&mut self, new: Option<SaslSettings>) -> Option<String> {
         // The core learns only at the start whether SASL is enabled.
         let (Some(settings), Some(new)) = (&mut self.settings, new) else { return None };
-        let changed = match (&settings.judge, &new.judge) {
-            (Judge::DigestMd5(old), Judge::DigestMd5(new)) => old != new,
+        let changed = match (&settings.verifier, &new.verifier) {
+            (Verifier::DigestMd5(old), Verifier::DigestMd5(new)) => old != new,
             _ => false,
         };
         *settings = new;
@@ -108,8 +108,8 @@ impl Sasl {
         changed.then(|| "users of SASL".to_owned())
     }
 
-    /// Checks a client's next token; [`Sasl::next_judged`] has the result, perhaps later.
-    pub fn judge(&mut self, slot: u32, token: &[u8]) {
+    /// Checks a client's next token; [`Sasl::next_verified`] has the result, perhaps later.
+    pub fn verify(&mut self, slot: u32, token: &[u8]) {
         let known = self.exchanges.get_mut(&slot);
         let (number, side) = match known {
             Some(exchange) => (exchange.number, std::mem::replace(&mut exchange.side, Side::None)),
@@ -130,7 +130,7 @@ impl Sasl {
             Side::DigestMd5(mut server, users) => {
                 let step = server.step(&users, token);
                 let side = Side::DigestMd5(server, users);
-                self.judged.push(Judged { slot, number, side, step });
+                self.verified.push(Verified { slot, number, side, step });
             }
             Side::Gssapi(server) => self.ask_helper(slot, number, server, token.to_vec()),
             Side::None => {
@@ -154,7 +154,7 @@ impl Sasl {
         }
         let work = move || {
             let step = server.step(&token);
-            (bytes, Judged { slot, number, side: Side::Gssapi(server), step })
+            (bytes, Verified { slot, number, side: Side::Gssapi(server), step })
         };
         match self.helpers.run(work) {
             Ok(()) => self.waiting_bytes += bytes,
@@ -163,41 +163,46 @@ impl Sasl {
     }
 
     /// The next result of a helper.
-    fn next_helped(&mut self) -> Option<Judged> {
-        let (bytes, judged) = self.helpers.next_result()?;
+    fn next_helped(&mut self) -> Option<Verified> {
+        let (bytes, verified) = self.helpers.next_result()?;
         self.waiting_bytes -= bytes;
-        Some(judged)
+        Some(verified)
     }
 
     fn refuse(&mut self, slot: u32, number: u64, reason: String) {
-        self.judged.push(Judged { slot, number, side: Side::None, step: Step::Refused(reason) });
+        self.verified.push(Verified {
+            slot,
+            number,
+            side: Side::None,
+            step: Step::Refused(reason),
+        });
     }
 
     fn begin(&self) -> Result<Side, String> {
-        match self.settings.as_ref().map(|settings| &settings.judge) {
-            Some(Judge::DigestMd5(users)) => {
+        match self.settings.as_ref().map(|settings| &settings.verifier) {
+            Some(Verifier::DigestMd5(users)) => {
                 let nonce =
                     random_bytes().map_err(|error| format!("no random numbers: {error}"))?;
                 Ok(Side::DigestMd5(digest::Server::new(nonce), Arc::clone(users)))
             }
-            Some(Judge::Gssapi(acceptor)) => Ok(Side::Gssapi(Box::new(acceptor.open()))),
+            Some(Verifier::Gssapi(acceptor)) => Ok(Side::Gssapi(Box::new(acceptor.open()))),
             _ => Err("no users are set up for SASL".to_owned()),
         }
     }
 
     /// The next result, with the slot of its client. Results for closed connections are dropped.
     #[inline]
-    pub fn next_judged(&mut self) -> Option<(u32, Step)> {
+    pub fn next_verified(&mut self) -> Option<(u32, Step)> {
         loop {
-            let judged = self.judged.pop().or_else(|| self.next_helped())?;
-            let Judged { slot, number, side, step } = judged;
+            let verified = self.verified.pop().or_else(|| self.next_helped())?;
+            let Verified { slot, number, side, step } = verified;
             let exchange = self.exchanges.get_mut(&slot);
             if let Some(exchange) = exchange.filter(|exchange| exchange.number == number) {
                 if let Step::Continue(_) = step {
                     exchange.side = side;
                 } else {
-                    let judge = self.settings.as_ref().map(|settings| &settings.judge);
-                    count_sasl(judge, matches!(step, Step::Done { .. }));
+                    let verifier = self.settings.as_ref().map(|settings| &settings.verifier);
+                    count_sasl(verifier, matches!(step, Step::Done { .. }));
                 }
                 return Some((slot, step));
             }
@@ -206,8 +211,8 @@ impl Sasl {
 
     /// Whether a result has yet to be passed to the core.
     #[inline]
-    pub fn has_judged(&self) -> bool {
-        !self.judged.is_empty()
+    pub fn has_verified(&self) -> bool {
+        !self.verified.is_empty()
     }
 
     /// The connection of this slot has ended.
@@ -228,12 +233,12 @@ impl Server {
     /// Passes the results of clients' tokens to the core.
     #[inline]
     pub(super) fn authenticate_clients(&mut self) {
-        while let Some((slot, step)) = self.parts.sasl.next_judged() {
-            self.take_judged(slot, &step);
+        while let Some((slot, step)) = self.parts.sasl.next_verified() {
+            self.take_verified(slot, &step);
         }
     }
 
-    fn take_judged(&mut self, slot: u32, step: &Step) {
+    fn take_verified(&mut self, slot: u32, step: &Step) {
         let conn = ConnId(slot);
         let id;
         let proof = match step {

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_those_of_a_genuine_server() {
+    fn lines_are_those_of_an_apache_server() {
         let log = AuditLog { on: true, user: "zk".to_owned() };
         let mut audit = Audit {
             session: 0x1_0000,

@@ -1,4 +1,4 @@
-//! The log: lines `level room: event key=value` on stderr, or entries of the journal when stderr leads
+//! The log: lines `level module: event key=value` on stderr, or entries of the journal when stderr leads
 //! to it.
 //!
 //! Writing a line never blocks and never fails. Lines that the reader does not accept are dropped,

@@ -120,14 +120,14 @@ pub fn used() -> u64 {
 
 /// Notices when many clients have left, so that their memory can be returned to the kernel.
 #[derive(Debug, Default)]
-pub struct Crowd {
+pub struct Peak {
     /// The most connections since memory was last returned.
     peak: usize,
     /// When memory is returned next, `Now::mono_ms`, and whether that is the last time.
     due: Option<(i64, bool)>,
 }
 
-impl Crowd {
+impl Peak {
     /// Fewer connections leave too little memory to be worth the time.
     const CONNECTIONS_MIN: usize = 1000;
     /// Memory is returned this long after half of the connections have ended, in ms.
@@ -139,16 +139,16 @@ impl Crowd {
     #[inline]
     pub fn has_left(&mut self, connections: usize, now_ms: i64) -> bool {
         self.peak = self.peak.max(connections);
-        let is_halved = self.peak >= Crowd::CONNECTIONS_MIN && connections <= self.peak / 2;
+        let is_halved = self.peak >= Peak::CONNECTIONS_MIN && connections <= self.peak / 2;
         match self.due {
             None | Some((_, true)) if is_halved => {
-                self.due = Some((now_ms + Crowd::SOON_MS, false));
+                self.due = Some((now_ms + Peak::SOON_MS, false));
                 false
             }
             Some((due_ms, is_last)) if now_ms >= due_ms => {
                 // Clients that are back after an election need their memory again.
                 let has_left = is_last || is_halved;
-                self.due = is_halved.then_some((now_ms + Crowd::AGAIN_MS, true));
+                self.due = is_halved.then_some((now_ms + Peak::AGAIN_MS, true));
                 self.peak = connections;
                 has_left
             }
@@ -170,7 +170,7 @@ pub struct Watch {
     /// The time of the next check, `Now::mono_ms`.
     look_ms: i64,
     /// Whether many clients have left.
-    pub crowd: Crowd,
+    pub peak: Peak,
 }
 
 /// Time between two checks, in ms.
@@ -314,10 +314,10 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_returned_twice_after_a_crowd_has_left() {
+    fn memory_is_returned_twice_after_many_have_left() {
         let seconds = |connections: fn(i64) -> usize| {
-            let mut crowd = Crowd::default();
-            (0..200).filter(|s| crowd.has_left(connections(*s), s * 1000)).collect::<Vec<_>>()
+            let mut peak = Peak::default();
+            (0..200).filter(|s| peak.has_left(connections(*s), s * 1000)).collect::<Vec<_>>()
         };
         assert_eq!(seconds(|s| if s < 10 { 5000 } else { 3 }), [12, 57]);
         assert_eq!(seconds(|s| if s < 10 { 900 } else { 3 }), [0; 0], "too few");

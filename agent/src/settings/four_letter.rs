@@ -48,7 +48,7 @@ words! {
     Gtmk "gtmk" "The trace mask.",
     Hash "hash" "Digests of the tree.",
     Isro "isro" "Whether the server is read-only.",
-    Mntr "mntr" "Figures for monitoring.",
+    Mntr "mntr" "Metrics for monitoring.",
     Ruok "ruok" "Whether the server lives.",
     Srst "srst" "Resets the statistics of the server.",
     Srvr "srvr" "The server.",

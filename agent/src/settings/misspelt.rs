@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slips_in_the_list_are_noticed() {
+    fn mistakes_in_the_list_are_noticed() {
         for (name, value) in [
             ("sever.1", "a:1:2"),
             ("Server.1", "a:1:2"),

@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slips_are_told_from_odd_names() {
+    fn mistakes_are_told_from_odd_names() {
         for path in [
             "/var/lib/zk   # fast",
             "/var/lib/zk // fast",

@@ -56,7 +56,7 @@ const NAME_A_FILE: &str =
 #[derive(Clone, Debug)]
 pub struct SaslSettings {
     /// How tokens are verified.
-    pub judge: Judge,
+    pub verifier: Verifier,
     /// Maps names of users and principals to ids.
     pub naming: Naming,
     /// The file of `sasl.users`.
@@ -65,7 +65,7 @@ pub struct SaslSettings {
 
 /// How the tokens of clients are verified.
 #[derive(Clone)]
-pub enum Judge {
+pub enum Verifier {
     /// There are no users: the scheme is valid in ACLs, but no client gets an id.
     NoUsers,
     /// Unknown here: the settings and their files belong to another host.
@@ -76,13 +76,13 @@ pub enum Judge {
     Gssapi(Acceptor),
 }
 
-impl fmt::Debug for Judge {
+impl fmt::Debug for Verifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Judge::NoUsers => "NoUsers",
-            Judge::Elsewhere => "Elsewhere",
-            Judge::DigestMd5(_) => "DigestMd5",
-            Judge::Gssapi(_) => "Gssapi",
+            Verifier::NoUsers => "NoUsers",
+            Verifier::Elsewhere => "Elsewhere",
+            Verifier::DigestMd5(_) => "DigestMd5",
+            Verifier::Gssapi(_) => "Gssapi",
         })
     }
 }
@@ -99,12 +99,12 @@ pub fn read(
     clients: PortKind,
 ) -> Result<(Config, Option<SaslSettings>), Refusal> {
     let (rules, forbidden) = (rules(values), values.flag(FIPS));
-    let judge = judge(values, source)?;
-    if let Judge::DigestMd5(_) = judge {
+    let verifier = verifier(values, source)?;
+    if let Verifier::DigestMd5(_) = verifier {
         check_digest(values, clients, forbidden)?;
     }
-    let naming = naming(values, &judge)?;
-    let authenticates = !matches!(judge, Judge::NoUsers);
+    let naming = naming(values, &verifier)?;
+    let authenticates = !matches!(verifier, Verifier::NoUsers);
     let enforced_schemes = enforced_schemes(values, &core, authenticates)?;
     let known = values.with_prefix("authProvider.");
     let known = known.into_iter().find(|(_, class)| class.ends_with("SASLAuthenticationProvider"));
@@ -127,7 +127,7 @@ pub fn read(
     let sasl = SaslConfig { admits_failed: rules.admits_failed || !authenticates, ..rules };
     let core = Config { sasl: Some(sasl), enforced_schemes, ..core };
     let users_file = text(values, USERS).map(PathBuf::from);
-    Ok((core, Some(SaslSettings { judge, naming, users_file })))
+    Ok((core, Some(SaslSettings { verifier, naming, users_file })))
 }
 
 /// A value decoded as UTF-8 if possible (the file is read as ISO-8859-1). `None` if it is empty.
@@ -144,7 +144,7 @@ fn rules(values: &Values) -> SaslConfig {
     SaslConfig { admits_failed, supers: supers.collect(), anyone }
 }
 
-fn judge(values: &Values, source: &Source) -> Result<Judge, Refusal> {
+fn verifier(values: &Values, source: &Source) -> Result<Verifier, Refusal> {
     let jaas = jaas_file(values);
     let users = text(values, USERS).map(PathBuf::from);
     let (wanted, super_password) = (text(values, SECTION), text(values, SUPER_PASSWORD));
@@ -156,7 +156,7 @@ fn judge(values: &Values, source: &Source) -> Result<Judge, Refusal> {
         None => None,
         Some(path) => match read_file(values, JAAS, path)? {
             Some(text) => find_section(values, source, path, &text, wanted.as_deref())?,
-            None => return Ok(Judge::Elsewhere),
+            None => return Ok(Verifier::Elsewhere),
         },
     };
     if let Some(section) = &section {
@@ -175,11 +175,11 @@ fn judge(values: &Values, source: &Source) -> Result<Judge, Refusal> {
             }
         }
     } else if users.is_none() {
-        return Ok(Judge::NoUsers);
+        return Ok(Verifier::NoUsers);
     }
     let mut known = section.as_ref().map(Users::from_section).unwrap_or_default();
     if let Some(path) = &users {
-        let Some(text) = read_file(values, USERS, path)? else { return Ok(Judge::Elsewhere) };
+        let Some(text) = read_file(values, USERS, path)? else { return Ok(Verifier::Elsewhere) };
         known.add_lines(&text).map_err(|what| fault(path, None, USERS, &what))?;
     }
     if let Some(password) = super_password {
@@ -190,7 +190,7 @@ fn judge(values: &Values, source: &Source) -> Result<Judge, Refusal> {
         values.warn(JAAS, format!("has no users, so each client is refused; {remedy}"));
         values.warn(USERS, "has no users, so each client is refused; add lines name:password");
     }
-    Ok(Judge::DigestMd5(Arc::new(known)))
+    Ok(Verifier::DigestMd5(Arc::new(known)))
 }
 
 /// The JAAS file, if one is given.
@@ -296,7 +296,7 @@ fn find_section(
 }
 
 /// Tries the keytab, so that its faults are known before the first client comes.
-fn kerberos(values: &Values, section: &Section) -> Result<Judge, Refusal> {
+fn kerberos(values: &Values, section: &Section) -> Result<Verifier, Refusal> {
     let (Some(keytab), Some(principal)) = (section.option("keyTab"), section.option("principal"))
     else {
         let reason = format!("its section {} lacks keyTab or principal", section.name);
@@ -307,7 +307,7 @@ fn kerberos(values: &Values, section: &Section) -> Result<Judge, Refusal> {
         let acceptor = Acceptor::new(library, keytab, principal);
         acceptor.check().map(|()| acceptor)
     });
-    Ok(acceptor.map_or(Judge::Elsewhere, Judge::Gssapi))
+    Ok(acceptor.map_or(Verifier::Elsewhere, Verifier::Gssapi))
 }
 
 /// Loads the library, and tries `keytabs` by `attempt`. `None` after a refusal, which is deferred.
@@ -362,9 +362,9 @@ fn check_digest(values: &Values, clients: PortKind, forbidden: bool) -> Result<(
     Ok(())
 }
 
-fn naming(values: &Values, judge: &Judge) -> Result<Naming, Refusal> {
-    let realm = text(values, "java.security.krb5.realm").or_else(|| match judge {
-        Judge::Gssapi(_) => Library::load().and_then(Library::default_realm).ok(),
+fn naming(values: &Values, verifier: &Verifier) -> Result<Naming, Refusal> {
+    let realm = text(values, "java.security.krb5.realm").or_else(|| match verifier {
+        Verifier::Gssapi(_) => Library::load().and_then(Library::default_realm).ok(),
         _ => None,
     });
     let rules = text(values, RULES);
@@ -439,8 +439,8 @@ mod tests {
     }
 
     fn users(settings: &Settings) -> String {
-        match settings.sasl.as_ref().map(|sasl| &sasl.judge) {
-            Some(Judge::DigestMd5(users)) => format!("{users:?}"),
+        match settings.sasl.as_ref().map(|sasl| &sasl.verifier) {
+            Some(Verifier::DigestMd5(users)) => format!("{users:?}"),
             other => panic!("{other:?}"),
         }
     }

@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
-use zk_secure::certificate::{self, Facts};
+use zk_secure::certificate::{self, Info};
 use zk_secure::store::{self, Loaded, StoreError};
 use zk_secure::tls::{Ciphers, ClientCertificates, Names, Protocols, Settings as Tls};
 
@@ -76,7 +76,7 @@ pub struct Opened {
     /// Everything that a TLS server or client needs.
     pub tls: Tls,
     /// Our own certificate.
-    pub own: Option<Facts>,
+    pub own: Option<Info>,
     /// Each with the key that it concerns.
     pub warnings: Vec<(String, String)>,
 }

@@ -1,4 +1,4 @@
-//! Opens and loads the data directory, and lets the core judge what was found.
+//! Opens and loads the data directory, and lets the core verify what was found.
 
 use std::path::Path;
 
@@ -36,7 +36,7 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
     let mut dir = DataDir::open_waiting(&settings.data_dir, logs, server_id, wall_ms, pause)?;
     let mut stored = provenance::load(dir.data())?;
     let before = stored.provenance.clone();
-    let Some((recovered, position, loaded)) = judge(settings, &config, &mut dir, &mut stored)?
+    let Some((recovered, position, loaded)) = verify(settings, &config, &mut dir, &mut stored)?
     else {
         drop(dir);
         let folder = aside::set_aside(&settings.data_dir, logs, wall_ms)?.unwrap_or_default();
@@ -73,7 +73,7 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
 }
 
 /// `None`: the files are to be set aside.
-fn judge(
+fn verify(
     settings: &Settings,
     config: &Config,
     dir: &mut DataDir,

@@ -14,7 +14,7 @@ use mio::{Poll, Waker};
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
-use crate::admin::{self, Facts};
+use crate::admin::{self, Info};
 use crate::dynamic::DynamicFiles;
 use crate::metrics::meters::Meters;
 use crate::net::clients::Threads;
@@ -29,7 +29,7 @@ use crate::settings::{self, Refusal, Settings, Source};
 use crate::sys::signal::{Request, Signals};
 use crate::sys::{clock, limits};
 use crate::worker::{Wake, wake_of};
-use ports::{give_back, listen_to_peers, open_admin, open_entrance, open_ports};
+use ports::{enable_tls, give_back, listen_to_peers, open_admin, open_ports};
 
 /// Descriptors that are kept for files, signals and the poll.
 const DESCRIPTORS_RESERVED: u64 = 64;
@@ -213,7 +213,7 @@ pub fn assemble(
     warn_of_ttls(&core);
     let mut clients = Clients::new(settings.limits.clone(), descriptors as usize);
     clients.start_threads(poll.registry(), wake).map_err(system("start the network threads"))?;
-    let certificates = open_entrance(&settings, &mut clients, wake);
+    let certificates = enable_tls(&settings, &mut clients, wake);
     let now = clock::now();
     let parts = Parts {
         core,
@@ -231,13 +231,13 @@ pub fn assemble(
         audit: AuditLog::new(settings.core.audit),
         throttle: Throttle::new(settings.throttle.clone(), now.mono_ms),
         whitelist: settings.whitelist,
-        facts: Facts { secure_address, ..Facts::new(&settings, address, epoch, started) },
+        info: Info { secure_address, ..Info::new(&settings, address, epoch, started) },
         memory,
         reloader: Reloader::new(source.clone(), &settings, wake),
         meters: Meters::new(loaded),
         admin,
     };
-    let id = parts.facts.ensemble.as_ref().map_or(0, |it| it.me);
+    let id = parts.info.ensemble.as_ref().map_or(0, |it| it.me);
     let mut server = Server::new(parts).map_err(system("register with the poll"))?;
     log::info!(
         "start: serving address={address} data={} log={} took_ms={} version={} id={id}",

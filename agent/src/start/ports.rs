@@ -8,7 +8,7 @@ use mio::Poll;
 use super::{Failure, system};
 use crate::admin::port::{self, Listening};
 use crate::net::certificates::{Certificates, InUse};
-use crate::net::clients::Entrance;
+use crate::net::clients::Handshakes;
 use crate::net::{Clients, PassedSockets, Peers, Ports, peers};
 use crate::service::systemd::Systemd;
 use crate::settings::own_id::own_addresses;
@@ -59,14 +59,14 @@ pub(super) fn open_admin(settings: &Settings, wake: &Wake) -> Result<Option<List
 }
 
 /// Enables TLS handshakes, if a port accepts TLS.
-pub(super) fn open_entrance(
+pub(super) fn enable_tls(
     settings: &Settings,
     clients: &mut Clients,
     wake: &Wake,
 ) -> Option<Certificates> {
     let secure = settings.secure.as_ref()?;
     let in_use = InUse::for_clients(secure)?;
-    clients.open_entrance(Entrance::new(secure, in_use.server.clone(), wake));
+    clients.enable_tls(Handshakes::new(secure, in_use.server.clone(), wake));
     // A member of an ensemble serves only after the core's `Effect::Serve`.
     clients.set_served(settings.peers.is_none());
     Some(Certificates::new(in_use, wake))

@@ -357,14 +357,14 @@ fn the_throttle_drops_handshakes() {
 }
 
 #[test]
-fn sockets_are_lent_after_the_first_frame_and_only_to_several_threads() {
+fn sockets_are_handed_off_after_the_first_frame_and_only_to_several_threads() {
     for (running, has_threads) in both(&[]).zip([false, true]) {
         let (_greeted, _silent) = (running.client(), running.connect());
         running.wait_until("both clients", |parts| parts.clients.count() == 2);
-        let lent = running.visit(|parts| {
+        let handed_off = running.visit(|parts| {
             [0, 1].map(|slot| matches!(parts.clients.get(slot).unwrap().place, Place::Thread(_)))
         });
-        assert_eq!(lent, [has_threads, false]);
+        assert_eq!(handed_off, [has_threads, false]);
     }
 }
 
@@ -387,28 +387,28 @@ fn little_is_read_ahead_of_a_paused_client() {
 
 /// Goal: more clients than one turn accepts, serves or flushes all get their replies and events.
 #[test]
-fn a_crowd_is_served_over_several_turns() {
+fn many_clients_are_served_over_several_turns() {
     const COUNT: usize = 400;
     for running in both(&[]) {
         let mut writer = running.client();
         assert_eq!(call(&mut writer, &create("/a", b"")), 0);
-        let mut crowd: Vec<_> = (0..COUNT).map(|_| running.client()).collect();
+        let mut many: Vec<_> = (0..COUNT).map(|_| running.client()).collect();
         // The loop stands still meanwhile, so that all requests wait for the same turn.
-        crowd = running.visit(move |_| {
-            crowd.iter_mut().for_each(|client| client.write_all(&get(7, "/a", true)).unwrap());
-            crowd
+        many = running.visit(move |_| {
+            many.iter_mut().for_each(|client| client.write_all(&get(7, "/a", true)).unwrap());
+            many
         });
-        assert!(crowd.iter_mut().all(|client| receive(client)[..4] == 7i32.to_be_bytes()));
+        assert!(many.iter_mut().all(|client| receive(client)[..4] == 7i32.to_be_bytes()));
         let set = request(2, Op::SET_DATA, |out| encode_set_data(out, "/a", None, -1));
         assert_eq!(call(&mut writer, &set), 0);
-        assert!(crowd.iter_mut().all(|client| receive(client)[..4] == (-1i32).to_be_bytes()));
+        assert!(many.iter_mut().all(|client| receive(client)[..4] == (-1i32).to_be_bytes()));
         let left = running.visit(|parts| {
             (1..=COUNT as u32).for_each(|slot| parts.clients.close(slot, i64::MAX / 2));
             parts.clients.flush_dirty();
             parts.clients.dirty_count()
         });
         assert_eq!(left, COUNT - 128, "one turn closes a part of them");
-        assert!(crowd.iter_mut().all(is_closed));
+        assert!(many.iter_mut().all(is_closed));
         running.wait_until("their ends", |parts| parts.core.status().connections == 1);
         running.wait_until("empty buffers", |parts| parts.clients.buffered_bytes() == (0, 0));
     }

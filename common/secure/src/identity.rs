@@ -55,16 +55,16 @@ impl Alternative {
     }
 
     fn of(&self, leaf: &[u8]) -> Result<String, String> {
-        let facts = certificate::read(leaf).map_err(|error| error.to_string())?;
+        let info = certificate::read(leaf).map_err(|error| error.to_string())?;
         let names = match self.kind {
-            Kind::Email => facts.emails,
-            Kind::Dns => facts.dns_names,
-            Kind::Uri => facts.uris,
-            Kind::Address => facts.addresses.iter().map(|address| address.to_string()).collect(),
+            Kind::Email => info.emails,
+            Kind::Dns => info.dns_names,
+            Kind::Uri => info.uris,
+            Kind::Address => info.addresses.iter().map(|address| address.to_string()).collect(),
         };
         let usable = names.iter().filter(|name| name.len() <= NAME_BYTES_MAX && is_one_line(name));
         let mut fitting = usable.filter(|name| self.wanted.find(name, 0).is_some());
-        let subject = printable(&facts.subject);
+        let subject = printable(&info.subject);
         let (Some(name), None) = (fitting.next(), fitting.next()) else {
             let kind = self.kind;
             return Err(format!(

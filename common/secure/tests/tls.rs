@@ -14,7 +14,7 @@ use rcgen::{
 };
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use zk_secure::tls::{
-    Client, ClientCertificates, Error, Names, Protocols, Refusal, Sealed, Server, Settings,
+    Client, ClientCertificates, Error, Names, Protocols, Refusal, Server, Settings, TlsStream,
 };
 
 /// How a line hands over its bytes.
@@ -79,8 +79,8 @@ impl Write for Line {
 
 /// Both ends, and what they have read.
 struct Talk {
-    client: Sealed,
-    server: Sealed,
+    client: TlsStream,
+    server: TlsStream,
     up: Line,
     down: Line,
 }
@@ -130,7 +130,7 @@ impl Talk {
     }
 }
 
-fn flush(sealed: &mut Sealed, line: &mut Line) {
+fn flush(sealed: &mut TlsStream, line: &mut Line) {
     if let Err(error) = sealed.flush(line) {
         assert_eq!(error.kind(), ErrorKind::WouldBlock, "{error}");
         assert!(sealed.owed() > 0);
@@ -138,7 +138,7 @@ fn flush(sealed: &mut Sealed, line: &mut Line) {
 }
 
 /// Reads until the line has nothing, adding to what was read before. An error stays.
-fn take(sealed: &mut Sealed, line: &mut Line, result: &mut io::Result<Vec<u8>>) {
+fn take(sealed: &mut TlsStream, line: &mut Line, result: &mut io::Result<Vec<u8>>) {
     let Ok(bytes) = result else { return };
     let mut buffer = [0; 5000];
     loop {
@@ -266,7 +266,7 @@ fn meet(client: &Settings, server: &Settings) -> (Talk, io::Result<Vec<u8>>, io:
 /// Goal: a server asks for certificates as it is set, takes the good ones, and gives the reason for
 /// each refusal; the client receives the alert that Java's servers send.
 #[test]
-fn client_certificates_are_judged() {
+fn client_certificates_are_verified() {
     use ClientCertificates::{Need, None as Ignored, Want};
     let (ca, foreign) = (Issuing::new("Test CA"), Issuing::new("Foreign CA"));
     let client_auth = ExtendedKeyUsagePurpose::ClientAuth;
@@ -292,15 +292,15 @@ fn client_certificates_are_judged() {
             println!("{fault:?}, {clients:?}, {protocol}");
             let server = server_settings(&ca, clients, protocol);
             let (mut talk, from_server, from_client) = meet(&client, &server);
-            let is_judged = clients == Need || (clients == Want && is_shown);
-            if is_judged && !fault.is_empty() {
+            let is_verified = clients == Need || (clients == Want && is_shown);
+            if is_verified && !fault.is_empty() {
                 let (cause, alert) = (cause(from_client), cause(from_server));
                 assert!(cause.contains(fault), "{cause}");
                 assert!(alert.contains("alert 46") || !is_shown, "{alert}");
             } else {
                 from_client.unwrap();
                 let seen = talk.server.certificates().map_or(&[][..], |chain| chain);
-                assert_eq!(seen, if is_judged { &client.chain[..] } else { &[] });
+                assert_eq!(seen, if is_verified { &client.chain[..] } else { &[] });
                 assert_eq!(talk.carry(true, b"hello"), b"hello");
             }
         }

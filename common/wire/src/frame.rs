@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lengths_are_judged_before_the_body_is_there() {
+    fn lengths_are_verified_before_the_body_is_there() {
         assert_eq!(cut(&[0, 0], 10), Cut::Wait { missing: 2 });
         assert_eq!(cut(&[0, 0, 0, 2, 7], 10), Cut::Wait { missing: 1 });
         assert_eq!(cut(&[0, 0, 0, 0], 10), Cut::Frame { length: 0 });

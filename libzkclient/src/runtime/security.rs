@@ -10,8 +10,8 @@ use std::path::PathBuf;
 pub use zk_secure::sasl::ClientStep;
 use zk_secure::sasl::{digest, gssapi};
 use zk_secure::store::{self, Loaded, StoreError};
-pub use zk_secure::tls::Sealed;
 use zk_secure::tls::{self, Names, Settings};
+pub use zk_secure::tls::{TlsStream, TlsStream as Sealed};
 
 use crate::error::{Error, Result};
 use crate::runtime::clock;
@@ -232,7 +232,7 @@ impl Security {
     }
 
     /// TLS for a new connection to a server, by its name or address as the user wrote it.
-    pub fn seal(&self, host: &str) -> std::io::Result<Option<Sealed>> {
+    pub fn seal(&self, host: &str) -> std::io::Result<Option<TlsStream>> {
         let sealed = self.tls.as_ref().map(|tls| tls.open(host)).transpose();
         sealed.map_err(std::io::Error::other)
     }

@@ -8,21 +8,21 @@ use std::net::SocketAddr;
 
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
-use zk_secure::tls::Sealed;
+use zk_secure::tls::TlsStream;
 
 /// A connection, established or in progress.
 #[derive(Debug)]
 pub struct Transport {
     stream: TcpStream,
     /// Boxed, because most connections have none.
-    sealed: Option<Box<Sealed>>,
+    sealed: Option<Box<TlsStream>>,
     /// TCP has connected. An earlier write would consume the error that `connected` waits for.
     is_open: bool,
 }
 
 impl Transport {
     /// Begins to connect, with TLS if it is given.
-    pub fn connect(address: SocketAddr, sealed: Option<Sealed>) -> io::Result<Transport> {
+    pub fn connect(address: SocketAddr, sealed: Option<TlsStream>) -> io::Result<Transport> {
         Ok(Transport {
             stream: TcpStream::connect(address)?,
             sealed: sealed.map(Box::new),
@@ -134,8 +134,8 @@ impl Transport {
 const NO_HANDSHAKE: &str = "the server closed the connection instead of answering by TLS; connect to \
                             its port for TLS (secureClientPort), or switch TLS off";
 
-/// As [`Sealed::shake_hands`], with a cause and a remedy when the server speaks plain text.
-fn shake_hands(sealed: &mut Sealed, socket: &mut (impl Read + Write)) -> io::Result<bool> {
+/// As [`TlsStream::shake_hands`], with a cause and a remedy when the server speaks plain text.
+fn shake_hands(sealed: &mut TlsStream, socket: &mut (impl Read + Write)) -> io::Result<bool> {
     sealed.shake_hands(socket).map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof => io::Error::new(error.kind(), NO_HANDSHAKE),
         _ => error,
@@ -149,12 +149,12 @@ pub struct Stream {
     /// The socket.
     pub socket: std::net::TcpStream,
     /// TLS on it.
-    pub sealed: Option<Box<Sealed>>,
+    pub sealed: Option<Box<TlsStream>>,
 }
 
 impl Stream {
     /// Wraps a connected socket, and completes the TLS handshake before it returns.
-    pub fn new(mut socket: std::net::TcpStream, sealed: Option<Sealed>) -> io::Result<Stream> {
+    pub fn new(mut socket: std::net::TcpStream, sealed: Option<TlsStream>) -> io::Result<Stream> {
         let mut sealed = sealed.map(Box::new);
         if let Some(sealed) = &mut sealed
             && !shake_hands(sealed, &mut socket)?

@@ -9,7 +9,7 @@ use zk_wire::connect::ConnectRequest;
 use zk_wire::header::xid;
 use zk_wire::{Op, frame};
 
-use super::{Ask, Identity, Outcome, Session, Setback};
+use super::{Ask, ConnectFailure, Identity, Outcome, Session};
 use crate::error::Error;
 use crate::state::State;
 
@@ -69,7 +69,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Moves the session to another server without notifying the watchers. Requests that were sent
     /// and have no reply fail.
     fn leave(&mut self, now_ms: u64, to: Option<SocketAddr>) {
-        self.setbacks.on_left();
+        self.failures.on_left();
         self.asks.push_back(Ask::HangUp);
         self.fail_sent(|maybe_executed| Error::ConnectionLoss { maybe_executed });
         self.clear_connection();
@@ -115,7 +115,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.state = State::Connecting;
         self.address = Some(address);
         self.attempt_ms = now_ms;
-        self.setbacks.foreign = false;
+        self.failures.foreign = false;
         self.counters.dials += 1;
         self.asks.push_back(Ask::Dial(address));
     }
@@ -155,7 +155,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let address = self.address.expect("a connection has an address");
         self.hosts.connected(address);
         self.counters.connects += 1;
-        self.setbacks.on_established();
+        self.failures.on_established();
         self.state = if read_only { State::ReadOnly } else { State::Connected };
         if read_only {
             self.probe_wait_ms = PROBE_MS.0;
@@ -181,15 +181,17 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// The connection is gone, or could not be made.
     pub fn on_disconnected(&mut self, now_ms: u64) {
-        self.record(Setback::Closed);
+        self.record(ConnectFailure::Closed);
         self.drop_connection(now_ms);
     }
 
     /// As `on_disconnected`, with the operating system's reason.
     pub fn on_failed(&mut self, now_ms: u64, kind: ErrorKind) {
         match kind {
-            ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => self.record(Setback::Closed),
-            kind => self.record(Setback::Failed(kind)),
+            ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
+                self.record(ConnectFailure::Closed)
+            }
+            kind => self.record(ConnectFailure::Failed(kind)),
         }
         self.drop_connection(now_ms);
     }

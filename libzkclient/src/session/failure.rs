@@ -22,7 +22,7 @@ pub const REQUEST_BYTES_DEFAULT: u32 = 0xf_ffff;
 
 /// Why an attempt to connect has failed, or what it still waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Setback {
+pub enum ConnectFailure {
     /// The operating system reported an error.
     Failed(ErrorKind),
     /// The TCP connection, or its TLS handshake, was neither accepted nor refused.
@@ -35,25 +35,25 @@ pub enum Setback {
     Foreign,
 }
 
-impl std::fmt::Display for Setback {
+impl std::fmt::Display for ConnectFailure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Setback::Failed(ErrorKind::ConnectionRefused) => {
+            ConnectFailure::Failed(ErrorKind::ConnectionRefused) => {
                 "connection refused (is the server running, and is the port right?)"
             }
-            Setback::Failed(kind) => return write!(f, "cannot connect: {kind}"),
-            Setback::Unanswered => {
+            ConnectFailure::Failed(kind) => return write!(f, "cannot connect: {kind}"),
+            ConnectFailure::Unanswered => {
                 "no answer to the connection (is the host up, and does a firewall drop packets?)"
             }
-            Setback::Silent => {
+            ConnectFailure::Silent => {
                 "the server accepts the connection but does not answer (does it hang, or is this \
                  the port of another program?)"
             }
-            Setback::Closed => {
+            ConnectFailure::Closed => {
                 "the server closes the connection without a session (it may have no quorum or too \
                  many connections, or the port may be wrong or need TLS)"
             }
-            Setback::Foreign => {
+            ConnectFailure::Foreign => {
                 "the answer is not ZooKeeper's protocol (is this the client port, and does it need \
                  TLS?)"
             }
@@ -63,16 +63,16 @@ impl std::fmt::Display for Setback {
 
 /// What a session remembers of its failures.
 #[derive(Default)]
-pub(super) struct Setbacks {
+pub(super) struct ConnectFailures {
     /// The last failure of each address, oldest first. Empty while the session is connected.
-    by_address: Vec<(SocketAddr, Setback)>,
+    by_address: Vec<(SocketAddr, ConnectFailure)>,
     /// Whether the current attempt has received bytes of another protocol.
     pub(super) foreign: bool,
     /// Bytes of the largest unanswered request when the last established connection ended.
     lost_bytes: u32,
 }
 
-impl Setbacks {
+impl ConnectFailures {
     pub(super) fn on_established(&mut self) {
         self.by_address = Vec::new();
     }
@@ -85,43 +85,48 @@ impl Setbacks {
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Records the end of the current connection. Call it while `address` and `pending` are intact.
-    pub(super) fn record(&mut self, setback: Setback) {
+    pub(super) fn record(&mut self, failure: ConnectFailure) {
         let Some(address) = self.address else { return };
         if self.state.is_connected() {
             // The limit applies to a frame without its four bytes of length.
             let largest = self.pending.iter().map(|pending| pending.bytes - 4).max();
-            self.setbacks.lost_bytes = largest.unwrap_or(0);
+            self.failures.lost_bytes = largest.unwrap_or(0);
             return;
         }
-        let setback = if self.setbacks.foreign { Setback::Foreign } else { setback };
-        let list = &mut self.setbacks.by_address;
+        let failure = if self.failures.foreign { ConnectFailure::Foreign } else { failure };
+        let list = &mut self.failures.by_address;
         list.retain(|(other, _)| *other != address);
         if list.len() >= SETBACKS_MAX {
             list.remove(0);
         }
-        list.push((address, setback));
+        list.push((address, failure));
     }
 
     /// What the current attempt waits for.
-    pub(super) fn waits_for(&self) -> Setback {
+    pub(super) fn waits_for(&self) -> ConnectFailure {
         match self.state {
-            State::Connecting => Setback::Unanswered,
-            _ if self.setbacks.foreign => Setback::Foreign,
-            _ => Setback::Silent,
+            State::Connecting => ConnectFailure::Unanswered,
+            _ if self.failures.foreign => ConnectFailure::Foreign,
+            _ => ConnectFailure::Silent,
         }
     }
 
+    /// The released name of [`Self::failure`].
+    pub fn setback(&self, address: SocketAddr) -> Option<ConnectFailure> {
+        self.failure(address)
+    }
+
     /// Why the session has no connection to this address; `None` if it was not tried.
-    pub fn setback(&self, address: SocketAddr) -> Option<Setback> {
+    pub fn failure(&self, address: SocketAddr) -> Option<ConnectFailure> {
         // A finished attempt comes first: the current one may have begun a moment ago.
-        let known = self.setbacks.by_address.iter().find(|(other, _)| *other == address);
+        let known = self.failures.by_address.iter().find(|(other, _)| *other == address);
         let is_tried = self.address == Some(address) && !self.state.is_connected();
-        known.map(|(_, setback)| *setback).or(is_tried.then(|| self.waits_for()))
+        known.map(|(_, failure)| *failure).or(is_tried.then(|| self.waits_for()))
     }
 
     /// The size of a request that was unanswered when the last connection ended, if it exceeds
     /// [`REQUEST_BYTES_DEFAULT`].
     pub fn oversized_bytes(&self) -> Option<u32> {
-        Some(self.setbacks.lost_bytes).filter(|bytes| *bytes > REQUEST_BYTES_DEFAULT)
+        Some(self.failures.lost_bytes).filter(|bytes| *bytes > REQUEST_BYTES_DEFAULT)
     }
 }

@@ -30,8 +30,8 @@ use crate::error::{Error, Result};
 use crate::session::hosts::HostList;
 use crate::session::watches::{WatchKind, Watches};
 use crate::state::State;
-use failure::Setbacks;
-pub use failure::{REQUEST_BYTES_DEFAULT, Setback};
+use failure::ConnectFailures;
+pub use failure::{ConnectFailure, ConnectFailure as Setback, REQUEST_BYTES_DEFAULT};
 use queue::Pending;
 pub use receive::KEEPER_REFUSES;
 pub use sasl::Proof;
@@ -281,7 +281,7 @@ pub struct Session<T, W> {
     asks: VecDeque<Ask>,
     outcomes: Vec<Outcome<T, W>>,
     counters: Counters,
-    setbacks: Setbacks,
+    failures: ConnectFailures,
 }
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
@@ -324,7 +324,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             asks: VecDeque::new(),
             outcomes: Vec::new(),
             counters: Counters::default(),
-            setbacks: Setbacks::default(),
+            failures: ConnectFailures::default(),
             config,
         }
     }

@@ -10,7 +10,7 @@ use zk_wire::{Code, Op, Reader};
 
 use super::failure::RESPONSE_BYTES_MAX;
 use super::queue::forget_deadline;
-use super::{Outcome, Session, Setback};
+use super::{ConnectFailure, Outcome, Session};
 use crate::error::{Error, Result};
 use crate::state::State;
 
@@ -30,7 +30,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
         if self.state == State::Associating && self.proving.is_none() {
             let is_long = matches!(frame::cut(bytes, RESPONSE_BYTES_MAX), Cut::TooLong { .. });
-            self.setbacks.foreign |= is_long;
+            self.failures.foreign |= is_long;
         }
         // Stop when the connection is closed: the session dials another server at once.
         while self.state == State::Associating || self.state.is_connected() {
@@ -43,13 +43,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 }
             };
             let (begin, end) = (at + 4, at + 4 + length);
-            let judged = match self.state.is_connected() {
+            let verified = match self.state.is_connected() {
                 true => self.on_frame(bytes, begin, end),
                 false if self.proving.is_some() => self.on_token(&bytes[begin..end]),
                 false => self.on_response(now_ms, &bytes[begin..end]),
             };
             at = end;
-            if let Err(error) = judged {
+            if let Err(error) = verified {
                 self.distrust(now_ms, error);
             }
         }
@@ -59,7 +59,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     fn distrust(&mut self, now_ms: u64, error: Error) {
         let is_garbled = matches!(error, Error::Decode(_));
-        self.record(if is_garbled { Setback::Foreign } else { Setback::Closed });
+        self.record(if is_garbled { ConnectFailure::Foreign } else { ConnectFailure::Closed });
         self.hang_up(now_ms, |maybe_executed| match maybe_executed {
             true => error.clone(),
             false => Error::ConnectionLoss { maybe_executed },
@@ -94,7 +94,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     fn on_frame(&mut self, bytes: &[u8], begin: usize, end: usize) -> Result<()> {
         let mut reader = Reader::new(&bytes[begin..end]);
         let header = ReplyHeader::decode(&mut reader)?;
-        let judged = self.on_reply(header, &mut reader, begin..end);
+        let verified = self.on_reply(header, &mut reader, begin..end);
         // The server answers every request in this way and closes, so that another connection would
         // not help. Apache's C client, which does not keep what is unsent, connects all the same.
         let is_required = header.code == Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
@@ -102,7 +102,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.auth_failed();
             return Ok(());
         }
-        judged
+        verified
     }
 
     fn on_reply(

@@ -68,8 +68,8 @@ pub fn header(mut arguments: impl Iterator<Item = String>, root: &Path) -> Resul
 }
 
 fn make_header(root: &Path) -> Result<String, String> {
-    let room = root.join("libzkclient");
-    let config = cbindgen::Config::from_file(room.join("cbindgen.toml"))
+    let folder = root.join("libzkclient");
+    let config = cbindgen::Config::from_file(folder.join("cbindgen.toml"))
         .map_err(|error| format!("libzkclient/cbindgen.toml: {error}"))?;
     let mut builder = cbindgen::Builder::new().with_config(config);
     // The modules in reading order.
@@ -77,7 +77,7 @@ fn make_header(root: &Path) -> Result<String, String> {
         "codes", "failure", "types", "result", "registry", "client", "call", "data", "several",
         "watch", "lock", "logs",
     ] {
-        builder = builder.with_src(room.join(format!("src/ffi/{name}.rs")));
+        builder = builder.with_src(folder.join(format!("src/ffi/{name}.rs")));
     }
     let bindings = builder.generate().map_err(|error| format!("cbindgen: {error}"))?;
     let mut bytes = Vec::new();
@@ -162,8 +162,8 @@ pub fn make(build: &Build, root: &Path, target: &Path) -> Result<(), String> {
     for header in HEADERS {
         host::copy(&root.join("include").join(header), &include.join(header))?;
     }
-    let room = root.join("libzkclient/capi");
-    let symbols = host::read(&room.join("symbols.txt"))?;
+    let folder = root.join("libzkclient/capi");
+    let symbols = host::read(&folder.join("symbols.txt"))?;
     let library = Library {
         name: "zkclient",
         abi: ABI,
@@ -181,7 +181,7 @@ pub fn make(build: &Build, root: &Path, target: &Path) -> Result<(), String> {
         ("zkclient-config.cmake.in", "cmake/zkclient/zkclient-config.cmake"),
         ("zkclient-config-version.cmake.in", "cmake/zkclient/zkclient-config-version.cmake"),
     ] {
-        let text = host::read(&room.join(from))?;
+        let text = host::read(&folder.join(from))?;
         let text = text.replace("@PREFIX@", &build.prefix).replace("@LIBDIR@", &build.libdir);
         let text = text.replace("@UP@", &"../".repeat(build.libdir.split('/').count()));
         host::write(&lib.join(to), &text.replace("@VERSION@", env!("CARGO_PKG_VERSION")))?;

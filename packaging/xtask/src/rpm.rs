@@ -62,8 +62,8 @@ fn evaluated(text: &str) -> Result<String, String> {
 }
 
 fn pack(work: &Path, staged: &Path, changelog: &Changelog, root: &Path) -> Result<(), String> {
-    let room = root.join("packaging/rpm");
-    let spec = host::read(&room.join("zk-agent.spec.in"))?;
+    let folder = root.join("packaging/rpm");
+    let spec = host::read(&folder.join("zk-agent.spec.in"))?;
     let spec = spec.replace("@STAGED@", &staged.to_string_lossy());
     let spec = spec.replace("@VERSION@", &changelog.version);
     let spec = spec.replace("@RELEASE@", &changelog.release);
@@ -74,7 +74,7 @@ fn pack(work: &Path, staged: &Path, changelog: &Changelog, root: &Path) -> Resul
     let mut pack = Command::new("rpmbuild");
     pack.arg("-bb");
     if evaluated("%{?systemd_post:there}")?.is_empty() {
-        pack.arg("--load").arg(room.join("macros.systemd"));
+        pack.arg("--load").arg(folder.join("macros.systemd"));
     }
     for (name, value) in [
         ("_topdir", work.to_string_lossy().as_ref()),

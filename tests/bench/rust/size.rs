@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 
 use zk_wire::{Code, Op};
 
-use super::storm::resident_bytes;
+use super::reconnect::resident_bytes;
 use crate::ensemble::Ensemble;
 use crate::fixture::Conn;
 use crate::raw::{framed, request};
 use crate::rng::Rng;
 use crate::server::{Kind, Options, Server};
 use crate::soak::measure::processor_s;
-use crate::{record, words};
+use crate::{four_letter, record};
 
 const PARENTS: usize = 1000;
 
@@ -166,7 +166,7 @@ fn restart(server: &mut Server, line: &str) -> Duration {
     server.respawn();
     wait_until("a start", Duration::from_millis(1), || {
         assert!(server.runs(), "the server has ended:\n{}", server.output());
-        words::try_ask(server.address(), "srvr").is_some_and(|text| text.contains("Mode: "))
+        four_letter::try_ask(server.address(), "srvr").is_some_and(|text| text.contains("Mode: "))
     });
     begun.elapsed()
 }

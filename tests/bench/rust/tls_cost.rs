@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::pki_types::PrivateKeyDer;
-use zk_secure::tls::{Client, ClientCertificates, Protocols, Sealed, Server, Settings};
+use zk_secure::tls::{Client, ClientCertificates, Protocols, Server, Settings, TlsStream};
 
 const HANDSHAKES: u32 = 2_000;
 const IDLE: usize = 10_000;
@@ -61,7 +61,7 @@ fn settings() -> Settings {
 }
 
 /// Lets one end do what it can. Returns how many plain bytes it read.
-fn turn(sealed: &mut Sealed, from: &mut Line, to: &mut Line, buffer: &mut [u8]) -> usize {
+fn turn(sealed: &mut TlsStream, from: &mut Line, to: &mut Line, buffer: &mut [u8]) -> usize {
     let mut count = 0;
     loop {
         match sealed.read(from, buffer) {
@@ -75,7 +75,11 @@ fn turn(sealed: &mut Sealed, from: &mut Line, to: &mut Line, buffer: &mut [u8]) 
 }
 
 /// A handshake, and the time that the server spent on it.
-fn connect(client: &Client, server: &Server, buffer: &mut [u8]) -> (Sealed, Sealed, Duration) {
+fn connect(
+    client: &Client,
+    server: &Server,
+    buffer: &mut [u8],
+) -> (TlsStream, TlsStream, Duration) {
     let (mut up, mut down) = (Line::default(), Line::default());
     let mut client = client.open("localhost").expect("a host name");
     let mut spent = Duration::ZERO;
@@ -97,7 +101,12 @@ fn resident_bytes() -> usize {
 }
 
 /// Nanoseconds for one request and its answer, with `per_turn` requests in each turn.
-fn requests(client: &mut Sealed, server: &mut Sealed, per_turn: u32, buffer: &mut [u8]) -> f64 {
+fn requests(
+    client: &mut TlsStream,
+    server: &mut TlsStream,
+    per_turn: u32,
+    buffer: &mut [u8],
+) -> f64 {
     let (mut up, mut down) = (Line::default(), Line::default());
     let answers = vec![7; 100 * per_turn as usize];
     let mut spent = Duration::ZERO;

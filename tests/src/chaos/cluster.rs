@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::net::Net;
 use super::node::Node;
 use crate::ensemble::certificate::{Left, Witness};
-use crate::{wait, words};
+use crate::{four_letter, wait};
 
 /// The pause between two readings of the logs. It grows with them, so that the servers keep most of the processors.
 const LOOK_MIN: Duration = Duration::from_millis(200);
@@ -60,7 +60,7 @@ impl Cluster {
 
     /// A server's mode; `None` when it doesn't serve.
     pub fn mode(&self, number: usize) -> Option<String> {
-        words::mode(self.nodes[number - 1].address())
+        four_letter::mode(self.nodes[number - 1].address())
     }
 
     /// The one that leads.

@@ -306,6 +306,6 @@ impl Run {
         let mut log = self.cluster.finish();
         // Drop the txns of kazoo's clients: they use a separate part of the tree.
         log.retain(|_, txn| !others.contains(&certificate::session(txn)));
-        load::judge(entries, &log, &promises)
+        load::verify(entries, &log, &promises)
     }
 }

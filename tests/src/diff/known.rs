@@ -21,8 +21,8 @@ pub struct Known {
     pub name: &'static str,
     /// Why we differ.
     pub reason: &'static str,
-    /// What a genuine server does; `None` where it must not be asked, because it breaks.
-    pub genuine: Option<&'static str>,
+    /// What an Apache server does; `None` where it must not be asked, because it breaks.
+    pub of_apache: Option<&'static str>,
     /// What ours does.
     pub ours: &'static str,
     /// Provokes it and returns the observed behaviour.
@@ -34,7 +34,7 @@ pub const TABLE: &[Known] = &[
     Known {
         name: "deleteContainer from a client",
         reason: "the operation has no permission check: any client could delete any empty znode",
-        genuine: Some("OK(0), then open"),
+        of_apache: Some("OK(0), then open"),
         ours: "UNIMPLEMENTED(-6), then closed",
         probe: |server| {
             Conn::open(server.address()).create("/victim", 0);
@@ -45,7 +45,7 @@ pub const TABLE: &[Known] = &[
         name: "oversized frame",
         reason: "one request that is too large should cost that request, not the session's \
                  connection and everything in flight on it",
-        genuine: Some("closed"),
+        of_apache: Some("closed"),
         ours: "CONNECTIONLOSS(-4), then open",
         probe: |server| {
             let mut conn = Conn::open(server.address());
@@ -59,17 +59,17 @@ pub const TABLE: &[Known] = &[
     },
     Known {
         name: "createTTL without a TTL",
-        reason: "a genuine server lets flags 0 to 4 with a negative TTL pass, and fails while it \
+        reason: "Apache's server lets flags 0 to 4 with a negative TTL pass, and fails while it \
                  applies the transaction",
-        genuine: None,
+        of_apache: None,
         ours: "BADARGUMENTS(-8), then open",
         probe: |server| one_request(server, Op::CREATE_TTL, &record::create_ttl("/t", 0, -1)),
     },
     Known {
         name: "unreadable text in a quota node",
-        reason: "a genuine server throws while it applies the next write below the quota; text \
+        reason: "Apache's server throws while it applies the next write below the quota; text \
                  that does not parse counts as no limit and no usage",
-        genuine: None,
+        of_apache: None,
         ours: "OK(0), then open",
         probe: |server| {
             let mut conn = Conn::open(server.address());
@@ -86,9 +86,9 @@ pub const TABLE: &[Known] = &[
     },
     Known {
         name: "createSession from a client",
-        reason: "the operation belongs to the server; a genuine one takes it as a second session \
+        reason: "the operation belongs to the server; Apache's takes it as a second session \
                  on the same connection",
-        genuine: None,
+        of_apache: None,
         ours: "UNIMPLEMENTED(-6), then closed",
         probe: |server| {
             let mut record = Vec::new();
@@ -116,13 +116,13 @@ fn state(conn: &mut Conn) -> &'static str {
 
 /// Compares both sides with the table. The list has the deviations
 /// from the table.
-pub fn check(genuine: Kind, ours: Kind) -> Vec<String> {
+pub fn check(apache: Kind, ours: Kind) -> Vec<String> {
     let mut faults = Vec::new();
     let mode = Mode { enforce_quota: true, pipeline_max: 1 };
-    for (kind, genuine) in [(genuine, true), (ours, false)] {
+    for (kind, apache) in [(apache, true), (ours, false)] {
         let server = Server::start(options(kind, mode));
         for known in TABLE {
-            let Some(expected) = (if genuine { known.genuine } else { Some(known.ours) }) else {
+            let Some(expected) = (if apache { known.of_apache } else { Some(known.ours) }) else {
                 continue;
             };
             let seen = (known.probe)(&server);

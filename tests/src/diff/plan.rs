@@ -162,7 +162,7 @@ pub fn batch(rng: &mut Rng, seen: &Seen, mode: Mode, next_xid: &mut i32) -> Vec<
         };
         requests.push(Request { xid, op, record });
         if op == Op::SET_ACL {
-            // A genuine server checks requests sent after a setACL against the old or the new list,
+            // An Apache server checks requests sent after a setACL against the old or the new list,
             // depending on whether it was applied yet. Ours always uses the new one.
             break;
         }
@@ -323,7 +323,7 @@ fn put_multi(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
     }
 }
 
-/// Requests that leave a genuine server unusable, or that need a probe of their own (see `known`).
+/// Requests that leave an Apache server unusable, or that need a probe of their own (see `known`).
 fn breaks_java(op: Op, record: &[u8]) -> bool {
     let mut reader = Reader::new(record);
     match op {

@@ -41,7 +41,7 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// The usual comparison of our server with the newest genuine one.
+    /// The usual comparison of our server with the newest Apache one.
     pub fn new(seed: u64, requests: u64) -> Setup {
         let reference = Kind::Apache(crate::tools::Release::Apache39);
         let subject = Kind::Ours;
@@ -157,7 +157,7 @@ impl Pair {
         self.remember(format!("[{slot}] {how:?}"));
         let said = self.shake(slot, &how);
         outcome.requests += 1;
-        self.judge(vec![said], &[], "handshake", outcome)
+        self.verify(vec![said], &[], "handshake", outcome)
     }
 
     fn shake(&mut self, slot: usize, how: &Handshake) -> Both {
@@ -184,7 +184,7 @@ impl Pair {
             }
         }
         let kind = batch.first().and_then(|r| r.op.name()).unwrap_or("unknown");
-        self.judge(all, &batch, kind, outcome)
+        self.verify(all, &batch, kind, outcome)
     }
 
     fn exchange(&mut self, slot: usize, batch: &[Request], ends: bool) -> Both {
@@ -210,7 +210,7 @@ impl Pair {
     }
 
     /// Compares; on a difference makes its transcript.
-    fn judge(
+    fn verify(
         &mut self,
         all: Vec<Both>,
         batch: &[Request],

@@ -8,7 +8,7 @@ use zk_wire::{Code, Op, Reader, Stat};
 
 use crate::fixture::{Conn, sorted_strings};
 use crate::wait::DEADLINE;
-use crate::{record, words};
+use crate::{four_letter, record};
 
 /// Comparisons that are made however long they take. Sessions expire and containers go during a slow one.
 const ATTEMPTS_MIN: usize = 8;
@@ -54,14 +54,14 @@ fn read_tree(address: SocketAddr) -> Result<Tree, String> {
 
 /// Digests of the tree by zxid, as the word `hash` reports them.
 fn digests(address: SocketAddr) -> BTreeMap<String, String> {
-    let text = words::try_ask(address, "hash").unwrap_or_default();
+    let text = four_letter::try_ask(address, "hash").unwrap_or_default();
     let pairs = text.lines().filter_map(|line| line.split_once(": "));
     pairs.map(|(zxid, digest)| (zxid.to_owned(), digest.to_owned())).collect()
 }
 
 fn zxid(address: SocketAddr) -> Option<String> {
-    let text = words::try_ask(address, "srvr")?;
-    words::field(&text, "Zxid").map(str::to_owned)
+    let text = four_letter::try_ask(address, "srvr")?;
+    four_letter::field(&text, "Zxid").map(str::to_owned)
 }
 
 /// Waits until all servers show the same tree and the same zxid while no client writes.

@@ -125,7 +125,7 @@ impl Drop for Load {
 ///
 /// # Panics
 /// When they contradict each other.
-pub fn judge(entries: Vec<Entry>, log: &Log, promises: &Promises) -> Summary {
+pub fn verify(entries: Vec<Entry>, log: &Log, promises: &Promises) -> Summary {
     let close = |entry: &Entry| match entry.event {
         Event::Invoke { session, cxid, request: Request::Close, .. } => Some((session, cxid)),
         _ => None,

@@ -29,9 +29,9 @@ pub fn key_store(bytes: &[u8]) {
 
 /// A certificate is read or refused, and its subject is the same by both ways.
 pub fn certificate(bytes: &[u8]) {
-    if let Ok(facts) = certificate::read(bytes) {
-        assert_eq!(certificate::subject(bytes), Ok(facts.subject));
-        assert!(!certificate::day(facts.not_after).is_empty());
+    if let Ok(info) = certificate::read(bytes) {
+        assert_eq!(certificate::subject(bytes), Ok(info.subject));
+        assert!(!certificate::day(info.not_after).is_empty());
     }
     let mut trust = Trust::default();
     List::read(bytes).into_iter().for_each(|list| trust.revoke(list));
@@ -84,7 +84,7 @@ static ENDS: LazyLock<(tls::Server, tls::Client)> = LazyLock::new(|| {
 /// The first bytes of a connection, at a server and at a client: the result does not depend on how
 /// they are cut, and no handshake succeeds without the keys.
 pub fn tls_stream(bytes: &[u8]) {
-    let outcome = |mut sealed: tls::Sealed, step: usize| {
+    let outcome = |mut sealed: tls::TlsStream, step: usize| {
         let result = sealed.shake_hands(&mut Wire { bytes, step });
         result.map_err(|error| error.to_string())
     };

@@ -186,7 +186,7 @@ impl World {
     pub(super) fn i26_client_promises(&mut self) -> Held<Summary> {
         let history = self.history();
         let sweeps = history.txns.iter().filter(|txn| matches!(txn.kind, Kind::Swept(_)));
-        self.tally.count_more("ephemerals go before their session", sweeps.count() as u64);
+        self.counts.count_more("ephemerals go before their session", sweeps.count() as u64);
         // Learners report session activity to the leader with the next ping: only a single server
         // knows of it at once.
         let calm = self.plan.fault_every_ms == 0 && self.servers.len() == 1;

@@ -26,7 +26,7 @@ impl World {
         let until_ms = self.now_ms + self.rng.below(WRONG_MS_MAX) as i64;
         self.note(|| format!("S{} has the certificate of {name} until {until_ms}", server + 1));
         self.servers[server].wrong_certificate = Some((name, until_ms));
-        self.tally.count(Fault::WrongCertificate.name());
+        self.counts.count(Fault::WrongCertificate.name());
         self.down(server, Loss::Process, 200);
     }
 

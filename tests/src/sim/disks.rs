@@ -50,7 +50,7 @@ impl World {
             return true;
         }
         if std::mem::take(until_ms) > 0 {
-            self.tally.count(Fault::HungDisk.name());
+            self.counts.count(Fault::HungDisk.name());
         }
         false
     }
@@ -62,7 +62,7 @@ impl World {
         }
         let (now_ms, done_ms) = (self.now_ms, self.disk_ms(server));
         if let Some(name) = self.servers[server].disk.refuse_begun(now_ms, done_ms) {
-            self.tally.count(name);
+            self.counts.count(name);
         }
     }
 
@@ -73,9 +73,9 @@ impl World {
             None => {}
             Some(Ok(damage)) => {
                 self.note(|| format!("S{} log is damaged {damage:?} its cut", server + 1));
-                self.tally.count(Fault::DamagedCut.name());
+                self.counts.count(Fault::DamagedCut.name());
                 if damage == Damage::Below {
-                    self.tally.count("cut refused");
+                    self.counts.count("cut refused");
                     return Some(Refused::Ends);
                 }
             }
@@ -85,7 +85,7 @@ impl World {
         let (refused, first) = disk.refuse_due(self.now_ms, &mut self.rng)?;
         self.note(|| format!("S{} disk refuses: {refused:?}", server + 1));
         if let Some(name) = first {
-            self.tally.count(name);
+            self.counts.count(name);
         }
         Some(refused)
     }

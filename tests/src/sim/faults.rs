@@ -110,7 +110,7 @@ impl World {
             _ if Fault::OF_OPERATORS.contains(&fault) => return self.operate(fault, server),
             _ => return,
         }
-        self.tally.count(fault.name());
+        self.counts.count(fault.name());
     }
 
     fn stand_still(&mut self, server: usize) {
@@ -229,7 +229,7 @@ impl World {
     fn break_link(&mut self, fault: Fault) {
         let all: Vec<_> = self.net.links.iter().map(|(end, other)| (*end, *other)).collect();
         let Some((end, other)) = all.get(self.rng.below(all.len().max(1))).copied() else { return };
-        self.tally.count(fault.name());
+        self.counts.count(fault.name());
         let (rng, now_ms) = (&mut self.rng, self.now_ms);
         if fault == Fault::HalfOpen {
             self.net.deaf.extend([end, other]);
@@ -251,7 +251,7 @@ impl World {
         let found = self.servers[server].disk.flip(&mut self.rng);
         match found {
             None => {}
-            Some(Ok(())) => self.tally.count("bit flip"),
+            Some(Ok(())) => self.counts.count("bit flip"),
             Some(Err(text)) => self.fail(super::invariants::broken("bit_flips_are_seen", text)),
         }
     }
@@ -263,7 +263,7 @@ impl World {
         if !self.plan.wipes || !whole || voters < 3 {
             return;
         }
-        self.tally.count(Fault::Wipe.name());
+        self.counts.count(Fault::Wipe.name());
         self.crash(server, Loss::Power);
         self.monitor.on_wipe(server, &self.servers[server].disk);
         self.servers[server].disk.wipe();

@@ -33,7 +33,7 @@ impl World {
             Ok(booted) => booted,
             Err(why) => {
                 self.note(|| format!("S{} does not start: {why}", server + 1));
-                self.tally.count("start refused");
+                self.counts.count("start refused");
                 return self.undo_change(server);
             }
         };
@@ -132,7 +132,7 @@ impl World {
         for effect in &effects.list {
             if let Some(left) = &mut self.servers[server].dies_behind {
                 if *left == 0 {
-                    self.tally.count("crash between effects");
+                    self.counts.count("crash between effects");
                     let loss = self.loss();
                     self.down(server, loss, 2_000);
                     return false;
@@ -170,7 +170,7 @@ impl World {
                 Effect::Log { line, .. } => {
                     self.note(|| format!("S{} {line}", server + 1));
                     if line.contains("leading epoch=") && line.contains("took_ms=") {
-                        self.tally.count("next epoch of a leader");
+                        self.counts.count("next epoch of a leader");
                     }
                     self.witness_log(server, line);
                     let held = self.monitor.on_log(server, line, self.now_ms);
@@ -206,7 +206,7 @@ impl World {
             Effect::SaveCluster { cluster } => member.cluster = cluster,
             Effect::SaveProvenance { provenance, .. } => disk.stored.provenance = Some(*provenance),
             Effect::SaveList { list } => disk.stored.list = Some(*list),
-            Effect::Repaired => self.tally.count("repair"),
+            Effect::Repaired => self.counts.count("repair"),
             _ => {}
         }
     }
@@ -215,7 +215,7 @@ impl World {
     fn take_members(&mut self, server: usize, members: &Members, kept: bool) {
         let held = self.monitor.on_members(server, members);
         if self.hold(held) {
-            self.tally.count(Fault::Reconfig.name());
+            self.counts.count(Fault::Reconfig.name());
         }
         let ensemble = self.servers[server].config.ensemble.as_mut();
         if kept {
@@ -257,7 +257,7 @@ impl World {
                 let breaks = self.plan.faults.contains(&Fault::CrashInSnap)
                     && self.now_ms < self.faults_end_ms;
                 if breaks && self.monitor.sends_database(&other) && self.rng.one_in(5) {
-                    self.tally.count(Fault::CrashInSnap.name());
+                    self.counts.count(Fault::CrashInSnap.name());
                     self.servers[server].dies_behind = Some(self.rng.below(3));
                 }
                 // Only the accepting side sends databases, and only those need this event.
@@ -436,7 +436,7 @@ impl World {
             let state = &mut self.servers[server];
             if state.disk.fails_next() {
                 // The page cache can no longer be trusted: the process ends.
-                self.tally.count("failed sync");
+                self.counts.count("failed sync");
                 self.crash(server, Loss::Power);
                 let after_ms = 1 + self.rng.below(1_000) as i64;
                 self.servers[server].restart_at_ms = Some(now_ms + after_ms);
@@ -465,7 +465,7 @@ impl World {
             self.hold_durability();
         }
         if matches!(done, Done::Read(..)) {
-            self.tally.count("log read for a learner");
+            self.counts.count("log read for a learner");
         }
         done.tell(|event| self.step(server, event));
     }

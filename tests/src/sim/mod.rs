@@ -15,7 +15,7 @@ mod net;
 pub mod invariants;
 mod planted;
 mod host;
-mod people;
+mod clients;
 mod faults;
 mod disks;
 mod certified;
@@ -49,9 +49,9 @@ const SESSION_MS_MAX: i32 = 20_000;
 
 /// Faults that came, by kind.
 #[derive(Clone, Debug, Default)]
-pub struct Tally(pub BTreeMap<&'static str, u64>);
+pub struct Counts(pub BTreeMap<&'static str, u64>);
 
-impl Tally {
+impl Counts {
     fn count(&mut self, kind: &'static str) {
         self.count_more(kind, 1);
     }
@@ -60,8 +60,8 @@ impl Tally {
         *self.0.entry(kind).or_default() += by;
     }
 
-    /// Adds another tally.
-    pub fn add(&mut self, other: &Tally) {
+    /// Adds those of another run.
+    pub fn add(&mut self, other: &Counts) {
         for (kind, count) in &other.0 {
             *self.0.entry(kind).or_default() += count;
         }
@@ -137,7 +137,7 @@ pub struct World {
     /// What happened, newest last.
     pub trace: VecDeque<String>,
     /// Faults.
-    pub tally: Tally,
+    pub counts: Counts,
     /// Print everything.
     pub verbose: bool,
     /// Entries of the record that are printed.
@@ -292,7 +292,7 @@ impl World {
             rolling: VecDeque::new(),
             rolls_at_ms: 0,
             trace: VecDeque::new(),
-            tally: Tally::default(),
+            counts: Counts::default(),
             verbose: false,
             printed: 0,
             fingerprint: Fingerprint(seed),

@@ -282,7 +282,7 @@ impl Plan {
         plan
     }
 
-    /// Whether the run is judged by its znodes, because a zxid does not name one state.
+    /// Whether the run is verified by its znodes, because a zxid does not name one state.
     pub fn is_witnessed(&self) -> bool {
         matches!(self.story, Story::Forks | Story::FalseTree)
     }

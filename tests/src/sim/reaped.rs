@@ -79,7 +79,7 @@ impl World {
             let taken = doom.take(txn.header.op, &txn.body, txn.header.time_ms);
             taken.map_err(|text| broken("i26_client_promises", format!("{text}, at {zxid}")))?;
         }
-        self.tally.count_more("znodes that went by themselves", doom.reaped);
+        self.counts.count_more("znodes that went by themselves", doom.reaped);
         Ok(())
     }
 }

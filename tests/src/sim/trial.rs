@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::{Fingerprint, Plan, Tally, World};
+use super::{Counts, Fingerprint, Plan, World};
 use crate::history::Summary;
 
 /// A run that failed.
@@ -24,7 +24,7 @@ pub struct Outcome {
     /// Steps of replicas.
     pub steps: u64,
     /// Faults that came.
-    pub tally: Tally,
+    pub counts: Counts,
     /// Changes with everything that happened.
     pub fingerprint: Fingerprint,
     /// What was checked, or what failed.
@@ -60,7 +60,7 @@ pub fn run_plan(plan: Plan, seed: u64, verbose: bool) -> Outcome {
     Outcome {
         simulated_ms: world.now_ms(),
         steps: world.steps(),
-        tally: world.tally,
+        counts: world.counts,
         fingerprint: world.fingerprint,
         result,
     }

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
-use super::judge::Figure;
+use super::growth::Figure;
 use super::record::Reading;
+use crate::four_letter;
 use crate::server::Server;
-use crate::words;
 
 const MIB: f64 = 1_048_576.0;
 
@@ -68,7 +68,7 @@ pub fn measure(server: &Server, zxid: i64) -> Result<Sample, String> {
     let process = Path::new("/proc").join(server.pid().to_string());
     let status = fs::read_to_string(process.join("status")).map_err(|error| error.to_string())?;
     let of_status = |label: &str| {
-        let value = words::field(&status, label).and_then(|text| text.split(' ').next());
+        let value = four_letter::field(&status, label).and_then(|text| text.split(' ').next());
         number(value).ok_or_else(|| format!("/proc shows no {label}: the process has ended"))
     };
     let files = fs::read_dir(process.join("fd")).map_err(|error| error.to_string())?.count();
@@ -79,11 +79,12 @@ pub fn measure(server: &Server, zxid: i64) -> Result<Sample, String> {
     }
     let (age_s, snapshot) = newest_snapshot(&data.join("zk-agent"));
     let text = (0..ATTEMPTS).find_map(|_| {
-        words::ask_within(server.address(), "mntr", std::time::Duration::from_secs(2))
+        four_letter::ask_within(server.address(), "mntr", std::time::Duration::from_secs(2))
     });
     let text = text.ok_or("mntr is not answered")?;
-    let of_mntr =
-        |label: &str| number(words::field(&text, label)).ok_or(format!("mntr holds no {label}"));
+    let of_mntr = |label: &str| {
+        number(four_letter::field(&text, label)).ok_or(format!("mntr holds no {label}"))
+    };
     let readings = vec![
         (&MEMORY, of_status("VmRSS")? * 1024.0 / MIB),
         (&FILES, files as f64),

@@ -4,7 +4,7 @@
 //! The clients delete what they create, and their number is constant. So any growth in a server
 //! from the first minutes to the last ones is the server's fault.
 
-pub mod judge;
+pub mod growth;
 pub mod record;
 pub(crate) mod measure;
 mod link;

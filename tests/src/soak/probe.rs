@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use zk_wire::Op;
 
-use super::judge::{Figure, part_below};
+use super::growth::{Figure, part_below};
 use super::link::{Link, Trouble};
 use super::load::Shared;
 use super::record::Reading;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::judge::{Figure, SAMPLES_MIN, judge};
+use super::growth::{Figure, SAMPLES_MIN, evaluate};
 
 /// A figure and its value now.
 pub type Reading = (&'static Figure, f64);
@@ -60,14 +60,14 @@ impl Record {
     /// Prints the verdict on each figure; returns those that grew.
     ///
     /// # Errors
-    /// When there are too few samples to judge by.
-    pub fn judge(&self) -> Result<Vec<String>, String> {
+    /// When there are too few samples to decide by.
+    pub fn evaluate(&self) -> Result<Vec<String>, String> {
         let mut grown = Vec::new();
         for Series { whose, figure, values } in &self.0 {
             if values.len() < SAMPLES_MIN {
-                return Err(format!("{} samples are too few to judge by", values.len()));
+                return Err(format!("{} samples are too few to decide by", values.len()));
             }
-            let verdict = judge(figure, values);
+            let verdict = evaluate(figure, values);
             let (name, unit) = (figure.name, figure.unit);
             let space = if unit.is_empty() { "" } else { " " };
             let text = format!("{whose}: {name}: {verdict}{space}{unit}");
@@ -96,7 +96,7 @@ mod tests {
             record.add("server 2", &[(&PIPES, 5.0 + at as f64)]);
         }
         assert_eq!(record.newest(), "pipes 5/20");
-        let grown = record.judge().expect("enough samples");
+        let grown = record.evaluate().expect("enough samples");
         assert_eq!(grown.len(), 1, "{grown:?}");
         assert!(grown[0].starts_with("server 2: pipes: "), "{grown:?}");
     }

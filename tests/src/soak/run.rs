@@ -1,4 +1,4 @@
-//! One run: starts the servers, loads them, samples them from outside, and judges.
+//! One run: starts the servers, loads them, samples them from outside, and evaluates.
 //!
 //! Every call has a time limit of its own. A deadline for the whole program backs them up, so that a
 //! run also ends when one of them is faulty.
@@ -73,7 +73,7 @@ pub fn run(options: &Options) -> Result<(), String> {
         thread.join().map_err(|_| "a client was given an answer that it cannot read")?;
     }
     watched?;
-    let grown = watch.judge()?;
+    let grown = watch.evaluate()?;
     println!("soak: {} connections lost", shared.lost.load(Ordering::Relaxed));
     if grown.is_empty() { Ok(()) } else { Err(format!("grown:\n  {}", grown.join("\n  "))) }
 }

@@ -106,15 +106,15 @@ impl<'a> Watch<'a> {
     /// Prints the verdict on each figure; returns those that grew.
     ///
     /// # Errors
-    /// When the run was too short to judge by.
-    pub fn judge(&self) -> Result<Vec<String>, String> {
+    /// When the run was too short to decide by.
+    pub fn evaluate(&self) -> Result<Vec<String>, String> {
         for at in 0..self.ensemble.servers.len() {
             let count = self.snapshots.iter().filter(|(server, _)| *server == at).count();
             if count < SNAPSHOTS_MIN {
                 return Err(format!("server {} took {count} snapshots: too few", at + 1));
             }
         }
-        self.record.judge()
+        self.record.evaluate()
     }
 }
 

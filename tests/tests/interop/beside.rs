@@ -38,12 +38,12 @@ pub fn hex(text: &str) -> String {
 
 /// How the cases of a search have ended.
 #[derive(Default)]
-pub struct Tally {
+pub struct Counts {
     classes: BTreeMap<String, u64>,
     wrong: Vec<String>,
 }
 
-impl Tally {
+impl Counts {
     /// Counts a case in its class. One without a class is a difference, which `story` describes.
     pub fn add(&mut self, class: Option<&str>, story: impl FnOnce() -> String) {
         match class {
@@ -54,7 +54,7 @@ impl Tally {
 
     /// Fails on a difference, and if one of the usual classes has no more than `least` cases.
     pub fn check(self, usual: &[&str], least: u64) {
-        let Tally { classes, wrong } = self;
+        let Counts { classes, wrong } = self;
         println!("{classes:#?}");
         let shown = wrong[..wrong.len().min(SHOWN_MAX)].join("\n");
         assert!(wrong.is_empty(), "{} differ:\n{shown}", wrong.len());

@@ -1,4 +1,4 @@
-//! The client library by SASL with genuine servers, which have it by a JAAS file.
+//! The client library by SASL with Apache servers, which have it by a JAAS file.
 
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
@@ -6,7 +6,7 @@ use zk_tests::tools::Release;
 use zk_wire::Code;
 use zkclient::{Client, Error, Sasl, Settings, State};
 
-/// A genuine server that knows bob, and the files that it reads.
+/// An Apache server that knows bob, and the files that it reads.
 fn server(more: &[(&str, &str)]) -> (Server, Files) {
     let files = Files::new();
     let mut options = files.authenticate(Options::new(Kind::Apache(Release::Apache39)));

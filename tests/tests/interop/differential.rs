@@ -1,4 +1,4 @@
-//! The differential test against a genuine server, and the tests of that test.
+//! The differential test against an Apache server, and the tests of that test.
 //!
 //! `ZK_DIFF_REQUESTS` and `ZK_DIFF_SEED` set the length and the seed; `zk-test diff` does the same from
 //! the command line and can go on after a difference.
@@ -26,7 +26,7 @@ fn transcripts(outcome: &Outcome) -> String {
 }
 
 #[test]
-fn our_server_answers_as_a_genuine_one() {
+fn our_server_answers_as_an_apache_one() {
     let seed = number("ZK_DIFF_SEED", 20_260_723);
     let setup = Setup { kinds_max: 5, ..Setup::new(seed, number("ZK_DIFF_REQUESTS", 10_000)) };
     println!("seed {seed}, {} requests", setup.requests);
@@ -40,7 +40,7 @@ fn our_server_answers_as_a_genuine_one() {
 }
 
 #[test]
-fn a_genuine_server_answers_as_itself() {
+fn an_apache_server_answers_as_itself() {
     let setup = Setup { subject: APACHE, ..Setup::new(number("ZK_DIFF_SEED", 7), 2_000) };
     let outcome = run(&setup);
     assert!(outcome.differences.is_empty(), "{}", transcripts(&outcome));

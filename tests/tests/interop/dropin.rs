@@ -17,7 +17,7 @@ use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::{Release, installed, tool, with_valgrind};
 use zk_tests::wait::DEADLINE;
-use zk_tests::{record, wait, words};
+use zk_tests::{four_letter, record, wait};
 use zk_wire::Op;
 
 const APACHE_HEADERS: &str = "/usr/include/zookeeper";
@@ -185,8 +185,12 @@ fn roamed(
 }
 
 fn have_one_zxid(ensemble: &mut Ensemble) -> bool {
-    let zxid =
-        |at| Some(words::field(&words::try_ask(ensemble.address(at), "srvr")?, "Zxid")?.to_owned());
+    let zxid = |at| {
+        Some(
+            four_letter::field(&four_letter::try_ask(ensemble.address(at), "srvr")?, "Zxid")?
+                .to_owned(),
+        )
+    };
     let zxids = [0, 1, 2].map(zxid);
     zxids.iter().all(|zxid| zxid.is_some() && *zxid == zxids[0])
 }
@@ -228,7 +232,7 @@ fn read_only_clients_do_as_apaches() {
         ensemble.servers[1].kill();
         ensemble.servers[2].kill();
         // A client that comes before the server has noticed is sent away once more.
-        wait::until("read-only mode", || words::ask(ensemble.address(0), "isro") == "ro");
+        wait::until("read-only mode", || four_letter::ask(ensemble.address(0), "isro") == "ro");
         roamed((&program, "reading"), libraries, ensemble, |ensemble| {
             ensemble.respawn(1);
             ensemble.respawn(2);
@@ -296,17 +300,17 @@ fn a_forked_process_leaves_its_parents_handle_alone() {
 
 /// 16 threads on one handle, and 50 handles; callbacks put arrays of 1 MiB on their stack.
 #[test]
-fn a_crowd_is_served() {
+fn many_clients_are_served() {
     let server = fixture::server();
     let scratch = Scratch::new("dropin");
-    let program = compile("crowd", Threads::Mt, APACHE_HEADERS, &[], &scratch);
+    let program = compile("many_threads", Threads::Mt, APACHE_HEADERS, &[], &scratch);
     assert_eq!(printed(&program, &ours(), &address(&server)), "0 failures\n");
 }
 
 /// The same programs with AddressSanitizer, which sees what they give to the library and take from it.
 #[test]
 fn memory_is_handled_as_the_interface_says() {
-    for name in ["misuse", "crowd"] {
+    for name in ["misuse", "many_threads"] {
         let server = fixture::server();
         let scratch = Scratch::new("dropin");
         let sanitize = ["-fsanitize=address,undefined", "-fno-sanitize-recover=all"];
@@ -418,7 +422,7 @@ fn symbols_are_apaches_and_those_of_its_full_build() {
     }
 }
 
-/// `zookeeper_init_ssl` and `zookeeper_init_sasl`, with a genuine server. Debian's library has
+/// `zookeeper_init_ssl` and `zookeeper_init_sasl`, with an Apache server. Debian's library has
 /// neither, so that there is nothing to compare with.
 #[test]
 fn tls_and_sasl_are_there() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use zk_secure::certificate::{self, der};
 use zk_secure::store;
-use zk_secure::tls::{Client, Sealed, Settings};
+use zk_secure::tls::{Client, Settings, TlsStream};
 use zk_tests::rng::Rng;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
@@ -127,7 +127,7 @@ fn the_end_of_the_keys_of_tls_1_2_is_logged() {
 }
 
 /// Opens a session over TLS. The error is that of a refusal.
-pub fn session(settings: &Settings, address: SocketAddr) -> io::Result<(Sealed, TcpStream)> {
+pub fn session(settings: &Settings, address: SocketAddr) -> io::Result<(TlsStream, TcpStream)> {
     let mut sealed = Client::new(settings).unwrap().open("localhost").unwrap();
     let mut socket = TcpStream::connect(address).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();

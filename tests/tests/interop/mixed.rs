@@ -185,7 +185,7 @@ impl Mixed {
         let Mixed { ensemble, load, .. } = self;
         let places: Vec<_> = (0..ensemble.servers.len()).map(|at| ensemble.address(at)).collect();
         load.settle(&places);
-        let summary = ensemble.judge(load.finish(), &PROMISES);
+        let summary = ensemble.verify(load.finish(), &PROMISES);
         println!("{summary:?}");
         assert!(summary.txns > 1000 && summary.reads > 100, "{summary:?}");
     }

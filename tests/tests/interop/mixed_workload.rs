@@ -1,4 +1,4 @@
-//! Everything that clients can ask for, on ensembles of our servers and genuine 3.9.5 ones.
+//! Everything that clients can ask for, on ensembles of our servers and Apache 3.9.5 ones.
 //!
 //! Goal: members of both kinds hold the same znodes, whatever clients write, whichever program leads, and
 //! while snapshots are taken.
@@ -9,7 +9,7 @@
 //! another one.
 //!
 //! Long runs meet two faults of 3.9.5 after its restarts, which `docs/ZAB.md` describes. Both are printed, and
-//! excused for genuine members only.
+//! excused for Apache members only.
 
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
@@ -68,7 +68,7 @@ fn usage(tree: &Tree, top: &str) -> Vec<u8> {
     format!("count={},bytes={}", sizes.len(), sizes.iter().sum::<usize>()).into_bytes()
 }
 
-/// Takes the usage of a quota out of the comparison where only genuine members have counted wrongly.
+/// Takes the usage of a quota out of the comparison where only Apache members have counted wrongly.
 fn excuse_usage(trees: &mut [&mut Tree], kinds: &[Kind]) {
     let paths: Vec<String> = trees[0].keys().cloned().collect();
     for path in &paths {
@@ -79,7 +79,7 @@ fn excuse_usage(trees: &mut [&mut Tree], kinds: &[Kind]) {
         };
         let wrong: Vec<usize> = (0..trees.len()).filter(is_wrong).collect();
         if !wrong.is_empty() && wrong.iter().all(|at| kinds[*at].is_apache()) {
-            println!("a genuine member has a wrong count in {path}");
+            println!("an Apache member has a wrong count in {path}");
             trees.iter_mut().for_each(|tree| drop(tree.remove(path)));
         }
     }
@@ -223,7 +223,7 @@ impl Workload {
         self.ensemble.wait_serving(self.conns.len());
     }
 
-    /// Starts a member again. A genuine one that cannot load its own snapshot gets an empty disk.
+    /// Starts a member again. An Apache one that cannot load its own snapshot gets an empty disk.
     fn restart(&mut self, at: usize) {
         let before = self.ensemble.servers[at].output().len();
         self.ensemble.servers[at].respawn();
@@ -235,7 +235,7 @@ impl Workload {
         let printed = self.ensemble.printed(at, before);
         let is_apache = self.ensemble.servers[at].kind().is_apache();
         assert!(is_apache && printed.contains("ACL not available for long"), "{printed}");
-        println!("genuine member {} cannot load its own snapshot", at + 1);
+        println!("Apache member {} cannot load its own snapshot", at + 1);
         self.ensemble.wipe(at);
         self.ensemble.servers[at].respawn();
     }

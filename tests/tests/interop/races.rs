@@ -8,11 +8,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use zk_tests::fake_server::hostile;
 use zk_tests::fixture;
 use zk_tests::program::{profile_dir, root, run};
 use zk_tests::rng::Rng;
 use zk_tests::scratch::Scratch;
-use zk_tests::stranger::hostile;
 
 /// What the sanitizer cannot see of the standard library, which is not compiled with it: the last
 /// owner of an `Arc` frees after a fence, and a thread's own record goes the same way.
@@ -124,7 +124,7 @@ fn strange_and_dying_servers_make_no_races() {
 #[test]
 fn the_drop_in_has_no_races() {
     let parts = parts();
-    for name in ["crowd", "misuse"] {
+    for name in ["many_threads", "misuse"] {
         let server = fixture::server();
         let scratch = Scratch::new("races");
         let source = format!("tests/clients/c/dropin/{name}.c");

@@ -11,13 +11,13 @@ use std::process::{Command, Output, Stdio};
 use zk_agent::settings::Word;
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
+use zk_tests::four_letter::ask;
 use zk_tests::ports::free_address;
 use zk_tests::process::{self, Process};
 use zk_tests::program::{our_binary, zkctl_binary};
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
-use zk_tests::words::ask;
-use zk_tests::{record, tools, wait, words};
+use zk_tests::{four_letter, record, tools, wait};
 use zk_wire::Op;
 
 /// What each password looks like: the end is that of all.
@@ -162,7 +162,7 @@ fn a_member_of_an_ensemble_shows_no_password() {
     let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], &lines);
     ensemble.wait_serving(3);
     for name in Word::ALL.iter().map(|word| word.text()) {
-        let answer = words::try_ask(ensemble.address(0), name).expect("it serves");
+        let answer = four_letter::try_ask(ensemble.address(0), name).expect("it serves");
         assert_clean(name, &format!("{name}\n{answer}"));
     }
     let mut conn = Conn::open(ensemble.address(0));
@@ -228,9 +228,9 @@ fn a_container_shows_no_password() {
         ("ZOO_CFG_EXTRA", format!("{extra} {digest}")),
     ];
     let child = Process::spawn(process::command(binary).arg("container").envs(variables), &output);
-    wait::until("it serves", || words::try_ask(address, "ruok").as_deref() == Some("imok"));
+    wait::until("it serves", || four_letter::try_ask(address, "ruok").as_deref() == Some("imok"));
     for name in Word::ALL.iter().map(|word| word.text()) {
-        let answer = words::try_ask(address, name).expect("it serves");
+        let answer = four_letter::try_ask(address, name).expect("it serves");
         assert_clean(name, &format!("{name}\n{answer}"));
     }
     assert_clean("the log", &child.output());

@@ -14,7 +14,9 @@ fn page() -> String {
 /// The tests of the checklist and those beside them, as `module::name`.
 fn tests() -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    for (path, text) in ["tests/tests", "agent/tests"].into_iter().flat_map(super::house::sources) {
+    for (path, text) in
+        ["tests/tests", "agent/tests"].into_iter().flat_map(super::conventions::sources)
+    {
         let module = Path::new(&path).file_stem().expect("a name").display();
         let names = text
             .split("\n#[test]")

@@ -283,10 +283,10 @@ impl Test {
         let portrait = Portrait::of_replica(&self.driver.replica);
         let paths: Vec<&String> = portrait.znodes.keys().collect();
         assert_eq!(paths, self.model.nodes.keys().collect::<Vec<_>>());
-        for (path, facts) in &portrait.znodes {
-            assert_eq!(Some(facts.stat), self.model.stat(path), "{path:?}");
-            assert_eq!(facts.data, self.model.nodes[path].data, "{path:?}");
-            assert_eq!(facts.owner, self.model.nodes[path].stat.ephemeral_owner, "{path:?}");
+        for (path, info) in &portrait.znodes {
+            assert_eq!(Some(info.stat), self.model.stat(path), "{path:?}");
+            assert_eq!(info.data, self.model.nodes[path].data, "{path:?}");
+            assert_eq!(info.owner, self.model.nodes[path].stat.ephemeral_owner, "{path:?}");
         }
         assert_eq!(portrait.digest, self.model.digest(), "the digest kept and the digest summed");
     }

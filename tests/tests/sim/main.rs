@@ -10,6 +10,6 @@ mod core_restart;
 mod core_slices;
 mod fuzz_smoke;
 mod history;
-mod house;
+mod conventions;
 mod schedules;
 mod seeds;

@@ -3,7 +3,7 @@
 //! `cargo run -p zk-tests -- sim SEED 1 -v` shows one run in full.
 
 use zk_tests::sim::plan::{Fault, Plan, Story};
-use zk_tests::sim::{Tally, World, trial};
+use zk_tests::sim::{Counts, World, trial};
 
 /// Goal: what was acknowledged is never lost, servers never disagree, clients get correct replies,
 /// and an ensemble that is healthy again recovers, whatever happened.
@@ -12,7 +12,7 @@ use zk_tests::sim::{Tally, World, trial};
 /// of the clients is compared with the committed txns at the end.
 #[test]
 fn four_hundred_ensembles_keep_their_promises() {
-    let (mut tally, mut reads, mut watches, mut unknown) = (Tally::default(), 0, 0, 0);
+    let (mut counts, mut reads, mut watches, mut unknown) = (Counts::default(), 0, 0, 0);
     let plain = (1..=200).map(|seed| (Plan::without_operator(seed), seed));
     let operated = (1..).map(|seed| (Plan::of(seed), seed)).filter(|it| it.0.story != Story::None);
     for (plan, seed) in plain.chain(operated.take(200)) {
@@ -25,14 +25,14 @@ fn four_hundred_ensembles_keep_their_promises() {
             }
             Err(failure) => panic!("{}\n{}", failure.text, failure.trace.join("\n")),
         }
-        tally.add(&outcome.tally);
+        counts.add(&outcome.counts);
     }
-    println!("{reads} reads, {watches} watch events, {unknown} unknown calls, {:?}", tally.0);
+    println!("{reads} reads, {watches} watch events, {unknown} unknown calls, {:?}", counts.0);
     // Logs are seldom cut, and databases seldom sent: the schedules `disks` are made for these.
     let rare = [Fault::NoRoom, Fault::DamagedCut];
     for fault in Fault::ALL.into_iter().filter(|fault| !rare.contains(fault)) {
-        let came = tally.0.get(fault.name()).copied().unwrap_or(0);
-        assert!(came > 10, "{} hardly came: {:?}", fault.name(), tally.0);
+        let came = counts.0.get(fault.name()).copied().unwrap_or(0);
+        assert!(came > 10, "{} hardly came: {:?}", fault.name(), counts.0);
     }
     assert!(reads > 10_000 && watches > 1_000 && unknown > 100);
 }

@@ -18,7 +18,7 @@ use zk_tests::program::our_binary;
 use zk_tests::raw::{Raw, framed, new_session, request};
 use zk_tests::scratch::Scratch;
 use zk_tests::wait::DEADLINE;
-use zk_tests::{record, wait, words};
+use zk_tests::{four_letter, record, wait};
 use zk_wire::{Code, Op};
 
 /// Writes a zoo.cfg that leaves all but the place and these lines at the defaults.
@@ -83,7 +83,7 @@ fn a_stopping_server_does_not_listen() {
     client.receive();
     // Turns enough to fill what the kernel takes.
     for _ in 0..50 {
-        assert!(words::ask(address, "srvr").contains("Mode"));
+        assert!(four_letter::ask(address, "srvr").contains("Mode"));
     }
     daemon.signal("TERM");
     daemon.wait_line("server: stopping");
@@ -103,7 +103,7 @@ fn without_a_file_it_serves_loopback_from_the_state_directory() {
     let mut command = command();
     command.env("STATE_DIRECTORY", scratch.path().join("state")).arg("-DclientPort=0");
     let (_daemon, address) = start(&mut command, &scratch);
-    assert!(words::ask(address, "srvr").contains("Mode: standalone\n"));
+    assert!(four_letter::ask(address, "srvr").contains("Mode: standalone\n"));
     assert!(scratch.path().join("state").is_dir());
 }
 
@@ -169,17 +169,17 @@ fn the_service_manager_is_told() {
 fn sighup_reloads_what_can_be_reloaded() {
     let scratch = Scratch::new("reload");
     let (daemon, address) = configured(&scratch, "tickTime=2000");
-    assert!(words::ask(address, "ruok").contains("not in the whitelist"));
+    assert!(four_letter::ask(address, "ruok").contains("not in the whitelist"));
     write_config(&scratch, "tickTime=4000\n4lw.commands.whitelist=ruok\nmaxClientCnxns=7");
     daemon.signal("HUP");
     daemon.wait_line("settings: needs_restart tickTime=4000");
     daemon.wait_line("settings: reloaded maxClientCnxns=7");
     // The loop applies the settings a moment after they were logged.
-    wait::until("the new whitelist", || words::ask(address, "ruok") == "imok");
+    wait::until("the new whitelist", || four_letter::ask(address, "ruok") == "imok");
     write_config(&scratch, "tickTime=soon");
     daemon.signal("HUP");
     daemon.wait_line("settings: reload_refused");
-    assert_eq!(words::ask(address, "ruok"), "imok", "a refused reload changes nothing");
+    assert_eq!(four_letter::ask(address, "ruok"), "imok", "a refused reload changes nothing");
 }
 
 /// Goal: clients are served while the settings are read, however long that takes.
@@ -197,7 +197,7 @@ fn a_slow_reload_keeps_nobody_waiting() {
     let mut pipe = wait::value("the settings are read", || {
         fs::File::options().write(true).custom_flags(nix::libc::O_NONBLOCK).open(&config).ok()
     });
-    assert_eq!(words::ask(address, "ruok"), "imok");
+    assert_eq!(four_letter::ask(address, "ruok"), "imok");
     let mut client = Conn::open(address);
     client.send(Op::PING, &[]);
     assert!(client.receive_or_end().is_some());
@@ -274,7 +274,7 @@ fn nobody_has_to_read_the_log() {
             raw.send(&[0xff; 8]);
             raw.rest();
         }
-        assert!(words::ask(address, "srvr").contains("Mode: standalone"), "{round}");
+        assert!(four_letter::ask(address, "srvr").contains("Mode: standalone"), "{round}");
     };
     // The test fills the pipe, so that the daemon's lines do not fit.
     let fill = std::thread::spawn(move || {

@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use zk_agent::service::journal::events::EVENTS;
 use zk_tests::fixture::Conn;
+use zk_tests::four_letter;
 use zk_tests::ports::free_address;
 use zk_tests::process::{self, Process};
 use zk_tests::program::our_binary;
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::wait::DEADLINE;
-use zk_tests::words;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -125,7 +125,7 @@ fn a_passed_socket_outlives_the_server() {
     let mut first = start(&home, &elsewhere, Some(("client", passed)), None);
     first.wait_line("start: serving");
     first.wait_line("sockets: differs name=client");
-    assert!(words::ask(address, "srvr").contains("Mode: standalone"));
+    assert!(four_letter::ask(address, "srvr").contains("Mode: standalone"));
     first.signal("TERM");
     first.wait_exit();
     let mut waiting = TcpStream::connect(address).expect("nobody is refused");
@@ -215,7 +215,7 @@ fn a_reload_is_waited_for() {
     assert!(text.contains("tickTime=soon"), "{text}");
     let (code, text) = reload(&format!("{local}\nsasl.users=/none"));
     assert!(code == Some(78) && text.contains("sasl.users=/none"), "{text}");
-    assert!(daemon.output().contains("reload_refused"), "the server judges the files");
+    assert!(daemon.output().contains("reload_refused"), "the server verifies the files");
     let (code, text) = reload(&format!("{local}\nmaxClientCnxns=8"));
     assert_eq!((code, text.contains("maxClientCnxns=8")), (Some(0), true), "{text}");
     let config = home.join("zoo.cfg").display().to_string();

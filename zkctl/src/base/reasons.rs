@@ -1,6 +1,6 @@
 //! The words for what goes wrong between zkctl and a server: the cause, and the remedy.
 //!
-//! Pure. [`Conn`](crate::session::conn::Conn) collects the facts, and `tests/tests/system/zkctl/messages.rs`
+//! Pure. [`Conn`](crate::session::conn::Conn) collects the details, and `tests/tests/system/zkctl/messages.rs`
 //! provokes each message.
 
 use std::io::{Error, ErrorKind};

@@ -145,7 +145,7 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
             return Err(Failure::new(exit::NOT_REACHED, what));
         }
         Status::Not(why) => {
-            let remedy = format!("to judge by the others give -s {here},OTHER and --id");
+            let remedy = format!("to decide by the others give -s {here},OTHER and --id");
             return Ok(Verdict::alone(
                 false,
                 None,
@@ -159,7 +159,7 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
     let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
         return Ok(Verdict::alone(true, mode, "it is no member of an ensemble"));
     };
-    let Some(id) = id.or(reply.member(&ensemble)).or(reply.facts.map(|facts| facts.id)) else {
+    let Some(id) = id.or(reply.member(&ensemble)).or(reply.info.map(|info| info.id)) else {
         let what = format!("safe-to-stop {here}: the server's id is unknown; give --id");
         return Err(Failure::usage(what));
     };
@@ -167,7 +167,11 @@ fn by_client_ports(ctx: &Context<'_>, id: Option<i64>, servers: &[String]) -> Re
 }
 
 /// The verdict, and whether it is safe and no reason is left to wait.
-fn judge(ctx: &mut Context<'_>, args: &SafeToStop, servers: &[String]) -> Result<(Verdict, bool)> {
+fn evaluate(
+    ctx: &mut Context<'_>,
+    args: &SafeToStop,
+    servers: &[String],
+) -> Result<(Verdict, bool)> {
     let Some(own) = local_report(ctx)? else {
         let verdict = by_client_ports(ctx, args.id, servers)?;
         let is_safe = verdict.safe;
@@ -256,7 +260,7 @@ pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
     let servers = addresses(&ctx.target.servers)?;
     let until = Instant::now() + Duration::from_secs_f64(args.wait);
     let found = loop {
-        let found = judge(ctx, args, &servers);
+        let found = evaluate(ctx, args, &servers);
         let usage = matches!(&found, Err(failure) if failure.exit == exit::USAGE);
         if matches!(found, Ok((_, true))) || usage || Instant::now() >= until {
             break found;
@@ -287,7 +291,7 @@ mod tests {
         parse_config(THREE.as_bytes()).unwrap().unwrap()
     }
 
-    fn judged(id: i64, stay: &[i64], missing: &[&str]) -> Verdict {
+    fn evaluated(id: i64, stay: &[i64], missing: &[&str]) -> Verdict {
         let stay = stay.iter().copied().collect();
         let missing = missing.iter().map(|text| (*text).to_owned()).collect();
         of_member(&three(), id, None, || (stay, missing))
@@ -295,12 +299,12 @@ mod tests {
 
     #[test]
     fn a_quorum_has_to_stay() {
-        assert!(judged(1, &[2, 3], &[]).safe);
-        let no = judged(1, &[1, 2, 7, 9], &["3 not reached: refused"]);
+        assert!(evaluated(1, &[2, 3], &[]).safe);
+        let no = evaluated(1, &[1, 2, 7, 9], &["3 not reached: refused"]);
         assert!(!no.safe);
         assert_eq!(no.reason, "1 of 3 voters stay, which is no quorum; 3 not reached: refused");
-        assert!(judged(9, &[], &[]).safe, "an observer");
-        assert!(judged(7, &[], &[]).safe, "a stranger");
+        assert!(evaluated(9, &[], &[]).safe, "an observer");
+        assert!(evaluated(7, &[], &[]).safe, "a stranger");
     }
 
     #[test]

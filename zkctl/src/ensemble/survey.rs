@@ -71,7 +71,7 @@ impl Status {
 
 /// What zk-agent returns for `self`, also without a quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Facts {
+pub struct Info {
     pub id: i64,
     pub is_standalone: bool,
     pub zxid: i64,
@@ -99,15 +99,15 @@ pub struct Facts {
     pub requires_login: bool,
 }
 
-impl Facts {
+impl Info {
     /// Reads an answer to `self`.
-    pub fn of(answer: Answer) -> Option<Facts> {
+    pub fn of(answer: Answer) -> Option<Info> {
         let Answer::Text(text) = answer else { return None };
         let said = fields(&text);
         let number = |label: &str| said.get(label)?.parse().ok();
         let is_on = |label: &str| said.get(label).is_some_and(|it| it == "true");
         let plain = said.get("Plain port").map(String::as_str);
-        Some(Facts {
+        Some(Info {
             id: number("Id")?,
             is_standalone: said.get("Mode")? == "standalone",
             zxid: zxid(&said)?,
@@ -133,13 +133,13 @@ pub struct Seen {
     /// Its client address; `None` if every known one leads to another server.
     pub address: Option<String>,
     pub status: Status,
-    pub facts: Option<Facts>,
+    pub info: Option<Info>,
 }
 
 /// What the server at an address has answered.
 pub struct Reply {
     pub status: Status,
-    pub facts: Option<Facts>,
+    pub info: Option<Info>,
     /// The id of a session that it has opened.
     session: Option<i64>,
 }
@@ -147,8 +147,8 @@ pub struct Reply {
 impl Reply {
     /// Whether it can be from this member. A session fits all ids with the same last byte.
     fn fits(&self, id: i64) -> bool {
-        match &self.facts {
-            Some(facts) => !facts.is_standalone && facts.id == id,
+        match &self.info {
+            Some(info) => !info.is_standalone && info.id == id,
             None => self.session.is_some_and(|session| (session >> 56) & 0xff == id & 0xff),
         }
     }
@@ -202,9 +202,9 @@ impl Survey {
         let status = Status::of(&answer);
         let may_be_ours = matches!(status, Status::Not(_))
             || matches!(&answer, Answer::Text(text) if text.contains("zk-agent"));
-        let facts = may_be_ours.then(|| Facts::of(ask("self"))).flatten();
-        let is_unknown = facts.is_none() && status.mode().is_some_and(|mode| mode != "standalone");
-        Reply { status, facts, session: is_unknown.then(|| self.session(address)).flatten() }
+        let info = may_be_ours.then(|| Info::of(ask("self"))).flatten();
+        let is_unknown = info.is_none() && status.mode().is_some_and(|mode| mode != "standalone");
+        Reply { status, info, session: is_unknown.then(|| self.session(address)).flatten() }
     }
 
     fn session(&self, address: &str) -> Option<i64> {
@@ -250,17 +250,17 @@ fn attributed(
 ) -> Seen {
     let (address, there) = (&expected[&id], &replies[&expected[&id]]);
     let is_shared = expected.values().filter(|other| *other == address).count() > 1;
-    let is_anonymous = there.facts.is_none() && there.session.is_none();
+    let is_anonymous = there.info.is_none() && there.session.is_none();
     let found = Some((address, there))
         .filter(|_| !is_shared && there.fits(id))
         .or_else(|| replies.iter().find(|(_, reply)| reply.member(ensemble) == Some(id)))
         .or((is_anonymous && there.status.fault().is_some()).then_some((address, there)));
-    if let Some((address, Reply { status, facts, .. })) = found {
+    if let Some((address, Reply { status, info, .. })) = found {
         return Seen {
             id,
             address: Some(address.clone()),
             status: status.clone(),
-            facts: facts.clone(),
+            info: info.clone(),
         };
     }
     let why = match (there.status.mode(), there.member(ensemble)) {
@@ -270,7 +270,7 @@ fn attributed(
         _ => "is another server".to_owned(),
     };
     let status = Status::Silent(format!("not reached: {address} {why}"));
-    Seen { id, address: None, status, facts: None }
+    Seen { id, address: None, status, info: None }
 }
 
 /// The ids of the members that serve.
@@ -303,7 +303,7 @@ mod tests {
         for (id, address, there) in members {
             let (status, session) = (status("Zxid: 0x1\nMode: follower"), there.map(|id| id << 56));
             expected.insert(*id, address.to_string());
-            replies.insert(address.to_string(), Reply { status, facts: None, session });
+            replies.insert(address.to_string(), Reply { status, info: None, session });
         }
         let seen = expected.keys().map(|id| attributed(*id, &ensemble, &expected, &replies));
         serving(&seen.collect::<Vec<_>>()).into_iter().collect()

@@ -162,9 +162,9 @@ impl Lineage {
         }
     }
 
-    /// Judges a learner by this history, whose `end` is as in [`Lineage::find`]. `by_digest` decides
+    /// Verifies a learner by this history, whose `end` is as in [`Lineage::find`]. `by_digest` decides
     /// where the lineage cannot.
-    pub fn judge(
+    pub fn verify(
         &self,
         claim: &Claim,
         end: (i64, Zxid),
@@ -229,16 +229,16 @@ mod tests {
         let at = |counter| Position { zxid: Zxid::new(4, counter), branch: 40 };
         for (floor, verdict) in [(7, Verdict::Continues), (8, Verdict::Diverged)] {
             let claim = Claim { floor: at(floor), last: at(9), end: at(9), ..Claim::default() };
-            assert_eq!(lineage().judge(&claim, (4, at(7).zxid), || unreachable!()), verdict);
+            assert_eq!(lineage().verify(&claim, (4, at(7).zxid), || unreachable!()), verdict);
         }
     }
 
     /// A restored quorum may lead an epoch again, and a backup does not say who wrote its txns.
     #[test]
-    fn a_tail_of_an_unknown_writer_is_judged_by_the_digest() {
+    fn a_tail_of_an_unknown_writer_is_verified_by_the_digest() {
         let last = Position { zxid: Zxid::new(4, 9), branch: 0 };
         let (claim, end) = (Claim { last, end: last, ..Claim::default() }, (4, Zxid::new(4, 7)));
-        assert_eq!(lineage().judge(&claim, end, || Verdict::Database), Verdict::Database);
+        assert_eq!(lineage().verify(&claim, end, || Verdict::Database), Verdict::Database);
     }
 
     #[test]
@@ -248,10 +248,10 @@ mod tests {
         lineage.push(branch(Zxid::new(5, 0), last.zxid, 4, 50));
         let end = lineage.position(Zxid::new(5, 0));
         let claim = Claim { floor: last, last, end, ..Claim::default() };
-        assert_eq!(lineage.judge(&claim, (5, end.zxid), || unreachable!()), Verdict::Continues);
+        assert_eq!(lineage.verify(&claim, (5, end.zxid), || unreachable!()), Verdict::Continues);
         lineage.push(branch(Zxid::new(4, 8), last.zxid, 5, 41));
         let own = (5, Zxid::new(4, 9));
-        assert_eq!(lineage.judge(&claim, own, || unreachable!()), Verdict::Database);
+        assert_eq!(lineage.verify(&claim, own, || unreachable!()), Verdict::Database);
         // Apache's servers name no branch.
         assert_eq!(lineage.find(Position { branch: 0, ..end }, own), Found::Reused);
     }

@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_finds_its_pending_ephemerals_and_leaves_no_memory_behind() {
+    fn many_sessions_find_their_pending_ephemerals_and_leave_no_memory_behind() {
         let (tree, mut out) = (DataTree::fresh(1, false), Outstanding::default());
         let of = |ephemeral_owner| View {
             stat: StatPersisted { ephemeral_owner, ..view(0).stat },

@@ -448,7 +448,7 @@ mod tests {
     }
 
     /// A table whose `count` sessions fall due at 200 ms, at that time. Their slots are their ids.
-    fn crowd(count: i64, at_150_ms: impl FnOnce(&mut SessionTable)) -> SessionTable {
+    fn many(count: i64, at_150_ms: impl FnOnce(&mut SessionTable)) -> SessionTable {
         let mut table = SessionTable::new(100, 1, at(0));
         (0..count).for_each(|id| assert_eq!(table.add(id, 150), id as u32));
         (0..=150).step_by(10).for_each(|ms| table.advance(at(ms)));
@@ -459,7 +459,7 @@ mod tests {
 
     #[test]
     fn the_next_batch_expires_when_the_last_one_is_removed() {
-        let mut table = crowd(3 * EXPIRING_MAX as i64, |_| {});
+        let mut table = many(3 * EXPIRING_MAX as i64, |_| {});
         for _ in 0..3 {
             assert_eq!(table.next_due_ms(), Some(0));
             let batch = table.expired();
@@ -472,7 +472,7 @@ mod tests {
 
     #[test]
     fn live_sessions_change_their_bucket_in_batches() {
-        let mut table = crowd(3 * LOOKS_MAX as i64, SessionTable::restart);
+        let mut table = many(3 * LOOKS_MAX as i64, SessionTable::restart);
         for due_ms in [0, 0, 200] {
             assert!(table.expired().is_empty());
             assert_eq!(table.next_due_ms(), Some(due_ms));
@@ -482,7 +482,7 @@ mod tests {
     /// Goal: a session whose closeSession was lost with its leader expires under the next leader.
     #[test]
     fn a_session_that_was_closing_in_vain_expires_later() {
-        let mut table = crowd(2, |table| table.find_mut(0).unwrap().closing = true);
+        let mut table = many(2, |table| table.find_mut(0).unwrap().closing = true);
         assert_eq!(table.expired(), [1]);
         table.disown();
         table.restart();
@@ -493,7 +493,7 @@ mod tests {
     /// Goal: nothing remains of a removed session on a learner, which never asks for expired ones.
     #[test]
     fn a_learner_keeps_nothing_of_a_removed_session() {
-        let mut table = crowd(1000, SessionTable::collect_touches);
+        let mut table = many(1000, SessionTable::collect_touches);
         for id in 0..1000 {
             assert!(table.touch(id as u32, id, 10));
             table.remove(id);
@@ -505,7 +505,7 @@ mod tests {
 
     #[test]
     fn a_report_touches_the_sessions_that_it_lists() {
-        let mut table = crowd(3, |table| table.touch_reported(vec![(2, 150), (9, 150), (0, 150)]));
+        let mut table = many(3, |table| table.touch_reported(vec![(2, 150), (9, 150), (0, 150)]));
         assert_eq!(table.expired(), [1]);
     }
 }

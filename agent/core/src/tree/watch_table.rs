@@ -302,16 +302,16 @@ mod tests {
         assert_eq!(table.iter().count(), 0);
     }
 
-    const CROWD: u32 = 20_000;
+    const MANY: u32 = 20_000;
 
     /// Goal: watchers that return in the order of their events do not pile up in one run of slots.
     #[test]
     fn watchers_that_return_are_found_in_a_few_steps() {
         let mut table = WatchTable::new(1);
-        (0..CROWD).for_each(|conn| table.add(ConnId(conn), "/x", mark::DATA));
+        (0..MANY).for_each(|conn| table.add(ConnId(conn), "/x", mark::DATA));
         table.begin();
         let reached = table.fire("/x", mark::DATA, false).to_vec();
-        assert!(reached.len() == CROWD as usize && table.is_empty());
+        assert!(reached.len() == MANY as usize && table.is_empty());
         reached[..reached.len() / 4].iter().for_each(|conn| table.add(*conn, "/x", mark::DATA));
         assert!(table.entries[0].watchers.longest_search() < 16);
     }
@@ -320,19 +320,19 @@ mod tests {
     #[test]
     fn paths_that_return_are_found_in_a_few_steps() {
         let (mut table, conn) = (WatchTable::new(1), ConnId(0));
-        (0..CROWD).for_each(|n| table.add(conn, &format!("/{n}"), mark::DATA));
+        (0..MANY).for_each(|n| table.add(conn, &format!("/{n}"), mark::DATA));
         table.add(ConnId(1), "/last", mark::DATA);
         table.drop_conn(conn);
-        (0..CROWD / 4).for_each(|n| table.add(conn, &format!("/{n}"), mark::DATA));
+        (0..MANY / 4).for_each(|n| table.add(conn, &format!("/{n}"), mark::DATA));
         assert!(table.by_conn[0].longest_search() < 16);
     }
 
     #[test]
-    fn entries_and_index_shrink_when_a_crowd_has_left() {
+    fn entries_and_index_shrink_when_many_have_left() {
         let mut table = WatchTable::new(1);
-        (0..CROWD).for_each(|n| table.add(ConnId(n), &format!("/{n}"), mark::DATA));
+        (0..MANY).for_each(|n| table.add(ConnId(n), &format!("/{n}"), mark::DATA));
         let most_bytes = table.index.bytes();
-        (1..CROWD).for_each(|conn| table.drop_conn(ConnId(conn)));
+        (1..MANY).for_each(|conn| table.drop_conn(ConnId(conn)));
         assert_eq!((table.entries(), table.get(ConnId(0), "/0")), (1, mark::DATA));
         assert!(table.index.bytes() < most_bytes / 4, "{}", table.index.bytes());
     }

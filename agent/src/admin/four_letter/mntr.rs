@@ -6,12 +6,12 @@ use std::fmt::{Display, Write};
 use zk_core::{Now, Replica};
 
 use crate::admin::ensemble;
-use crate::admin::info::Facts;
+use crate::admin::info::Info;
 use crate::net::Clients;
 use crate::sys::limits;
 
 /// The first lines.
-pub fn text(version: &str, core: &Replica, clients: &Clients, facts: &Facts, now: Now) -> String {
+pub fn text(version: &str, core: &Replica, clients: &Clients, info: &Info, now: Now) -> String {
     let mut out = String::new();
     let mut line = |key: &str, value: &dyn Display| {
         let _ = writeln!(out, "zk_{key}\t{value}");
@@ -28,7 +28,7 @@ pub fn text(version: &str, core: &Replica, clients: &Clients, facts: &Facts, now
     line("agent_output_overflows", &counters.output_overflows);
     line("agent_buffered_input_bytes", &input_bytes);
     line("agent_buffered_output_bytes", &output_bytes);
-    for (name, number) in facts.secured.figures(counters.handshakes_exceeded, now) {
+    for (name, number) in info.secured.metrics(counters.handshakes_exceeded, now) {
         line(name, &number);
     }
     out

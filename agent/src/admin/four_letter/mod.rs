@@ -13,7 +13,7 @@ use zk_wire::ensemble::hosts_checksum;
 
 use crate::admin::ensemble::{self, NOT_SERVING};
 use crate::admin::format::{average, connections, expiry_sets, groups, minimum, peer, session};
-use crate::admin::info::Facts;
+use crate::admin::info::Info;
 use crate::net::Clients;
 use crate::settings::{Whitelist, Word};
 use crate::sys::date::Date;
@@ -55,7 +55,7 @@ pub fn answer(
     asked: Asked<'_>,
     core: &mut Replica,
     clients: &mut Clients,
-    facts: &mut Facts,
+    info: &mut Info,
 ) -> String {
     let Asked { word, mask, whitelist, now, stepped_ms, sizes } = asked;
     if !whitelist.allows(word) {
@@ -73,7 +73,7 @@ pub fn answer(
         Word::Ruok => "imok".to_owned(),
         Word::Isro if role == ServerRole::ReadOnly => "ro".to_owned(),
         Word::Isro => "rw".to_owned(),
-        Word::Conf => conf(facts, clients, role, sizes()),
+        Word::Conf => conf(info, clients, role, sizes()),
         Word::Cons => {
             let mut out = String::new();
             connections(&mut out, core, clients, true);
@@ -90,28 +90,28 @@ pub fn answer(
         }
         Word::Dump => dump(core, clients, now, stepped_ms),
         Word::Envi => environment::text(&version()),
-        Word::Gtmk => facts.trace_mask.to_string(),
+        Word::Gtmk => info.trace_mask.to_string(),
         Word::Stmk => mask.map_or_else(String::new, |mask| {
-            facts.trace_mask = mask;
+            info.trace_mask = mask;
             mask.to_string()
         }),
         Word::Hash => hash(core),
-        Word::Mntr => mntr::text(&version(), core, clients, facts, now),
+        Word::Mntr => mntr::text(&version(), core, clients, info, now),
         Word::Srst => {
             core.reset_stats();
             clients.reset_counters();
             "Server stats reset.\n".to_owned()
         }
-        Word::Srvr => heading(role) + &srvr(core, clients, facts, now),
+        Word::Srvr => heading(role) + &srvr(core, clients, info, now),
         Word::Stat => {
             let mut out = heading(role) + "Clients:\n";
             connections(&mut out, core, clients, false);
-            out + &srvr(core, clients, facts, now)
+            out + &srvr(core, clients, info, now)
         }
         Word::Wchs => watch_counts(core),
         Word::Wchc => watches_by_session(core),
         Word::Wchp => watches_by_path(core),
-        Word::Itself => itself(core, facts),
+        Word::Itself => itself(core, info),
         Word::Telnet => String::new(),
     }
 }
@@ -124,9 +124,9 @@ fn watch_counts(core: &Replica) -> String {
 
 /// What `zkctl` needs to tell members apart, to compare the data of those without a quorum, and to check
 /// the settings of a new one.
-fn itself(core: &Replica, facts: &Facts) -> String {
-    let Facts { quorum_tls, quorum_sasl, address, .. } = facts;
-    let plain = match facts.plain_port() {
+fn itself(core: &Replica, info: &Info) -> String {
+    let Info { quorum_tls, quorum_sasl, address, .. } = info;
+    let plain = match info.plain_port() {
         -1 => "none",
         _ if address.ip().is_loopback() => "loopback",
         _ => "open",
@@ -162,30 +162,30 @@ fn heading(role: ServerRole) -> String {
 }
 
 fn conf(
-    facts: &Facts,
+    info: &Info,
     clients: &Clients,
     role: ServerRole,
     (data_bytes, log_bytes): (u64, u64),
 ) -> String {
-    let (least, most) = facts.timeouts_ms;
+    let (least, most) = info.timeouts_ms;
     let mut out = String::new();
     let mut line = |key: &str, value: &dyn std::fmt::Display| {
         let _ = writeln!(out, "{key}={value}");
     };
-    let secure = facts.secure_address.map_or(-1, |address| i32::from(address.port()));
-    line("clientPort", &facts.plain_port());
+    let secure = info.secure_address.map_or(-1, |address| i32::from(address.port()));
+    line("clientPort", &info.plain_port());
     line("secureClientPort", &secure);
-    line("dataDir", &facts.data_dir);
+    line("dataDir", &info.data_dir);
     line("dataDirSize", &data_bytes);
-    line("dataLogDir", &facts.log_dir);
+    line("dataLogDir", &info.log_dir);
     line("dataLogSize", &log_bytes);
-    line("tickTime", &facts.tick_ms);
+    line("tickTime", &info.tick_ms);
     line("maxClientCnxns", &clients.limits().connections_per_ip_max);
     line("minSessionTimeout", &least);
     line("maxSessionTimeout", &most);
-    line("clientPortListenBacklog", &facts.backlog);
-    line("serverId", &facts.ensemble.as_ref().map_or(0, |ensemble| ensemble.me));
-    if let Some(ensemble) = &facts.ensemble {
+    line("clientPortListenBacklog", &info.backlog);
+    line("serverId", &info.ensemble.as_ref().map_or(0, |ensemble| ensemble.me));
+    if let Some(ensemble) = &info.ensemble {
         out.push_str(match role {
             ServerRole::ReadOnly => ensemble.conf_read_only(),
             _ => ensemble.conf(),
@@ -194,7 +194,7 @@ fn conf(
     out
 }
 
-fn srvr(core: &Replica, clients: &Clients, facts: &Facts, now: Now) -> String {
+fn srvr(core: &Replica, clients: &Clients, info: &Info, now: Now) -> String {
     let (status, role) = (core.status(), core.role());
     let stats = &status.stats;
     let (min, max) = (minimum(stats.min_latency_ms, stats.count), stats.max_latency_ms);
@@ -207,8 +207,8 @@ fn srvr(core: &Replica, clients: &Clients, facts: &Facts, now: Now) -> String {
     let _ = writeln!(out, "Zxid: 0x{:x}", status.zxid.0);
     let _ = writeln!(out, "Mode: {}", ensemble::mode(&role));
     let _ = writeln!(out, "Node count: {}", status.znodes);
-    if let (ServerRole::Leading(_), Some(facts)) = (role, &facts.ensemble) {
-        let Sizes { last, min, max } = facts.proposals;
+    if let (ServerRole::Leading(_), Some(info)) = (role, &info.ensemble) {
+        let Sizes { last, min, max } = info.proposals;
         let _ = writeln!(out, "Proposal sizes last/min/max: {last}/{min}/{max}");
     }
     // Apache's server has no such lines. They appear only when they apply; `zkctl health` reads them.
@@ -218,7 +218,7 @@ fn srvr(core: &Replica, clients: &Clients, facts: &Facts, now: Now) -> String {
     if !status.disk_has_room {
         out.push_str("Disk: full\n");
     }
-    out.push_str(&facts.secured.line(now));
+    out.push_str(&info.secured.line(now));
     out
 }
 
@@ -314,7 +314,7 @@ fn connection_sets(core: &Replica, clients: &Clients, now: Now) -> Vec<(i64, Vec
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::collect::Figures;
+    use crate::admin::collect::Metrics;
     use crate::metrics::apache::complete_mntr;
     use crate::settings::{self, Source};
     use zk_wire::{StatPersisted, Zxid};
@@ -340,7 +340,7 @@ mod tests {
         let overrides = overrides.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
         let settings = settings::load(&Source { overrides, ..Source::default() }).unwrap();
         let now = Now { mono_ms: 0, wall_ms: 1_795_418_330_000 };
-        let mut facts = Facts::new(&settings, "127.0.0.1:23811".parse().unwrap(), 0, now);
+        let mut info = Info::new(&settings, "127.0.0.1:23811".parse().unwrap(), 0, now);
         let mut clients = Clients::new(settings.limits.clone(), 10);
         clients.counters.packets_received = 23;
         clients.counters.words_answered = 23;
@@ -348,15 +348,15 @@ mod tests {
         let sizes = &|| (67_109_358, 67_109_358);
         let asked = Asked { word, mask: None, whitelist: &whitelist, now, stepped_ms: 0, sizes };
         let mut core = sample(&settings.core, now);
-        let mut text = answer(asked, &mut core, &mut clients, &mut facts);
+        let mut text = answer(asked, &mut core, &mut clients, &mut info);
         if word == Word::Mntr {
-            complete_mntr(&mut text, &Figures::of_gauges(&mut core, &clients, &facts, 0));
+            complete_mntr(&mut text, &Metrics::of_gauges(&mut core, &clients, &info, 0));
         }
         text
     }
 
     /// Goal: answers are Apache's to the byte.
-    /// Method: what a genuine 3.9.5 answered with this state; words that need connections
+    /// Method: what an Apache 3.9.5 answered with this state; words that need connections
     /// are tested in `tests/system/event_loop.rs`.
     #[test]
     fn answers_are_apaches() {
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn figures_for_monitoring_have_apaches_names_and_values() {
+    fn metrics_for_monitoring_have_apaches_names_and_values() {
         let text = asked(Word::Mntr);
         assert!(text.starts_with("zk_version\t3.9.5-zk-agent-"), "{text}");
         assert_eq!(text.lines().nth(1), Some("zk_server_state\tstandalone"));

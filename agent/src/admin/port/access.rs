@@ -130,7 +130,7 @@ impl Caller {
             PERMISSIONS.iter().all(|wanted| rights.permit(tree, ROOT, *wanted))
         };
         let [anybody, stated, proven] =
-            shared.asker.ask(move |view| all.map(|rights| has_all(view.core.tree(), rights)))?;
+            shared.queries.ask(move |view| all.map(|rights| has_all(view.core.tree(), rights)))?;
         let doubt = self.doubt.as_deref().unwrap_or("the caller is not on the server's host");
         let reason = match () {
             () if !stated => "Not authorized".to_owned(),
@@ -153,7 +153,7 @@ impl Caller {
         let own = ids.filter(|id| id.scheme() != "ip" || !self.has_proxys_address);
         let rights = Rights::new(shared, own.cloned().collect());
         let may_read =
-            shared.asker.ask(move |view| rights.permit(view.core.tree(), ROOT, perms::READ))?;
+            shared.queries.ask(move |view| rights.permit(view.core.tree(), ROOT, perms::READ))?;
         Ok(match &self.stated {
             _ if may_read => None,
             None if self.origin.certificate.is_none() => {

@@ -106,10 +106,11 @@ pub fn snapshot(shared: &Shared, caller: &Caller, streams: bool) -> Result<Taken
 
 /// Waits until a snapshot on disk holds all that is applied now; `None` on a server that only serves readers.
 fn take_own(shared: &Shared) -> Result<Option<Taken>, Refusal> {
-    let asked = shared.asker.ask(|view| (view.core.status().zxid, view.meters.snapshots.failures));
+    let asked =
+        shared.queries.ask(|view| (view.core.status().zxid, view.meters.snapshots.failures));
     let ((wanted, failures), began) = (asked.map_err(unanswered)?, Instant::now());
     loop {
-        let asked = shared.asker.ask(move |view| {
+        let asked = shared.queries.ask(move |view| {
             let snapshots = &view.meters.snapshots;
             let (is_taken, has_failed) =
                 (snapshots.newest >= Some(wanted), snapshots.failures > failures);
@@ -138,7 +139,7 @@ struct Exporting<'a>(&'a Shared);
 
 impl Drop for Exporting<'_> {
     fn drop(&mut self) {
-        let _ended = self.0.asker.insist(|view| view.core.end_export());
+        let _ended = self.0.queries.insist(|view| view.core.end_export());
     }
 }
 
@@ -148,7 +149,7 @@ fn export(shared: &Shared) -> Result<Taken, Refusal> {
     let mut writer = ApacheSnapshotWriter::begin(scratch_file(&dir).map_err(failed)?);
     let (_exporting, began) = (Exporting(shared), Instant::now());
     let ((zxid, digest), mut bytes) = loop {
-        let asked = shared.asker.ask(|view| {
+        let asked = shared.queries.ask(|view| {
             let mut head = Vec::new();
             (view.core.begin_export(&mut head), head, view.serves())
         });
@@ -163,7 +164,7 @@ fn export(shared: &Shared) -> Result<Taken, Refusal> {
         writer.encoded(&bytes).map_err(failed)?;
         bytes.clear();
         let asked = shared
-            .asker
+            .queries
             .ask_at_once(|view| (view.core.export_slice(SLICE_BYTES, &mut bytes), bytes));
         let (end, slice) = asked.map_err(unanswered)?;
         let reason = "a learner needed the database, or the server's role has changed; try again";
@@ -196,7 +197,7 @@ pub fn restore(
             "the body is empty; send a snapshot, as with curl --data-binary @FILE".to_owned(),
         ));
     }
-    if shared.asker.ask(|view| view.core.role()).map_err(unanswered)? != ServerRole::Standalone {
+    if shared.queries.ask(|view| view.core.role()).map_err(unanswered)? != ServerRole::Standalone {
         return Err((409, OF_A_MEMBER.to_owned()));
     }
     let (_running, began) = (begin(shared, 1)?, Instant::now());
@@ -220,7 +221,7 @@ pub fn restore(
 
 fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Refusal> {
     let place = shared
-        .asker
+        .queries
         .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().identity().cluster));
     let (dir, cluster) = place.map_err(unanswered)?;
     let failed = |error: io::Error| (500, format!("cannot write in {}: {error}", dir.display()));
@@ -245,8 +246,8 @@ fn replace_state(shared: &Shared, body: &mut Body<'_, Link>) -> Result<Zxid, Ref
     restore::write_received(&mut state, &dir, cluster).map_err(failed)?;
     let zxid = state.tree.last_zxid();
     let order = Order::Restore(Box::new(state));
-    shared.asker.insist(|view| view.order = Some(order)).map_err(unanswered)?;
+    shared.queries.insist(|view| view.order = Some(order)).map_err(unanswered)?;
     // The loop answers again only if the disk has taken the new state.
-    shared.asker.insist(|_| ()).map_err(unanswered)?;
+    shared.queries.insist(|_| ()).map_err(unanswered)?;
     Ok(zxid)
 }

@@ -136,7 +136,7 @@ pub fn run(
 
 fn refusal(shared: &Shared, caller: &Caller, name: &str) -> Result<Option<Refusal>, Unanswered> {
     if !ALWAYS.contains(&name) {
-        match shared.asker.ask(|view| view.serves()) {
+        match shared.queries.ask(|view| view.serves()) {
             Ok(false) | Err(Unanswered::Starting) => {
                 return Ok(Some((200, NOT_SERVING.trim_end().to_owned())));
             }
@@ -150,16 +150,16 @@ fn refusal(shared: &Shared, caller: &Caller, name: &str) -> Result<Option<Refusa
 }
 
 fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unanswered> {
-    let (shared, asker) = (rights.shared(), &rights.shared().asker);
+    let (shared, queries) = (rights.shared(), &rights.shared().queries);
     match name {
-        "configuration" => asker.ask(configuration),
+        "configuration" => queries.ask(configuration),
         "connection_stat_reset" | "observer_connection_stat_reset" | "stat_reset" => reset(shared, name),
         "connections" => lists::connections(rights, true),
         "dirs" => sizes(shared).map(|(data, log)| object! { "datadir_size": data, "logdir_size": log }),
         "dump" => lists::dump(rights),
         "environment" => Ok(Json::map(environment::pairs(&version()))),
-        "get_trace_mask" => asker.ask(|view| object! { "tracemask": view.facts.trace_mask }),
-        "hash" => asker.ask(|view| view.core.digests().collect::<Vec<_>>()).map(|all| {
+        "get_trace_mask" => queries.ask(|view| object! { "tracemask": view.info.trace_mask }),
+        "hash" => queries.ask(|view| view.core.digests().collect::<Vec<_>>()).map(|all| {
             let entry = |(zxid, digest): (zk_wire::Zxid, u64)| object! { "zxid": zxid.0, "digest": digest, "digest_version": 2 };
             object! { "digests": Json::list(all.into_iter().map(entry)) }
         }),
@@ -169,14 +169,14 @@ fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unansw
             let text = shared.config.ensemble.is_none().then(|| lines.collect::<String>());
             Ok(object! { "initial_configuration": text })
         }
-        "is_read_only" => asker.ask(|view| object! { "read_only": view.core.role() == ServerRole::ReadOnly }),
+        "is_read_only" => queries.ask(|view| object! { "read_only": view.core.role() == ServerRole::ReadOnly }),
         "last_snapshot" => shared.newest_snapshot().map(|newest| {
             let (zxid, at_s) = newest.map_or((-1, -1), |(zxid, at_s, _)| (zxid.0, at_s));
             object! { "zxid": format!("{zxid:x}"), "timestamp": at_s }
         }),
-        "leader" => asker.ask(ensemble::leader),
+        "leader" => queries.ask(ensemble::leader),
         "monitor" => monitor(shared),
-        "observers" => asker.ask(ensemble::observers),
+        "observers" => queries.ask(ensemble::observers),
         "server_stats" => server_stats(shared),
         "set_trace_mask" => set_trace_mask(shared, request.argument("traceMask")),
         "stats" => Ok(server_stats(shared)?.and(lists::connections(rights, false)?)),
@@ -184,42 +184,42 @@ fn fields(rights: &Rights, name: &str, request: &Request) -> Result<Json, Unansw
             let given = shared.settings.given.iter().map(|(key, value)| (format!("zookeeper.{key}"), value.as_str()));
             Ok(Json::map(environment::pairs(&version())).and(Json::map(given)))
         }
-        "voting_view" => asker.ask(ensemble::voting_view),
+        "voting_view" => queries.ask(ensemble::voting_view),
         "watch_summary" => lists::watch_summary(shared),
         "watches" => lists::watches(rights),
         "watches_by_path" => lists::watches_by_path(rights),
-        "zabstate" => asker.ask(ensemble::zabstate),
+        "zabstate" => queries.ask(ensemble::zabstate),
         _ => Ok(object! {}),
     }
 }
 
 fn configuration(view: &mut View<'_>) -> Json {
-    let facts = &*view.facts;
+    let info = &*view.info;
     object! {
-        "client_port": facts.plain_port(),
-        "data_dir": &*facts.data_dir,
-        "data_log_dir": &*facts.log_dir,
-        "tick_time": facts.tick_ms,
+        "client_port": info.plain_port(),
+        "data_dir": &*info.data_dir,
+        "data_log_dir": &*info.log_dir,
+        "tick_time": info.tick_ms,
         "max_client_cnxns": view.clients.limits().connections_per_ip_max,
-        "min_session_timeout": facts.timeouts_ms.0,
-        "max_session_timeout": facts.timeouts_ms.1,
-        "server_id": facts.ensemble.as_ref().map_or(0, |ensemble| ensemble.me),
-        "client_port_listen_backlog": facts.backlog,
+        "min_session_timeout": info.timeouts_ms.0,
+        "max_session_timeout": info.timeouts_ms.1,
+        "server_id": info.ensemble.as_ref().map_or(0, |ensemble| ensemble.me),
+        "client_port_listen_backlog": info.backlog,
     }
 }
 
 fn reset(shared: &Shared, name: &str) -> Result<Json, Unanswered> {
     match name {
-        "stat_reset" => shared.asker.ask(|view| {
+        "stat_reset" => shared.queries.ask(|view| {
             view.core.reset_stats();
             view.clients.reset_counters();
             collect::reset(view);
         }),
-        "connection_stat_reset" => shared.asker.ask(|view| {
+        "connection_stat_reset" => shared.queries.ask(|view| {
             view.core.reset_conn_stats();
             view.clients.reset_received();
         }),
-        _ => shared.asker.ask(|view| view.core.reset_observer_counts()),
+        _ => shared.queries.ask(|view| view.core.reset_observer_counts()),
     }?;
     Ok(object! {})
 }
@@ -229,10 +229,10 @@ fn sizes(shared: &Shared) -> Result<(u64, u64), Unanswered> {
 }
 
 fn monitor(shared: &Shared) -> Result<Json, Unanswered> {
-    let figures = shared.figures()?.since_reset();
-    let head = object! { "version": version(), "server_state": mode(&figures.role) };
-    let peer = Json::map(peer_state(&figures.role).map(|state| ("peer_state", state)));
-    Ok(head.and(peer).and(apache::monitor(&figures)))
+    let metrics = shared.metrics()?.since_reset();
+    let head = object! { "version": version(), "server_state": mode(&metrics.role) };
+    let peer = Json::map(peer_state(&metrics.role).map(|state| ("peer_state", state)));
+    Ok(head.and(peer).and(apache::monitor(&metrics)))
 }
 
 fn buffer_sizes(Sizes { last, min, max }: Sizes) -> Json {
@@ -241,7 +241,7 @@ fn buffer_sizes(Sizes { last, min, max }: Sizes) -> Json {
 
 fn server_stats(shared: &Shared) -> Result<Json, Unanswered> {
     let (data_bytes, log_bytes) = sizes(shared)?;
-    shared.asker.ask(move |view| {
+    shared.queries.ask(move |view| {
         let (status, role, replies) =
             (view.core.status(), view.core.role(), view.core.measures().replies);
         let (stats, counters) = (&status.stats, &view.clients.counters);
@@ -263,9 +263,9 @@ fn server_stats(shared: &Shared) -> Result<Json, Unanswered> {
             "auth_failed_count": stats.auth_failed,
             "non_mtlsremote_conn_count": counters.plain_remote,
             "non_mtlslocal_conn_count": counters.plain_local,
-            "uptime": view.now.mono_ms - view.facts.started_ms,
+            "uptime": view.now.mono_ms - view.info.started_ms,
         };
-        let leads = view.facts.ensemble.as_ref().filter(|_| matches!(role, ServerRole::Leading(_)));
+        let leads = view.info.ensemble.as_ref().filter(|_| matches!(role, ServerRole::Leading(_)));
         let head = object! {
             "version": version(),
             "read_only": role == ServerRole::ReadOnly,
@@ -273,7 +273,7 @@ fn server_stats(shared: &Shared) -> Result<Json, Unanswered> {
             "client_response": buffer_sizes(replies),
         };
         let proposals =
-            Json::map(leads.map(|facts| ("proposal_stats", buffer_sizes(facts.proposals))));
+            Json::map(leads.map(|info| ("proposal_stats", buffer_sizes(info.proposals))));
         head.and(proposals).and(object! { "node_count": status.znodes })
     })
 }
@@ -284,7 +284,7 @@ fn set_trace_mask(shared: &Shared, given: Option<&str>) -> Result<Json, Unanswer
         None => Ok(object! { "error": NEEDED }),
         Some((text, Err(_))) => Ok(object! { "error": format!("{NEEDED}, got {text}") }),
         Some((_, Ok(mask))) => {
-            shared.asker.ask(move |view| view.facts.trace_mask = mask)?;
+            shared.queries.ask(move |view| view.info.trace_mask = mask)?;
             Ok(object! { "tracemask": mask })
         }
     }

@@ -43,7 +43,7 @@ pub fn voting_view(view: &mut View<'_>) -> Json {
         let fields = object! {
             "server_addresses": Json::list(member.quorum.iter().map(place)),
             "election_addresses": Json::list(member.election.iter().map(place)),
-            "client_address": client_address(&overview, *sid, view.facts.address),
+            "client_address": client_address(&overview, *sid, view.info.address),
             "learner_type": "participant",
         };
         (sid, fields)
@@ -61,7 +61,7 @@ pub fn zabstate(view: &mut View<'_>) -> Json {
         "is_leader": overview.leader == Some(overview.me),
         "quorum_address": addresses(own.map_or(&[], |own| &own.quorum)),
         "election_address": addresses(own.map_or(&[], |own| &own.election)),
-        "client_address": client_address(&overview, overview.me, view.facts.address),
+        "client_address": client_address(&overview, overview.me, view.info.address),
         "voting": overview.members.is_voter(overview.me),
         "last_zxid": Json::hex(zxid.0),
         "zab_epoch": zxid.epoch(),
@@ -96,7 +96,7 @@ pub fn observers(view: &mut View<'_>) -> Json {
     let learners = view.core.overview().map(|overview| overview.learners).unwrap_or_default();
     let all = learners.iter().filter(|learner| learner.observer && learner.serves).filter_map(
         |observer| {
-            let (address, queued_bytes, sends) = view.peers?.figures_of(observer.peer)?;
+            let (address, queued_bytes, sends) = view.peers?.stats_of(observer.peer)?;
             Some(object! {
                 "remote_socket_address": address.map(crate::admin::format::peer),
                 "sid": observer.sid,

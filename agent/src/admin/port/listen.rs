@@ -20,7 +20,7 @@ use super::route::{self, COST, Offer};
 use super::shared::{CONNECTIONS_MAX, ClientRules, Shared, Taken};
 use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Response};
-use crate::admin::queries::{self, Desk, lock};
+use crate::admin::queries::{self, QueryQueue, lock};
 use crate::metrics::tls::Secured;
 use crate::net::Listener;
 use crate::net::certificates::{Certificates, InUse};
@@ -47,10 +47,10 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(1);
 /// A port that cannot be opened: its key, its address and the error.
 pub type NotBound = (&'static str, SocketAddr, io::Error);
 
-/// The accepting thread. Dropping it closes the listeners; open connections end with their next question.
+/// The accepting thread. Dropping it closes the listeners; open connections end with their next query.
 pub struct Listening {
-    /// Where the questions arrive.
-    pub desk: Desk,
+    /// Where the queries arrive.
+    pub queue: QueryQueue,
     shared: Arc<Shared>,
     client_kind: PortKind,
     /// Those of the admin port and of the port for Prometheus.
@@ -65,7 +65,7 @@ enum Socket {
 }
 
 /// One listener.
-struct Door {
+struct Port {
     socket: Socket,
     offer: Offer,
     certificates: Option<Arc<Mutex<Certificates>>>,
@@ -80,7 +80,7 @@ struct Door {
 /// When a standalone server cannot open the admin port, as in Apache's server. In all other cases the
 /// server logs the error and keeps trying.
 pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotBound> {
-    let (admin, mut secured, mut doors) = (&settings.admin, Secured::new(settings), Vec::new());
+    let (admin, mut secured, mut ports) = (&settings.admin, Secured::new(settings), Vec::new());
     let mut certificates = [None, None];
     let ports =
         [("admin.serverPort", &admin.port), ("metricsProvider.httpPort", &admin.metrics_port)];
@@ -97,37 +97,37 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
                 log::warn!("admin: not_listening address={} error=\"{error}\" (it is tried again; see {key})", port.address);
             }),
         };
-        let mut door = Door::new(
+        let mut port = Port::new(
             Socket::Tcp(Box::new(port.clone()), listener.ok()),
             offer,
             CONNECTIONS_MAX[at],
         );
         if let Some(in_use) = InUse::for_http(port) {
-            let tally = Arc::clone(in_use.server.tally());
-            secured = if at == 0 { secured.with_admin(tally) } else { secured };
+            let stats = Arc::clone(in_use.server.stats());
+            secured = if at == 0 { secured.with_admin(stats) } else { secured };
             let watched = Certificates::new(in_use, &(Arc::new(|| ()) as Wake));
             certificates[at] = Some(Arc::new(Mutex::new(watched)));
-            door.certificates = certificates[at].clone();
+            port.certificates = certificates[at].clone();
         }
-        doors.push(door);
+        ports.push(port);
     }
-    doors.extend(unix_doors(admin.socket.clone()));
-    if doors.is_empty() {
+    ports.extend(unix_ports(admin.socket.clone()));
+    if ports.is_empty() {
         return Ok(None);
     }
-    let (desk, asker) = queries::open(wake);
-    let shared = Arc::new(Shared::new(settings, secured, asker));
+    let (queue, queries) = queries::open(wake);
+    let shared = Arc::new(Shared::new(settings, secured, queries));
     let started = UnixStream::pair().and_then(|(stop, stopped)| {
         let shared = Arc::clone(&shared);
-        Ok((stop, spawn("zk-admin", move || accept_all(&shared, doors, &stopped))?))
+        Ok((stop, spawn("zk-admin", move || accept_all(&shared, ports, &stopped))?))
     });
     let stop =
         started.inspect_err(|error| log::error!("admin: not_started error=\"{error}\"")).ok();
-    Ok(Some(Listening { desk, shared, client_kind: settings.client_kind, certificates, stop }))
+    Ok(Some(Listening { queue, shared, client_kind: settings.client_kind, certificates, stop }))
 }
 
 /// The private socket, and the one for probes, which units without any rights may ask.
-fn unix_doors(private: Option<PathBuf>) -> impl Iterator<Item = Door> {
+fn unix_ports(private: Option<PathBuf>) -> impl Iterator<Item = Port> {
     let at_runtime = |name| Some(reload_result::file()?.with_file_name(name));
     let private = private.or_else(|| at_runtime("admin.sock"));
     let sockets = [
@@ -139,7 +139,7 @@ fn unix_doors(private: Option<PathBuf>) -> impl Iterator<Item = Door> {
         let socket = bind_socket(&path, mode).inspect_err(|error| {
             log::warn!("admin: no_socket file={} error=\"{error}\"{remedy}", path.display());
         });
-        Some(Door::new(Socket::Unix(socket.ok()?, path), offer, CONNECTIONS_MAX[2]))
+        Some(Port::new(Socket::Unix(socket.ok()?, path), offer, CONNECTIONS_MAX[2]))
     })
 }
 
@@ -201,11 +201,11 @@ fn bind_socket(path: &Path, mode: u32) -> io::Result<UnixListener> {
     Ok(socket)
 }
 
-fn accept_all(shared: &Arc<Shared>, mut doors: Vec<Door>, stopped: &UnixStream) {
+fn accept_all(shared: &Arc<Shared>, mut ports: Vec<Port>, stopped: &UnixStream) {
     // The threads of the connections inherit it.
     lower_thread_priority(NICE);
     loop {
-        let listeners = doors.iter_mut().filter_map(|door| match &mut door.socket {
+        let listeners = ports.iter_mut().filter_map(|port| match &mut port.socket {
             Socket::Tcp(_, listener) => {
                 listener.as_mut().map(|listener| (*listener.source()).as_fd())
             }
@@ -218,21 +218,21 @@ fn accept_all(shared: &Arc<Shared>, mut doors: Vec<Door>, stopped: &UnixStream) 
         if fds[0].any() == Some(true) {
             break;
         }
-        doors.iter_mut().for_each(|door| door.accept(shared));
+        ports.iter_mut().for_each(|port| port.accept(shared));
         thread::sleep(ACCEPT_PAUSE);
     }
-    for door in doors {
-        if let Socket::Unix(_, path) = door.socket {
+    for port in ports {
+        if let Socket::Unix(_, path) = port.socket {
             // The next start replaces a file that stays.
             let _ = std::fs::remove_file(path);
         }
     }
 }
 
-impl Door {
-    fn new(socket: Socket, offer: Offer, connections_max: usize) -> Door {
+impl Port {
+    fn new(socket: Socket, offer: Offer, connections_max: usize) -> Port {
         let refusals = Arc::new(Mutex::new(LogLimit::for_clients()));
-        Door { socket, offer, certificates: None, refusals, connections_max }
+        Port { socket, offer, certificates: None, refusals, connections_max }
     }
 
     /// The next connection, its address, and the kind of its port.

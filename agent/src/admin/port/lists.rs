@@ -97,7 +97,7 @@ pub fn connections(rights: &Rights, is_full: bool) -> Result<Json, Unanswered> {
         let (slots, next) = slots(first, view);
         (slots.filter_map(|slot| Connection::of(slot, view)).collect::<Vec<_>>(), next)
     };
-    rights.shared().asker.in_pieces(0, piece, |found| {
+    rights.shared().queries.in_pieces(0, piece, |found| {
         for conn in found.iter().filter(|_| rights.book(CONNECTION_SIZE.0, CONNECTION_SIZE.1)) {
             (if conn.is_secure { &mut secure } else { &mut plain }).push(conn.json(is_full));
         }
@@ -116,7 +116,7 @@ pub fn shed(shared: &Shared, percent: u64) -> Result<usize, Unanswered> {
         chosen.iter().for_each(|slot| view.clients.drop_now(*slot));
         (chosen.len(), Some(slot + 16).filter(|next| *next < view.clients.slots()))
     };
-    shared.asker.in_pieces(0, piece, |count| closed += count)?;
+    shared.queries.in_pieces(0, piece, |count| closed += count)?;
     Ok(closed)
 }
 
@@ -132,7 +132,7 @@ pub fn sessions<T: Send + 'static>(
             let rows = all.by_ref().take(ITEMS_PER_PIECE).map(|session| row(session, view));
             (rows.collect::<Vec<T>>(), all.next().map(|session| session.id))
         };
-        shared.asker.in_pieces(i64::MIN, piece, |rows| rows.into_iter().for_each(&mut take))?;
+        shared.queries.in_pieces(i64::MIN, piece, |rows| rows.into_iter().for_each(&mut take))?;
     }
     Ok(())
 }
@@ -142,7 +142,7 @@ pub fn dump(rights: &Rights) -> Result<Json, Unanswered> {
     let shared = rights.shared();
     let (mut by_expiry, mut by_owner) = (BTreeMap::<i64, Vec<i64>>::new(), BTreeMap::new());
     if shared
-        .asker
+        .queries
         .ask(|view| matches!(view.core.role(), ServerRole::Standalone | ServerRole::Leading(_)))?
     {
         let row = |session: SessionStatus, view: &View<'_>| {
@@ -167,7 +167,7 @@ pub fn dump(rights: &Rights) -> Result<Json, Unanswered> {
         }
         (found, next.filter(|_| tree.ephemeral_count() > 0 && !rights.is_too_large()))
     };
-    shared.asker.in_pieces(0, piece, |found| {
+    shared.queries.in_pieces(0, piece, |found| {
         for (owner, path) in found {
             by_owner.entry(owner).or_insert_with(Vec::new).push(path);
         }
@@ -204,7 +204,7 @@ fn watched<T: Send + 'static>(
         (found, Some(entry).filter(|next| *next < table.entries()))
     };
     shared
-        .asker
+        .queries
         .in_pieces(0, piece, |found| found.into_iter().for_each(|(path, ids)| take(path, ids)))
 }
 
@@ -244,7 +244,7 @@ pub fn watch_summary(shared: &Shared) -> Result<Json, Unanswered> {
         paths += 1;
     };
     watched(shared, |_, _| Some(()), count)?;
-    let watches = shared.asker.ask(|view| view.core.watches().counts().data)?;
+    let watches = shared.queries.ask(|view| view.core.watches().counts().data)?;
     Ok(
         object! { "num_connections": sessions.len(), "num_paths": paths, "num_total_watches": watches },
     )

@@ -69,8 +69,8 @@ pub fn members(shared: &Shared) -> Outcome<Json> {
     if let Some((_, answer)) = kept.as_ref().filter(|(at, _)| at.elapsed() < KEPT) {
         return Ok(answer.clone());
     }
-    let asked = shared.asker.ask(|view| {
-        let (status, address) = (view.core.status(), view.facts.address);
+    let asked = shared.queries.ask(|view| {
+        let (status, address) = (view.core.status(), view.info.address);
         let overview = view.core.overview().ok_or((address, status.zxid))?;
         let failures = overview.members.servers.iter().filter_map(|(sid, member)| {
             let why =
@@ -83,7 +83,7 @@ pub fn members(shared: &Shared) -> Outcome<Json> {
             role,
             zxid: status.logged,
             now_ms,
-            client_port: view.facts.plain_port(),
+            client_port: view.info.plain_port(),
             failures,
         })
     });
@@ -132,7 +132,7 @@ fn rows(own: &Own) -> Vec<Json> {
         let ended =
             begun.into_iter().map(|(sid, probe)| (sid, probe.and_then(|it| it.join().ok()?)));
         ended
-            .map(|(sid, probed)| own.knows(sid).unwrap_or_else(|| own.judge(sid, probed)))
+            .map(|(sid, probed)| own.knows(sid).unwrap_or_else(|| own.verify(sid, probed)))
             .collect()
     });
     let newest = seen.iter().find(|seen| seen.state == "leader").and_then(|leader| leader.zxid);
@@ -204,7 +204,7 @@ impl Own {
     }
 
     /// Weighs a probe against the connections: a client port may be closed to this host, or be another one.
-    fn judge(&self, sid: i64, probed: Option<Seen>) -> Seen {
+    fn verify(&self, sid: i64, probed: Option<Seen>) -> Seen {
         let (is_linked, leads) =
             (self.overview.linked.contains(&sid), matches!(self.role, ServerRole::Leading(_)));
         let is_leader = self.overview.leader == Some(sid) && self.role != ServerRole::Looking;

@@ -1,7 +1,7 @@
 //! The admin port: Apache's commands, probes, metrics, and the console with its API.
 //!
 //! All of it runs on threads of low priority, one for each connection. They reach the server only through an
-//! [`Asker`](crate::admin::queries::Asker), so slow callers, TLS and formatting never delay the loop.
+//! [`QueryHandle`](crate::admin::queries::QueryHandle), so slow callers, TLS and formatting never delay the loop.
 //! `docs/ADMIN.md` is the reference.
 
 mod origin;

@@ -25,15 +25,15 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 static NEXT_NUMBER: AtomicI64 = AtomicI64::new(1);
 
-/// Repeats a question until it has a result, or the time is over.
+/// Repeats a query until it has a result, or the time is over.
 fn wait_for<T: Send + 'static>(
     shared: &Shared,
     limit: Duration,
-    question: impl Fn(&mut View<'_>) -> Option<T> + Clone + Send + 'static,
+    query: impl Fn(&mut View<'_>) -> Option<T> + Clone + Send + 'static,
 ) -> Outcome<Option<T>> {
     let end = Instant::now() + limit;
     loop {
-        match shared.asker.ask_at_once(question.clone())? {
+        match shared.queries.ask_at_once(query.clone())? {
             None if Instant::now() < end => std::thread::sleep(PAUSE),
             result => return Ok(result),
         }
@@ -48,7 +48,9 @@ fn serving(view: &mut View<'_>) -> Option<Overview> {
 /// `None` without a leader, or if it does not answer.
 fn ask_leader(shared: &Shared, order: Order) -> Outcome<Option<Answer>> {
     let number = NEXT_NUMBER.fetch_add(1, Relaxed);
-    shared.asker.ask_at_once(move |view| view.order = Some(view::Order::Leader(number, order)))?;
+    shared
+        .queries
+        .ask_at_once(move |view| view.order = Some(view::Order::Leader(number, order)))?;
     let answer = wait_for(shared, ANSWER, move |view| match view.core.answer(number) {
         Some(answer) => Some(Some(answer.clone())),
         None => serving(view).is_none().then_some(None),
@@ -58,7 +60,7 @@ fn ask_leader(shared: &Shared, order: Order) -> Outcome<Option<Answer>> {
 
 pub fn show(shared: &Shared) -> Outcome<Json> {
     let synced = ask_leader(shared, Order::Status)?.and_then(Result::ok).map(Json::list);
-    Ok(shared.asker.ask_at_once(describe)?.and(object! { "synced": synced }))
+    Ok(shared.queries.ask_at_once(describe)?.and(object! { "synced": synced }))
 }
 
 fn describe(view: &mut View<'_>) -> Json {
@@ -105,7 +107,7 @@ pub fn change_members(
     let wanted = Members::parse(&String::from_utf8_lossy(&bytes))
         .map_err(|error| malformed(format!("the list: {error}")))?;
     let is_dynamic = shared.config.reconfig_enabled;
-    if let Some(Overview { members, .. }) = shared.asker.ask_at_once(serving)?
+    if let Some(Overview { members, .. }) = shared.queries.ask_at_once(serving)?
         && !is_dynamic
         && !wanted.with_addresses(&members, |_| true).same_servers(&wanted)
     {
@@ -144,7 +146,7 @@ fn carry_out(
     is_done: impl Fn(&Overview) -> bool + Clone + Send + 'static,
 ) -> Outcome<Json> {
     let done = move |view: &mut View<'_>| serving(view).filter(&is_done);
-    if shared.asker.ask_at_once(done.clone())?.is_none() {
+    if shared.queries.ask_at_once(done.clone())?.is_none() {
         let unknown =
             |why| Response::error(503, format!("{why}; see zkctl cluster status, and try again"));
         let answer = ask_leader(shared, order)?.ok_or_else(|| unknown("no leader answers"))?;

@@ -19,7 +19,7 @@ const COPIES: usize = 3;
 /// The bytes that a value of an answer takes beside its text.
 const VALUE_BYTES: usize = 96;
 
-/// The identities of one request, for questions to the loop. Clones share the memory that is booked.
+/// The identities of one request, for queries to the loop. Clones share the memory that is booked.
 #[derive(Clone)]
 pub struct Rights(Arc<Inner>);
 

@@ -171,7 +171,7 @@ fn as_reader(caller: &Caller) -> Outcome<()> {
 }
 
 fn probe(shared: &Shared, request: &Request, only_vital: bool) -> Response {
-    let (checks, mut text) = (health::checks(&shared.asker), String::new());
+    let (checks, mut text) = (health::checks(&shared.queries), String::new());
     let checks = checks.iter().filter(|check| check.is_vital || !only_vital);
     let passes = checks.clone().all(|check| check.failure.is_none());
     for check in checks.filter(|_| request.argument("verbose").is_some()) {
@@ -181,7 +181,7 @@ fn probe(shared: &Shared, request: &Request, only_vital: bool) -> Response {
         };
     }
     if request.argument("verbose").is_some() && !only_vital {
-        let warnings = shared.asker.ask_at_once(|view| view.warnings());
+        let warnings = shared.queries.ask_at_once(|view| view.warnings());
         text.extend(warnings.iter().flatten().map(|warning| format!("warning: {warning}\n")));
     }
     let (status, word) = if passes { (200, "ok\n") } else { (503, "failing\n") };
@@ -189,20 +189,20 @@ fn probe(shared: &Shared, request: &Request, only_vital: bool) -> Response {
 }
 
 fn metrics(shared: &Shared, request: &Request) -> Outcome {
-    let (figures, snapshot) = (shared.figures()?, shared.newest_snapshot()?);
+    let (metrics, snapshot) = (shared.metrics()?, shared.newest_snapshot()?);
     let wanted =
         request.query.iter().filter(|(name, _)| name == "name[]").map(|(_, value)| value.clone());
     let (mut out, settings) = (Exposition::of(wanted.collect()), &shared.settings);
     let mut window = lock(&shared.scrapes);
-    window.advance(&figures.values, figures.now_ms);
-    apache::write(&mut out, &figures, &window, settings.naming, settings.jvm_names);
+    window.advance(&metrics.values, metrics.now_ms);
+    apache::write(&mut out, &metrics, &window, settings.naming, settings.jvm_names);
     drop(window);
-    own::write(&mut out, &figures);
+    own::write(&mut out, &metrics);
     own::write_disk(&mut out, &shared.data_dir, &shared.log_dir, snapshot.map(|(_, at_s, _)| at_s));
-    own::write_process(&mut out, &figures, settings.jvm_names.then_some(settings.naming));
+    own::write_process(&mut out, &metrics, settings.jvm_names.then_some(settings.naming));
     shared
         .secured
-        .write_metrics(&mut out, figures.overview.as_ref().map(|overview| &overview.members));
+        .write_metrics(&mut out, metrics.overview.as_ref().map(|overview| &overview.members));
     out.family("zk_agent_admin_requests_total", Kind::Counter, "Requests over HTTP.");
     for ((command, code), count) in &lock(&shared.counts).requests {
         out.sample(&[("command", command), ("code", &code.to_string())], *count as f64);
@@ -264,7 +264,7 @@ fn api(
         "slow" => status::slow(shared, caller),
         "top" => status::top(shared, caller),
         "settings" => {
-            Ok(object! { "settings": shared.asker.ask(|view| view.settings.to_owned())? })
+            Ok(object! { "settings": shared.queries.ask(|view| view.settings.to_owned())? })
         }
         "log" => Ok(object! { "lines": Json::list(logging::recent()) }),
         "log-level" => status::set_log_level(caller, request),

@@ -85,7 +85,7 @@ pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
         Response::error(400, format!("id={given}: give 0x and hexadecimal digits"))
     })? as i64;
     let rights = caller.rights.clone();
-    let found = shared.asker.ask(move |view| {
+    let found = shared.queries.ask(move |view| {
         let find = |is_local| view.core.sessions_from(is_local, id).next().filter(|it| it.id == id);
         let (session, tree) = (find(false).or_else(|| find(true))?, view.core.tree());
         let (owned, numbers) = tree.owned_by(id);
@@ -130,7 +130,7 @@ pub fn whoami(shared: &Shared, caller: &Caller) -> Outcome<Json> {
                 .any(|acl| acl.id == login);
             (is_named, acls.in_use(next).filter(|_| !is_named).map(|_| next))
         };
-        shared.asker.in_pieces(0, piece, |is_named| *is_known |= is_named)?;
+        shared.queries.in_pieces(0, piece, |is_named| *is_known |= is_named)?;
     }
     let ids = ids.iter().filter(|id| id.scheme() != "super");
     let ids = ids.map(|id| object! { "scheme": id.scheme(), "name": user_of(id) });

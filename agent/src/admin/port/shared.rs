@@ -13,9 +13,9 @@ use zk_secure::tls::ClientCertificates;
 use zk_wire::Zxid;
 
 use super::origin::TrustedUsers;
-use crate::admin::collect::{Figures, Value};
+use crate::admin::collect::{Metrics, Value};
 use crate::admin::http::Response;
-use crate::admin::queries::{Asker, Pace, Unanswered, lock};
+use crate::admin::queries::{Pace, QueryHandle, Unanswered, lock};
 use crate::disk::directory::layout::list_snapshots;
 use crate::json::Json;
 use crate::metrics::tls::Secured;
@@ -103,7 +103,7 @@ impl ClientRules {
 }
 
 pub struct Shared {
-    pub asker: Asker,
+    pub queries: QueryHandle,
     pub settings: AdminSettings,
     /// The core's settings. The scheme x509 exists here also if no client port has TLS.
     pub config: Config,
@@ -133,10 +133,10 @@ pub struct Shared {
 }
 
 impl Shared {
-    pub fn new(settings: &Settings, secured: Secured, asker: Asker) -> Shared {
+    pub fn new(settings: &Settings, secured: Secured, queries: QueryHandle) -> Shared {
         let share = memory::limit().map_or(u64::MAX, |limit| limit.bytes / BUILDING_PART);
         Shared {
-            asker,
+            queries,
             settings: settings.admin.clone(),
             config: Config { x509: true, ..settings.core.clone() },
             clients: Mutex::new(ClientRules::of(settings.secure.as_ref(), settings.client_kind)),
@@ -164,19 +164,19 @@ impl Shared {
     }
 
     /// The loop's metrics with those of the admin port.
-    pub fn figures(&self) -> Result<Figures, Unanswered> {
-        let mut figures = Figures::collect(&self.asker)?;
+    pub fn metrics(&self) -> Result<Metrics, Unanswered> {
+        let mut metrics = Metrics::collect(&self.queries)?;
         let counts = lock(&self.counts);
-        figures
+        metrics
             .values
             .extend(counts.events.iter().map(|(name, count)| (*name, Value::Int(*count))));
-        figures.values.insert("restore_time", Value::of(&counts.restore_ms));
-        Ok(figures)
+        metrics.values.insert("restore_time", Value::of(&counts.restore_ms));
+        Ok(metrics)
     }
 
     /// The folders of our own files below `dataDir` and `dataLogDir`.
     pub fn own_dirs(&self) -> Result<(PathBuf, PathBuf), Unanswered> {
-        self.asker
+        self.queries
             .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().logs().to_owned()))
     }
 

@@ -23,7 +23,7 @@ use crate::sys::process;
 const TOP_MAX: usize = 100;
 
 pub fn status(shared: &Shared) -> Outcome<Json> {
-    let (fields, times, now, of_data) = shared.asker.ask(|view| {
+    let (fields, times, now, of_data) = shared.queries.ask(|view| {
         let meters = &*view.meters;
         let all: [(_, &Histogram); 4] = [
             ("read", &meters.read_us),
@@ -61,18 +61,18 @@ pub fn status(shared: &Shared) -> Outcome<Json> {
 
 fn of_loop(view: &mut View<'_>) -> Json {
     let (status, writes) = (view.core.status(), view.core.measures().counts.writes);
-    let (facts, counters) = (view.facts.ensemble.as_ref(), &view.clients.counters);
+    let (info, counters) = (view.info.ensemble.as_ref(), &view.clients.counters);
     let checks = health::of_view(view).into_iter().map(|check| {
         object! { "name": check.name, "ok": check.failure.is_none(), "reason": check.failure }
     });
     object! {
-        "id": facts.map_or(0, |facts| facts.me),
+        "id": info.map_or(0, |info| info.me),
         "mode": mode(&view.core.role()),
         "zxid": Json::hex(status.zxid.0),
-        "epoch": facts.map_or(0, |facts| facts.epoch),
+        "epoch": info.map_or(0, |info| info.epoch),
         "leader_id": view.core.overview().filter(|_| view.serves()).and_then(|overview| overview.leader),
         "now_ms": view.now.wall_ms,
-        "uptime_ms": view.now.mono_ms - view.facts.started_ms,
+        "uptime_ms": view.now.mono_ms - view.info.started_ms,
         "znodes": status.znodes,
         "sessions": status.sessions + status.local_sessions,
         "connections": view.clients.count(),
@@ -103,12 +103,12 @@ pub fn visible(
         let found: Vec<_> = rest.by_ref().take(64).map(show).collect();
         (found, Some(rest).filter(|rest| rest.len() > 0))
     };
-    shared.asker.in_pieces(paths.into_iter(), piece, |found| shown.extend(found))?;
+    shared.queries.in_pieces(paths.into_iter(), piece, |found| shown.extend(found))?;
     Ok(shown)
 }
 
 pub fn slow(shared: &Shared, caller: &Caller) -> Outcome<Json> {
-    let (requests, total) = shared.asker.ask(|view| {
+    let (requests, total) = shared.queries.ask(|view| {
         let slow = &view.meters.slow;
         (
             slow.requests.iter().rev().cloned().collect::<Vec<_>>(),
@@ -133,7 +133,7 @@ pub fn slow(shared: &Shared, caller: &Caller) -> Outcome<Json> {
 }
 
 pub fn top(shared: &Shared, caller: &Caller) -> Outcome<Json> {
-    let (paths, clients, window_ms) = shared.asker.ask(|view| {
+    let (paths, clients, window_ms) = shared.queries.ask(|view| {
         let traffic = &view.meters.traffic;
         (traffic.paths.copy(), traffic.clients.copy(), traffic.window_ms(view.now.mono_ms))
     })?;

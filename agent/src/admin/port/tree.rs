@@ -22,7 +22,7 @@ use crate::json::{Json, object};
 
 /// Entries of one answer at most.
 const LIMIT_MAX: usize = 1000;
-/// Up to this many children are copied by one question. More are found by their slots, which keep their order
+/// Up to this many children are copied by one query. More are found by their slots, which keep their order
 /// while children come and go.
 const CHAINED_MAX: u32 = 512;
 /// Longer names of children are booked. A piece and a page of shorter ones need little memory.
@@ -59,7 +59,7 @@ fn readable(tree: &DataTree, rights: &Rights, path: &str) -> Outcome<u32> {
 
 pub fn znode(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
     let (path, rights) = (path_of(request)?, caller.rights.clone());
-    let (path, kind, stat, data, acl) = shared.asker.ask(move |view| {
+    let (path, kind, stat, data, acl) = shared.queries.ask(move |view| {
         let tree = view.core.tree();
         let number = readable(tree, &rights, &path)?;
         let (data, acl) =
@@ -125,12 +125,12 @@ pub fn children(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<
         };
     let [after, filter] = ["after", "filter"].map(|name| request.argument(name).unwrap_or(""));
     let (mut total, mut matched, mut page, mut refused) = (0usize, 0usize, BTreeMap::new(), None);
-    shared.asker.in_pieces(0, piece, |found| {
+    shared.queries.in_pieces(0, piece, |found| {
         let found = found.map_err(|refusal| refused = Some(refusal)).unwrap_or_default();
         total += found.len();
-        for (name, facts) in found.into_iter().filter(|(name, _)| holds(name, filter)) {
+        for (name, info) in found.into_iter().filter(|(name, _)| holds(name, filter)) {
             matched += 1;
-            if name.as_str() > after && page.insert(name, facts).is_none() && page.len() > limit + 1
+            if name.as_str() > after && page.insert(name, info).is_none() && page.len() > limit + 1
             {
                 page.pop_last();
             }
@@ -138,12 +138,12 @@ pub fn children(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<
     })?;
     refused.map_or(Ok(()), Err)?;
     let more = page.len() > limit;
-    let rows = page.into_iter().take(limit).map(|(name, facts)| {
+    let rows = page.into_iter().take(limit).map(|(name, info)| {
         object! {
             "name": name,
-            "children": facts.map(|(children, ..)| children),
-            "data_bytes": facts.map(|(_, bytes, _)| bytes),
-            "ephemeral": facts.map(|(.., is_ephemeral)| is_ephemeral),
+            "children": info.map(|(children, ..)| children),
+            "data_bytes": info.map(|(_, bytes, _)| bytes),
+            "ephemeral": info.map(|(.., is_ephemeral)| is_ephemeral),
         }
     });
     Ok(object! { "total": total, "matched": matched, "more": more, "children": Json::list(rows) })
@@ -159,9 +159,9 @@ fn children_from(
     let child = |number: u32| {
         let (node, is_ephemeral) =
             (tree.node(number), matches!(tree.kind(number), Kind::Ephemeral(_)));
-        let (name, facts) = (tree.name(number), (node.children, node.data_bytes(), is_ephemeral));
+        let (name, info) = (tree.name(number), (node.children, node.data_bytes(), is_ephemeral));
         let fits = name.len() <= NAME_BYTES_FREE || rights.book(1, name.len());
-        fits.then(|| (name.to_owned(), rights.permit(tree, number, perms::READ).then_some(facts)))
+        fits.then(|| (name.to_owned(), rights.permit(tree, number, perms::READ).then_some(info)))
     };
     if first == 0 && tree.node(parent).children <= CHAINED_MAX {
         return (tree.children(parent).filter_map(child).collect(), None);
@@ -189,7 +189,7 @@ pub fn search(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Js
         (found, numbers.next().or(next).filter(|_| left > 0).map(|next| (next, left)))
     };
     let mut paths = Vec::new();
-    shared.asker.in_pieces((0, limit + 1), piece, |found| paths.extend(found))?;
+    shared.queries.in_pieces((0, limit + 1), piece, |found| paths.extend(found))?;
     let complete = paths.len() <= limit;
     paths.truncate(limit);
     paths.sort();
@@ -197,7 +197,7 @@ pub fn search(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Js
 }
 
 pub fn quotas(shared: &Shared, caller: &Caller) -> Outcome<Json> {
-    let all = collect::quotas(&shared.asker)?;
+    let all = collect::quotas(&shared.queries)?;
     let paths = visible(shared, &caller.rights, all.iter().map(|quota| quota.0.clone()).collect())?;
     let rows = all.iter().zip(paths).filter_map(|((_, limits, usage), path)| {
         let limit = |key: &str| Some(limits.get(key)).filter(|limit| *limit >= 0);

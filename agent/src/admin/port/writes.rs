@@ -83,7 +83,7 @@ pub fn change(
 /// A new znode is protected like its parent.
 fn parent_acl(shared: &Shared, path: &str) -> Outcome<Vec<Acl>> {
     let parent = path::parent(path).filter(|parent| !parent.is_empty()).unwrap_or("/").to_owned();
-    let acl = shared.asker.ask(move |view| {
+    let acl = shared.queries.ask(move |view| {
         let tree = view.core.tree();
         tree.find(&parent).map(|number| tree.acls.list(tree.node(number).acl).to_vec())
     })?;
@@ -103,7 +103,7 @@ fn connect(shared: &Shared, caller: &Caller) -> Outcome<UnixStream> {
     let theirs = mio::net::TcpStream::from_std(OwnedFd::from(theirs).into());
     let Origin { address, certificate, is_socket, .. } = caller.origin.clone();
     let order = Order::Admit(theirs, address, certificate, is_socket);
-    match shared.asker.ask(|view| (view.serves(), view.order = Some(order)).0)? {
+    match shared.queries.ask(|view| (view.serves(), view.order = Some(order)).0)? {
         true => Ok(ours),
         false => Err(Response::error(503, "this server has no quorum, and changes nothing")),
     }

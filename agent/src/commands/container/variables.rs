@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slips_that_decide_are_noticed() {
+    fn mistakes_that_decide_are_noticed() {
         for (name, value) in [
             ("ZOO_SERVER", "zk1"),
             ("ZOO_MYID", "1"),

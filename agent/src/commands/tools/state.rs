@@ -100,7 +100,7 @@ fn newest(dir: &Path) -> Result<std::path::PathBuf> {
 /// How a state is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Show {
-    /// A few figures.
+    /// A summary.
     Summary,
     /// The paths, indented.
     Tree,

@@ -338,7 +338,7 @@ fn a_member_is_exported_with_a_warning() {
 }
 
 #[test]
-fn arguments_are_judged_and_verify_tells_by_its_exit_code() {
+fn arguments_are_verified_and_verify_tells_by_its_exit_code() {
     let test = written();
     let dir = test.path().display();
     assert!(run("verify", &dir.to_string()).unwrap().lines().all(|line| line.starts_with("good")));

@@ -204,7 +204,7 @@ impl Check<'_> {
             Ok(())
         });
         match scanned {
-            Ok(outcome) => self.judge(&outcome, &parts, began, snapshot),
+            Ok(outcome) => self.verify(&outcome, &parts, began, snapshot),
             Err(error @ DiskError::Corrupt { .. }) => {
                 // A start reads the log from the snapshot on.
                 let needed = snapshot.is_none_or(|base| {
@@ -225,7 +225,7 @@ impl Check<'_> {
         Ok(began)
     }
 
-    fn judge(
+    fn verify(
         &mut self,
         outcome: &Outcome,
         parts: &[Part<'_>],

@@ -132,10 +132,10 @@ fn overwrite(path: &Path, sector: &[u8]) -> Result<()> {
 /// the snapshots.
 pub(crate) struct Recorder {
     worker: Worker<Recording>,
-    news: Arc<News>,
+    progress: Arc<Progress>,
 }
 
-struct News {
+struct Progress {
     zxid: AtomicI64,
     /// The thread will look at `zxid` again without an order.
     is_awake: AtomicBool,
@@ -144,7 +144,7 @@ struct News {
 struct Recording {
     extent: Extent,
     file: File,
-    news: Arc<News>,
+    progress: Arc<Progress>,
     next: Option<Instant>,
     has_failed: bool,
 }
@@ -165,16 +165,23 @@ impl Recorder {
         remove(&folders.logs.join(WAS_CUT))?;
         let path = folders.data.join(EXTENT);
         let file = open(&path).context("open", &path)?;
-        let news = Arc::new(News { zxid: zxid.0.into(), is_awake: false.into() });
-        let task =
-            Recording { extent, file, news: Arc::clone(&news), next: None, has_failed: false };
+        let progress = Arc::new(Progress { zxid: zxid.0.into(), is_awake: false.into() });
+        let task = Recording {
+            extent,
+            file,
+            progress: Arc::clone(&progress),
+            next: None,
+            has_failed: false,
+        };
         let worker = Worker::start("zk-extent", task, &(Arc::new(|| ()) as Wake));
-        Ok(Some(Recorder { worker: worker.context("start a thread for", &path)?, news }))
+        Ok(Some(Recorder { worker: worker.context("start a thread for", &path)?, progress }))
     }
 
     /// Has a durable zxid recorded soon, at the latest when this is dropped.
     pub(crate) fn record(&self, zxid: Zxid) {
-        if self.news.zxid.swap(zxid.0, SeqCst) != zxid.0 && !self.news.is_awake.swap(true, SeqCst) {
+        if self.progress.zxid.swap(zxid.0, SeqCst) != zxid.0
+            && !self.progress.is_awake.swap(true, SeqCst)
+        {
             self.worker.order(());
         }
     }
@@ -196,7 +203,7 @@ impl Task for Recording {
 
     fn on_deadline(&mut self) -> Option<()> {
         self.next = None;
-        self.news.is_awake.store(false, SeqCst);
+        self.progress.is_awake.store(false, SeqCst);
         self.write();
         None
     }
@@ -210,7 +217,7 @@ impl Drop for Recording {
 
 impl Recording {
     fn write(&mut self) {
-        let zxid = Zxid(self.news.zxid.load(SeqCst));
+        let zxid = Zxid(self.progress.zxid.load(SeqCst));
         if std::mem::replace(&mut self.extent.zxid, zxid) == zxid {
             return;
         }

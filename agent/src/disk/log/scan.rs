@@ -135,7 +135,7 @@ pub fn scan_log<'p>(
 }
 
 /// As `scan_log`; the log is being cut after `through`: what follows that place is to be wiped, whole
-/// or not. Damage before that place is judged as in any other log.
+/// or not. Damage before that place is verified as in any other log.
 ///
 /// # Errors
 /// As `scan_log`.
@@ -160,7 +160,7 @@ pub fn scan_through<'p>(
         } else {
             scan.walk(index, part, &mut window, visit)?
         };
-        scan.judge_rest(index, part, &mut window, from)?;
+        scan.verify_rest(index, part, &mut window, from)?;
     }
     Ok(Outcome { is_broken: scan.broken.is_some(), ..scan.outcome })
 }
@@ -244,8 +244,8 @@ impl<'p> Scan<'p> {
         Ok(())
     }
 
-    /// Judges the bytes after the last good record of this part.
-    fn judge_rest(
+    /// Verifies the bytes after the last good record of this part.
+    fn verify_rest(
         &mut self,
         index: usize,
         part: &Part<'p>,
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_is_judged_by_later_segments_too() {
+    fn a_hole_is_verified_by_later_segments_too() {
         let mut first = image(1, &[(1, 0), (2, 1)]);
         hole(&mut first, 1);
         let later = image(2, &[(3, 2)]);

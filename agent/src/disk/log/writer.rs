@@ -56,7 +56,7 @@ pub struct LogPosition {
     pub spares: Vec<PathBuf>,
 }
 
-/// Figures of the log's thread.
+/// Statistics of the log's thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct LogStats {
     /// Synced writes that returned.
@@ -280,7 +280,7 @@ impl LogWriter {
         self.shared.busy.ms()
     }
 
-    /// The figures so far.
+    /// The statistics so far.
     pub fn stats(&self) -> LogStats {
         LogStats {
             syncs: self.shared.syncs.load(Ordering::Relaxed),

@@ -111,7 +111,7 @@ pub struct Disk {
     reader: Option<Worker<CatchUpReader>>,
     /// Reports of the log writer that the loop has not taken, oldest first.
     reports: Vec<Report>,
-    /// The log's figures at the last check, and the sync time between two checks that is logged, in
+    /// The log's statistics at the last check, and the sync time between two checks that is logged, in
     /// µs.
     seen: LogStats,
     slow_sync_us: u64,
@@ -317,7 +317,7 @@ impl Disk {
         &self.dir
     }
 
-    /// The log's figures when its last reports were taken.
+    /// The log's statistics when its last reports were taken.
     pub fn log_stats(&self) -> LogStats {
         self.seen
     }

@@ -149,13 +149,13 @@ impl World {
         self.folders = Folders::new(&places[self.draw(4)], Some(&places[self.draw(4)]));
         if self.draw(3) == 0 && self.fail_to_move(&old) {
             move_data(&old, None, None).unwrap();
-            self.judge(&self.copy(&self.folders), "the settings of a move that was taken back");
+            self.verify(&self.copy(&self.folders), "the settings of a move that was taken back");
             self.folders = old;
             return;
         }
         move_data(&self.folders, Some(&old.data_dir), None).unwrap();
         assert!(move_data(&self.folders, Some(&old.data_dir), None).unwrap().is_none());
-        self.judge(&self.copy(&old), "the settings from before a move");
+        self.verify(&self.copy(&old), "the settings from before a move");
     }
 
     /// Has a move stop at one of the files, by a folder of its name. Returns whether it has failed.
@@ -209,7 +209,7 @@ impl World {
             }
             _ => {}
         }
-        self.judge(&wrong, what);
+        self.verify(&wrong, what);
     }
 
     /// The server may go back to an older snapshot, or to Apache's files, only if the log leads on from there.
@@ -225,7 +225,7 @@ impl World {
         }
     }
 
-    fn judge(&self, folders: &Folders, what: &str) {
+    fn verify(&self, folders: &Folders, what: &str) {
         let before = listing(folders);
         match start(folders) {
             Ok((.., found)) => assert_eq!(found, self.acknowledged, "{what}"),

@@ -1,6 +1,6 @@
-//! Figures about TLS for operators: the days until this server's certificates expire, and its handshakes.
+//! Metrics of TLS for operators: the days until this server's certificates expire, and its handshakes.
 //!
-//! A server without TLS has no such figures. An expired certificate does not affect readiness.
+//! A server without TLS has no such metrics. An expired certificate does not affect readiness.
 
 mod prometheus;
 
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use zk_core::Now;
 use zk_secure::certificate;
-use zk_secure::tls::Tally;
+use zk_secure::tls::Stats;
 
 use crate::net::certificates::days_left;
 use crate::settings::Settings;
@@ -22,11 +22,11 @@ const WARNING_DAYS: i64 = 30;
 #[derive(Clone, Debug, Default)]
 pub struct Secured {
     /// For clients.
-    clients: Option<Arc<Tally>>,
+    clients: Option<Arc<Stats>>,
     /// For the other servers.
-    servers: Option<Arc<Tally>>,
+    servers: Option<Arc<Stats>>,
     /// For the admin port. Only the metrics show it.
-    admin: Option<Arc<Tally>>,
+    admin: Option<Arc<Stats>>,
     /// This server's id in an ensemble.
     me: Option<i64>,
     /// Whether clients can use SASL.
@@ -39,8 +39,8 @@ impl Secured {
         let clients = settings.secure.as_ref().and_then(|secure| secure.opened.as_ref());
         let servers = settings.peers.as_ref().and_then(|peers| peers.tls.as_ref()?.opened.as_ref());
         Secured {
-            clients: clients.map(|(server, _)| Arc::clone(server.tally())),
-            servers: servers.map(|(ends, _)| Arc::clone(ends.server.tally())),
+            clients: clients.map(|(server, _)| Arc::clone(server.stats())),
+            servers: servers.map(|(ends, _)| Arc::clone(ends.server.stats())),
             admin: None,
             me: settings.core.ensemble.as_ref().map(|ensemble| ensemble.me),
             has_sasl: settings.sasl.is_some(),
@@ -48,26 +48,26 @@ impl Secured {
     }
 
     /// Adds the counters of the admin port's TLS.
-    pub fn with_admin(self, tally: Arc<Tally>) -> Secured {
-        Secured { admin: Some(tally), ..self }
+    pub fn with_admin(self, stats: Arc<Stats>) -> Secured {
+        Secured { admin: Some(stats), ..self }
     }
 
     /// Handshakes of clients that have failed.
     pub fn failed_handshakes(&self) -> u64 {
-        self.clients.as_ref().map_or(0, |tally| tally.failed())
+        self.clients.as_ref().map_or(0, |stats| stats.failed())
     }
 
     /// The lines of `mntr`, as names and numbers. `exceeded`: clients refused because too many handshakes were
     /// under way.
-    pub fn figures(&self, exceeded: u64, now: Now) -> Vec<(&'static str, i64)> {
+    pub fn metrics(&self, exceeded: u64, now: Now) -> Vec<(&'static str, i64)> {
         let mut out = Vec::new();
-        let mut tell = |tally: &Option<Arc<Tally>>, names: [&'static str; 3]| {
-            let Some(tally) = tally else { return };
-            let days = tally
+        let mut tell = |stats: &Option<Arc<Stats>>, names: [&'static str; 3]| {
+            let Some(stats) = stats else { return };
+            let days = stats
                 .expires_s()
                 .map(|expires_s| (names[0], days_left(expires_s, now.wall_ms / 1000)));
             out.extend(days);
-            out.extend([(names[1], tally.done() as i64), (names[2], tally.failed() as i64)]);
+            out.extend([(names[1], stats.done() as i64), (names[2], stats.failed() as i64)]);
         };
         // `unsuccessful_handshake` and `tls_handshake_exceeded` are Apache's names.
         let names = ["tls_certificate_days", "tls_handshakes", "unsuccessful_handshake"];
@@ -81,14 +81,14 @@ impl Secured {
         if self.clients.is_some() {
             out.push(("tls_handshake_exceeded", exceeded as i64));
         }
-        for (tally, refused, list) in [
+        for (stats, refused, list) in [
             (&self.clients, "tls_files_refused", "tls_crl_days"),
             (&self.servers, "quorum_tls_files_refused", "quorum_tls_crl_days"),
         ] {
-            let Some(tally) = tally else { continue };
-            out.push((refused, i64::from(tally.files_refused())));
+            let Some(stats) = stats else { continue };
+            out.push((refused, i64::from(stats.files_refused())));
             out.extend(
-                tally.revoked_until_s().map(|at_s| (list, days_left(at_s, now.wall_ms / 1000))),
+                stats.revoked_until_s().map(|at_s| (list, days_left(at_s, now.wall_ms / 1000))),
             );
         }
         out
@@ -124,7 +124,7 @@ impl Secured {
     /// The purpose of each certificate, and when it expires.
     fn certificates(&self) -> impl Iterator<Item = (&'static str, i64)> {
         let all = [("clients", &self.clients), ("servers", &self.servers)];
-        all.into_iter().filter_map(|(whom, tally)| Some((whom, tally.as_ref()?.expires_s()?)))
+        all.into_iter().filter_map(|(whom, stats)| Some((whom, stats.as_ref()?.expires_s()?)))
     }
 }
 
@@ -135,10 +135,10 @@ mod tests {
     const DAY_S: i64 = 86_400;
 
     /// Counters of a certificate that expires at this time, in seconds since 1970.
-    fn end(expires_s: i64) -> Option<Arc<Tally>> {
-        let tally = Tally::default();
-        tally.set_expires_s(Some(expires_s));
-        Some(Arc::new(tally))
+    fn end(expires_s: i64) -> Option<Arc<Stats>> {
+        let stats = Stats::default();
+        stats.set_expires_s(Some(expires_s));
+        Some(Arc::new(stats))
     }
 
     fn at_day(day: i64) -> Now {
@@ -161,10 +161,10 @@ mod tests {
     #[test]
     fn without_tls_nothing_is_told() {
         let secured = Secured::default();
-        assert!(secured.figures(0, at_day(0)).is_empty() && secured.line(at_day(0)).is_empty());
+        assert!(secured.metrics(0, at_day(0)).is_empty() && secured.line(at_day(0)).is_empty());
         let secured = Secured { clients: end(DAY_S), ..Secured::default() };
-        let figures = secured.figures(3, at_day(0));
-        assert_eq!(figures[0], ("tls_certificate_days", 1));
-        assert_eq!(figures[3..], [("tls_handshake_exceeded", 3), ("tls_files_refused", 0)]);
+        let metrics = secured.metrics(3, at_day(0));
+        assert_eq!(metrics[0], ("tls_certificate_days", 1));
+        assert_eq!(metrics[3..], [("tls_handshake_exceeded", 3), ("tls_files_refused", 0)]);
     }
 }

@@ -6,11 +6,11 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use zk_core::{Members, is_named};
-use zk_secure::tls::{Outcome, Tally};
+use zk_secure::tls::{Outcome, Stats};
 
 use super::Secured;
 use crate::metrics::exposition::{Exposition, Kind};
-use crate::settings::sasl::Judge;
+use crate::settings::sasl::Verifier;
 
 /// `none` stands for a server that has no users.
 const MECHANISMS: [&str; 3] = ["DIGEST-MD5", "GSSAPI", "none"];
@@ -19,10 +19,10 @@ const MECHANISMS: [&str; 3] = ["DIGEST-MD5", "GSSAPI", "none"];
 static EXCHANGES: [[AtomicU64; 2]; 3] = [const { [const { AtomicU64::new(0) }; 2] }; 3];
 
 /// Counts a client's SASL exchange that has ended.
-pub fn count_sasl(judge: Option<&Judge>, is_ok: bool) {
-    let mechanism = match judge {
-        Some(Judge::DigestMd5(_)) => 0,
-        Some(Judge::Gssapi(_)) => 1,
+pub fn count_sasl(verifier: Option<&Verifier>, is_ok: bool) {
+    let mechanism = match verifier {
+        Some(Verifier::DigestMd5(_)) => 0,
+        Some(Verifier::Gssapi(_)) => 1,
         _ => 2,
     };
     EXCHANGES[mechanism][usize::from(!is_ok)].fetch_add(1, Relaxed);
@@ -33,14 +33,14 @@ impl Secured {
     /// can use SASL. `members`: the configuration in force.
     pub fn write_metrics(&self, out: &mut Exposition, members: Option<&Members>) {
         let all = [("client", &self.clients), ("quorum", &self.servers), ("admin", &self.admin)];
-        let ports: Vec<(&str, &Tally)> =
-            all.into_iter().filter_map(|(port, tally)| Some((port, tally.as_deref()?))).collect();
+        let ports: Vec<(&str, &Stats)> =
+            all.into_iter().filter_map(|(port, stats)| Some((port, stats.as_deref()?))).collect();
         if !ports.is_empty() {
             write_certificates(out, &ports);
             write_handshakes(out, &ports);
         }
-        if let Some((tally, members)) = self.servers.as_deref().zip(members) {
-            write_peers(out, tally, members, self.me);
+        if let Some((stats, members)) = self.servers.as_deref().zip(members) {
+            write_peers(out, stats, members, self.me);
         }
         if self.has_sasl {
             write_sasl(out);
@@ -48,35 +48,35 @@ impl Secured {
     }
 }
 
-fn write_certificates(out: &mut Exposition, ports: &[(&str, &Tally)]) {
+fn write_certificates(out: &mut Exposition, ports: &[(&str, &Stats)]) {
     let help = "Unix time at which the first certificate of this role expires.";
     out.family("zk_agent_tls_certificate_expiry_seconds", Kind::Gauge, help);
-    for (port, tally) in ports {
-        let [issuer, trust] = tally.authorities_expire_s();
-        for (role, at_s) in [("leaf", tally.expires_s()), ("issuer", issuer), ("trust", trust)] {
+    for (port, stats) in ports {
+        let [issuer, trust] = stats.authorities_expire_s();
+        for (role, at_s) in [("leaf", stats.expires_s()), ("issuer", issuer), ("trust", trust)] {
             if let Some(at_s) = at_s {
                 out.sample(&[("use", port), ("role", role)], at_s as f64);
             }
         }
     }
     out.family("zk_agent_tls_reloads_total", Kind::Counter, "Reloads of the certificate files.");
-    for (port, tally) in ports {
-        for (result, count) in ["ok", "refused"].into_iter().zip(tally.reloads()) {
+    for (port, stats) in ports {
+        for (result, count) in ["ok", "refused"].into_iter().zip(stats.reloads()) {
             out.sample(&[("use", port), ("result", result)], count as f64);
         }
     }
     let help = "0 while the certificate files are refused and older certificates are in use.";
     out.family("zk_agent_tls_last_reload_success", Kind::Gauge, help);
-    for (port, tally) in ports {
-        out.sample(&[("use", port)], f64::from(!tally.files_refused()));
+    for (port, stats) in ports {
+        out.sample(&[("use", port)], f64::from(!stats.files_refused()));
     }
 }
 
-fn write_handshakes(out: &mut Exposition, ports: &[(&str, &Tally)]) {
+fn write_handshakes(out: &mut Exposition, ports: &[(&str, &Stats)]) {
     out.family("zk_agent_tls_handshakes_total", Kind::Counter, "TLS handshakes that have ended.");
-    for (port, tally) in ports {
+    for (port, stats) in ports {
         for (outcome, result) in Outcome::ALL {
-            for (version, count) in tally.handshakes(outcome) {
+            for (version, count) in stats.handshakes(outcome) {
                 let labels = [("port", *port), ("version", version), ("result", result)];
                 out.sample(&labels, count as f64);
             }
@@ -84,17 +84,17 @@ fn write_handshakes(out: &mut Exposition, ports: &[(&str, &Tally)]) {
     }
     let help = "Duration of successful TLS handshakes, with the waits for the other side.";
     out.family("zk_agent_tls_handshake_seconds", Kind::Histogram, help);
-    for (port, tally) in ports {
-        let (buckets, count, sum_s) = tally.durations();
+    for (port, stats) in ports {
+        let (buckets, count, sum_s) = stats.durations();
         out.histogram(&[("port", port)], &buckets, count, sum_s);
     }
 }
 
 /// Members are matched by their hosts, so those that share a name get the last certificate with it.
-fn write_peers(out: &mut Exposition, tally: &Tally, members: &Members, me: Option<i64>) {
+fn write_peers(out: &mut Exposition, stats: &Stats, members: &Members, me: Option<i64>) {
     let help = "Unix time at which the certificate expires that a member showed last.";
     out.family("zk_agent_tls_peer_certificate_expiry_seconds", Kind::Gauge, help);
-    let shown = tally.peers();
+    let shown = stats.peers();
     for (sid, member) in members.servers.iter().filter(|(sid, _)| Some(**sid) != me) {
         let fits = |name: &String| member.quorum.iter().any(|(host, _)| is_named(host, name));
         if let Some((_, at_s)) = shown.iter().rev().find(|(names, _)| names.iter().any(fits)) {
@@ -128,10 +128,10 @@ mod tests {
     #[test]
     fn only_ports_with_tls_have_metrics() {
         assert_eq!(text(&Secured::default(), None), "");
-        let tally = Arc::new(Tally::default());
-        tally.count_plain_text();
-        tally.count_reload(false);
-        let text = text(&Secured::default().with_admin(tally), None);
+        let stats = Arc::new(Stats::default());
+        stats.count_plain_text();
+        stats.count_reload(false);
+        let text = text(&Secured::default().with_admin(stats), None);
         for line in [
             r#"_handshakes_total{port="admin",version="none",result="plain_text"} 1.0"#,
             r#"_handshakes_total{port="admin",version="TLSv1.3",result="ok"} 0.0"#,
@@ -146,11 +146,11 @@ mod tests {
     #[test]
     fn each_other_member_has_the_last_certificate_that_names_it() {
         let list = "server.1=a:1:2\nserver.2=b.x:1:2\nserver.3=c:1:2\nserver.4=d:1:2\nversion=1";
-        let tally = Arc::new(Tally::default());
+        let stats = Arc::new(Stats::default());
         for (name, at_s) in [("a", 1), ("b.x", 9), ("c", 8), ("*.x", 2), ("c", 3), ("e", 5)] {
-            tally.note_peer(vec![name.to_owned()], at_s);
+            stats.note_peer(vec![name.to_owned()], at_s);
         }
-        let secured = Secured { servers: Some(tally), me: Some(1), ..Secured::default() };
+        let secured = Secured { servers: Some(stats), me: Some(1), ..Secured::default() };
         let text = text(&secured, Some(&Members::parse(list).unwrap()));
         let family = "zk_agent_tls_peer_certificate_expiry_seconds";
         let found: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix(family)).collect();

@@ -17,7 +17,7 @@ pub struct Batch {
     /// The stream has ended after these bytes.
     pub ended: bool,
     /// A network thread has read them, and will send the replies.
-    pub is_lent: bool,
+    pub is_handed_off: bool,
 }
 
 impl Batch {

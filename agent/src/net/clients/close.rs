@@ -28,8 +28,8 @@ impl Clients {
         }
         conn.closing = true;
         let is_sent = conn.queue.is_empty() && !conn.place.owes() && !conn.io.blocked;
-        // Only its thread knows whether a lent socket is full.
-        if !is_sent || conn.place.is_lent() {
+        // Only its thread knows whether a handed-off socket is full.
+        if !is_sent || conn.place.is_handed_off() {
             let generation = conn.generation;
             self.deadlines.push_back((deadline, slot, generation));
         }
@@ -48,7 +48,7 @@ impl Clients {
                 stream.leave(conn.closing, buffer, &mut conn.io);
             }
             (Place::Thread(_), Some(threads)) => _ = threads.order(slot, Order::Drop),
-            (Place::Thread(_), None) => unreachable!("slot {slot} is lent without a thread"),
+            (Place::Thread(_), None) => unreachable!("slot {slot} is handed off without a thread"),
         }
         self.forget_handshake(&conn);
         self.input_bytes -= conn.partial.len();

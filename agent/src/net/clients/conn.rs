@@ -42,12 +42,12 @@ pub enum Place {
     /// The loop.
     Loop(Stream),
     /// A network thread.
-    Thread(Lent),
+    Thread(HandedOff),
 }
 
 /// What the loop knows of a socket that a network thread drives.
 #[derive(Debug)]
-pub struct Lent {
+pub struct HandedOff {
     /// Bytes that the thread has read since its last credit.
     pub uncredited: usize,
     /// Bytes that the thread was given and has not reported as sent.
@@ -55,21 +55,21 @@ pub struct Lent {
     tls: Option<Box<Tls>>,
 }
 
-/// What operators see of a lent socket's TLS.
+/// What operators see of a handed-off socket's TLS.
 #[derive(Debug)]
 struct Tls {
     protocol: &'static str,
     certificate: Option<Vec<u8>>,
 }
 
-impl Lent {
-    /// For a stream that is about to be lent.
-    pub fn of(stream: &Stream) -> Lent {
+impl HandedOff {
+    /// For a stream that is about to be handed off.
+    pub fn of(stream: &Stream) -> HandedOff {
         let certificate = stream.certificate().map(<[u8]>::to_vec);
         let tls = stream
             .sealed()
             .map(|sealed| Box::new(Tls { protocol: sealed.protocol(), certificate }));
-        Lent { uncredited: 0, unsent: 0, tls }
+        HandedOff { uncredited: 0, unsent: 0, tls }
     }
 }
 
@@ -84,7 +84,7 @@ impl Place {
     }
 
     /// Whether a network thread drives the socket.
-    pub fn is_lent(&self) -> bool {
+    pub fn is_handed_off(&self) -> bool {
         matches!(self, Place::Thread(_))
     }
 
@@ -100,7 +100,7 @@ impl Place {
             Place::Loop(stream) => {
                 stream.sealed().map(|sealed| if sealed.is_open() { sealed.protocol() } else { "" })
             }
-            Place::Thread(lent) => lent.tls.as_ref().map(|tls| tls.protocol),
+            Place::Thread(handed_off) => handed_off.tls.as_ref().map(|tls| tls.protocol),
         }
     }
 
@@ -108,7 +108,7 @@ impl Place {
     pub fn certificate(&self) -> Option<&[u8]> {
         match self {
             Place::Loop(stream) => stream.certificate(),
-            Place::Thread(lent) => lent.tls.as_ref()?.certificate.as_deref(),
+            Place::Thread(handed_off) => handed_off.tls.as_ref()?.certificate.as_deref(),
         }
     }
 }
@@ -136,7 +136,7 @@ pub struct Conn {
     pub accepted_wall_ms: i64,
     /// Bytes of a large request that are counted against the limit of all.
     pub large_bytes: usize,
-    /// What the poll has reported. A lent socket is readable only when its stream has ended.
+    /// What the poll has reported. A handed-off socket is readable only when its stream has ended.
     pub io: Readiness,
     /// The core asked not to read.
     pub paused: bool,
@@ -227,13 +227,13 @@ impl Conn {
         self.is_served() && self.entry == Entry::Done && (self.io.readable || self.backlog)
     }
 
-    /// Bytes that the kernel has not taken yet. For a lent socket it is up to
+    /// Bytes that the kernel has not taken yet. For a handed-off socket it is up to
     /// [`SENT_BYTES_MIN`] too high.
     #[inline]
     pub fn unsent(&self) -> usize {
         match &self.place {
             Place::Loop(_) => self.queue.len(),
-            Place::Thread(lent) => self.queue.len() + lent.unsent,
+            Place::Thread(handed_off) => self.queue.len() + handed_off.unsent,
         }
     }
 

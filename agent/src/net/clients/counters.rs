@@ -1,6 +1,6 @@
 //! Counters about clients, for operators.
 
-/// Figures about clients since the start, or since they were reset.
+/// Counters about clients since the start, or since they were reset.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counters {
     /// Connections refused at accept or at the handshake.

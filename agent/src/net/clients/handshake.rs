@@ -42,7 +42,7 @@ pub struct Opened {
 
 /// The state of TLS handshakes with clients.
 #[derive(Debug)]
-pub struct Entrance {
+pub struct Handshakes {
     tls: Server,
     /// Which part of a certificate is the client's id.
     ids: ClientId,
@@ -63,11 +63,11 @@ pub struct Entrance {
     log_limit: LogLimit,
 }
 
-impl Entrance {
-    /// An entrance with these certificates.
-    pub fn new(secure: &SecureSettings, tls: Server, wake: &Wake) -> Entrance {
+impl Handshakes {
+    /// No handshakes yet, with these certificates.
+    pub fn new(secure: &SecureSettings, tls: Server, wake: &Wake) -> Handshakes {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        Entrance {
+        Handshakes {
             tls,
             ids: secure.ids.clone(),
             handshakes_max: secure.handshakes_max.unwrap_or(usize::MAX),
@@ -106,36 +106,36 @@ impl Entrance {
 
 impl Clients {
     /// Enables TLS for clients.
-    pub fn open_entrance(&mut self, entrance: Entrance) {
-        self.entrance = Some(Box::new(entrance));
+    pub fn enable_tls(&mut self, tls: Handshakes) {
+        self.tls = Some(Box::new(tls));
     }
 
     /// Uses new certificates for new connections.
     pub fn show_certificates(&mut self, new: &InUse) {
-        if let Some(entrance) = &mut self.entrance {
-            entrance.tls = new.server.clone();
-            entrance.origins.is_on = new.stores.checks_hosts;
+        if let Some(tls) = &mut self.tls {
+            tls.tls = new.server.clone();
+            tls.origins.is_on = new.stores.checks_hosts;
         }
     }
 
     /// Records whether the server serves clients.
     pub fn set_served(&mut self, served: bool) {
-        if let Some(entrance) = &mut self.entrance {
-            entrance.shut = entrance.drops_early && !served;
+        if let Some(tls) = &mut self.tls {
+            tls.shut = tls.drops_early && !served;
         }
     }
 
     /// Whether a client of such a port may begin its handshake; it is counted then.
     pub(super) fn admits_handshake(&mut self, kind: PortKind, peer: SocketAddr) -> bool {
-        let Some(entrance) = self.entrance.as_mut().filter(|_| kind != PortKind::Plain) else {
+        let Some(tls) = self.tls.as_mut().filter(|_| kind != PortKind::Plain) else {
             return kind == PortKind::Plain;
         };
-        if entrance.shut && kind == PortKind::Secure {
+        if tls.shut && kind == PortKind::Secure {
             self.refusals.add(peer, Cause::Unavailable, "this server has no quorum");
             return false;
         }
-        let admitted = entrance.shaking < entrance.handshakes_max;
-        entrance.shaking += usize::from(admitted);
+        let admitted = tls.shaking < tls.handshakes_max;
+        tls.shaking += usize::from(admitted);
         if !admitted {
             self.counters.handshakes_exceeded += 1;
             let reason = "netty.server.outstandingHandshake.limit handshakes are under way";
@@ -156,33 +156,33 @@ impl Clients {
     /// A connection is gone; it may have been at its handshake.
     pub(super) fn forget_handshake(&mut self, conn: &Conn) {
         if conn.entry != Entry::Done
-            && let Some(entrance) = &mut self.entrance
+            && let Some(tls) = &mut self.tls
         {
-            entrance.shaking -= 1;
+            tls.shaking -= 1;
         }
     }
 
     /// Handshakes that are under way.
     pub fn handshakes(&self) -> usize {
-        self.entrance.as_ref().map_or(0, |entrance| entrance.shaking)
+        self.tls.as_ref().map_or(0, |tls| tls.shaking)
     }
 
     /// Whether [`Clients::shake_hands`] has work that no event will announce.
     pub fn has_handshakes(&self) -> bool {
-        self.entrance.as_deref().is_some_and(Entrance::has_work)
+        self.tls.as_deref().is_some_and(Handshakes::has_work)
     }
 
     /// Continues the handshakes whose helper is done, and some of those with new input.
     pub fn shake_hands(&mut self, now_ms: i64) {
-        while let Some(shaken) = self.entrance.as_mut().and_then(|e| e.helpers.next_result()) {
+        while let Some(shaken) = self.tls.as_mut().and_then(|e| e.helpers.next_result()) {
             self.take_back(shaken, now_ms);
         }
-        while let Some(verdict) = self.entrance.as_mut().and_then(|e| e.origins.next_verdict()) {
+        while let Some(verdict) = self.tls.as_mut().and_then(|e| e.origins.next_verdict()) {
             self.decide(verdict, now_ms);
         }
         for _ in 0..STEPS_MAX {
-            let entrance = self.entrance.as_mut().filter(|entrance| entrance.has_work());
-            let Some(client) = entrance.and_then(|entrance| entrance.knocking.pop_front()) else {
+            let tls = self.tls.as_mut().filter(|tls| tls.has_work());
+            let Some(client) = tls.and_then(|tls| tls.knocking.pop_front()) else {
                 break;
             };
             self.hear(client, now_ms);
@@ -191,12 +191,12 @@ impl Clients {
 
     /// The next client whose handshake is over.
     pub fn next_opened(&mut self) -> Option<Opened> {
-        self.entrance.as_mut()?.opened.pop()
+        self.tls.as_mut()?.opened.pop()
     }
 
     /// The socket of a client in its handshake has become readable or writable.
     pub(super) fn knock(&mut self, slot: u32) {
-        let Some(entrance) = &mut self.entrance else { return };
+        let Some(tls) = &mut self.tls else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         let Some(stream) = conn.place.stream() else { return };
         if conn.entry == Entry::Undecided {
@@ -213,20 +213,20 @@ impl Clients {
         }
         if conn.entry == Entry::Shaking && !std::mem::replace(&mut conn.in_knocking, true) {
             match stream.sealed() {
-                Some(_) => entrance.knocking.push_front((slot, conn.generation)),
-                None => entrance.knocking.push_back((slot, conn.generation)),
+                Some(_) => tls.knocking.push_front((slot, conn.generation)),
+                None => tls.knocking.push_back((slot, conn.generation)),
             }
         }
     }
 
     /// Reads what a client has sent for its handshake.
     fn hear(&mut self, client @ (slot, _): (u32, u32), now_ms: i64) {
-        let Some(entrance) = &mut self.entrance else { return };
+        let Some(tls) = &mut self.tls else { return };
         let Some(conn) = super::threads::find(&mut self.slots, client) else { return };
         conn.in_knocking = false;
         let Some(stream) = conn.place.stream() else { return };
         if stream.sealed().is_none() {
-            stream.seal(Box::new(entrance.tls.open_on_probation()));
+            stream.seal(Box::new(tls.tls.open_on_probation()));
         }
         let (socket, Some(sealed)) = stream.parts() else { return };
         let heard = sealed.flush(socket).and_then(|()| sealed.fetch(socket));
@@ -241,13 +241,13 @@ impl Clients {
 
     /// Has a helper do the cryptography for what a client has sent.
     fn compute(&mut self, slot: u32, now_ms: i64) {
-        let Some(entrance) = &mut self.entrance else { return };
+        let Some(tls) = &mut self.tls else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         let Some(stream) = conn.place.stream() else { return };
         let Some(step) = stream.take_handshake_step() else { return };
         conn.entry = Entry::Computing;
         let generation = conn.generation;
-        if let Err(error) = entrance.helpers.run(move || (slot, generation, step())) {
+        if let Err(error) = tls.helpers.run(move || (slot, generation, step())) {
             log::error!("net: no_helper error=\"{error}\" at_ms={now_ms}");
             reset_on_close(stream.socket());
             self.drop_now(slot);
@@ -257,7 +257,7 @@ impl Clients {
     /// Takes the result of a handshake step from a helper.
     fn take_back(&mut self, shaken: (u32, u32, Shaken), now_ms: i64) {
         let (slot, generation, (sealed, result)) = shaken;
-        let Some(entrance) = &mut self.entrance else { return };
+        let Some(tls) = &mut self.tls else { return };
         let conn = self.slots.get_mut(slot as usize).and_then(Option::as_mut);
         let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
         let Some(stream) = conn.place.stream() else { return };
@@ -267,7 +267,7 @@ impl Clients {
         conn.io.blocked = stream.flush().is_err();
         let checked = match result {
             Ok(false) => return self.knock(slot),
-            Ok(true) => entrance.origins.check(slot, conn),
+            Ok(true) => tls.origins.check(slot, conn),
             Err(error) => Err(error.to_string()),
         };
         match checked {
@@ -278,10 +278,10 @@ impl Clients {
 
     /// Admits or refuses a client whose handshake is complete.
     fn decide(&mut self, Verdict { slot, generation, result }: Verdict, now_ms: i64) {
-        let Some(entrance) = &mut self.entrance else { return };
+        let Some(tls) = &mut self.tls else { return };
         let conn = self.slots.get_mut(slot as usize).and_then(Option::as_mut);
         let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
-        let result = result.and_then(|()| entrance.id_of(conn, now_ms));
+        let result = result.and_then(|()| tls.id_of(conn, now_ms));
         if let Some((_, Some(sealed))) = conn.place.stream().map(Stream::parts) {
             // A handshake that TLS itself has refused is counted already.
             sealed.count_as(if result.is_ok() { Outcome::Ok } else { Outcome::Name });
@@ -297,10 +297,10 @@ impl Clients {
 
     /// Queues an admitted client for the core.
     fn open(&mut self, slot: u32, certificate: Option<String>) {
-        let Some(entrance) = &mut self.entrance else { return };
+        let Some(tls) = &mut self.tls else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        entrance.shaking -= 1;
-        entrance.opened.push(Opened { slot, peer: conn.peer.ip(), certificate });
+        tls.shaking -= 1;
+        tls.opened.push(Opened { slot, peer: conn.peer.ip(), certificate });
         conn.entry = Entry::Done;
         // Bytes that arrived with the end of the handshake cause no further event.
         conn.io.readable = true;

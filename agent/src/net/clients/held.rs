@@ -62,7 +62,7 @@ impl Clients {
         if let Some(since_ms) = self.held.declined_ms {
             let is_unknown = now_ms - since_ms >= UNKNOWN_AFTER_MS;
             let waiting = self.iter().filter(|(_, conn)| {
-                !conn.io.hung_up && (conn.has_work() || is_unknown && conn.place.is_lent())
+                !conn.io.hung_up && (conn.has_work() || is_unknown && conn.place.is_handed_off())
             });
             unread.extend(waiting.map(|(slot, _)| slot));
         }

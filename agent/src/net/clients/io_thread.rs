@@ -1,4 +1,4 @@
-//! A network thread: it reads and writes the sockets that the loop has lent to it, with their TLS.
+//! A network thread: it reads and writes the sockets that the loop has handed off to it, with their TLS.
 //!
 //! It moves bytes and decides nothing; the loop keeps each connection's state and all limits. The
 //! two share only a [`Post`]. Orders and reports keep their order, and so do a client's bytes.

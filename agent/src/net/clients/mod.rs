@@ -36,7 +36,7 @@ use crate::net::ports::Arrival;
 use crate::settings::{ClientLimits, PortKind};
 
 pub use counters::Counters;
-pub use handshake::{Entrance, Opened};
+pub use handshake::{Handshakes, Opened};
 pub use threads::Threads;
 
 /// Bytes queued for all clients above which each one must stay below the soft limit.
@@ -85,12 +85,12 @@ pub struct Clients {
     output_bytes: usize,
     large_bytes: usize,
     /// TLS handshakes; `None` when no port accepts TLS.
-    entrance: Option<Box<Entrance>>,
+    tls: Option<Box<Handshakes>>,
     /// Why clients were refused.
     pub refusals: Refusals,
     /// The network threads; `None` when the loop drives all sockets.
     pub threads: Option<Box<Threads>>,
-    /// Figures for operators.
+    /// Metrics for operators.
     pub counters: Counters,
     /// Probability with which the throttle drops handshakes, from 0 to 1, for operators.
     pub drop_probability: f64,
@@ -122,7 +122,7 @@ impl Clients {
             input_bytes: 0,
             output_bytes: 0,
             large_bytes: 0,
-            entrance: None,
+            tls: None,
             threads: None,
             refusals: Refusals::default(),
             counters: Counters::default(),
@@ -321,9 +321,9 @@ impl Clients {
                 Ok(None) => {}
             }
         }
-        let (framing, is_lent) = (conn.framing, conn.place.is_lent());
+        let (framing, is_handed_off) = (conn.framing, conn.place.is_handed_off());
         self.counters.bytes_received += (end - start) as u64;
-        Some(Batch { bytes, at: 0, end, own, framing, frames: 0, missing: 0, ended, is_lent })
+        Some(Batch { bytes, at: 0, end, own, framing, frames: 0, missing: 0, ended, is_handed_off })
     }
 
     /// Takes a batch back: what was not used is kept for the next time.
@@ -352,8 +352,8 @@ impl Clients {
         self.input_bytes += rest;
         if let Some(threads) = self.threads.as_mut().filter(|_| !batch.ended) {
             match &mut conn.place {
-                Place::Loop(_) => threads.lend(slot, conn),
-                Place::Thread(lent) if !conn.backlog => threads.credit(slot, lent),
+                Place::Loop(_) => threads.hand_off(slot, conn),
+                Place::Thread(handed_off) if !conn.backlog => threads.credit(slot, handed_off),
                 Place::Thread(_) => {}
             }
         }
@@ -485,8 +485,8 @@ impl Clients {
 
     /// Bytes of unfinished input and of unsent output of all clients.
     pub fn buffered_bytes(&self) -> (usize, usize) {
-        let lent = self.threads.as_deref().map_or(0, Threads::count_unsent);
-        (self.input_bytes, self.output_bytes + lent)
+        let handed_off = self.threads.as_deref().map_or(0, Threads::count_unsent);
+        (self.input_bytes, self.output_bytes + handed_off)
     }
 }
 

@@ -43,9 +43,9 @@ impl Origins {
     /// Why it is refused.
     pub fn check(&mut self, slot: u32, conn: &Conn) -> Result<bool, String> {
         let Some(leaf) = conn.place.certificate().filter(|_| self.is_on) else { return Ok(true) };
-        let facts = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
+        let info = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
         let (from, generation) = (conn.peer.ip(), conn.generation);
-        if facts.addresses.iter().any(|address| address.to_canonical() == from) {
+        if info.addresses.iter().any(|address| address.to_canonical() == from) {
             return Ok(true);
         }
         if self.helpers.pending() >= WAITING_MAX {
@@ -53,7 +53,7 @@ impl Origins {
                 "{WAITING_MAX} clients wait for the name server; put addresses into their certificates"
             ));
         }
-        let work = move || Verdict { slot, generation, result: look_up(&facts, from) };
+        let work = move || Verdict { slot, generation, result: look_up(&info, from) };
         let asked = self.helpers.run(work);
         asked.map(|()| false).map_err(|error| format!("no thread can look up its names: {error}"))
     }
@@ -63,8 +63,8 @@ impl Origins {
     }
 }
 
-fn look_up(facts: &certificate::Facts, from: IpAddr) -> Result<(), String> {
-    let names = certificate::hosts_named(facts);
+fn look_up(info: &certificate::Info, from: IpAddr) -> Result<(), String> {
+    let names = certificate::hosts_named(info);
     let usable = names.iter().filter(|name| hosts::odd_character(name).is_none());
     if usable.take(NAMES_MAX).any(|name| hosts::addresses(name).contains(&from)) {
         return Ok(());
@@ -72,7 +72,7 @@ fn look_up(facts: &certificate::Facts, from: IpAddr) -> Result<(), String> {
     Err(format!(
         "the certificate of {} names [{}], and none of these has the address {from}; issue one with that \
          address, or remove ssl.clientHostnameVerification",
-        printable(&facts.subject),
+        printable(&info.subject),
         printable(&names.join(", "))
     ))
 }

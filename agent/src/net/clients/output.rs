@@ -56,9 +56,9 @@ impl Clients {
         if conn.closing {
             return;
         }
-        let (queued, lent) =
+        let (queued, handed_off) =
             (conn.unsent(), self.threads.as_deref().map_or(0, Threads::unsent_bytes));
-        let scarce = self.output_bytes + lent > self.output_total_max;
+        let scarce = self.output_bytes + handed_off > self.output_total_max;
         let piled = queued.saturating_sub(conn.largest_bytes as usize);
         if piled > OUTPUT_HARD_BYTES || scarce && queued > OUTPUT_SOFT_BYTES {
             self.counters.output_overflows += 1;
@@ -112,9 +112,9 @@ impl Clients {
         let before = conn.queue.len();
         let sent = match (&mut conn.place, &mut self.threads) {
             (Place::Loop(stream), _) => conn.queue.flush(stream, &mut conn.io),
-            (Place::Thread(lent), Some(threads)) => {
+            (Place::Thread(handed_off), Some(threads)) => {
                 if before > 0 {
-                    threads.send(slot, lent, conn.queue.rest());
+                    threads.send(slot, handed_off, conn.queue.rest());
                     self.spares.keep(conn.queue.clear());
                     self.output_bytes -= before;
                 }
@@ -123,7 +123,7 @@ impl Clients {
                 }
                 return;
             }
-            (Place::Thread(_), None) => unreachable!("slot {slot} is lent without a thread"),
+            (Place::Thread(_), None) => unreachable!("slot {slot} is handed off without a thread"),
         };
         self.output_bytes -= before - conn.queue.len();
         conn.is_heard |= conn.choked && conn.queue.len() < before;

@@ -1,6 +1,6 @@
-//! The loop's side of the network threads: which sockets are lent, and the mail in both directions.
+//! The loop's side of the network threads: which sockets are handed off, and the mail in both directions.
 //!
-//! A socket is lent after its first frame, and stays with its thread until it is closed. The slot
+//! A socket is handed off after its first frame, and stays with its thread until it is closed. The slot
 //! chooses the thread, so the orders for an old and a new client of one slot keep their order.
 
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use std::{fmt, io};
 use mio::Registry;
 
 use super::Clients;
-use crate::net::clients::conn::{Conn, Lent, OUTPUT_SOFT_BYTES, Place};
+use crate::net::clients::conn::{Conn, HandedOff, OUTPUT_SOFT_BYTES, Place};
 use crate::net::clients::io_thread::{
     ClientId, IoThread, Order, Post, REPORTS_BYTES_MAX, Report, WINDOW_BYTES,
 };
@@ -19,7 +19,7 @@ use crate::net::clients::mailbox::{Bell, Mail};
 use crate::settings::IoThreads;
 use crate::worker::Wake;
 
-/// With `ioThreads=auto`, sockets are lent only in turns that have this many clients to serve. A
+/// With `ioThreads=auto`, sockets are handed off only in turns that have this many clients to serve. A
 /// hand-over adds two wake-ups to a request, and pays only where clients wait for each other.
 const WAITING_MIN: usize = 8;
 /// How long ticks wait after a stall for the threads to read their sockets, in ms.
@@ -35,8 +35,8 @@ pub struct Threads {
     /// Empty between turns; its memory is kept.
     reports: Mail<Report>,
     is_auto: bool,
-    /// Whether the sockets of the clients that are served in this turn are lent.
-    lends: bool,
+    /// Whether the sockets of the clients that are served in this turn are handed off.
+    hands_off: bool,
     /// Clients that were waiting when reports were last taken, and have not had their turn yet.
     pub(super) unserved: usize,
     /// The threads' output at the last look, and what they were given since, in bytes.
@@ -69,34 +69,34 @@ impl Threads {
 
     /// Has a thread send frames.
     #[inline]
-    pub(super) fn send(&mut self, slot: u32, lent: &mut Lent, frames: &[u8]) {
+    pub(super) fn send(&mut self, slot: u32, handed_off: &mut HandedOff, frames: &[u8]) {
         self.order(slot, |seat| Order::Send(seat, frames.len())).extend_from_slice(frames);
-        lent.unsent += frames.len();
+        handed_off.unsent += frames.len();
         self.unsent_bytes += frames.len();
     }
 
     /// Credits the bytes of a client that has no whole frame left, when there are enough of them.
     #[inline]
-    pub(super) fn credit(&mut self, slot: u32, lent: &mut Lent) {
-        if lent.uncredited >= WINDOW_BYTES / 2 {
-            let count = std::mem::take(&mut lent.uncredited);
+    pub(super) fn credit(&mut self, slot: u32, handed_off: &mut HandedOff) {
+        if handed_off.uncredited >= WINDOW_BYTES / 2 {
+            let count = std::mem::take(&mut handed_off.uncredited);
             self.order(slot, |seat| Order::Credit(seat, count));
         }
     }
 
-    /// Moves a socket to its thread, if this turn lends sockets and nothing waits to be sent.
+    /// Moves a socket to its thread, if this turn hands off sockets and nothing waits to be sent.
     #[inline]
-    pub(super) fn lend(&mut self, slot: u32, conn: &mut Conn) {
+    pub(super) fn hand_off(&mut self, slot: u32, conn: &mut Conn) {
         let Place::Loop(stream) = &mut conn.place else { return };
         let is_quiet = conn.queue.is_empty() && !stream.owes() && !conn.io.blocked;
         let is_open = conn.framing.is_greeted() && !conn.closing && !conn.io.hung_up;
-        if !(self.lends && is_quiet && is_open)
+        if !(self.hands_off && is_quiet && is_open)
             || self.registry.deregister(stream.socket()).is_err()
         {
             return;
         }
-        let lent = Place::Thread(Lent::of(stream));
-        if let Place::Loop(stream) = std::mem::replace(&mut conn.place, lent) {
+        let handed_off = Place::Thread(HandedOff::of(stream));
+        if let Place::Loop(stream) = std::mem::replace(&mut conn.place, handed_off) {
             let (client, readable) = ((slot, conn.generation), conn.io.readable);
             conn.io.readable = false;
             self.order(slot, |seat| Order::Adopt { seat, client, stream, readable });
@@ -197,7 +197,7 @@ impl Clients {
             registry: registry.try_clone()?,
             reports: Mail::default(),
             is_auto: setting.is_auto(),
-            lends: false,
+            hands_off: false,
             unserved: 0,
             unsent_bytes: 0,
             catch_up_by_ms: i64::MIN,
@@ -236,7 +236,7 @@ impl Clients {
             threads.reports = reports;
             threads.unsent_bytes = threads.count_unsent();
             threads.unserved = self.ready.len();
-            threads.lends = !threads.is_auto || self.ready.len() >= WAITING_MIN;
+            threads.hands_off = !threads.is_auto || self.ready.len() >= WAITING_MIN;
         }
     }
 
@@ -248,8 +248,8 @@ impl Clients {
                 let input;
                 (input, *bytes) = bytes.split_at(length);
                 let Some(conn) = find(&mut self.slots, client) else { return };
-                let Place::Thread(lent) = &mut conn.place else { return };
-                lent.uncredited += length;
+                let Place::Thread(handed_off) = &mut conn.place else { return };
+                handed_off.uncredited += length;
                 if conn.partial.capacity() == 0 {
                     conn.partial = self.spares.take();
                 }
@@ -268,8 +268,8 @@ impl Clients {
             }
             Report::Sent(client, count) => {
                 let Some(conn) = find(&mut self.slots, client) else { return };
-                let Place::Thread(lent) = &mut conn.place else { return };
-                lent.unsent -= count;
+                let Place::Thread(handed_off) = &mut conn.place else { return };
+                handed_off.unsent -= count;
                 conn.is_heard |= conn.choked;
                 if conn.unsent() < OUTPUT_SOFT_BYTES / 2 {
                     conn.choked = false;

@@ -11,7 +11,7 @@ use super::exchange::{self, Action, Packet, Party, may_begin, opening_length};
 use super::hosts::Hosts;
 use super::link::{Link, Phase, Proof};
 use super::secure::why_no_tls;
-use super::{FIRST_BYTE_MS, News, Peers, Shown, token_of};
+use super::{FIRST_BYTE_MS, PeerCertificate, PeerEvent, Peers, token_of};
 use crate::settings::QuorumSasl;
 use crate::settings::quorum_sasl::Logins;
 use crate::sys::clock;
@@ -104,7 +104,7 @@ impl Peers {
     }
 
     /// Starts SASL on a connection that is established, with its TLS if it has any.
-    pub(super) fn begin_proof(&mut self, peer: PeerId, shown: Option<Shown>) {
+    pub(super) fn begin_proof(&mut self, peer: PeerId, shown: Option<PeerCertificate>) {
         let (Some(proofs), Some(link)) = (&self.proofs, self.links.get_mut(&peer)) else { return };
         link.phase = Phase::Proving;
         let proof = link.proof.insert(Box::new(Proof { shown, ..Proof::default() }));
@@ -117,8 +117,8 @@ impl Peers {
             Port::Election => {
                 // The core sends the initial message.
                 link.is_known = true;
-                self.news.extend(proof.shown.take().map(|shown| News::Proven(peer, shown)));
-                self.news.push_back(News::Connected(peer));
+                self.event.extend(proof.shown.take().map(|shown| PeerEvent::Proven(peer, shown)));
+                self.event.push_back(PeerEvent::Connected(peer));
             }
         }
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
@@ -313,8 +313,8 @@ impl Peers {
         let Some(proof) = &mut link.proof else { return };
         link.early.extend_from_slice(proof.opening.as_deref().unwrap_or_default());
         link.is_known = true;
-        self.news.extend(proof.shown.take().map(|shown| News::Proven(peer, shown)));
-        self.news.push_back(News::Accepted(peer, link.port));
+        self.event.extend(proof.shown.take().map(|shown| PeerEvent::Proven(peer, shown)));
+        self.event.push_back(PeerEvent::Accepted(peer, link.port));
         self.make_ready(peer);
         self.give_time(peer, QUIET_MS);
     }

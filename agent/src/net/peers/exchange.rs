@@ -109,8 +109,8 @@ pub struct Party {
 }
 
 enum Side {
-    JudgesPassword(digest::Server, Arc<Users>),
-    JudgesTicket(Box<gssapi::Server>),
+    VerifiesPassword(digest::Server, Arc<Users>),
+    VerifiesTicket(Box<gssapi::Server>),
     HasPassword(digest::Client),
     HasTicket(Box<gssapi::Client>),
 }
@@ -140,9 +140,9 @@ impl Party {
     pub fn accepting(logins: &Logins) -> io::Result<Party> {
         let side = match &logins.others {
             Others::DigestMd5(users) => {
-                Side::JudgesPassword(digest::Server::quorum(random_bytes()?), Arc::clone(users))
+                Side::VerifiesPassword(digest::Server::quorum(random_bytes()?), Arc::clone(users))
             }
-            Others::Gssapi(acceptor) => Side::JudgesTicket(Box::new(acceptor.open())),
+            Others::Gssapi(acceptor) => Side::VerifiesTicket(Box::new(acceptor.open())),
         };
         Ok(Party { side, packets: 0 })
     }
@@ -163,7 +163,7 @@ impl Party {
 
     /// Whether a step reads files or asks a KDC, so that it belongs on a helper thread.
     pub fn is_slow(&self) -> bool {
-        matches!(self.side, Side::JudgesTicket(_) | Side::HasTicket(_))
+        matches!(self.side, Side::VerifiesTicket(_) | Side::HasTicket(_))
     }
 
     /// The first packet of the side that has dialled.
@@ -181,9 +181,9 @@ impl Party {
     }
 
     fn answer(&mut self, packet: &Packet, hosts: &Hosts) -> Action {
-        let judged = match &mut self.side {
-            Side::JudgesPassword(server, users) => server.step(users, &packet.token),
-            Side::JudgesTicket(server) => match server.step(&packet.token) {
+        let verified = match &mut self.side {
+            Side::VerifiesPassword(server, users) => server.step(users, &packet.token),
+            Side::VerifiesTicket(server) => match server.step(&packet.token) {
                 Step::Done { token, id } => match hosts.check(&id) {
                     Ok(()) => Step::Done { token, id },
                     Err(why) => Step::Refused(why),
@@ -193,7 +193,7 @@ impl Party {
             Side::HasPassword(client) => return proved(packet, |token| client.step(token)),
             Side::HasTicket(client) => return proved(packet, |token| client.step(token)),
         };
-        match judged {
+        match verified {
             Step::Continue(token) => Action::Sends(Packet::bytes(GOES_ON, Some(&token))),
             Step::Done { token, .. } => Action::Agrees(Packet::bytes(DONE, token.as_deref())),
             Step::Refused(why) => self.refuse(why),
@@ -202,7 +202,7 @@ impl Party {
 
     fn refuse(&self, why: String) -> Action {
         let bytes = match self.side {
-            Side::JudgesPassword(..) | Side::JudgesTicket(_) => refusal(),
+            Side::VerifiesPassword(..) | Side::VerifiesTicket(_) => refusal(),
             Side::HasPassword(_) | Side::HasTicket(_) => Vec::new(),
         };
         Action::Refuses(bytes, why)
@@ -272,11 +272,11 @@ mod tests {
         bytes.try_into().unwrap()
     }
 
-    fn judge(user: &str) -> Party {
+    fn verify(user: &str) -> Party {
         let mut users = Users::default();
         users.add_lines(&format!("{user}:quorumsecret")).unwrap();
         let server = digest::Server::quorum(chance(NONCE));
-        Party { side: Side::JudgesPassword(server, Arc::new(users)), packets: 0 }
+        Party { side: Side::VerifiesPassword(server, Arc::new(users)), packets: 0 }
     }
 
     fn take(party: &mut Party, bytes: &[u8]) -> Action {
@@ -294,7 +294,7 @@ mod tests {
         assert_eq!(own.begin(), Action::Sends(learner[0].clone()));
         assert_eq!(take(&mut own, &leader[0]), Action::Sends(learner[1].clone()));
         assert_eq!(take(&mut own, &leader[1]), Action::Agrees(Vec::new()));
-        let mut other = judge("zk");
+        let mut other = verify("zk");
         assert_eq!(take(&mut other, &learner[0]), Action::Sends(leader[0].clone()));
         assert_eq!(take(&mut other, &learner[1]), Action::Agrees(leader[1].clone()));
     }
@@ -302,7 +302,7 @@ mod tests {
     #[test]
     fn a_refusal_reaches_both_logs_and_ends_the_exchange() {
         let [learner, leader] = recorded();
-        let mut other = judge("somebody");
+        let mut other = verify("somebody");
         take(&mut other, &learner[0]);
         let refusal = packet("5f2435013501edccffffffff00000000", "");
         let why = "no such user: zk".to_owned();
@@ -313,7 +313,7 @@ mod tests {
         take(&mut own, &leader[0]);
         let Action::Refuses(last, why) = take(&mut own, &refusal) else { panic!("it goes on") };
         assert!(last.is_empty() && why.contains("its log has the reason"), "{why}");
-        let mut long = Party { packets: PACKETS_MAX, ..judge("zk") };
+        let mut long = Party { packets: PACKETS_MAX, ..verify("zk") };
         assert!(matches!(take(&mut long, &learner[0]), Action::Refuses(..)));
     }
 

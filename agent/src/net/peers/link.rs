@@ -49,7 +49,7 @@ pub struct Dialing {
 
 /// The certificate that the other side has presented.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Shown {
+pub struct PeerCertificate {
     /// The subject of its certificate, and the address that it came from.
     pub subject: String,
     /// The hosts that it names.
@@ -71,7 +71,7 @@ pub(super) struct Proof {
     /// What the core sends meanwhile.
     pub held: Output,
     /// What the certificate of the other side names. The core does not know it yet.
-    pub shown: Option<Shown>,
+    pub shown: Option<PeerCertificate>,
     /// The core wants the connection closed once everything has left.
     pub closes: bool,
 }

@@ -34,7 +34,7 @@ use crate::worker::Wake;
 use authenticate::Proofs;
 pub use authenticate::SILENCE_MS;
 pub use bind::bind;
-pub use link::Shown;
+pub use link::PeerCertificate;
 use link::{Link, Phase};
 use moved::Moves;
 use secure::Secure;
@@ -61,9 +61,9 @@ const READS_PER_TURN: usize = 8;
 
 /// An event for the core.
 #[derive(Debug, PartialEq, Eq)]
-pub enum News<'a> {
+pub enum PeerEvent<'a> {
     /// The other side has presented this certificate; `Accepted` or `Connected` follows.
-    Proven(PeerId, Shown),
+    Proven(PeerId, PeerCertificate),
     /// A connection to one of our ports was accepted.
     Accepted(PeerId, Port),
     /// A dialed connection is established.
@@ -91,7 +91,7 @@ pub struct Peers {
     keepalive: bool,
     /// [`OUTPUT_BYTES_MAX`], or less under a memory limit.
     output_bytes_max: usize,
-    news: VecDeque<News<'static>>,
+    event: VecDeque<PeerEvent<'static>>,
     ready: VecDeque<PeerId>,
     dirty: Vec<PeerId>,
     drained: Vec<PeerId>,
@@ -151,7 +151,7 @@ impl Peers {
             connect_ms: settings.connect_timeout_ms,
             keepalive: settings.tcp_keepalive,
             output_bytes_max: OUTPUT_BYTES_MAX,
-            news: VecDeque::new(),
+            event: VecDeque::new(),
             ready: VecDeque::new(),
             dirty: Vec::new(),
             drained: Vec::new(),
@@ -234,7 +234,7 @@ impl Peers {
     /// Removes a connection, and reports that to the core.
     fn drop_link(&mut self, peer: PeerId) {
         self.forget(peer);
-        self.news.push_back(News::Closed(peer));
+        self.event.push_back(PeerEvent::Closed(peer));
     }
 
     /// Queues bytes for a peer; they leave at [`Peers::flush`].
@@ -259,7 +259,7 @@ impl Peers {
     }
 
     /// A connection's address, the bytes that wait for it, and how often packets were queued for it.
-    pub fn figures_of(&self, peer: PeerId) -> Option<(Option<SocketAddr>, usize, u64)> {
+    pub fn stats_of(&self, peer: PeerId) -> Option<(Option<SocketAddr>, usize, u64)> {
         self.links.get(&peer).map(|link| (link.address, link.queued_bytes(), link.sends))
     }
 
@@ -361,12 +361,12 @@ impl Peers {
     }
 
     /// The next event for the core in this turn. While `held`, no connection is read.
-    pub fn next(&mut self, held: bool) -> Option<News<'_>> {
-        while let Some(news) = self.news.pop_front() {
+    pub fn next(&mut self, held: bool) -> Option<PeerEvent<'_>> {
+        while let Some(event) = self.event.pop_front() {
             // The core may have closed a dialed connection meanwhile.
             let is_known = |peer| self.links.get(peer).is_some_and(Link::is_known_to_core);
-            if !matches!(&news, News::Connected(peer) if !is_known(peer)) {
-                return Some(news);
+            if !matches!(&event, PeerEvent::Connected(peer) if !is_known(peer)) {
+                return Some(event);
             }
         }
         while self.reads_left > 0 && !held {
@@ -379,7 +379,7 @@ impl Peers {
                     link.due_ms = i64::MAX;
                 }
                 self.make_ready(peer);
-                return Some(News::Bytes(peer, &self.buffer[..count]));
+                return Some(PeerEvent::Bytes(peer, &self.buffer[..count]));
             }
             if link.phase == Phase::Proving {
                 continue;
@@ -387,7 +387,7 @@ impl Peers {
             let Some(count) = link.read(&mut self.buffer) else {
                 self.note_end(peer);
                 self.forget(peer);
-                return Some(News::Closed(peer));
+                return Some(PeerEvent::Closed(peer));
             };
             if link.accepted && link.is_open() && count > 0 {
                 if link.due_ms != i64::MAX
@@ -395,7 +395,7 @@ impl Peers {
                 {
                     self.note_refused(peer, why);
                     self.forget(peer);
-                    return Some(News::Closed(peer));
+                    return Some(PeerEvent::Closed(peer));
                 }
                 link.due_ms = i64::MAX;
             }
@@ -407,7 +407,7 @@ impl Peers {
                 self.make_ready(peer);
             }
             if open && count > 0 {
-                return Some(News::Bytes(peer, &self.buffer[..count]));
+                return Some(PeerEvent::Bytes(peer, &self.buffer[..count]));
             }
         }
         None
@@ -467,7 +467,7 @@ impl Peers {
 
     /// Whether there is something to do at once. While `held`, no connection is read.
     pub fn has_work(&self, now_ms: i64, held: bool) -> bool {
-        !self.news.is_empty()
+        !self.event.is_empty()
             || (!self.ready.is_empty() && !held)
             || !self.dirty.is_empty()
             || !self.drained.is_empty()

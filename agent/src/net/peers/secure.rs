@@ -12,8 +12,8 @@ use zk_core::PeerId;
 use zk_secure::certificate;
 
 use super::exchange;
-use super::link::{Link, Phase, Shown};
-use super::{News, Peers, token_of};
+use super::link::{Link, PeerCertificate, Phase};
+use super::{PeerEvent, Peers, token_of};
 use crate::net::certificates::{Certificates, InUse};
 use crate::net::socket_activation;
 use crate::net::stream::{Shaken, Stream, TLS_FIRST_BYTE};
@@ -122,7 +122,7 @@ impl Peers {
                     return self.let_in(peer, None);
                 }
                 Ok(Some(false)) => {
-                    secure.certificates.in_use().server.tally().count_plain_text();
+                    secure.certificates.in_use().server.stats().count_plain_text();
                     let why = "it connects without TLS; set sslQuorum=true there, or \
                                portUnification=true here until it has TLS";
                     return self.give_up(peer, why);
@@ -186,7 +186,7 @@ impl Peers {
     }
 
     /// Continues after TLS, or without it: with SASL if that is needed.
-    pub(super) fn let_in(&mut self, peer: PeerId, shown: Option<Shown>) {
+    pub(super) fn let_in(&mut self, peer: PeerId, shown: Option<PeerCertificate>) {
         match self.needs_proof(peer) {
             true => self.begin_proof(peer, shown),
             false => self.open(peer, shown),
@@ -194,7 +194,7 @@ impl Peers {
     }
 
     /// Opens a connection, and reports it to the core unless the core knows it already.
-    pub(super) fn open(&mut self, peer: PeerId, shown: Option<Shown>) {
+    pub(super) fn open(&mut self, peer: PeerId, shown: Option<PeerCertificate>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.phase = Phase::Open;
         // Bytes that arrived with the end of the handshake cause no further event.
@@ -203,10 +203,10 @@ impl Peers {
             link.due_ms = i64::MAX;
         }
         if !std::mem::take(&mut link.is_known) {
-            self.news.extend(shown.map(|shown| News::Proven(peer, shown)));
-            self.news.push_back(match link.accepted {
-                true => News::Accepted(peer, link.port),
-                false => News::Connected(peer),
+            self.event.extend(shown.map(|shown| PeerEvent::Proven(peer, shown)));
+            self.event.push_back(match link.accepted {
+                true => PeerEvent::Accepted(peer, link.port),
+                false => PeerEvent::Connected(peer),
             });
         }
         self.make_ready(peer);
@@ -270,14 +270,14 @@ fn shown(
     stream: &Stream,
     from: Option<SocketAddr>,
     watched: &mut Certificates,
-) -> Result<Option<Shown>, String> {
+) -> Result<Option<PeerCertificate>, String> {
     let Some(leaf) = stream.certificate() else { return Ok(None) };
-    let facts = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
-    watched.watch_other(&facts);
-    let names = certificate::hosts_named(&facts);
+    let info = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
+    watched.watch_other(&info);
+    let names = certificate::hosts_named(&info);
     let subject = match from {
-        Some(address) => format!("{} from {}", facts.subject, address.ip().to_canonical()),
-        None => facts.subject,
+        Some(address) => format!("{} from {}", info.subject, address.ip().to_canonical()),
+        None => info.subject,
     };
-    Ok(Some(Shown { subject, names }))
+    Ok(Some(PeerCertificate { subject, names }))
 }

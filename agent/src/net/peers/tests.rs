@@ -76,13 +76,13 @@ impl Side {
             self.peers.on_event(event.token().0, event);
         }
         self.peers.begin_turn(self.now_ms);
-        while let Some(news) = self.peers.next(self.held) {
-            let seen = match news {
-                News::Proven(..) => panic!("these settings have no TLS"),
-                News::Accepted(peer, port) => Seen::Accepted(peer, port),
-                News::Connected(peer) => Seen::Connected(peer),
-                News::Closed(peer) => Seen::Closed(peer),
-                News::Bytes(peer, bytes) => {
+        while let Some(event) = self.peers.next(self.held) {
+            let seen = match event {
+                PeerEvent::Proven(..) => panic!("these settings have no TLS"),
+                PeerEvent::Accepted(peer, port) => Seen::Accepted(peer, port),
+                PeerEvent::Connected(peer) => Seen::Connected(peer),
+                PeerEvent::Closed(peer) => Seen::Closed(peer),
+                PeerEvent::Bytes(peer, bytes) => {
                     assert!(bytes.len() <= BUFFER_BYTES && !bytes.is_empty());
                     self.bytes.extend_from_slice(bytes);
                     Seen::Bytes(peer, bytes.len())
@@ -323,7 +323,7 @@ fn who_connects_and_is_silent_is_closed() {
     let (here, mut there, _, accepted) = pair();
     let later_ms = there.now_ms + FIRST_BYTE_MS + 1;
     there.peers.begin_turn(later_ms);
-    assert_eq!(there.peers.next(false), Some(News::Closed(accepted)));
+    assert_eq!(there.peers.next(false), Some(PeerEvent::Closed(accepted)));
     drop(here);
 }
 

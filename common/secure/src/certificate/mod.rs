@@ -37,7 +37,7 @@ impl std::error::Error for Malformed {}
 
 /// The content of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Facts {
+pub struct Info {
     /// The x509 id; empty when the certificate has no subject.
     pub subject: String,
     /// The issuer, in the form of the subject.
@@ -76,10 +76,10 @@ pub fn subject(der: &[u8]) -> Result<String, Malformed> {
 }
 
 /// Reads a certificate.
-pub fn read(der: &[u8]) -> Result<Facts, Malformed> {
+pub fn read(der: &[u8]) -> Result<Info, Malformed> {
     let fields = fields(der)?;
     let mut dates = Reader::new(fields.validity.body);
-    let mut facts = Facts {
+    let mut info = Info {
         subject: name(fields.subject.whole)?,
         issuer: name(fields.issuer.whole)?,
         serial: hex(fields.serial),
@@ -97,9 +97,9 @@ pub fn read(der: &[u8]) -> Result<Facts, Malformed> {
         problem: problem::find(fields.key.body, fields.algorithm)?,
     };
     if let Some(extensions) = fields.extensions {
-        read_extensions(extensions, &mut facts)?;
+        read_extensions(extensions, &mut info)?;
     }
-    Ok(facts)
+    Ok(info)
 }
 
 /// When a list of revoked certificates is out of date, in seconds since 1970.
@@ -173,7 +173,7 @@ pub(crate) fn extensions(list: &[u8]) -> Result<Vec<Extension<'_>>, Malformed> {
     all.iter().map(|it| read(it.body)).collect()
 }
 
-fn read_extensions(list: &[u8], facts: &mut Facts) -> Result<(), Malformed> {
+fn read_extensions(list: &[u8], info: &mut Info) -> Result<(), Malformed> {
     const SUBJECT_ALTERNATIVE_NAME: &[u8] = &[85, 29, 17];
     const BASIC_CONSTRAINTS: &[u8] = &[85, 29, 19];
     for Extension { oid, value, .. } in extensions(list)? {
@@ -182,13 +182,13 @@ fn read_extensions(list: &[u8], facts: &mut Facts) -> Result<(), Malformed> {
             SUBJECT_ALTERNATIVE_NAME => {
                 let mut names = value.inside(der::SEQUENCE, "alternative names")?;
                 while !names.is_empty() {
-                    read_alternative_name(names.any("alternative name")?, facts);
+                    read_alternative_name(names.any("alternative name")?, info);
                 }
             }
             BASIC_CONSTRAINTS => {
                 let mut constraints = value.inside(der::SEQUENCE, "basic constraints")?;
                 let authority = constraints.optional(der::BOOLEAN, "basic constraints")?;
-                facts.is_authority = authority.is_some_and(|value| value != [0]);
+                info.is_authority = authority.is_some_and(|value| value != [0]);
             }
             _ => {}
         }
@@ -197,15 +197,15 @@ fn read_extensions(list: &[u8], facts: &mut Facts) -> Result<(), Malformed> {
 }
 
 /// A name with an invalid encoding for its type is left out.
-fn read_alternative_name(name: der::Element<'_>, facts: &mut Facts) {
+fn read_alternative_name(name: der::Element<'_>, info: &mut Info) {
     let texts = match name.tag {
-        0x81 => &mut facts.emails,
-        0x82 => &mut facts.dns_names,
-        0x86 => &mut facts.uris,
+        0x81 => &mut info.emails,
+        0x82 => &mut info.dns_names,
+        0x86 => &mut info.uris,
         0x87 => {
             let v4 = <[u8; 4]>::try_from(name.body).map(IpAddr::from);
             let v6 = <[u8; 16]>::try_from(name.body).map(IpAddr::from);
-            facts.addresses.extend(v4.or(v6));
+            info.addresses.extend(v4.or(v6));
             return;
         }
         _ => return,
@@ -278,13 +278,13 @@ pub fn day(unix_s: i64) -> String {
 
 /// True when a DNS name or IP address of the certificate is `host`, a name or an address as text.
 /// The common name does not count. A first label `*` matches one whole label.
-pub fn named(facts: &Facts, host: &str) -> bool {
+pub fn named(info: &Info, host: &str) -> bool {
     if let Ok(address) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
-        return facts.addresses.contains(&address);
+        return info.addresses.contains(&address);
     }
     let host = host.strip_suffix('.').unwrap_or(host);
     let host_parts = host.split_once('.');
-    facts.dns_names.iter().any(|name| match (name.strip_prefix("*."), host_parts) {
+    info.dns_names.iter().any(|name| match (name.strip_prefix("*."), host_parts) {
         (Some(domain), Some((label, rest))) => {
             !label.is_empty() && domain.eq_ignore_ascii_case(rest)
         }
@@ -295,7 +295,7 @@ pub fn named(facts: &Facts, host: &str) -> bool {
 
 /// The hosts that a certificate names, as text. Without alternative names the common name counts:
 /// many stores for Java have none.
-pub fn hosts_named(own: &Facts) -> Vec<String> {
+pub fn hosts_named(own: &Info) -> Vec<String> {
     let addresses = own.addresses.iter().map(ToString::to_string);
     let names: Vec<String> = own.dns_names.iter().cloned().chain(addresses).collect();
     if !names.is_empty() {

@@ -62,14 +62,14 @@ fn a_certificate_states_its_names_and_dates() {
     parameters.subject_alt_names.push(rcgen::SanType::URI(uri));
     let key = rcgen::KeyPair::generate().unwrap();
     let certificate = parameters.self_signed(&key).unwrap();
-    let facts = read(certificate.der()).unwrap();
+    let info = read(certificate.der()).unwrap();
 
-    assert_eq!(facts.subject, "O=Example,CN=rcgen self signed cert");
-    assert_eq!(facts.subject, subject(certificate.der()).unwrap());
-    assert_eq!(day(facts.not_before), "2026-02-28");
-    assert_eq!(day(facts.not_after), "2056-12-31");
-    assert_eq!(facts.uris, ["spiffe://example/zk1"]);
-    assert_eq!((facts.version, facts.problem, facts.is_authority), (3, None, false));
+    assert_eq!(info.subject, "O=Example,CN=rcgen self signed cert");
+    assert_eq!(info.subject, subject(certificate.der()).unwrap());
+    assert_eq!(day(info.not_before), "2026-02-28");
+    assert_eq!(day(info.not_after), "2056-12-31");
+    assert_eq!(info.uris, ["spiffe://example/zk1"]);
+    assert_eq!((info.version, info.problem, info.is_authority), (3, None, false));
     for (host, expected) in [
         ("zk1.example", true),
         ("ZK1.example.", true),
@@ -85,7 +85,7 @@ fn a_certificate_states_its_names_and_dates() {
         ("", false),
         ("rcgen self signed cert", false),
     ] {
-        assert_eq!(named(&facts, host), expected, "{host}");
+        assert_eq!(named(&info, host), expected, "{host}");
     }
 }
 
@@ -138,7 +138,7 @@ fn damaged_certificates_are_errors() {
 
 #[test]
 fn a_common_name_counts_alone_and_cannot_be_made_up_in_another_part() {
-    let made = |subject: &str, dns_names: &[&str]| Facts {
+    let made = |subject: &str, dns_names: &[&str]| Info {
         subject: subject.to_owned(),
         issuer: String::new(),
         serial: String::new(),

@@ -8,13 +8,13 @@ use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use super::{KeyError, StoreError};
 use crate::certificate::der::{self, Reader};
-use crate::certificate::{Facts, Malformed, oid};
+use crate::certificate::{Info, Malformed, oid};
 
 const FIELD: &str = "private key";
 
 /// Rewrites the key for ring. Fails if it is not the key of the certificate, or when either of them
 /// cannot be used.
-pub fn fitted(key: &PrivateKeyDer<'_>, leaf: &Facts) -> Result<PrivateKeyDer<'static>, StoreError> {
+pub fn fitted(key: &PrivateKeyDer<'_>, leaf: &Info) -> Result<PrivateKeyDer<'static>, StoreError> {
     if let Some(problem) = leaf.problem {
         return Err(StoreError::Certificate { subject: leaf.subject.clone(), problem });
     }

@@ -23,7 +23,7 @@ use rustls::pki_types::{
     PrivatePkcs8KeyDer, PrivateSec1KeyDer, UnixTime,
 };
 
-use crate::certificate::{self, Facts, Problem, der, printable};
+use crate::certificate::{self, Info, Problem, der, printable};
 use crate::trust::Trust;
 use cipher::Budget;
 pub use error::{KeyError, StoreError};
@@ -192,7 +192,7 @@ fn choose<Key>(
     open: impl FnMut(&Key) -> Result<Loaded<Identity>, StoreError>,
 ) -> Result<Loaded<Identity>, StoreError> {
     let now_s = UnixTime::now().as_secs() as i64;
-    let is_valid = |it: Facts| (it.not_before..=it.not_after).contains(&now_s);
+    let is_valid = |it: Info| (it.not_before..=it.not_after).contains(&now_s);
     let mut best = None;
     for opened in keys.iter().take(KEYS_MAX).map(open) {
         match opened {
@@ -259,7 +259,7 @@ fn pem_certificates(blocks: &[pem::Block<'_>]) -> Result<Vec<Vec<u8>>, StoreErro
 /// Puts the certificate of the key first, if one fits.
 fn move_leaf_first(key: &PrivateKeyDer<'_>, certificates: &mut [&[u8]]) {
     let fits =
-        |der: &&[u8]| certificate::read(der).is_ok_and(|facts| key::fitted(key, &facts).is_ok());
+        |der: &&[u8]| certificate::read(der).is_ok_and(|info| key::fitted(key, &info).is_ok());
     if let Some(at) = certificates.iter().take(CANDIDATES_MAX).position(fits) {
         certificates[..=at].rotate_right(1);
     }
@@ -274,26 +274,26 @@ fn assemble(
     let (leaf, others) = certificates.split_first().ok_or(StoreError::NoCertificate)?;
     let mut last = certificate::read(leaf)?;
     let key = key::fitted(key, &last)?;
-    let mut others: Vec<(&[u8], Facts)> =
+    let mut others: Vec<(&[u8], Info)> =
         others.iter().filter_map(|der| Some((*der, certificate::read(der).ok()?))).collect();
     let mut chain = vec![CertificateDer::from(leaf.to_vec())];
     // TLS requires each certificate to be followed by that of its issuer.
     while last.issuer_der != last.subject_der && chain.len() < CHAIN_MAX {
-        let issuer = others.iter().position(|(_, facts)| facts.subject_der == last.issuer_der);
+        let issuer = others.iter().position(|(_, info)| info.subject_der == last.issuer_der);
         let Some(issuer) = issuer else { break };
-        let (der, facts) = others.swap_remove(issuer);
-        if let Some(problem) = authority_problem(&facts) {
-            warnings.push(format!("{}: {problem}", printable(&facts.subject)));
+        let (der, info) = others.swap_remove(issuer);
+        if let Some(problem) = authority_problem(&info) {
+            warnings.push(format!("{}: {problem}", printable(&info.subject)));
         }
         chain.push(CertificateDer::from(der.to_vec()));
-        last = facts;
+        last = info;
     }
     Ok(Loaded { value: Identity { chain, key }, warnings })
 }
 
 /// Why no chain through this authority is accepted. The signature of a root does not
 /// matter: it is trusted for its key.
-fn authority_problem(authority: &Facts) -> Option<Problem> {
+fn authority_problem(authority: &Info) -> Option<Problem> {
     let is_root = authority.issuer_der == authority.subject_der;
     authority.problem.filter(|problem| problem.is_of_key() || !is_root)
 }
@@ -322,9 +322,9 @@ fn trusted_within(
         }
         let certificate = CertificateDer::from(der);
         match Trust::default().add(&certificate) {
-            Ok(facts) => {
-                if let Some(problem) = authority_problem(facts) {
-                    warnings.push(format!("{}: {problem}", printable(&facts.subject)));
+            Ok(info) => {
+                if let Some(problem) = authority_problem(info) {
+                    warnings.push(format!("{}: {problem}", printable(&info.subject)));
                 }
                 value.push(certificate);
             }
@@ -351,7 +351,7 @@ fn pkcs12_trusted(store: pkcs12::Pkcs12, is_marked: bool) -> Vec<Vec<u8>> {
         }
         // A key without an id may belong to any certificate, but not to an authority's.
         let may_be_of_key = own.key_id.is_some() && ids.contains(&own.key_id);
-        let is_authority = || certificate::read(der).is_ok_and(|facts| facts.is_authority);
+        let is_authority = || certificate::read(der).is_ok_and(|info| info.is_authority);
         !may_be_of_key && (!ids.contains(&None) || is_authority())
     };
     store.certificates.into_iter().filter(is_trusted).map(|(der, _)| der).collect()

@@ -17,9 +17,9 @@ use crate::trust::{List, Trust};
 
 use super::engine::Engine;
 use super::error::quoted;
-use super::sealed::Sealed;
 use super::settings::{ClientCertificates, Names, Settings};
-use super::tally::{Handshake, Tally};
+use super::stats::{Handshake, Stats};
+use super::stream::TlsStream;
 use super::verify::Verifier;
 
 /// Servers whose sessions a client remembers.
@@ -93,7 +93,7 @@ impl std::error::Error for Refusal {}
 pub struct Server {
     config: Arc<ServerConfig>,
     verifier: Option<Arc<Verifier>>,
-    tally: Arc<Tally>,
+    stats: Arc<Stats>,
 }
 
 impl Server {
@@ -117,40 +117,40 @@ impl Server {
         config.session_storage = Arc::new(NoServerSessionStorage {});
         // Each costs the server an encryption and 1 KB on the wire, and clients use one.
         config.send_tls13_tickets = 1;
-        let tally = Tally::default();
+        let stats = Stats::default();
         let dates = settings.revoked.iter().filter_map(|list| certificate::next_update(list).ok());
-        tally.set_revoked_until_s(dates.min());
-        tally.set_authorities_expire_s([&settings.chain[1..], &settings.trusted[..]].map(|all| {
+        stats.set_revoked_until_s(dates.min());
+        stats.set_authorities_expire_s([&settings.chain[1..], &settings.trusted[..]].map(|all| {
             all.iter().filter_map(|one| Some(certificate::read(one).ok()?.not_after)).min()
         }));
-        Ok(Server { config: Arc::new(config), verifier, tally: Arc::new(tally) })
+        Ok(Server { config: Arc::new(config), verifier, stats: Arc::new(stats) })
     }
 
     /// A connection that a client has opened.
-    pub fn open(&self) -> Sealed {
-        Sealed::new(
+    pub fn open(&self) -> TlsStream {
+        TlsStream::new(
             Engine::server(self.config.clone()),
             self.verifier.clone(),
-            Handshake::new(&self.tally, false),
+            Handshake::new(&self.stats, false),
         )
     }
 
     /// As [`Server::open`], for a caller that checks the client further: a complete handshake is
-    /// counted only by [`Sealed::count_as`].
-    pub fn open_on_probation(&self) -> Sealed {
-        let mut handshake = Handshake::new(&self.tally, false);
+    /// counted only by [`TlsStream::count_as`].
+    pub fn open_on_probation(&self) -> TlsStream {
+        let mut handshake = Handshake::new(&self.stats, false);
         handshake.is_on_probation = true;
-        Sealed::new(Engine::server(self.config.clone()), self.verifier.clone(), handshake)
+        TlsStream::new(Engine::server(self.config.clone()), self.verifier.clone(), handshake)
     }
 
     /// Where its handshakes are counted.
-    pub fn tally(&self) -> &Arc<Tally> {
-        &self.tally
+    pub fn stats(&self) -> &Arc<Stats> {
+        &self.stats
     }
 
-    /// Counts handshakes in `tally` from now on.
-    pub fn count_by(&mut self, tally: &Arc<Tally>) {
-        self.tally = Arc::clone(tally);
+    /// Counts handshakes in `stats` from now on.
+    pub fn count_by(&mut self, stats: &Arc<Stats>) {
+        self.stats = Arc::clone(stats);
     }
 }
 
@@ -159,7 +159,7 @@ impl Server {
 pub struct Client {
     config: Arc<ClientConfig>,
     verifier: Arc<Verifier>,
-    tally: Arc<Tally>,
+    stats: Arc<Stats>,
 }
 
 impl Client {
@@ -179,12 +179,12 @@ impl Client {
             _ => builder.with_no_client_auth(),
         };
         config.resumption = Resumption::in_memory_sessions(SESSIONS_MAX);
-        Ok(Client { config: Arc::new(config), verifier, tally: Arc::default() })
+        Ok(Client { config: Arc::new(config), verifier, stats: Arc::default() })
     }
 
     /// A connection to a server, by its host name or its address as text. Its first bytes wait for
-    /// [`Sealed::flush`].
-    pub fn open(&self, name: &str) -> Result<Sealed, Refusal> {
+    /// [`TlsStream::flush`].
+    pub fn open(&self, name: &str) -> Result<TlsStream, Refusal> {
         let server = match ServerName::try_from(name) {
             Ok(server) => server.to_owned(),
             // Nothing is compared with this address, and no name is sent for an address.
@@ -194,12 +194,12 @@ impl Client {
             Err(_) => return Err(Refusal::Name(name.to_owned())),
         };
         let engine = Engine::client(self.config.clone(), server).map_err(other)?;
-        Ok(Sealed::new(engine, Some(self.verifier.clone()), Handshake::new(&self.tally, true)))
+        Ok(TlsStream::new(engine, Some(self.verifier.clone()), Handshake::new(&self.stats, true)))
     }
 
-    /// Counts handshakes in `tally` from now on.
-    pub fn count_by(&mut self, tally: &Arc<Tally>) {
-        self.tally = Arc::clone(tally);
+    /// Counts handshakes in `stats` from now on.
+    pub fn count_by(&mut self, stats: &Arc<Stats>) {
+        self.stats = Arc::clone(stats);
     }
 }
 
@@ -238,11 +238,11 @@ fn verifier(settings: &Settings, provider: &CryptoProvider) -> Result<Arc<Verifi
     }
     let (mut trust, mut hints) = (Trust::default(), Vec::new());
     for trusted in &settings.trusted {
-        let facts = trust.add(trusted);
+        let info = trust.add(trusted);
         let cause = |it: certificate::Malformed| format!("the {} is damaged", it.field);
-        let facts =
-            facts.map_err(|it| Refusal::Trusted { subject: subject(trusted), cause: cause(it) })?;
-        hints.push(facts.subject_der.clone());
+        let info =
+            info.map_err(|it| Refusal::Trusted { subject: subject(trusted), cause: cause(it) })?;
+        hints.push(info.subject_der.clone());
     }
     for list in &settings.revoked {
         trust.revoke(List::read(list).map_err(|cause| Refusal::Revoked { cause })?);
@@ -266,12 +266,12 @@ fn own(
     provider: &CryptoProvider,
 ) -> Result<Arc<SingleCertAndKey>, Refusal> {
     let refuse = |cause: String| Refusal::Certificate { subject: subject(&chain[0]), cause };
-    let facts = certificate::read(&chain[0]).map_err(|damage| refuse(damage.to_string()))?;
-    facts.problem.map_or(Ok(()), |problem| Err(refuse(problem.to_string())))?;
+    let info = certificate::read(&chain[0]).map_err(|damage| refuse(damage.to_string()))?;
+    info.problem.map_or(Ok(()), |problem| Err(refuse(problem.to_string())))?;
     let key = provider.key_provider.load_private_key(key.clone_key()).map_err(|cause| {
         refuse(format!("the private key is not accepted ({cause}); create one on the curve P-256"))
     })?;
-    if key.public_key().is_some_and(|public| *public != *facts.key) {
+    if key.public_key().is_some_and(|public| *public != *info.key) {
         let cause = "the private key belongs to another certificate; put the two that belong \
             together into the key store";
         return Err(refuse(cause.to_owned()));

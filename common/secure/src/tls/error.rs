@@ -5,7 +5,7 @@ use std::{fmt, io};
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, PeerIncompatible};
 
-use crate::certificate::{Facts, printable};
+use crate::certificate::{Info, printable};
 use crate::trust::{Fault, Kind};
 
 use super::outcome::Outcome;
@@ -78,9 +78,8 @@ impl Error {
     }
 
     /// A server's certificate lacks the name that was dialled.
-    pub(super) fn of_name(facts: &Facts, dialled: &str) -> Error {
-        let (subject, dialled, names) =
-            (quoted(&facts.subject), quoted(dialled), names_text(facts));
+    pub(super) fn of_name(info: &Info, dialled: &str) -> Error {
+        let (subject, dialled, names) = (quoted(&info.subject), quoted(dialled), names_text(info));
         let text = format!("the certificate of {subject} does not fit {dialled}: it {names}");
         Error { text, outcome: Outcome::Name }
     }
@@ -96,10 +95,10 @@ pub(super) fn seconds(moment: UnixTime) -> i64 {
 }
 
 /// The names in a server's certificate, and the remedy.
-fn names_text(facts: &Facts) -> String {
+fn names_text(info: &Info) -> String {
     const NAMES_MAX: usize = 8;
-    let addresses = facts.addresses.iter().map(ToString::to_string);
-    let names: Vec<String> = facts.dns_names.iter().cloned().chain(addresses).collect();
+    let addresses = info.addresses.iter().map(ToString::to_string);
+    let names: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
     if names.is_empty() {
         return "has no alternative names; issue it again with that name".to_owned();
     }

@@ -1,8 +1,8 @@
 //! A handshake in memory, which shows before any connection whether certificates would be accepted.
 
 use super::ends::{Client, Server};
-use super::sealed::Sealed;
 use super::settings::Settings;
+use super::stream::TlsStream;
 
 /// Flights of each side in the longest handshake, that of TLS 1.2.
 const FLIGHTS: usize = 3;
@@ -16,7 +16,7 @@ pub fn trial(settings: &Settings) -> Result<(), String> {
     connect(settings).map(drop)
 }
 
-fn connect(settings: &Settings) -> Result<(Sealed, Sealed), String> {
+fn connect(settings: &Settings) -> Result<(TlsStream, TlsStream), String> {
     let mut server = Server::new(settings).map_err(|refusal| refusal.to_string())?.open();
     let client = Client::new(settings).and_then(|client| client.open(""));
     let mut client = client.map_err(|refusal| refusal.to_string())?;
@@ -28,7 +28,7 @@ fn connect(settings: &Settings) -> Result<(Sealed, Sealed), String> {
 }
 
 /// Gives one side all that the other has to send.
-fn pass(from: &mut Sealed, to: &mut Sealed) -> Result<(), String> {
+fn pass(from: &mut TlsStream, to: &mut TlsStream) -> Result<(), String> {
     let mut records = Vec::new();
     from.flush(&mut records).expect("a vector takes all bytes");
     let mut rest = &records[..];
@@ -46,7 +46,7 @@ mod tests {
     use rustls::pki_types::PrivateKeyDer;
 
     use super::*;
-    use crate::tls::{Names, Outcome, Protocols, Tally};
+    use crate::tls::{Names, Outcome, Protocols, Stats};
 
     fn settings(usages: &[ExtendedKeyUsagePurpose]) -> Settings {
         let mut params = rcgen::CertificateParams::new(["zk1".to_owned()]).unwrap();
@@ -107,10 +107,10 @@ mod tests {
     }
 
     /// The handshakes that are counted, as `result version`.
-    fn counted(tally: &Tally) -> Vec<String> {
+    fn counted(stats: &Stats) -> Vec<String> {
         let mut all = Vec::new();
         for (outcome, name) in Outcome::ALL {
-            for (version, count) in tally.handshakes(outcome) {
+            for (version, count) in stats.handshakes(outcome) {
                 all.extend((0..count).map(|_| format!("{name} {version}")));
             }
         }
@@ -124,14 +124,14 @@ mod tests {
         server.trusted.extend(client.trusted.iter().filter(|_| is_trusted).cloned());
         client.trusted = server.chain.clone();
         let (server, mut client) = (Server::new(&server).unwrap(), Client::new(&client).unwrap());
-        let tally = Arc::default();
-        client.count_by(&tally);
+        let stats = Arc::default();
+        client.count_by(&stats);
         let (mut accepted, mut dialed) = (server.open(), client.open("zk2").unwrap());
         for _ in 0..FLIGHTS {
             let _ = (pass(&mut dialed, &mut accepted), pass(&mut accepted, &mut dialed));
         }
         drop((accepted, dialed));
-        [counted(server.tally()), counted(&tally)]
+        [counted(server.stats()), counted(&stats)]
     }
 
     #[test]
@@ -168,7 +168,7 @@ mod tests {
                 let _ = (sealed.fetch(&mut bytes), sealed.shake());
             }
             drop(sealed);
-            assert_eq!(counted(server.tally()), expected);
+            assert_eq!(counted(server.stats()), expected);
         }
     }
 

@@ -15,7 +15,7 @@ use rustls::{
 
 use super::error::{Error, seconds};
 use super::settings::{ClientCertificates, Names};
-use crate::certificate::{self, Facts};
+use crate::certificate::{self, Info};
 use crate::trust::{Role, Trust, is_signed};
 
 /// Verifies the other side, whether that is a client or a server.
@@ -59,7 +59,7 @@ impl Verifier {
         others: &[CertificateDer<'_>],
         role: Role,
         now: UnixTime,
-    ) -> Result<Facts, Cause> {
+    ) -> Result<Info, Cause> {
         self.trust.check(leaf, others, role, seconds(now)).map_err(|fault| refuse(fault.into()))
     }
 
@@ -137,17 +137,16 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Cause> {
-        let (mut facts, name) = (self.check(leaf, others, Role::Server, now)?, name.to_str());
-        if facts.dns_names.is_empty() && facts.addresses.is_empty() {
+        let (mut info, name) = (self.check(leaf, others, Role::Server, now)?, name.to_str());
+        if info.dns_names.is_empty() && info.addresses.is_empty() {
             // As for Java's client, the common name counts then.
-            let common = certificate::hosts_named(&facts);
-            facts
-                .addresses
+            let common = certificate::hosts_named(&info);
+            info.addresses
                 .extend(common.iter().filter_map(|it| it.parse::<std::net::IpAddr>().ok()));
-            facts.dns_names.extend(common.into_iter().filter(|_| facts.addresses.is_empty()));
+            info.dns_names.extend(common.into_iter().filter(|_| info.addresses.is_empty()));
         }
-        if self.names == Names::Checked && !certificate::named(&facts, &name) {
-            return Err(refuse(Error::of_name(&facts, &name)));
+        if self.names == Names::Checked && !certificate::named(&info, &name) {
+            return Err(refuse(Error::of_name(&info, &name)));
         }
         Ok(ServerCertVerified::assertion())
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::certificate::{Facts, Malformed, printable};
+use crate::certificate::{Info, Malformed, printable};
 
 /// The class of a refusal, for metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub struct Fault {
 }
 
 impl Fault {
-    pub(super) fn of(leaf: &Facts, kind: Kind, what: impl fmt::Display) -> Fault {
+    pub(super) fn of(leaf: &Info, kind: Kind, what: impl fmt::Display) -> Fault {
         Fault { kind, text: format!("the certificate of \"{}\" {what}", printable(&leaf.subject)) }
     }
 }

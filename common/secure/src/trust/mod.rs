@@ -15,7 +15,7 @@ use std::collections::HashMap;
 
 use rustls::pki_types::CertificateDer;
 
-use crate::certificate::{Facts, Malformed};
+use crate::certificate::{Info, Malformed};
 pub use fault::{Fault, Kind};
 use parsed::Parsed;
 use path::Search;
@@ -46,11 +46,11 @@ impl Trust {
     ///
     /// # Errors
     /// When it cannot be read.
-    pub fn add(&mut self, certificate: &[u8]) -> Result<&Facts, Malformed> {
+    pub fn add(&mut self, certificate: &[u8]) -> Result<&Info, Malformed> {
         let parsed = Parsed::read(certificate)?;
         let namesakes = self.by_subject.entry(parsed.subject.clone()).or_default();
         namesakes.push(parsed);
-        Ok(&namesakes[namesakes.len() - 1].facts)
+        Ok(&namesakes[namesakes.len() - 1].info)
     }
 
     /// Refuses the certificates of a list from now on.
@@ -69,15 +69,15 @@ impl Trust {
         others: &[CertificateDer<'_>],
         role: Role,
         now_s: i64,
-    ) -> Result<Facts, Fault> {
+    ) -> Result<Info, Fault> {
         let leaf = Parsed::read(leaf)?;
         if others.len() >= CHAIN_MAX {
             let text = "comes with more than 9 others; send only those of its issuers";
-            return Err(Fault::of(&leaf.facts, Kind::Untrusted, text));
+            return Err(Fault::of(&leaf.info, Kind::Untrusted, text));
         }
         let others: Result<Vec<Parsed>, _> = others.iter().map(|it| Parsed::read(it)).collect();
         Search::new(self, &others?, role, now_s).run(&leaf)?;
-        Ok(leaf.facts)
+        Ok(leaf.info)
     }
 
     fn named(&self, subject: &names::Name) -> &[Parsed] {

@@ -4,7 +4,7 @@ use super::Role;
 use super::names::{Constraints, General, Name};
 use super::signature::Signed;
 use crate::certificate::der::{self, Reader};
-use crate::certificate::{self, Extension, Facts, Malformed};
+use crate::certificate::{self, Extension, Info, Malformed};
 
 /// Bits of the first byte of the key usage, and of Netscape's type.
 const DIGITAL_SIGNATURE: u8 = 0x80;
@@ -37,7 +37,7 @@ impl AuthorityId {
 /// A certificate.
 #[derive(Debug)]
 pub struct Parsed {
-    pub facts: Facts,
+    pub info: Info,
     pub signed: Signed,
     pub serial: Vec<u8>,
     pub subject: Name,
@@ -66,9 +66,9 @@ pub struct Extensions {
 
 impl Parsed {
     pub fn read(bytes: &[u8]) -> Result<Parsed, Malformed> {
-        let (facts, fields) = (certificate::read(bytes)?, certificate::fields(bytes)?);
+        let (info, fields) = (certificate::read(bytes)?, certificate::fields(bytes)?);
         let signed = Signed::read(bytes, "certificate")?;
-        let (subject, issuer) = (Name::read(&facts.subject_der)?, Name::read(&facts.issuer_der)?);
+        let (subject, issuer) = (Name::read(&info.subject_der)?, Name::read(&info.issuer_der)?);
         let all = fields.extensions.map_or(Ok(Vec::new()), certificate::extensions)?;
         let mut kinds: Vec<&[u8]> = all.iter().map(|it| it.oid).collect();
         kinds.sort_unstable();
@@ -76,7 +76,7 @@ impl Parsed {
         let damaged = match () {
             () if signed.algorithm != fields.algorithm => Some("signature algorithm"),
             () if kinds.windows(2).any(|pair| pair[0] == pair[1]) => Some("list of extensions"),
-            () if facts.version < 3 && !all.is_empty() => Some("version"),
+            () if info.version < 3 && !all.is_empty() => Some("version"),
             () if issuer.is_empty() => Some("issuer"),
             () if subject.is_empty() && !has_critical_names => Some("subject"),
             () => None,
@@ -84,7 +84,7 @@ impl Parsed {
         damaged.map_or(Ok(()), |field| Err(Malformed { field }))?;
         let mut more = Extensions::default();
         all.iter().try_for_each(|extension| more.take(extension))?;
-        Ok(Parsed { facts, signed, serial: fields.serial.to_vec(), subject, issuer, more })
+        Ok(Parsed { info, signed, serial: fields.serial.to_vec(), subject, issuer, more })
     }
 
     pub fn is_self_issued(&self) -> bool {
@@ -94,8 +94,8 @@ impl Parsed {
     /// Whether it may sign certificates. Version 1 cannot state that, and counts for a root in the trust
     /// store.
     pub fn is_authority(&self, is_trusted: bool) -> bool {
-        match self.facts.version {
-            3 => self.facts.is_authority && has(self.more.usage, KEY_CERT_SIGN),
+        match self.info.version {
+            3 => self.info.is_authority && has(self.more.usage, KEY_CERT_SIGN),
             _ => is_trusted && self.is_self_issued(),
         }
     }
@@ -103,7 +103,7 @@ impl Parsed {
     /// Whether it is the certificate that another one names as its issuer's.
     pub fn is_named_by(&self, AuthorityId { key, serial }: &AuthorityId) -> bool {
         key.as_ref().zip(self.more.key_id.as_ref()).is_none_or(|(named, own)| named == own)
-            && (self.facts.version < 3 || serial.as_ref().is_none_or(|it| *it == self.serial))
+            && (self.info.version < 3 || serial.as_ref().is_none_or(|it| *it == self.serial))
     }
 
     pub fn may_be(&self, role: Role) -> bool {

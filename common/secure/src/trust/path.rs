@@ -34,7 +34,7 @@ impl<'a> Search<'a> {
     }
 
     pub fn run(mut self, leaf: &'a Parsed) -> Verdict {
-        if let Some(problem) = leaf.facts.problem.filter(|problem| problem.is_of_key()) {
+        if let Some(problem) = leaf.info.problem.filter(|problem| problem.is_of_key()) {
             return Err(fault(&[leaf], Kind::Untrusted, format_args!("is refused: {problem}")));
         }
         self.check_dates(&[leaf])?;
@@ -62,7 +62,7 @@ impl<'a> Search<'a> {
             if next.subject != last(&path).issuer {
                 return None;
             }
-            if self.trust.named(&next.subject).iter().any(|it| it.facts.key == next.facts.key) {
+            if self.trust.named(&next.subject).iter().any(|it| it.info.key == next.info.key) {
                 break;
             }
             path.push(next);
@@ -77,13 +77,13 @@ impl<'a> Search<'a> {
         let namesakes = self.trust.named(&top.issuer);
         let mut has_reason = !namesakes.is_empty();
         for next in self.others {
-            let is_new = path.iter().all(|it| it.facts.key != next.facts.key);
+            let is_new = path.iter().all(|it| it.info.key != next.info.key);
             let fits = next.subject == top.issuer;
             if verdict.is_err() && is_new && fits && path.len() <= SEARCHED_MAX {
                 let link = self.check_link(path, next);
                 // The best reason is about the issuer that has signed, and a trusted one's comes first.
                 let is_better =
-                    link.is_ok() && namesakes.iter().all(|it| it.facts.key != next.facts.key);
+                    link.is_ok() && namesakes.iter().all(|it| it.info.key != next.info.key);
                 let longer = link.and_then(|()| {
                     path.push(next);
                     (self.extend(path), path.pop()).0
@@ -132,7 +132,7 @@ impl<'a> Search<'a> {
             });
             let Err(fault) = verdict else { return Ok(()) };
             // Of two CAs with one name, the reason should be about the one that has signed.
-            if best.is_none() || (self.signatures_left > 0 && top.signed.is_by(&root.facts.key)) {
+            if best.is_none() || (self.signatures_left > 0 && top.signed.is_by(&root.info.key)) {
                 best = Some(fault);
             }
         }
@@ -140,7 +140,7 @@ impl<'a> Search<'a> {
     }
 
     fn unknown_issuer(&self, path: &[&Parsed]) -> Fault {
-        let (top, issuer) = (last(path), printable(&last(path).facts.issuer));
+        let (top, issuer) = (last(path), printable(&last(path).info.issuer));
         let text = match self.trust.named(&top.issuer) {
             _ if path.len() == 1 && top.is_self_issued() => {
                 "is self-signed and not in the trust store; add it there".to_owned()
@@ -173,13 +173,13 @@ impl<'a> Search<'a> {
     fn check_issuer(&mut self, path: &[&Parsed], issuer: &Parsed, is_trusted: bool) -> Verdict {
         let (top, longer) = (last(path), [path, &[issuer]].concat());
         let refuse = |path, text: &dyn Display| Err(fault(path, Kind::Untrusted, text));
-        if let Some(problem @ Problem::WeakSignature) = top.facts.problem {
+        if let Some(problem @ Problem::WeakSignature) = top.info.problem {
             return refuse(path, &format_args!("is refused: {problem}"));
         }
-        if let Some(problem) = issuer.facts.problem.filter(|problem| problem.is_of_key()) {
+        if let Some(problem) = issuer.info.problem.filter(|problem| problem.is_of_key()) {
             return refuse(&longer, &format_args!("is refused: {problem}"));
         }
-        if let Some(name) = top.signed.unsupported(&issuer.facts.key) {
+        if let Some(name) = top.signed.unsupported(&issuer.info.key) {
             let remedy = "issue it again with SHA-256 (openssl x509 -req -sha256)";
             return refuse(
                 path,
@@ -194,7 +194,7 @@ impl<'a> Search<'a> {
             return refuse(&path[..1], &"has too many possible issuers; send them in order");
         };
         self.signatures_left = left;
-        if !top.signed.is_by(&issuer.facts.key) {
+        if !top.signed.is_by(&issuer.info.key) {
             return refuse(
                 path,
                 &"was not signed by the key of the issuer that it names; issue it again",
@@ -210,13 +210,13 @@ impl<'a> Search<'a> {
 
     /// Checks the path's last certificate.
     fn check_dates(&self, path: &[&Parsed]) -> Verdict {
-        let facts = &last(path).facts;
+        let info = &last(path).info;
         let text = match self.now_s {
-            now_s if now_s > facts.not_after => {
-                format!("expired on {}; replace it", day(facts.not_after))
+            now_s if now_s > info.not_after => {
+                format!("expired on {}; replace it", day(info.not_after))
             }
-            now_s if now_s < facts.not_before => {
-                format!("is valid from {} on; set the clocks, or wait", day(facts.not_before))
+            now_s if now_s < info.not_before => {
+                format!("is valid from {} on; set the clocks, or wait", day(info.not_before))
             }
             _ => return Ok(()),
         };
@@ -239,12 +239,12 @@ fn last<'a>(path: &[&'a Parsed]) -> &'a Parsed {
 
 /// `what` is said of the path's last certificate.
 fn fault(path: &[&Parsed], kind: Kind, what: impl Display) -> Fault {
-    let name = printable(&last(path).facts.subject);
+    let name = printable(&last(path).info.subject);
     match path {
-        [leaf] => Fault::of(&leaf.facts, kind, what),
+        [leaf] => Fault::of(&leaf.info, kind, what),
         _ => {
             let what = format_args!("has an issuer whose certificate, of \"{name}\", {what}");
-            Fault::of(&path[0].facts, kind, what)
+            Fault::of(&path[0].info, kind, what)
         }
     }
 }
@@ -252,9 +252,9 @@ fn fault(path: &[&Parsed], kind: Kind, what: impl Display) -> Fault {
 fn check_names(path: &[&Parsed], issuer: &Parsed) -> Verdict {
     let Some(constraints) = &issuer.more.constraints else { return Ok(()) };
     for (at, it) in path.iter().enumerate().filter(|(at, it)| *at == 0 || !it.is_self_issued()) {
-        let names = General::all(&it.facts.subject_der, &it.more.alternatives)?;
+        let names = General::all(&it.info.subject_der, &it.more.alternatives)?;
         if names.len() > NAMES_MAX || !names.iter().all(|name| constraints.allow(name)) {
-            let issuer = printable(&issuer.facts.subject);
+            let issuer = printable(&issuer.info.subject);
             let text =
                 format!("has a name that \"{issuer}\" may not issue; see its name constraints");
             return Err(fault(&path[..=at], Kind::Untrusted, text));

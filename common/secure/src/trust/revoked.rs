@@ -83,12 +83,12 @@ impl List {
         if !self.serials.contains(&it.serial) || self.issuer != it.issuer {
             return false;
         }
-        if issuer.is_some_and(|issuer| self.signed.is_by(&issuer.facts.key)) {
+        if issuer.is_some_and(|issuer| self.signed.is_by(&issuer.info.key)) {
             return true;
         }
         let ids = self.authority.key.as_ref().zip(it.more.authority.key.as_ref());
         let is_another =
-            |ca: &Parsed| self.signed.is_by(&ca.facts.key) && !it.signed.is_by(&ca.facts.key);
+            |ca: &Parsed| self.signed.is_by(&ca.info.key) && !it.signed.is_by(&ca.info.key);
         ids.is_none_or(|(own, named)| own == named) && !namesakes.iter().any(is_another)
     }
 }

@@ -100,7 +100,7 @@ fn secure_clients_are_of_3_10() {
     assert_eq!(parse("server.1=h:1:2;2181;2281"), Err(Fault::Form));
 }
 
-/// The verdicts of genuine servers: accepted, logged, or fatal for the thread that receives votes.
+/// The verdicts of Apache servers: accepted, logged, or fatal for the thread that receives votes.
 #[test]
 fn the_verdicts_are_apaches() {
     #[derive(Debug, PartialEq)]

@@ -187,8 +187,8 @@ impl<K: Kind> Handle<K> {
         }
         let reasons = inner.servers.iter().map(|server| {
             let mut reasons: Vec<String> = Vec::new();
-            for setback in server.addresses.iter().filter_map(|at| inner.session.setback(*at)) {
-                reasons.extend(Some(setback.to_string()).filter(|new| !reasons.contains(new)));
+            for failure in server.addresses.iter().filter_map(|at| inner.session.failure(*at)) {
+                reasons.extend(Some(failure.to_string()).filter(|new| !reasons.contains(new)));
             }
             let reason = match (server.addresses.is_empty(), inner.has_answer) {
                 (true, true) => "unknown host (check the name and the DNS)".to_owned(),

@@ -27,13 +27,13 @@ Tests:
       writes the first inputs of the fuzz targets
 
 Measurements:
-  crowd [--sessions N] [--timeout-ms MS] [--nice] [--vanish] [--per-process N] [--rest-ms MS]
+  many-sessions [--sessions N] [--timeout-ms MS] [--nice] [--vanish] [--per-process N] [--rest-ms MS]
       many sessions whose leader is killed
   failover [ROUNDS [ZNODES]]
       the time from the loss of a leader to the next write
   size [ZNODES]
       memory, starts and requests with a large tree
-  storm [CLIENTS]
+  reconnect [CLIENTS]
       many TLS clients that reconnect at once
   tls-cost
       handshakes and records, without system calls
@@ -51,10 +51,10 @@ fn main() -> ExitCode {
         "soak" => soak::main(),
         "chaos" => chaos::main(),
         "corpus" => corpus::main(),
-        "crowd" => bench::crowd::command::main(),
+        "many-sessions" => bench::many_sessions::command::main(),
         "failover" => bench::failover::main(),
         "size" => bench::size::main(),
-        "storm" => bench::storm::main(),
+        "reconnect" => bench::reconnect::main(),
         "tls-cost" => bench::tls_cost::main(),
         _ => {
             eprintln!("{USAGE}");

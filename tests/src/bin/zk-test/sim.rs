@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use zk_tests::history::Summary;
 use zk_tests::sim::trial::{self, Outcome};
-use zk_tests::sim::{Fault, Tally};
+use zk_tests::sim::{Counts, Fault};
 
 const USAGE: &str = "usage: zk-test sim [-v] [-j THREADS] [--bug NAME | --bugs] SEED [COUNT]";
 
@@ -58,7 +58,7 @@ struct Report {
     /// The sum over all seeds, so that the order in which threads finish does not matter.
     fingerprint: u64,
     summary: Summary,
-    tally: Tally,
+    counts: Counts,
 }
 
 impl Report {
@@ -66,7 +66,7 @@ impl Report {
         self.simulated_ms += outcome.simulated_ms;
         self.steps += outcome.steps;
         self.fingerprint = self.fingerprint.wrapping_add(outcome.fingerprint.0);
-        self.tally.add(&outcome.tally);
+        self.counts.add(&outcome.counts);
         match &outcome.result {
             Ok(summary) => self.summary += *summary,
             Err(failure) => {
@@ -96,7 +96,7 @@ impl Report {
             all.searched, all.undecided
         );
         let faults: Vec<String> =
-            self.tally.0.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
+            self.counts.0.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
         println!("faults: {}", faults.join(", "));
         println!("fingerprint of all effects: {:016x}", self.fingerprint);
     }
@@ -125,7 +125,7 @@ fn run(options: &Options) -> bool {
     let missing: Vec<&str> = Fault::ALL
         .iter()
         .map(|fault| fault.name())
-        .filter(|name| !report.tally.0.contains_key(name))
+        .filter(|name| !report.counts.0.contains_key(name))
         .collect();
     // A kind of fault that never came was not tried. One in a hundred runs of 1,000 seeds lacks the rarest.
     if options.count >= 3_000 && !missing.is_empty() {

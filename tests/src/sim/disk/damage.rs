@@ -1,4 +1,4 @@
-//! Lost sectors and flipped bits of a simulated disk, judged by the server's own log scan.
+//! Lost sectors and flipped bits of a simulated disk, verified by the server's own log scan.
 
 use std::path::Path;
 
@@ -132,14 +132,14 @@ impl Disk {
         if !self.damages_cut || !self.reaches(cut) {
             return None;
         }
-        let judged = self.flip_at_cut(cut, rng)?;
+        let verified = self.flip_at_cut(cut, rng)?;
         self.damages_cut = false;
-        if judged == Ok(Damage::Below)
+        if verified == Ok(Damage::Below)
             && let Some((_, work)) = self.work.pop_front()
         {
             self.take_effect(work);
         }
-        Some(judged)
+        Some(verified)
     }
 
     /// Flips a bit near the place of a cut, on one side of it, and lets the server's own scan read

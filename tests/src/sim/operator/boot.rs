@@ -1,4 +1,4 @@
-//! A server reads its disk, and the core judges it as at a real start.
+//! A server reads its disk, and the core verifies it as at a real start.
 
 use zk_core::bugs::{self, Bug};
 use zk_core::start::Start;
@@ -18,16 +18,16 @@ impl World {
         config.ensemble.take_if(|_| state.is_standalone);
         let disk = &mut state.disk;
         let (mut recovered, mut stored) = (disk.load(&config)?, disk.stored.clone());
-        let judged = match disk.is_damaged {
+        let verified = match disk.is_damaged {
             true => Start::Damaged("a bit has flipped".to_owned()),
             false => stored.on_loaded(&config, server as i64 + 1, &recovered),
         };
-        match judged {
+        match verified {
             Start::Loaded => {}
             Start::Refused(why) => return Err(why),
             Start::Empty => {
                 disk.wipe();
-                self.tally.count("standalone server without znodes");
+                self.counts.count("standalone server without znodes");
                 return self.boot(server);
             }
             Start::Damaged(cause) => {

@@ -49,7 +49,7 @@ impl World {
             self.shut_down(*server);
             self.undo_change(*server);
         }
-        self.tally.count("damaged majority");
+        self.counts.count("damaged majority");
         true
     }
 

@@ -36,7 +36,7 @@ impl World {
             if is_in(&list) && !is_in(&before) && self.rng.one_in(2) && self.take_out_spare(server)
             {
                 self.empty_disk(server, &list);
-                self.tally.count("empty member added");
+                self.counts.count("empty member added");
             } else if is_in(&list) {
                 self.operator.edits.push_back((server, list.clone()));
             } else if self.rng.one_in(3) {

@@ -1,7 +1,7 @@
 //! What people do to an ensemble, between its other faults.
 //!
 //! In most runs the operator keeps one history, and every invariant holds (`lists`, `damage`). Restores and
-//! standalone servers use zxids twice (`restores`), so those runs are judged by their znodes (`witness`).
+//! standalone servers use zxids twice (`restores`), so those runs are verified by their znodes (`witness`).
 
 mod witness;
 mod boot;
@@ -45,7 +45,7 @@ impl World {
             other => unreachable!("{other:?} is no operator's"),
         };
         if is_done {
-            self.tally.count(fault.name());
+            self.counts.count(fault.name());
         }
     }
 

@@ -34,7 +34,7 @@ impl World {
         }
         self.operator.has_forked =
             with_data.len() > 1 || with_data.iter().any(|it| *it >= self.plan.voters);
-        self.tally.count("standalone servers join");
+        self.counts.count("standalone servers join");
     }
 
     /// A member runs without its server lines for a while.
@@ -189,14 +189,14 @@ impl World {
             _ if diverged.is_empty() => {}
             Some(list) => {
                 for server in diverged {
-                    self.tally.count("diverged member replaced");
+                    self.counts.count("diverged member replaced");
                     self.shut_down(server);
                     self.empty_disk(server, &list.committed);
                     self.start_within(server, 100);
                 }
             }
             None => {
-                self.tally.count("no history has a quorum");
+                self.counts.count("no history has a quorum");
                 all.clone().any(|server| self.recover(server));
             }
         }

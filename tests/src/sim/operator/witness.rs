@@ -1,4 +1,4 @@
-//! Judges runs in which a zxid may have two meanings. It trusts no zxid across servers and no provenance:
+//! Verifies runs in which a zxid may have two meanings. It trusts no zxid across servers and no provenance:
 //! each write creates a znode with a number of its own, so a tree shows its whole history.
 
 use std::collections::BTreeMap;

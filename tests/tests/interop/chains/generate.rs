@@ -215,7 +215,7 @@ impl Case {
 /// above a trusted certificate that was sent.
 fn openssl_alone(root: &Made, story: &str) -> Vec<&'static str> {
     let all = [
-        // It wants a current and genuine list for each certificate, the root's own too.
+        // It wants a current and authentic list for each certificate, the root's own too.
         (story.contains("list of"), "CRL"),
         // It holds issuers to their purposes, and does not know "any purpose".
         (

@@ -18,7 +18,7 @@ use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::{Release, tool};
 use zk_tests::wait;
 
-use crate::beside::{Tally, java, seeds};
+use crate::beside::{Counts, java, seeds};
 use crate::foreign_tls::session;
 use generate::{Case, Keys};
 
@@ -126,7 +126,7 @@ fn class(case: &Case, ours: &Result<(), String>, theirs: &(String, bool)) -> Opt
 #[test]
 fn verdicts_are_apaches_or_listed_as_stricter() {
     let (seeds, keys) = (Vec::from_iter(seeds("ZK_CHAINS", 600)), Keys::new());
-    let mut tally = Tally::default();
+    let mut counts = Counts::default();
     for batch in seeds.chunks(BATCH_MAX) {
         let scratch = Scratch::new("chains");
         let folder = scratch.path();
@@ -135,7 +135,7 @@ fn verdicts_are_apaches_or_listed_as_stricter() {
             let (ours, faults) = (ours(case), openssls(folder, case));
             let story =
                 || format!("seed {}: {ours:?}, {theirs:?}, {faults:?}\n{}", case.seed, case.story);
-            tally.add(class(case, &ours, &theirs), story);
+            counts.add(class(case, &ours, &theirs), story);
             let is_known = |fault: &String| case.openssl_alone.iter().any(|it| fault.contains(it));
             let class = match (ours.is_ok(), faults.is_empty()) {
                 (true, true) => Some("openssl and we admit"),
@@ -143,10 +143,10 @@ fn verdicts_are_apaches_or_listed_as_stricter() {
                 (false, true) => Some("openssl alone admits"),
                 (false, false) => Some("openssl and we refuse"),
             };
-            tally.add(class, story);
+            counts.add(class, story);
         }
     }
-    tally.check(&["both admit", "both refuse", "openssl and we admit"], seeds.len() as u64 / 7);
+    counts.check(&["both admit", "both refuse", "openssl and we admit"], seeds.len() as u64 / 7);
 }
 
 /// A server that trusts `all.jks`, and the address of its port for TLS.
@@ -172,7 +172,7 @@ fn serve(kind: Kind, files: &Files, cases: &[&Case]) -> (Server, SocketAddr) {
 /// of each kind has the trusted certificates of many cases, either with lists or without.
 #[test]
 fn servers_admit_whom_their_checks_admit() {
-    let (files, keys, mut tally) = (Files::new(), Keys::new(), Tally::default());
+    let (files, keys, mut counts) = (Files::new(), Keys::new(), Counts::default());
     let trusted = store::trusted(&std::fs::read(&files.ca).unwrap(), "").unwrap().value;
     let all: Vec<_> =
         seeds("ZK_SERVED", 300).map(|it| Case::new(it, &keys, files.home())).collect();
@@ -190,7 +190,7 @@ fn servers_admit_whom_their_checks_admit() {
                 let (got, ours) = (session(&settings, address).map(drop), ours(case));
                 let expected = if kind.is_apache() { theirs == "yes" } else { ours.is_ok() };
                 let class = if expected { "admitted" } else { "refused" };
-                tally.add((got.is_ok() == expected).then_some(class), || {
+                counts.add((got.is_ok() == expected).then_some(class), || {
                     format!(
                         "seed {}, {kind:?}: {got:?}, {ours:?}, {theirs}\n{}",
                         case.seed, case.story
@@ -199,5 +199,5 @@ fn servers_admit_whom_their_checks_admit() {
             }
         }
     }
-    tally.check(&["admitted", "refused"], all.len() as u64 / 8);
+    counts.check(&["admitted", "refused"], all.len() as u64 / 8);
 }

@@ -4,7 +4,7 @@ use zk_secure::sasl::jaas::{self, File};
 use zk_tests::rng::Rng;
 use zk_tests::scratch::Scratch;
 
-use crate::beside::{Tally, hex, java, seeds};
+use crate::beside::{Counts, hex, java, seeds};
 
 const SECTIONS: [&str; 4] = ["Server", "Client", "a-b.c", "x y"];
 /// What slips into a file, and what quoted words are made of.
@@ -91,8 +91,8 @@ fn files_are_read_as_by_java() {
     let (seeds, folder) = (seeds("ZK_JAAS", 2000), Scratch::new("jaas"));
     let cases: Vec<_> = seeds.clone().map(case).collect();
     let lines: Vec<_> = cases.iter().map(|case| hex(case)).collect();
-    let (theirs, mut tally) =
-        (java(folder.path(), include_str!("Sections.java"), &lines), Tally::default());
+    let (theirs, mut counts) =
+        (java(folder.path(), include_str!("Sections.java"), &lines), Counts::default());
     let property = |name: &str| match name {
         "home" => Some("/data".to_owned()),
         "empty" => Some(String::new()),
@@ -107,7 +107,7 @@ fn files_are_read_as_by_java() {
             (Err(_), false) => None,
         };
         let ours = ours.map(|file| describe(&file));
-        tally.add(class, || format!("seed {seed}: {case:?}\n  {ours:?}\n  {theirs}"));
+        counts.add(class, || format!("seed {seed}: {case:?}\n  {ours:?}\n  {theirs}"));
     }
-    tally.check(&["same content", "both refuse"], cases.len() as u64 / 10);
+    counts.check(&["same content", "both refuse"], cases.len() as u64 / 10);
 }

@@ -4,7 +4,7 @@ use zk_secure::sasl::principal::Rules;
 use zk_tests::rng::Rng;
 use zk_tests::scratch::Scratch;
 
-use crate::beside::{Tally, java, seeds};
+use crate::beside::{Counts, java, seeds};
 
 /// Words of the refusals that SECURITY.md lists.
 const LISTED: [&str; 11] = [
@@ -112,8 +112,8 @@ fn names_are_apaches_or_the_rule_is_refused() {
     let (seeds, folder) = (seeds("ZK_RULES", 2000), Scratch::new("rules"));
     let cases: Vec<_> = seeds.clone().map(case).collect();
     let lines: Vec<_> = cases.iter().map(|case| case.join("\t")).collect();
-    let (theirs, mut tally) =
-        (java(folder.path(), include_str!("Names.java"), &lines), Tally::default());
+    let (theirs, mut counts) =
+        (java(folder.path(), include_str!("Names.java"), &lines), Counts::default());
     for ((seed, case), theirs) in seeds.zip(&cases).zip(theirs) {
         let names = |rules: Rules| case[1..].iter().map(|it| rules.short(it)).collect::<Vec<_>>();
         let ours = Rules::parse(&case[0], Some("A.B")).map(|rules| names(rules).join("\t"));
@@ -122,7 +122,7 @@ fn names_are_apaches_or_the_rule_is_refused() {
             Err(_) if theirs == "refused" => Some("both refuse"),
             Err(why) => LISTED.into_iter().find(|it| why.contains(it)),
         };
-        tally.add(class, || format!("seed {seed}: {}\n  {ours:?}\n  {theirs:?}", case.join(" ")));
+        counts.add(class, || format!("seed {seed}: {}\n  {ours:?}\n  {theirs:?}", case.join(" ")));
     }
-    tally.check(&["same names"], cases.len() as u64 / 2);
+    counts.check(&["same names"], cases.len() as u64 / 2);
 }

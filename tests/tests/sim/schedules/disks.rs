@@ -80,7 +80,7 @@ fn j31_a_disk_that_refuses() {
         world.fill(0, "m", 12);
         assert!(world.has(behind, "/n9"));
         world.conclude();
-        let came = world.tally.0.contains_key("refused");
+        let came = world.counts.0.contains_key("refused");
         assert!(came || errand == Errand::Reload, "{errand:?} was never refused");
     }
 }
@@ -141,7 +141,7 @@ fn j33_a_cut_over_a_damaged_log() {
         let last = format!("/n{}", count - 1);
         assert!((0..3).all(|server| !world.has(server, "/never0") && world.has(server, &last)));
         world.conclude();
-        let came = |name| world.tally.0.get(name).copied().unwrap_or(0);
+        let came = |name| world.counts.0.get(name).copied().unwrap_or(0);
         assert_eq!(came(Fault::DamagedCut.name()), 1, "{count}");
         refused += came("cut refused");
         made += 1 - came("cut refused");

@@ -240,7 +240,7 @@ fn strangers_see_no_path_where_clients_need_a_login() {
 }
 
 #[test]
-fn a_proxy_does_not_lend_its_address_to_readers() {
+fn a_proxy_does_not_pass_its_address_to_readers() {
     let (_server, admin, mut conn) = standalone(&["admin.authRequired=true"]);
     conn.ok(Op::SET_ACL, &record::set_acl("/", &[Acl::new(perms::READ, "ip", "127.0.0.1")], -1));
     assert_eq!(admin.get("/metrics").status, 200);

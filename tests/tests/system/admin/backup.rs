@@ -139,8 +139,8 @@ fn apaches_server_reads_our_snapshot_and_we_restore_its_own() {
     conn.ok(Op::CREATE, &record::create("/a", b"ours", 0));
     let (bytes, zxid) = take(admin);
     let name = format!("version-2/snapshot.{zxid:x}");
-    let genuine = Options::new(Kind::Apache(Release::Apache39)).file(&name, bytes.clone());
-    let mut apache = Server::start(genuine);
+    let apache = Options::new(Kind::Apache(Release::Apache39)).file(&name, bytes.clone());
+    let mut apache = Server::start(apache);
     let mut conn = Conn::open(apache.address());
     assert_eq!(conn.data("/a").0.unwrap(), b"ours");
     conn.create("/later", 0);

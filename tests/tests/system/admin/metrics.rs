@@ -2,7 +2,7 @@
 
 use zk_tests::secured::Files;
 use zk_tests::tunnel::{self, Tunnel};
-use zk_tests::{record, words};
+use zk_tests::{four_letter, record};
 use zk_wire::{Code, Op};
 
 use super::http::{Admin, create_many, standalone};
@@ -121,7 +121,7 @@ fn mntr_has_the_names_of_monitor_with_either_provider() {
         let (server, admin, mut conn) = standalone(lines);
         conn.create("/app", 0);
         let (text, monitor) =
-            (words::try_ask(server.address(), "mntr").unwrap(), admin.command("monitor"));
+            (four_letter::try_ask(server.address(), "mntr").unwrap(), admin.command("monitor"));
         let names = monitor
             .as_object()
             .unwrap()

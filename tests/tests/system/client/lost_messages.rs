@@ -198,7 +198,7 @@ fn a_close_ends_every_wait() {
     ];
     std::thread::scope(|scope| {
         let threads = waits.map(|wait| scope.spawn(wait));
-        let watches = || zk_tests::words::ask(server.address(), "wchp");
+        let watches = || zk_tests::four_letter::ask(server.address(), "wchp");
         let paths = ["/lock/", "/round/ready"];
         wait::until("all wait", || paths.iter().all(|path| watches().contains(path)));
         client.close().unwrap();

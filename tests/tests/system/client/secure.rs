@@ -1,4 +1,4 @@
-//! The client library by TLS and SASL: our server, genuine ones, and what a user reads when it fails.
+//! The client library by TLS and SASL: our server, Apache ones, and what a user reads when it fails.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

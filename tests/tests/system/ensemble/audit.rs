@@ -45,7 +45,7 @@ fn lines(name: &str) -> [String; 6] {
 }
 
 /// Goal: changes that a follower or an observer hands to the leader are logged once, by that server
-/// only; the ephemerals of a session that ends by every server. Genuine servers do the same in this
+/// only; the ephemerals of a session that ends by every server. Apache's servers do the same in this
 /// test.
 fn changes_are_logged(kind: Kind) {
     let servers = [(kind, "participant"), (kind, "participant"), (kind, "observer")];

@@ -3,7 +3,7 @@
 use zk_tests::ensemble::{Ensemble, try_create};
 use zk_tests::fixture::{Conn, sorted_strings, stat_of};
 use zk_tests::server::Kind;
-use zk_tests::{record, words};
+use zk_tests::{four_letter, record};
 use zk_wire::{Code, Op};
 
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
@@ -74,14 +74,14 @@ fn a_killed_leader_is_followed_by_another_and_catches_up() {
 fn without_a_quorum_nobody_is_served_and_operators_are_told() {
     let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
-    let text = words::try_ask(ensemble.address(leader), "mntr").expect("an answer");
+    let text = four_letter::try_ask(ensemble.address(leader), "mntr").expect("an answer");
     for line in ["zk_server_state\tleader", "zk_peer_state\tleading - broadcast"] {
         assert!(text.lines().any(|other| other == line), "{line} is missing in {text}");
     }
     assert!(text.contains("zk_synced_followers\t2\n"), "{text}");
-    let srvr = words::try_ask(ensemble.address(leader), "srvr").expect("an answer");
+    let srvr = four_letter::try_ask(ensemble.address(leader), "srvr").expect("an answer");
     assert!(srvr.contains("Proposal sizes last/min/max: "), "{srvr}");
-    let conf = words::try_ask(ensemble.address(leader), "conf").expect("an answer");
+    let conf = four_letter::try_ask(ensemble.address(leader), "conf").expect("an answer");
     assert!(conf.contains(&format!("serverId={}\ninitLimit=10\n", leader + 1)), "{conf}");
     assert!(conf.ends_with(":participant\nversion=0"), "{conf}");
 
@@ -93,9 +93,9 @@ fn without_a_quorum_nobody_is_served_and_operators_are_told() {
     conn.send(Op::PING, &[]);
     assert!(conn.receive_or_end().is_none_or(|_| conn.receive_or_end().is_none()));
     let address = ensemble.address(leader);
-    assert_eq!(words::try_ask(address, "stat").as_deref(), Some(NOT_SERVING));
-    assert_eq!(words::try_ask(address, "ruok").as_deref(), Some("imok"));
-    assert_eq!(words::try_ask(address, "isro").as_deref(), Some("null"));
+    assert_eq!(four_letter::try_ask(address, "stat").as_deref(), Some(NOT_SERVING));
+    assert_eq!(four_letter::try_ask(address, "ruok").as_deref(), Some("imok"));
+    assert_eq!(four_letter::try_ask(address, "isro").as_deref(), Some("null"));
     assert_eq!(try_create(address, "/x", b""), None);
     assert!(ensemble.servers[leader].runs());
     for at in (0..3).filter(|at| *at != leader) {

@@ -6,8 +6,8 @@ use std::process::Command;
 
 use zk_tests::ensemble::{Ensemble, Member, compare};
 use zk_tests::fixture::Conn;
+use zk_tests::four_letter;
 use zk_tests::server::Kind;
-use zk_tests::words;
 
 use crate::admin::http::{self, Admin};
 
@@ -30,7 +30,7 @@ fn edit_list(ensemble: &Ensemble, at: usize, list: &[Member]) {
 }
 
 fn voters(ensemble: &Ensemble, at: usize) -> Option<usize> {
-    let mntr = words::try_ask(ensemble.address(at), "mntr")?;
+    let mntr = four_letter::try_ask(ensemble.address(at), "mntr")?;
     mntr.lines().find_map(|line| line.strip_prefix("zk_quorum_size\t")?.parse().ok())
 }
 

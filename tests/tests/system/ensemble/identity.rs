@@ -5,9 +5,9 @@ use std::path::Path;
 
 use zk_tests::ensemble::{Ensemble, Member, compare};
 use zk_tests::fixture::Conn;
+use zk_tests::four_letter;
 use zk_tests::ports::free_address;
 use zk_tests::server::{Kind, Server};
-use zk_tests::words;
 
 const VOTER: (Kind, &str) = (Kind::Ours, "participant");
 
@@ -147,6 +147,6 @@ fn a_second_process_with_one_id_is_refused() {
     assert!(!ensemble.printed(member, 0).contains("looking for a leader reason=\"the leader"));
     ensemble.servers[member].kill();
     ensemble.wait_until("the other in its place", |_| {
-        words::mode(twin.address()).as_deref() == Some("follower")
+        four_letter::mode(twin.address()).as_deref() == Some("follower")
     });
 }

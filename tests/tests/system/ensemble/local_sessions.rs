@@ -1,7 +1,7 @@
 //! Sessions of ensembles as clients see them, with three real processes: local ones, their upgrade,
 //! read-only mode, and sessions that move or see another leader.
 //!
-//! With `ZK_TEST_TARGET=apache` the same tests run against three genuine servers.
+//! With `ZK_TEST_TARGET=apache` the same tests run against three Apache servers.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use zk_tests::fixture::{Conn, multi_results};
 use zk_tests::raw::{Raw, Reply, new_session};
 use zk_tests::server::Kind;
 use zk_tests::tools::Release;
-use zk_tests::{record, wait, words};
+use zk_tests::{four_letter, record, wait};
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::{Code, Op, Reader};
 
@@ -69,8 +69,8 @@ fn wait_zxid(conn: &mut Conn, at_least: i64) {
 }
 
 fn figure(ensemble: &Ensemble, at: usize, name: &str) -> i64 {
-    let text = words::try_ask(ensemble.address(at), "mntr").expect("an answer");
-    words::field(&text, name).unwrap_or_else(|| panic!("{name} in {text}")).parse().unwrap()
+    let text = four_letter::try_ask(ensemble.address(at), "mntr").expect("an answer");
+    four_letter::field(&text, name).unwrap_or_else(|| panic!("{name} in {text}")).parse().unwrap()
 }
 
 /// Creates that are sent in one go, and what is answered.
@@ -101,7 +101,7 @@ fn a_local_session_costs_no_txn() {
         assert_eq!(zxid(&mut conn), before, "a session has opened");
         assert!(figure(&ensemble, at, "zk_local_sessions") >= 2);
         assert_eq!(figure(&ensemble, at, "zk_global_sessions"), 0);
-        let dump = words::try_ask(ensemble.address(at), "dump").expect("an answer");
+        let dump = four_letter::try_ask(ensemble.address(at), "dump").expect("an answer");
         assert!(dump.starts_with("SessionTracker dump:\nLocal Session Sets ("), "{dump}");
         let global =
             if at == leader { "Global Session Sets (0)/(0):" } else { "Global Sessions(0):" };
@@ -158,7 +158,7 @@ fn an_ephemeral_on_a_local_session_is_refused() {
             false => Code::SESSION_EXPIRED,
         };
         assert_eq!(results, [(-1, 0), (-1, local.0), (-1, Code::RUNTIME_INCONSISTENCY.0)]);
-        // The flags are judged first.
+        // The flags are verified first.
         assert_eq!(conn.code(Op::CREATE, &record::create("/e", b"", 7)), Code::BAD_ARGUMENTS);
         conn.create(&format!("/q{at}"), 0);
     }
@@ -304,21 +304,21 @@ fn reader(session: Option<&ConnectResponse>) -> ConnectRequest<'_> {
 
 /// Checks the four-letter words of a server without a leader.
 fn words_of_a_reader(ensemble: &Ensemble, at: usize) {
-    let ask = |name: &str| words::try_ask(ensemble.address(at), name).expect("an answer");
+    let ask = |name: &str| four_letter::try_ask(ensemble.address(at), name).expect("an answer");
     assert_eq!(ask("isro"), "ro");
     let srvr = ask("srvr");
     let mut lines = srvr.lines();
     assert!(lines.next().expect("a line").starts_with("Zookeeper version: "), "{srvr}");
     let heading = "READ-ONLY mode; serving only read-only clients";
     assert_eq!(lines.next(), Some(heading), "{srvr}");
-    assert_eq!(words::field(&srvr, "Mode"), Some("read-only"));
+    assert_eq!(four_letter::field(&srvr, "Mode"), Some("read-only"));
     let stat = ask("stat");
     assert_eq!(stat.lines().nth(1), Some(heading), "{stat}");
     assert_eq!(stat.lines().nth(2), Some("Clients:"), "{stat}");
     let mntr = ask("mntr");
-    assert_eq!(words::field(&mntr, "zk_server_state"), Some("read-only"), "{mntr}");
-    assert_eq!(words::field(&mntr, "zk_peer_state"), None, "{mntr}");
-    assert_eq!(words::field(&mntr, "zk_quorum_size"), None, "{mntr}");
+    assert_eq!(four_letter::field(&mntr, "zk_server_state"), Some("read-only"), "{mntr}");
+    assert_eq!(four_letter::field(&mntr, "zk_peer_state"), None, "{mntr}");
+    assert_eq!(four_letter::field(&mntr, "zk_quorum_size"), None, "{mntr}");
     let conf = ask("conf");
     assert!(conf.contains("\nelectionAlg=3\n") && conf.ends_with("\npeerType=0\n"), "{conf}");
     let dump = ask("dump");
@@ -357,7 +357,7 @@ fn a_server_without_a_leader_serves_readers() {
     let lines = [LOCAL, UPGRADING, "4lw.commands.whitelist=srvr,stat,mntr,conf,dump"];
     let (mut ensemble, leader) = started(&kinds, &lines, &property);
     let at = (leader + 1) % 3;
-    assert_eq!(words::try_ask(ensemble.address(at), "isro").as_deref(), Some("rw"));
+    assert_eq!(four_letter::try_ask(ensemble.address(at), "isro").as_deref(), Some("rw"));
     let mut global = open(&ensemble, at);
     global.create("/a", 0);
     global.create("/e", 1);
@@ -408,7 +408,7 @@ fn a_server_without_a_leader_serves_readers() {
     ensemble.wait_until("serving again", |ensemble| {
         ensemble.mode(at).is_some_and(|mode| mode != "read-only")
     });
-    assert_eq!(words::try_ask(ensemble.address(at), "isro").as_deref(), Some("rw"));
+    assert_eq!(four_letter::try_ask(ensemble.address(at), "isro").as_deref(), Some("rw"));
     assert!(reattach(&ensemble, at, &again.session).is_none(), "it was of that time");
 }
 

@@ -8,7 +8,7 @@ use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::process::Process;
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options};
-use zk_tests::{wait, words};
+use zk_tests::{four_letter, wait};
 
 const VOTERS: [(Kind, &str); 3] = [(Kind::Ours, "participant"); 3];
 
@@ -28,7 +28,7 @@ fn start(scratch: &Scratch, members: &[Member], at: usize) -> Process {
 fn leader_of(members: &[Member], count: usize) -> usize {
     let mut leader = None;
     wait::until("the members to serve", || {
-        let modes: Vec<_> = members.iter().map(|member| words::mode(member.client)).collect();
+        let modes: Vec<_> = members.iter().map(|member| four_letter::mode(member.client)).collect();
         leader = modes.iter().position(|mode| mode.as_deref() == Some("leader"));
         leader.is_some() && modes.iter().flatten().count() == count
     });

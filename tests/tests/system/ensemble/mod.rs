@@ -3,7 +3,7 @@
 mod audit;
 mod catch_up;
 mod container;
-mod crowd;
+mod many_sessions;
 mod disk_reload;
 mod epochs;
 mod failover;

@@ -4,7 +4,7 @@ use zk_core::measures::NAMESPACES_MAX;
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
 use zk_tests::server::Kind;
-use zk_tests::{record, words};
+use zk_tests::{four_letter, record};
 use zk_wire::{Code, Op};
 
 /// Goal: writes that fail, which need no permission, take no place from the real namespaces.
@@ -21,7 +21,7 @@ fn only_what_was_written_counts() {
         let parts = [(Op::CREATE, record::create("/undone", b"", 0)), (Op::SET_DATA, missing(0))];
         conn.call(Op::MULTI, &record::multi(&parts));
         conn.ok(Op::CREATE, &record::create(&format!("/app{at}"), b"abc", 0));
-        let all = words::ask(ensemble.address(at), "mntr");
+        let all = four_letter::ask(ensemble.address(at), "mntr");
         let is_sum =
             |line: &&str| line.starts_with("zk_sum_") && line.contains("_write_per_namespace");
         let sums: Vec<&str> = all.lines().filter(is_sum).collect();

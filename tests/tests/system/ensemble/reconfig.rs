@@ -5,7 +5,7 @@ use zk_tests::ports::free_address;
 use zk_tests::reconfig::{Changing, Load, SUPER_DIGEST, open_as_super};
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::Release;
-use zk_tests::{record, words};
+use zk_tests::{four_letter, record};
 use zk_wire::{Code, Op, Stat};
 
 const CONFIG: &str = "/zookeeper/config";
@@ -93,7 +93,7 @@ fn holds(ensemble: &Changing, rest: &[i64], acknowledged: &[String], text: &str)
         assert_eq!(data, Some(text.as_bytes().to_vec()), "server {sid}");
         assert_eq!(
             format!("{:x}", stat.mzxid),
-            words::field(&text.replace('=', ":"), "version").unwrap()
+            four_letter::field(&text.replace('=', ":"), "version").unwrap()
         );
         assert_eq!(stat.version, -1);
     }

@@ -2,8 +2,8 @@
 
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
+use zk_tests::four_letter;
 use zk_tests::server::{Kind, Server};
-use zk_tests::words;
 
 use super::offers::{Names, check, check_with, parse, read, record, released};
 use crate::admin::http::{Admin, PORT_ON, standalone};
@@ -48,7 +48,7 @@ fn prometheus(server: &Server) -> Names {
 
 /// The keys of `mntr`, with N for the id of a server.
 fn mntr(server: &Server) -> Names {
-    let text = words::ask(server.address(), "mntr");
+    let text = four_letter::ask(server.address(), "mntr");
     let text = (1..=3).fold(text, |text, id| text.replace(&format!("_{id}_"), "_N_"));
     text.lines().filter_map(|line| Some(line.split_once('\t')?.0.to_owned())).collect()
 }

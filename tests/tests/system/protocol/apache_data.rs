@@ -27,7 +27,7 @@ fn snapshot(znodes: &[Crafted<'_>]) -> Vec<u8> {
 }
 
 fn with(options: Options, znodes: &[Crafted<'_>]) -> Options {
-    // Without a log beside it, a genuine server needs a setting to trust the snapshot.
+    // Without a log beside it, an Apache server needs a setting to trust the snapshot.
     options
         .file("version-2/snapshot.10", snapshot(znodes))
         .line("snapshot.trust.empty=true")
@@ -80,7 +80,7 @@ fn old_ttl_znodes_are_known() {
     conn.create("/old/child", 0);
 }
 
-/// A genuine server that has written something of everything, ended; and the session that owns its
+/// An Apache server that has written something of everything, ended; and the session that owns its
 /// ephemeral.
 fn written(lines: &[&str]) -> (Server, zk_wire::connect::ConnectResponse) {
     let mut options = Options::new(Kind::Apache(Release::Apache39));
@@ -121,11 +121,11 @@ fn holds_everything(server: &Server, session: &zk_wire::connect::ConnectResponse
     assert_eq!(path, "/q/n0000000040");
 }
 
-/// O18, O19: a directory of a genuine server is read in place, whatever its snapshots are packed
+/// O18, O19: a directory of an Apache server is read in place, whatever its snapshots are packed
 /// with, and its files are left as they are.
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
-fn directories_of_genuine_servers_are_read() {
+fn directories_of_apache_servers_are_read() {
     for lines in [
         &[][..],
         &["snapCount=12"],
@@ -147,10 +147,10 @@ fn directories_of_genuine_servers_are_read() {
     }
 }
 
-/// O19: a genuine server starts from what ours exports.
+/// O19: an Apache server starts from what ours exports.
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
-fn genuine_servers_read_what_is_exported() {
+fn apache_servers_read_what_is_exported() {
     let (theirs, session) = written(&[]);
     let mut ours = Server::start(Options::new(Kind::Ours).data_of(&theirs));
     let mut conn = Conn::open(ours.address());

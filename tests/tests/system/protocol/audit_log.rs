@@ -1,4 +1,4 @@
-//! J27: one line for each change, in the words of a genuine server.
+//! J27: one line for each change, in the words of an Apache server.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use zk_wire::acl::perms;
 use zk_wire::request::flags;
 use zk_wire::{Acl, Op};
 
-/// What genuine servers of 3.9 write. `S`: the session, `A`: the address, `U`: the user that runs
+/// What Apache servers of 3.9 write. `S`: the session, `A`: the address, `U`: the user that runs
 /// the server.
 const LINES: &[&str] = &[
     "info user=U\top=serverStart\tresult=success",
@@ -52,7 +52,7 @@ fn audited(options: Options) -> Options {
     }
 }
 
-/// The lines so far, as level and text, with what differs from run to run replaced. A genuine server
+/// The lines so far, as level and text, with what differs from run to run replaced. An Apache server
 /// writes the names of a client in the order of a hash table.
 fn lines(server: &Server, session: i64) -> Vec<String> {
     let session = format!("session=0x{session:x}\t");
@@ -112,7 +112,7 @@ fn change(conn: &mut Conn) {
     conn.ok(Op::CLOSE_SESSION, &[]);
 }
 
-/// J27: the lines are those that a genuine server wrote in this test.
+/// J27: the lines are those that an Apache server wrote in this test.
 #[test]
 fn changes_are_told_to_the_audit_log() {
     let mut server = fixture::server_with(audited);

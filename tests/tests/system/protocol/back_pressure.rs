@@ -61,7 +61,8 @@ fn a_large_list_and_then_an_event_both_arrive() {
         writer.create(&format!("/q/{}", "n".repeat(100_000)), 2);
     }
     reader.send(Op::GET_CHILDREN, &record::path_watch("/q", true));
-    let watch = || zk_tests::words::ask(server.address(), "mntr").contains("zk_watch_count\t1");
+    let watch =
+        || zk_tests::four_letter::ask(server.address(), "mntr").contains("zk_watch_count\t1");
     wait::until("the list is on its way", watch);
     writer.create("/q/new", 0);
     writer.stat("/q/new");

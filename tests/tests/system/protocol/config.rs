@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use zk_tests::fixture::Conn;
+use zk_tests::four_letter::{ask, field};
 use zk_tests::ports::free_address;
 use zk_tests::raw::{framed, request};
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options};
-use zk_tests::words::{ask, field};
 use zk_tests::{fixture, record, wait};
 use zk_wire::{Code, Op};
 
@@ -35,7 +35,7 @@ fn the_sample_starts() {
     Conn::open(server.address()).create("/a", 0);
 }
 
-/// O3, O21: values that cannot be end the start: exit 2 of a genuine server, 78 (EX_CONFIG) of ours,
+/// O3, O21: values that cannot be end the start: exit 2 of an Apache server, 78 (EX_CONFIG) of ours,
 /// which names file, line and key.
 #[test]
 fn impossible_values_end_the_start() {
@@ -66,7 +66,7 @@ fn impossible_values_end_the_start() {
     assert_ne!(code, 0, "{output}");
 }
 
-/// O2, a difference on purpose: a genuine server takes a misspelt key in silence, ours refuses it
+/// O2, a difference on purpose: an Apache server takes a misspelt key in silence, ours refuses it
 /// with file and line and the key that was meant.
 #[test]
 fn misspelt_keys() {

@@ -227,7 +227,7 @@ fn ttls_have_bounds() {
     }
 }
 
-/// D17: the flags of plain creates on the TTL operation without a TTL are refused too. A genuine
+/// D17: the flags of plain creates on the TTL operation without a TTL are refused too. An Apache
 /// server lets them pass and then fails while it applies them, so it is not asked.
 #[test]
 fn a_ttl_create_without_any_ttl_is_refused() {

@@ -143,7 +143,7 @@ fn trailing_bytes_are_ignored() {
 }
 
 /// C10, a difference on purpose: what only a server may ask of itself is refused like an unknown
-/// operation. A genuine server lets any client delete any empty znode this way.
+/// operation. An Apache server lets any client delete any empty znode this way.
 #[test]
 fn a_client_cannot_ask_what_only_a_server_may() {
     let server = fixture::server();

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use zk_tests::fixture::Conn;
+use zk_tests::four_letter::{ask, field};
 use zk_tests::raw::Raw;
-use zk_tests::words::{ask, field};
 use zk_tests::{fixture, record};
 use zk_wire::Op;
 

@@ -33,7 +33,7 @@ fn frames_may_come_in_pieces_and_in_one_piece() {
     assert_eq!((second.len(), &second[..4]), (16, &(-2i32).to_be_bytes()[..]));
 }
 
-/// A3: the largest frame is accepted. A genuine server closes at one byte more; ours answers with
+/// A3: the largest frame is accepted. An Apache server closes at one byte more; ours answers with
 /// an error and goes on (see `oversized` in the differences).
 #[test]
 fn the_largest_frame_is_accepted_and_one_byte_more_is_not() {

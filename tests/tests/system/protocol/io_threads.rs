@@ -7,7 +7,7 @@ use zk_tests::raw::new_session;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tunnel::{Tunnel, settings};
-use zk_tests::{record, wait, words};
+use zk_tests::{four_letter, record, wait};
 use zk_wire::{Code, Op};
 
 /// Our server with three network threads.
@@ -50,7 +50,7 @@ fn clients_with_and_without_tls_keep_their_order_on_all_threads() {
             scope.spawn(move || write_and_read(conn, &format!("/{at}")));
         }
     });
-    let cons = words::ask(server.address(), "cons");
+    let cons = four_letter::ask(server.address(), "cons");
     let secured = cons.lines().filter(|line| line.contains(" tls=TLSv1.3 subject=CN=alice"));
     assert_eq!(secured.count(), 4, "{cons}");
     for conn in &mut conns {
@@ -68,7 +68,9 @@ fn a_stopping_server_waits_for_the_output_of_its_threads() {
     conn.ok(Op::CREATE, &record::create("/a", &value, 0));
     conn.send(Op::GET_DATA, &record::path_watch("/a", false));
     // `[4]` means that output waits and the client is not read.
-    wait::until("the reply is queued", || words::ask(server.address(), "cons").contains("[4]"));
+    wait::until("the reply is queued", || {
+        four_letter::ask(server.address(), "cons").contains("[4]")
+    });
     let reader = std::thread::spawn(move || {
         std::thread::sleep(Duration::from_millis(200));
         conn.receive().record

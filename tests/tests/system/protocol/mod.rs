@@ -1,7 +1,7 @@
 //! The checklist of the client protocol, row by row, on a real server through real sockets.
 //!
 //! The row numbers in the comments are those of `docs/COMPATIBILITY.md`. Each test runs against our
-//! binary, and with `ZK_TEST_TARGET=apache` against a genuine server, to test the test.
+//! binary, and with `ZK_TEST_TARGET=apache` against an Apache server, to test the test.
 
 mod handshake;
 mod sessions;

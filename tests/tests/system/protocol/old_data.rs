@@ -1,4 +1,4 @@
-//! Group O: data directories that genuine servers from 3.4 to 3.7 wrote, which are stored in
+//! Group O: data directories that Apache servers from 3.4 to 3.7 wrote, which are stored in
 //! `tests/fixtures` with what those servers reported of them.
 
 use std::collections::BTreeMap;
@@ -104,7 +104,7 @@ impl Old {
     }
 
     /// What a new server reports of this directory: ours makes /zookeeper/config where there is
-    /// none yet. A genuine standalone server goes without.
+    /// none yet. An Apache standalone server goes without.
     fn expected(mut self, kind: Kind) -> BTreeMap<String, Znode> {
         if !kind.is_apache() && !self.znodes.contains_key("/zookeeper/config") {
             let stat = Stat { aversion: -1, ..Stat::default() };

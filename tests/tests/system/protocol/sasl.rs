@@ -306,7 +306,7 @@ fn super_and_anyone_are_let_in_by_acls() {
     assert!(!readable(&mut admin, "/digest"));
 }
 
-/// J17: ours refuses the start where MD5 is forbidden. A genuine 3.9 serves such clients all the same.
+/// J17: ours refuses the start where MD5 is forbidden. An Apache 3.9 serves such clients all the same.
 #[test]
 fn md5_can_be_forbidden() {
     let options = with_users(Options::new(Kind::Ours)).property("zookeeper.fips-mode", "true");
@@ -327,7 +327,7 @@ fn a_reload_takes_new_users() {
     wait::until("the reload", || server.output().contains("reloaded users of SASL"));
     client(&server, &ANN);
     assert_eq!(respond(&mut Conn::open(server.address()), &BOB), (Code::AUTH_FAILED, None));
-    // A client that had begun before is judged by the users of that time.
+    // A client that had begun before is verified by the users of that time.
     let response = BOB.text(&challenge.expect("a challenge"));
     assert_eq!(token(&mut late, response.as_bytes()).0, Code::OK);
     assert_eq!(identities(&mut bob), ["ip:127.0.0.1", "sasl:bob"]);

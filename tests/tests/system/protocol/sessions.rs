@@ -19,7 +19,7 @@ fn short(address: std::net::SocketAddr) -> Conn {
 
 /// B1, B2: pings and requests keep a session alive beyond its timeout.
 #[test]
-fn whoever_speaks_stays() {
+fn an_active_session_does_not_expire() {
     let server = quick();
     let mut pings = short(server.address());
     let mut reads = short(server.address());

@@ -13,7 +13,7 @@ use zk_tests::scratch::Scratch;
 use zk_tests::server::Options;
 use zk_tests::tunnel::{Tunnel, settings};
 use zk_tests::wait::DEADLINE;
-use zk_tests::{fixture, record, wait, words};
+use zk_tests::{fixture, four_letter, record, wait};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader};
 
@@ -38,7 +38,7 @@ impl Secured {
             .line("serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory")
             .line(&format!("ssl.keyStore.location={}", file("zk1.pem")))
             .line(&format!("ssl.trustStore.location={}", file("ca.pem")))
-            // Genuine servers accept only TLS 1.3 by default.
+            // Apache's servers accept only TLS 1.3 by default.
             .line("ssl.enabledProtocols=TLSv1.2,TLSv1.3")
     }
 
@@ -49,7 +49,7 @@ impl Secured {
             .line("secureClientPortAddress=127.0.0.1")
     }
 
-    /// Waits for the port: a genuine server opens it after the other one.
+    /// Waits for the port: an Apache server opens it after the other one.
     fn wait(&self) {
         wait::until("the port for TLS", || TcpStream::connect(self.address).is_ok());
     }
@@ -183,7 +183,7 @@ fn a_certificate_is_an_identity() {
 }
 
 /// The id of a client is an alternative name of its certificate where the settings ask for that. A client
-/// without one has no id, and not its subject either. Genuine servers know subjects alone.
+/// without one has no id, and not its subject either. Apache's servers know subjects alone.
 #[test]
 fn an_alternative_name_is_an_identity() {
     let secured = Secured::new("tls-san");
@@ -222,15 +222,15 @@ fn the_two_ports_are_not_confused() {
     let tunnel = Tunnel::new(server.address(), &settings);
     assert!(Conn::with(tunnel.address(), &new_session(30_000)).is_none());
     let tunnel = Tunnel::new(secured.address, &settings);
-    assert_eq!(words::ask(tunnel.address(), "ruok"), "imok");
+    assert_eq!(four_letter::ask(tunnel.address(), "ruok"), "imok");
     if !server.kind().is_apache() {
         server.wait_line("sends plain text");
         server.wait_line("speaks TLS to a port without it");
-        let cons = words::ask(tunnel.address(), "cons");
+        let cons = four_letter::ask(tunnel.address(), "cons");
         assert!(cons.contains(") tls=TLSv1.3 subject=CN=ann,O=Example\n"), "{cons}");
-        let conf = words::ask(tunnel.address(), "conf");
+        let conf = four_letter::ask(tunnel.address(), "conf");
         let port = secured.address.port().to_string();
-        assert_eq!(words::field(&conf, "secureClientPort"), Some(port.as_str()));
+        assert_eq!(four_letter::field(&conf, "secureClientPort"), Some(port.as_str()));
     }
 }
 
@@ -247,8 +247,8 @@ fn one_port_takes_both() {
         let mut plain = Conn::open(server.address());
         assert_eq!(identities(&mut secure).len(), 2);
         assert_eq!(identities(&mut plain).len(), 1);
-        assert_eq!(words::ask(server.address(), "ruok"), "imok");
-        assert_eq!(words::ask(tunnel.address(), "ruok"), "imok");
+        assert_eq!(four_letter::ask(server.address(), "ruok"), "imok");
+        assert_eq!(four_letter::ask(tunnel.address(), "ruok"), "imok");
     }
 }
 
@@ -298,7 +298,7 @@ fn new_certificates_are_taken_while_it_runs() {
     before.ok(Op::EXISTS, &record::path_watch("/", false));
 }
 
-/// A certificate has to name the host of its client where the settings ask for that. A genuine server refuses every client
+/// A certificate has to name the host of its client where the settings ask for that. An Apache server refuses every client
 /// then, unless `fips-mode` is off.
 #[test]
 fn a_client_connects_from_the_host_of_its_certificate() {

@@ -14,7 +14,7 @@ use zk_tests::process::Process;
 use zk_tests::program::{our_binary, root, zkctl_binary};
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options};
-use zk_tests::{wait, words};
+use zk_tests::{four_letter, wait};
 
 /// The ports that the stored files name.
 const STORED_PORTS: Range<u16> = 29_010..29_144;
@@ -132,7 +132,7 @@ impl Running {
     pub fn wait_serving(&mut self) -> String {
         wait::value("the server serves", || {
             assert_eq!(self.process.status(), None, "{}", self.process.output());
-            words::mode(self.address)
+            four_letter::mode(self.address)
         })
     }
 

@@ -8,13 +8,13 @@ use std::time::Instant;
 use zk_tests::certificates::Wish;
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
+use zk_tests::four_letter::{ask, field};
 use zk_tests::program::zkctl_binary;
 use zk_tests::raw::new_session;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tunnel::{Tunnel, settings};
 use zk_tests::wait::DEADLINE;
-use zk_tests::words::{ask, field};
 
 /// The files of a server whose certificate is good for this many days, or has expired.
 fn files(days: Option<u32>) -> Files {

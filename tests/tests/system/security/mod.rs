@@ -5,5 +5,5 @@ mod advisories;
 mod check;
 mod expiry;
 mod metrics;
-mod storm;
+mod reconnect;
 mod stores;

@@ -4,12 +4,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use zk_tests::certificates::{Authority, Wish};
+use zk_tests::four_letter;
 use zk_tests::ports::free_address;
 use zk_tests::rolling::{Rolling, certified};
 use zk_tests::scratch::Scratch;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tunnel::{Tunnel, settings};
-use zk_tests::words;
 
 use super::{Ran, finish, spawn};
 
@@ -57,7 +57,7 @@ fn one_command_makes_certificates_that_work() {
         .line(&format!("ssl.trustStore.location={}", file("ca.pem").display()));
     let _server = Server::start(options);
     let tunnel = Tunnel::new(address, &settings(&file("ca.pem"), Some(&file("client.pem"))));
-    assert_eq!(words::ask(tunnel.address(), "ruok"), "imok");
+    assert_eq!(four_letter::ask(tunnel.address(), "ruok"), "imok");
 
     let at = |host: &str| format!("{host}:{}", address.port());
     let (ca, own) =

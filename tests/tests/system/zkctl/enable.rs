@@ -47,7 +47,7 @@ for _ in $(seq 1200); do [ -e \"$asked\" ] || break; sleep 0.05; done
 
 /// The outcome of a requested restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum Fault {
     /// It happens.
     Done,
     /// It does not, and `tls enable` ends at once by SIGKILL.
@@ -125,7 +125,7 @@ impl Hosts {
     }
 
     /// Runs `tls enable` to its end, and restarts the servers that it wants restarted. Returns which.
-    fn enable(&mut self, more: &[&str], fate: impl Fn(usize) -> Fate) -> (Ran, Vec<usize>) {
+    fn enable(&mut self, more: &[&str], fault: impl Fn(usize) -> Fault) -> (Ran, Vec<usize>) {
         let mut child = self.spawn(more);
         let mut restarted = Vec::new();
         loop {
@@ -140,10 +140,10 @@ impl Hosts {
                 panic!("it does not end: {:?}", child.wait_with_output());
             };
             let Some(at) = next else { break };
-            match fate(restarted.len()) {
-                Fate::Done => self.ensemble.restart_as_left(at),
-                Fate::Killed => child.kill().expect("it runs"),
-                Fate::Failed => {
+            match fault(restarted.len()) {
+                Fault::Done => self.ensemble.restart_as_left(at),
+                Fault::Killed => child.kill().expect("it runs"),
+                Fault::Failed => {
                     self.ensemble.servers[at].terminate();
                     std::fs::write(self.file("fails"), "").expect("a file");
                 }
@@ -196,7 +196,7 @@ fn an_ensemble_gets_tls_and_nobody_notices() {
     // In the first row, and in the second.
     for (killed, row) in [(1, 2), (2, 3)] {
         let (_, restarted) =
-            hosts.enable(&[], |at| if at == killed { Fate::Killed } else { Fate::Done });
+            hosts.enable(&[], |at| if at == killed { Fault::Killed } else { Fault::Done });
         let ahead = restarted[killed];
         let text = hosts.settings(ahead);
         assert!(text.contains(MARK), "{text}");
@@ -205,7 +205,7 @@ fn an_ensemble_gets_tls_and_nobody_notices() {
         assert!(shown.exit == 0 && shown.out.contains(&line) && none.is_empty(), "{shown:?}");
         assert_eq!(hosts.settings(ahead), text);
     }
-    let (ran, restarted) = hosts.enable(&[], |_| Fate::Done);
+    let (ran, restarted) = hosts.enable(&[], |_| Fault::Done);
     assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{ran:?}");
     assert!(restarted.len() > 3 && ran.out.contains("TLS is on."), "{ran:?}");
     for at in 0..3 {
@@ -224,7 +224,7 @@ fn an_ensemble_gets_tls_and_nobody_notices() {
     client.close().expect("it ends");
     load.settle(&places);
     by_tls_from_any(&hosts);
-    let summary = hosts.ensemble.judge(load.finish(), &PROMISES);
+    let summary = hosts.ensemble.verify(load.finish(), &PROMISES);
     assert!(summary.txns > 300, "{summary:?}");
 }
 
@@ -252,17 +252,17 @@ fn a_server_that_stays_away_stops_it() {
     let before: Vec<String> = (0..3).map(|at| hosts.settings(at)).collect();
     let unchanged = |hosts: &Hosts| (0..3).filter(|at| hosts.settings(*at) == before[*at]).count();
     // Certificates that do not fit are found before anything is changed.
-    let (ran, _) = hosts.enable(&[], |_| Fate::Done);
+    let (ran, _) = hosts.enable(&[], |_| Fault::Done);
     let make = "zkctl tls init 127.0.0.1 127.0.0.2 127.0.0.3";
     assert!(ran.exit == 1 && ran.error.contains(make), "{ran:?}");
     hosts.certify(&[host(0), host(1)]);
-    let (ran, _) = hosts.enable(&[], |_| Fate::Done);
+    let (ran, _) = hosts.enable(&[], |_| Fault::Done);
     assert!(ran.exit == 1 && ran.error.contains("no certificate names 127.0.0.3"), "{ran:?}");
     assert_eq!(unchanged(&hosts), 3);
     std::fs::remove_dir_all(hosts.file("tls")).expect("it is there");
     hosts.certify(&[host(0), host(1), host(2)]);
 
-    let (ran, restarted) = hosts.enable(&[], |_| Fate::Failed);
+    let (ran, restarted) = hosts.enable(&[], |_| Fault::Failed);
     assert!(ran.exit == 1 && restarted.len() == 1, "{ran:?}");
     let name = host(restarted[0]);
     assert!(ran.error.contains(&format!("{name}: Job for zk-agent.service failed;")), "{ran:?}");
@@ -290,9 +290,9 @@ fn few_servers_are_not_stopped_unasked() {
     alone.certify(&[host(0)]);
     let settings = alone.ensemble.servers[0].home().join("zoo.cfg");
     std::fs::set_permissions(&settings, PermissionsExt::from_mode(0o604)).expect("its own");
-    let (ran, restarted) = alone.enable(&[], |_| Fate::Done);
+    let (ran, restarted) = alone.enable(&[], |_| Fault::Done);
     assert!(ran.exit == 9 && restarted.is_empty() && ran.error.contains("--yes"), "{ran:?}");
-    let (ran, restarted) = alone.enable(&["--yes"], |_| Fate::Done);
+    let (ran, restarted) = alone.enable(&["--yes"], |_| Fault::Done);
     assert!(ran.exit == 0 && restarted == [0] && ran.out.contains("TLS is on."), "{ran:?}");
     assert_eq!(alone.by_tls(0, &["get", "/zookeeper"]).exit, 0);
     let key = alone.ensemble.servers[0].home().join("127.0.0.1.pem");
@@ -300,7 +300,7 @@ fn few_servers_are_not_stopped_unasked() {
 
     let mut two = Hosts::start(2);
     two.ensemble.wait_serving(2);
-    let (ran, restarted) = two.enable(&["--yes"], |_| Fate::Done);
+    let (ran, restarted) = two.enable(&["--yes"], |_| Fault::Done);
     assert!(ran.exit == 10 && restarted.is_empty(), "{ran:?}");
     assert!(ran.error.contains("has 2 voters, and stops when one of them is restarted"), "{ran:?}");
 }

@@ -188,10 +188,10 @@ fn export_and_copy_to(kind: Kind) {
         let diff = [&as_ann(&["diff", "/", "/", "--acl", "--to-servers"])[..], &[&there]].concat();
         assert_eq!(good(&first, &diff), "");
         // Changes that are undone still count in a version and in a counter.
-        let facts = |export: &str| -> Vec<String> {
+        let info = |export: &str| -> Vec<String> {
             export.lines().map(|line| line.rsplit_once(']').unwrap().0.to_owned()).collect()
         };
-        assert!(facts(&good(to, &as_ann(&["export", "/"]))) == facts(&export));
+        assert!(info(&good(to, &as_ann(&["export", "/"]))) == info(&export));
     };
     // Older versions exported the servers' own znodes too.
     let old = format!("{export}{{\"path\":\"/zookeeper/config\",\"data\":\"x\"}}\n");

@@ -1,4 +1,4 @@
-//! `--format zkcli` beside the genuine zkCli.sh of 3.9.
+//! `--format zkcli` beside Apache's zkCli.sh of 3.9.
 //!
 //! Goal: a script that reads what zkCli.sh prints reads the same from zkctl.
 //! Method: both run the same lines on the same server, each below a znode of its own, and print the
@@ -47,8 +47,8 @@ deleteall @\ndeleteall @\ndeleteall\nget @\nclose\nls /\nquit\n";
 const READS: &str = "get -s /read\nget -x /read\nget -b /read\nls -s /read\nls -R /read\n\
 stat /read/a\ngetAcl -s /read\ngetAllChildrenNumber /read\nlistquota /read\nquit\n";
 
-/// The genuine one, as its script starts it, but without its log.
-fn genuine(home: &std::path::Path) -> Command {
+/// Apache's server, as its script starts it, but without its log.
+fn apache(home: &std::path::Path) -> Command {
     let class_path = tools::class_path(Release::Apache39);
     let log = home.join("silent.xml");
     let text =
@@ -141,7 +141,7 @@ fn differs(what: &str, left: &str, right: &str) {
 }
 
 fn compare(server: &Server) {
-    let java = genuine(server.home());
+    let java = apache(server.home());
     let theirs = run(java, server, &[], &LINES.replace('@', "/theirs"));
     let our = run(ours(), server, &[], &LINES.replace('@', "/oursss"));
     let ((out, events_of), (our_out, our_events)) = (events(&theirs.out), events(&our.out));
@@ -158,14 +158,14 @@ fn compare(server: &Server) {
     good(server, &["create", "/read", "0123456789abcdefghi"]);
     good(server, &["create", "-p", "/read/a/b", "x"]);
     good(server, &["quota", "set", "-n", "100", "/read"]);
-    let java = genuine(server.home());
+    let java = apache(server.home());
     let theirs = run(java, server, &[], READS);
     let our = run(ours(), server, &[], READS);
     differs("what is read", &events(&theirs.out).0, &events(&our.out).0);
     assert_eq!((theirs.error, theirs.exit), (our.error, our.exit));
 
     for words in [&["get", "-s", "/read"][..], &["ls", "/none"], &["fly"], &["create"]] {
-        let java = genuine(server.home());
+        let java = apache(server.home());
         let theirs = run(java, server, words, "");
         let our = run(ours(), server, words, "");
         let text = |ran: &Ran| events(&format!("{}\n\n", ran.out)).0;

@@ -12,7 +12,7 @@ use zk_wire::frame::{self, Cut};
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::request::encode_auth;
 use zk_wire::{Code, Op, Reader, Writer};
-use zkclient::security::{ClientStep, Exchange, Sealed};
+use zkclient::security::{ClientStep, Exchange, TlsStream};
 use zkclient::session::KEEPER_REFUSES;
 use zkclient::transport::Stream;
 
@@ -50,7 +50,7 @@ pub struct Done {
 pub struct Link {
     /// The non-blocking socket.
     pub stream: mio::net::TcpStream,
-    sealed: Option<Box<Sealed>>,
+    sealed: Option<Box<TlsStream>>,
     /// Bytes that are still to be written.
     out: Vec<u8>,
     written: usize,

@@ -8,7 +8,7 @@ use zk_wire::Code;
 use super::local::Local;
 use super::others::{Other, is_just_recovered};
 use crate::base::failure::{Failure, Result, exit};
-use crate::ensemble::survey::{Facts, Seen};
+use crate::ensemble::survey::{Info, Seen};
 use crate::session::conn::{Conn, Target};
 use crate::session::context::Context;
 use crate::session::four_letter::connect;
@@ -44,29 +44,29 @@ pub fn check_protection(ctx: &Context<'_>, local: &Local<'_>, is_tls_only: bool)
 }
 
 /// Whether a member needs TLS, and a login, of the others.
-fn needs(facts: &Facts) -> (bool, bool) {
-    (facts.quorum_tls, facts.quorum_sasl)
+fn needs(info: &Info) -> (bool, bool) {
+    (info.quorum_tls, info.quorum_sasl)
 }
 
 /// Refuses a host that no serving member would talk to.
 pub fn check_quorum_settings(local: &Local<'_>, seen: &[Seen]) -> Result<()> {
     let serving = seen.iter().filter(|it| it.status.mode().is_some());
-    check_needs(local, &Vec::from_iter(serving.map(|it| it.facts.as_ref().map(needs))))
+    check_needs(local, &Vec::from_iter(serving.map(|it| it.info.as_ref().map(needs))))
 }
 
 /// The checks for a new member whose fellows may have no quorum yet. Returns warnings.
 pub fn check_against(local: &Local<'_>, others: &[Other]) -> Result<Vec<String>> {
     let has_tls = local.settings.is_on("sslQuorum");
-    let needed = others.iter().map(|other| match &other.facts {
+    let needed = others.iter().map(|other| match &other.info {
         None if !has_tls && !other.serves && speaks_tls(&other.election) => Some((true, false)),
-        facts => facts.as_ref().map(needs),
+        info => info.as_ref().map(needs),
     });
     check_needs(local, &Vec::from_iter(needed))?;
     let mut warnings = Vec::new();
-    for Other { host, facts, is_silent, .. } in others {
-        let why = match facts {
-            Some(facts) if !facts.requires_login || requires_login(local) => continue,
-            Some(facts) if is_just_recovered(facts.last_txn) => {
+    for Other { host, info, is_silent, .. } in others {
+        let why = match info {
+            Some(info) if !info.requires_login || requires_login(local) => continue,
+            Some(info) if is_just_recovered(info.last_txn) => {
                 return Err(lacks(local, "a login"));
             }
             Some(_) => "requires a login",

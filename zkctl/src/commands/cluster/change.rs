@@ -173,10 +173,11 @@ impl Change {
         settings.set("dataDir", &data.path().to_string_lossy());
         host::write(&data.path().join("myid"), &self.id.unwrap_or(1).to_string())?;
         std::fs::write(&trial, settings.bytes()).map_err(|error| of_file(folder, &error))?;
-        let judged = host::run(Command::new(host::agent()?).arg("check-config").arg(trial.path()))?;
-        let why = judged.error.replace(&*trial.path().to_string_lossy(), "the new zoo.cfg");
-        match judged.code {
-            0 => self.check_certificate(&judged.out),
+        let verified =
+            host::run(Command::new(host::agent()?).arg("check-config").arg(trial.path()))?;
+        let why = verified.error.replace(&*trial.path().to_string_lossy(), "the new zoo.cfg");
+        match verified.code {
+            0 => self.check_certificate(&verified.out),
             _ => Err(Failure::new(exit::FAILED, format!("the server refuses the settings: {why}"))),
         }
     }

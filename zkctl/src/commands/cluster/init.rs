@@ -14,7 +14,7 @@ use super::others::{self, EPOCH_LEAP, Other, is_just_recovered};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::zoo_cfg;
 use crate::commands::safe_to_stop;
-use crate::ensemble::survey::Facts;
+use crate::ensemble::survey::Info;
 use crate::output::printer::date;
 use crate::session::context::Context;
 
@@ -94,10 +94,10 @@ fn compare_lists(ctx: &Context<'_>, list: &Ensemble, others: &[Other]) -> Result
     }
     let own = hosts_checksum(list.servers.iter().map(|(id, it)| (*id, &*it.addresses[0].host)));
     let differs =
-        |it: &&Facts| !it.is_standalone && it.hosts.is_some_and(|sum| sum != i64::from(own));
-    let newest = others.iter().filter_map(Other::found).map(|facts| facts.last_txn).max();
+        |it: &&Info| !it.is_standalone && it.hosts.is_some_and(|sum| sum != i64::from(own));
+    let newest = others.iter().filter_map(Other::found).map(|info| info.last_txn).max();
     for other @ Other { host, serves, .. } in others {
-        let Some(&Facts { last_txn, .. }) = other.found().filter(differs) else { continue };
+        let Some(&Info { last_txn, .. }) = other.found().filter(differs) else { continue };
         if is_just_recovered(last_txn) && !serves && Some(last_txn) == newest {
             return refuse(format!(
                 "{host} was recovered with other hosts; name the same ones here, or repeat zkctl \
@@ -130,17 +130,17 @@ fn of_standalone(args: &Init, id: i64, stored: &Stored, others: &[Other]) -> Res
     if args.set_aside {
         return Ok(Data::SetAside);
     }
-    let rival = |other: &Other| match &other.facts {
-        Some(facts) if facts.znodes > 0 => Some(format!("has {} too", facts.znodes)),
+    let rival = |other: &Other| match &other.info {
+        Some(info) if info.znodes > 0 => Some(format!("has {} too", info.znodes)),
         _ if other.serves => Some("serves in an ensemble already".to_owned()),
-        Some(facts) if facts.zxid >> 32 > 0 => Some("has the data of an ensemble".to_owned()),
+        Some(info) if info.zxid >> 32 > 0 => Some("has the data of an ensemble".to_owned()),
         None if id != 1 => Some("runs and does not report whether it has some".to_owned()),
         _ => None,
     };
     let found = others.iter().find_map(|other| Some((other, rival(other)?)));
     let Some((other, why)) = found.filter(|_| stored.znodes > 0) else { return Ok(Data::Keep) };
     // Nobody is advised to empty a member of an ensemble, or a recovered server.
-    let is_new = !other.serves && other.facts.as_ref().is_some_and(|facts| facts.zxid >> 32 == 0);
+    let is_new = !other.serves && other.info.as_ref().is_some_and(|info| info.zxid >> 32 == 0);
     let what = format!(
         "this host has {} znodes, and {} {why}; only one host can bring data. Save these with \
          zkctl export and add --set-aside{}",
@@ -159,8 +159,8 @@ fn of_member(
     stored: &Stored,
     others: &[Other],
 ) -> Result<Data> {
-    let facts = others.iter().filter_map(|other| other.facts.as_ref());
-    let lead = facts.map(|facts| (facts.zxid >> 32) - (stored.zxid >> 32)).max().unwrap_or(0);
+    let info = others.iter().filter_map(|other| other.info.as_ref());
+    let lead = info.map(|info| (info.zxid >> 32) - (stored.zxid >> 32)).max().unwrap_or(0);
     // This host may have seen some elections that the recovered one has not.
     let is_recovered = lead > EPOCH_LEAP / 2;
     let serves = local.serves_as_member();
@@ -223,9 +223,9 @@ fn of_member(
 fn successor<'a>(stored: &Stored, serves: bool, others: &'a [Other]) -> Option<&'a Other> {
     let own = stored.ensemble.as_ref().filter(|_| serves || !is_just_recovered(stored.zxid))?;
     others.iter().find(|other| {
-        other.facts.as_ref().is_some_and(|facts| {
-            let is_foreign = facts.ensemble.as_ref().is_some_and(|id| id != own);
-            is_foreign && (is_just_recovered(facts.last_txn) || (other.serves && !serves))
+        other.info.as_ref().is_some_and(|info| {
+            let is_foreign = info.ensemble.as_ref().is_some_and(|id| id != own);
+            is_foreign && (is_just_recovered(info.last_txn) || (other.serves && !serves))
         })
     })
 }

@@ -108,13 +108,13 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
 /// Fails as a reconfig of this client would. Both requests name a version that does not exist, so
 /// they change nothing. A reconfig checks its version before the ACL, and a write after it.
 fn may_reconfigure(ctx: &mut Context<'_>, id: i64) -> Result<()> {
-    let judged = |failure: Failure| match failure.code {
+    let verified = |failure: Failure| match failure.code {
         Some(Code::BAD_VERSION | Code::RECONFIG_IN_PROGRESS) => Ok(()),
         Some(code) => Err(Failure::server("reconfig", "", code)),
         None => Err(failure),
     };
-    reconfig(ctx, None, Some(id), i64::MAX).map(drop).or_else(judged)?;
-    ctx.conn()?.set(CONFIG, None, i32::MIN).map(drop).or_else(judged)
+    reconfig(ctx, None, Some(id), i64::MAX).map(drop).or_else(verified)?;
+    ctx.conn()?.set(CONFIG, None, i32::MIN).map(drop).or_else(verified)
 }
 
 /// The list in force, with the hosts at which this one reaches its members.
@@ -137,8 +137,8 @@ fn members(ctx: &mut Context<'_>) -> Result<Ensemble> {
 fn has_plain_port(list: &Ensemble, seen: &[Seen]) -> bool {
     let serving = Vec::from_iter(seen.iter().filter(|it| it.status.mode().is_some()));
     let asked = if serving.is_empty() { seen.iter().collect() } else { serving };
-    asked.iter().any(|it| match &it.facts {
-        Some(facts) if !facts.is_plain_local => facts.has_plain_port,
+    asked.iter().any(|it| match &it.info {
+        Some(info) if !info.is_plain_local => info.has_plain_port,
         _ => list.servers[&it.id].client.is_some(),
     })
 }
@@ -249,7 +249,7 @@ fn check_address(local: &Local<'_>, host: &str) -> Result<()> {
 
 /// Fails with the `refusal` of a reconfig, unless the socket can do without one.
 fn check_socket(local: &Local<'_>, seen: &[Seen], refusal: Failure) -> Result<()> {
-    let older = seen.iter().find(|seen| seen.status.mode().is_some() && seen.facts.is_none());
+    let older = seen.iter().find(|seen| seen.status.mode().is_some() && seen.info.is_none());
     let remedy = match (older, &local.socket) {
         _ if refusal.code.is_none() => return Err(refusal),
         (Some(Seen { id, .. }), _) => format!("upgrade server {id} to this version of zk-agent"),
@@ -359,7 +359,7 @@ fn enter_by_socket(ctx: &mut Context<'_>, local: &Local<'_>, place: &Place) -> R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ensemble::survey::{Facts, Status};
+    use crate::ensemble::survey::{Info, Status};
     use crate::session::four_letter::Answer;
 
     #[test]
@@ -375,7 +375,7 @@ mod tests {
             let said = "Id: 1\nMode: leader\nZxid: 0x1\nEpoch: 1\nZnodes: 0\nHighest id: 1\n";
             let answer = Answer::Text(format!("{said}Plain port: {port}\n"));
             let status = Status::of(&answer);
-            let seen = [Seen { id: 1, address: None, status, facts: Facts::of(answer) }];
+            let seen = [Seen { id: 1, address: None, status, info: Info::of(answer) }];
             assert_eq!(has_plain_port(&list, &seen), is_plain, "{listed} {port}");
         }
     }

@@ -41,7 +41,7 @@ pub fn no_such_member(list: &Ensemble, id: i64) -> Failure {
 
 /// The id for a new member: the `given` one, or one that no member's file has for another host.
 pub fn free_id(list: &Ensemble, given: Option<i64>, seen: &[Seen]) -> Result<i64> {
-    let known = seen.iter().filter_map(|seen| Some(seen.facts.as_ref()?.id_max));
+    let known = seen.iter().filter_map(|seen| Some(seen.info.as_ref()?.id_max));
     let id =
         given.unwrap_or_else(|| known.chain(list.servers.keys().copied()).max().unwrap_or(0) + 1);
     match list.servers.contains_key(&id) {

@@ -6,7 +6,7 @@ use super::change::tell;
 use super::local::Local;
 use crate::base::failure::Result;
 use crate::ensemble::client_addresses::joined;
-use crate::ensemble::survey::{Facts, Status, in_parallel};
+use crate::ensemble::survey::{Info, Status, in_parallel};
 use crate::session::context::Context;
 use crate::session::four_letter::{UNKNOWN_HOST, connect};
 
@@ -22,20 +22,20 @@ pub struct Other {
     /// Whether nothing answers at the client port that it is expected to have.
     pub is_silent: bool,
     /// `None` for Apache's server, an older zk-agent, or a client port that is closed to this host.
-    pub facts: Option<Facts>,
+    pub info: Option<Info>,
     /// What the server at its address reports, if that one is standalone or has another id.
-    pub stranger: Option<Facts>,
+    pub stranger: Option<Info>,
 }
 
 impl Other {
     /// What the server at its address reports, whatever its id is.
-    pub fn found(&self) -> Option<&Facts> {
-        self.facts.as_ref().or(self.stranger.as_ref())
+    pub fn found(&self) -> Option<&Info> {
+        self.info.as_ref().or(self.stranger.as_ref())
     }
 
     /// Whether it serves the data of an ensemble or of a recovery as a standalone server.
     pub fn serves_alone(&self) -> bool {
-        self.found().is_some_and(|facts| facts.is_standalone && facts.zxid >> 32 > 0)
+        self.found().is_some_and(|info| info.is_standalone && info.zxid >> 32 > 0)
     }
 }
 
@@ -71,11 +71,11 @@ pub fn running(
             election: joined(&address.host, &address.election_port.to_string()),
             serves: seen.status.mode().is_some(),
             is_silent: seen.address.is_some() && matches!(seen.status, Status::Silent(_)),
-            facts: seen.facts.clone(),
-            stranger: is_stranger.then(|| survey.ask(&client).facts).flatten(),
+            info: seen.info.clone(),
+            stranger: is_stranger.then(|| survey.ask(&client).info).flatten(),
         };
         // Every member listens for votes.
-        let answers = other.serves || other.facts.is_some() || other.serves_alone();
+        let answers = other.serves || other.info.is_some() || other.serves_alone();
         (answers || connect(&other.election, survey.limit()).is_ok()).then_some(other)
     });
     Ok(found.into_iter().flatten().collect())

@@ -113,8 +113,8 @@ fn check(
         asked.extend(list.servers.values().map(|server| server.addresses.clone()));
         for other in others::running(ctx, local, &list, me)? {
             let stop = "run systemctl stop zk-agent on all other members first";
-            let (is_alone, Other { host, serves, facts, .. }) = (other.serves_alone(), other);
-            match facts {
+            let (is_alone, Other { host, serves, info, .. }) = (other.serves_alone(), other);
+            match info {
                 _ if is_alone => {
                     return refuse(format!(
                         "{host} serves alone, and only one host can be recovered; to go on from its \
@@ -127,20 +127,20 @@ fn check(
                     ));
                 }
                 None => return refuse(format!("{host} runs and does not report its zxid; {stop}")),
-                Some(facts) if is_backup && facts.zxid > 0 => {
+                Some(info) if is_backup && info.zxid > 0 => {
                     return refuse(format!(
                         "{host} runs; if the backup was restored there, run zkctl cluster init here. \
                          Otherwise {stop}"
                     ));
                 }
-                Some(facts) if facts.last_txn > stored.zxid => {
+                Some(info) if info.last_txn > stored.zxid => {
                     let zxids =
-                        format!("zxid {:#x}, and this host {:#x}", facts.last_txn, stored.zxid);
+                        format!("zxid {:#x}, and this host {:#x}", info.last_txn, stored.zxid);
                     return refuse(format!(
                         "{host} has newer data: {zxids}; run this command there"
                     ));
                 }
-                Some(facts) => epoch = epoch.max(facts.epoch),
+                Some(info) => epoch = epoch.max(info.epoch),
             }
         }
     }

@@ -70,7 +70,7 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
         Some(list) => states(&survey, list, report.as_ref()),
         None => in_parallel(&named, |address| {
             let status = survey.ask(address).status;
-            Seen { id: 0, address: Some(address.clone()), status, facts: None }
+            Seen { id: 0, address: Some(address.clone()), status, info: None }
         }),
     };
     ctx.go_on()?;

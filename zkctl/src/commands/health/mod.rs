@@ -215,7 +215,7 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     }
     let well = |state: State| state == State::Well || args.alive && state != State::Away;
     let sick: Vec<&Finding> = findings.iter().filter(|f| !well(f.state)).collect();
-    let judged = judged(&sick);
+    let verified = verified(&sick);
     let number = |finding: &Finding, label: &str| match finding.said.get(label) {
         Some(text) => text.parse::<u64>().map_or_else(|_| json!(text), |number| json!(number)),
         None => Value::Null,
@@ -256,7 +256,7 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
         "certificate_days",
     ];
     ctx.printer.rows(&columns, rows.collect())?;
-    judged
+    verified
 }
 
 /// The release in a server's version: zk-agent's own, or Apache's, without the commit.
@@ -266,7 +266,7 @@ pub fn short_version(version: &str) -> &str {
 }
 
 /// Fails with the exit code that all unhealthy servers share, or with 10 if they differ.
-fn judged(sick: &[&Finding]) -> Result<()> {
+fn verified(sick: &[&Finding]) -> Result<()> {
     let Some(first) = sick.first() else { return Ok(()) };
     let same = sick.iter().all(|finding| finding.state == first.state);
     let code = if same { first.state.exit() } else { exit::NO };

@@ -15,7 +15,7 @@ use zk_secure::sasl::jaas::{self, Mechanism, Section};
 use zk_wire::properties::{Document, is_secret};
 
 use super::found::{Found, JAAS, names_a_file, path_of};
-use super::plan::{Fate, Plan, Row};
+use super::plan::{Disposition, Plan, Row};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host;
 
@@ -158,14 +158,14 @@ pub fn check(plan: &mut Plan, found: &Found, reader: &Reader) -> Result<()> {
         let Some(key) = row.new_key().filter(|key| names_a_file(key)) else { continue };
         let Some(path) = plan.file.path(key).map(|value| path_of(key, &value)) else { continue };
         if let Some(why) = reader.trouble(&path)? {
-            (row.fate, row.remark) = (Fate::Unreadable, why);
+            (row.disposition, row.remark) = (Disposition::Unreadable, why);
         }
     }
     let section = section(&plan.file, found).filter(|it| it.mechanism() == Some(Mechanism::Gssapi));
     if let Some(keytab) = section.as_ref().and_then(|section| section.option("keyTab")) {
         let path = keytab.strip_prefix("FILE:").or(keytab.strip_prefix("file:")).unwrap_or(keytab);
         let why = reader.trouble(Path::new(path))?;
-        plan.rows.extend(why.map(|why| Row::new("keyTab", path, Fate::Unreadable, why)));
+        plan.rows.extend(why.map(|why| Row::new("keyTab", path, Disposition::Unreadable, why)));
     }
     Ok(())
 }
@@ -179,7 +179,7 @@ pub fn check_super_user(plan: &mut Plan, found: &Found) {
     {
         let why = "Apache's server refuses the user super, whom the JAAS file lacks, and zk-agent would admit \
                    that user; remove this setting, or add user_super";
-        plan.mark(KEY, Fate::Unsupported, why);
+        plan.mark(KEY, Disposition::Unsupported, why);
     }
 }
 
@@ -220,7 +220,7 @@ mod tests {
 
     fn row(key: &str, value: &Path) -> Row {
         let (key, value) = (key.to_owned(), value.display().to_string());
-        Row { key, value, fate: Fate::Kept, remark: String::new() }
+        Row { key, value, disposition: Disposition::Kept, remark: String::new() }
     }
 
     /// Goal: each file that another user cannot read is named with a command, and the command helps.
@@ -250,7 +250,8 @@ mod tests {
         let mut plan = Plan { rows, file, ..Plan::default() };
         let reader = Reader { user, by_unit: false, theirs: None };
         check(&mut plan, &Found::default(), &reader).unwrap();
-        let fates: Vec<bool> = plan.rows.iter().map(|row| row.fate == Fate::Unreadable).collect();
+        let fates: Vec<bool> =
+            plan.rows.iter().map(|row| row.disposition == Disposition::Unreadable).collect();
         assert_eq!(fates, [true, false, true, false, false, true], "{plan:?}");
         assert!(plan.stops());
         assert!(plan.rows[2].remark.contains("No such file"), "{plan:?}");

@@ -13,7 +13,7 @@ use clap::builder::NonEmptyStringValueParser;
 use super::admission::{Admission, Wanted, line};
 use super::found::{Found, apache_passes_over};
 use super::newest::{Both, Program};
-use super::plan::Fate;
+use super::plan::Disposition;
 use super::running::{agent_options, split};
 use super::source::{ANSWER, Search, Source, Srvr, Waived, check_config};
 use super::steps::{self, Undo, say};
@@ -170,8 +170,8 @@ fn for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Wanted> {
     let (plan, config) = (old.plan(agent, None, waived)?, args.config.display());
     let mut causes = Vec::new();
     for row in &plan.rows {
-        match row.fate {
-            Fate::Changed => eprintln!("zkctl: {}: {}", row.key, row.remark),
+        match row.disposition {
+            Disposition::Changed => eprintln!("zkctl: {}: {}", row.key, row.remark),
             _ if row.stops() => causes.push(format!("{}: {}", row.key, row.remark)),
             _ => {}
         }

@@ -32,7 +32,7 @@ use crate::session::context::Context;
 use admission::{Admission, Wanted};
 use args::{Back, Common, From};
 use newest::Program;
-use plan::{Destination, Fate, Plan, Row};
+use plan::{Destination, Disposition, Plan, Row};
 use source::{Search, Source, Waived};
 
 /// Takes over from an Apache server on this host, and goes back.
@@ -62,7 +62,7 @@ fn planned(source: &Source, args: &From) -> Result<Plan> {
         let why = "Apache's server had it as a Java option, and is stopped now; start it as before, or \
                    write the key into zoo.cfg, or add --options-taken";
         let lost = steps::former_options(&ours.to).into_iter().filter(|key| !has.contains_key(key));
-        plan.rows.extend(lost.map(|key| Row::new(&key, "", Fate::Unknown, why)));
+        plan.rows.extend(lost.map(|key| Row::new(&key, "", Disposition::Unknown, why)));
     }
     match files::Reader::find(&ours.data_dir, ours.start.is_none(), &source.data) {
         Some(reader) => files::check(&mut plan, &source.found, &reader)?,
@@ -77,7 +77,7 @@ fn show(ctx: &mut Context<'_>, plan: &Plan) -> Result<()> {
         // People share this table when they ask for help.
         let secret = is_secret(&row.key) && !row.value.is_empty();
         let value = if secret { json!("(not shown)") } else { or_null(&row.value) };
-        vec![json!(row.key), value, json!(row.fate.name()), or_null(&row.remark)]
+        vec![json!(row.key), value, json!(row.disposition.name()), or_null(&row.remark)]
     });
     let rows = rows.collect();
     ctx.printer.rows(&["key", "value", "fate", "remark"], rows)?;
@@ -118,7 +118,7 @@ fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     if let (Err(why), false) =
         (admission.anonymous.check_settings(&plan.wanted().settings), plan.stops())
     {
-        plan.rows.push(Row::new("zoo.cfg", "", Fate::Unsupported, why));
+        plan.rows.push(Row::new("zoo.cfg", "", Disposition::Unsupported, why));
     }
     show(ctx, &plan)?;
     for remark in source.remarks() {

@@ -1,4 +1,4 @@
-//! Plans the conversion of an Apache server's settings. Pure, except for the `judge` callback.
+//! Plans the conversion of an Apache server's settings. Pure, except for the `check` callback.
 //!
 //! Keys are kept unchanged, except for those that name directories. Java properties become keys.
 //! The warning of `check-config` for a key is added to its row.
@@ -38,7 +38,7 @@ const LOGS: &[&str] = &["log.", "root.logger", "console.", "tracelog.", "jmx.", 
 
 /// What becomes of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Fate {
+pub enum Disposition {
     /// It stays.
     Kept,
     /// It gets another value, or was a Java property.
@@ -55,16 +55,16 @@ pub enum Fate {
     Unknown,
 }
 
-impl Fate {
+impl Disposition {
     /// The name in the table.
     pub fn name(self) -> &'static str {
         match self {
-            Fate::Kept => "kept",
-            Fate::Renamed => "renamed",
-            Fate::Changed => "changed",
-            Fate::Ignored => "ignored",
-            Fate::Unreadable => "unreadable",
-            Fate::Unsupported | Fate::Unknown => "unsupported",
+            Disposition::Kept => "kept",
+            Disposition::Renamed => "renamed",
+            Disposition::Changed => "changed",
+            Disposition::Ignored => "ignored",
+            Disposition::Unreadable => "unreadable",
+            Disposition::Unsupported | Disposition::Unknown => "unsupported",
         }
     }
 }
@@ -77,30 +77,30 @@ pub struct Row {
     /// Its value there.
     pub value: String,
     /// What becomes of it.
-    pub fate: Fate,
+    pub disposition: Disposition,
     /// The new value, or the reason.
     pub remark: String,
 }
 
 impl Row {
-    pub fn new(key: &str, value: &str, fate: Fate, remark: impl Into<String>) -> Row {
-        Row { key: key.to_owned(), value: value.to_owned(), fate, remark: remark.into() }
+    pub fn new(key: &str, value: &str, disposition: Disposition, remark: impl Into<String>) -> Row {
+        Row { key: key.to_owned(), value: value.to_owned(), disposition, remark: remark.into() }
     }
 
     /// The key in zk-agent's file, if the row has one.
     pub fn new_key(&self) -> Option<&str> {
         let key = self.key.strip_prefix("-D").map_or(Some(self.key.as_str()), key_of_option);
-        key.filter(|_| self.fate != Fate::Ignored)
+        key.filter(|_| self.disposition != Disposition::Ignored)
     }
 
     /// Whether it stops the migration.
     pub fn stops(&self) -> bool {
-        self.fate >= Fate::Unreadable
+        self.disposition >= Disposition::Unreadable
     }
 }
 
 /// The result of `check-config`.
-pub enum Judgement {
+pub enum Verdict {
     /// The refused line (0 for the whole file), and the message.
     Refused(usize, String),
     /// Accepted, with key and text of each warning.
@@ -130,49 +130,53 @@ impl Plan {
         Wanted { settings: found.in_force(Program::ZkAgent), idle: self.idle.clone() }
     }
 
-    /// Gives the row of a key in the new file another fate, or adds a row. The first refusal stays.
-    pub fn mark(&mut self, key: &str, fate: Fate, remark: &str) {
+    /// Gives the row of a key in the new file another disposition, or adds a row. The first refusal stays.
+    pub fn mark(&mut self, key: &str, disposition: Disposition, remark: &str) {
         match self.rows.iter_mut().find(|row| row.new_key() == Some(key)) {
-            Some(row) if !row.stops() => (row.fate, row.remark) = (fate, remark.to_owned()),
-            Some(row) if row.remark == remark || fate < Fate::Unreadable => {}
-            _ => self.rows.push(Row::new(key, "", fate, remark)),
+            Some(row) if !row.stops() => {
+                (row.disposition, row.remark) = (disposition, remark.to_owned())
+            }
+            Some(row) if row.remark == remark || disposition < Disposition::Unreadable => {}
+            _ => self.rows.push(Row::new(key, "", disposition, remark)),
         }
     }
 
     fn add_keys(&mut self, found: &Found, places: Option<&Destination>) {
         for (key, value) in found.keys() {
             let whole = found.completed(key, &value);
-            let (fate, new, remark) = match (key, places) {
+            let (disposition, new, remark) = match (key, places) {
                 (DYNAMIC, _) if found.dynamic.is_none() => {
                     // Without the member list the server would start standalone and accept its own
                     // writes.
                     let why = "no such file, neither beside zoo.cfg nor in the folder above; write \
                                its whole path into zoo.cfg";
-                    (Fate::Unsupported, None, why.to_owned())
+                    (Disposition::Unsupported, None, why.to_owned())
                 }
                 (DYNAMIC, Some(Destination { dynamic: Some(path), .. }))
-                | ("dataDir", Some(Destination { data: path, .. })) => {
-                    (Fate::Renamed, Some(path.display().to_string()), path.display().to_string())
-                }
+                | ("dataDir", Some(Destination { data: path, .. })) => (
+                    Disposition::Renamed,
+                    Some(path.display().to_string()),
+                    path.display().to_string(),
+                ),
                 ("dataLogDir", Some(Destination { data, .. })) => (
-                    Fate::Renamed,
+                    Disposition::Renamed,
                     None,
                     format!("{}: logs stand with the snapshots", data.display()),
                 ),
                 _ if apache_passes_over(key) && found.property(key).is_some() => {
-                    (Fate::Ignored, None, format!("Apache's server reads -D{key} instead"))
+                    (Disposition::Ignored, None, format!("Apache's server reads -D{key} instead"))
                 }
                 _ if apache_passes_over(key) && decides(key) && found.runs && !value.is_empty() => {
                     let why = "the running server does not read this key, and zk-agent would admit others \
                                by it; remove it, and add it after the migration";
-                    (Fate::Unsupported, None, why.to_owned())
+                    (Disposition::Unsupported, None, why.to_owned())
                 }
                 _ if apache_passes_over(key) => {
                     let what = "it takes effect; Apache's server does not read it from zoo.cfg";
-                    (Fate::Changed, Some(whole), what.to_owned())
+                    (Disposition::Changed, Some(whole), what.to_owned())
                 }
-                _ if whole != value => (Fate::Renamed, Some(whole.clone()), whole),
-                _ => (Fate::Kept, Some(whole), String::new()),
+                _ if whole != value => (Disposition::Renamed, Some(whole.clone()), whole),
+                _ => (Disposition::Kept, Some(whole), String::new()),
             };
             let is_repeated = found.file.entries().filter(|(own, _)| *own == key).count() > 1;
             match new {
@@ -180,7 +184,7 @@ impl Plan {
                 Some(_) => {}
                 None => self.file.remove(|own| own == key),
             }
-            self.rows.push(Row::new(key, &value, fate, remark));
+            self.rows.push(Row::new(key, &value, disposition, remark));
         }
     }
 
@@ -189,30 +193,30 @@ impl Plan {
         for (name, value) in &found.properties {
             let is_of_log = |key: &&str| LOGS.iter().any(|start| key.starts_with(start));
             let refuses = JAVA_REFUSES.iter().any(|it| name.starts_with(it)) && value != "false";
-            let (fate, remark) = match (key_of_option(name), found.scripts.doubt(value)) {
+            let (disposition, remark) = match (key_of_option(name), found.scripts.doubt(value)) {
                 (None, _) if refuses => {
                     let why = "Java decides by it who is let in, and there is no such key; set what it does \
                                in zoo.cfg or krb5.conf, then add --options-taken";
-                    (Fate::Unknown, why.to_owned())
+                    (Disposition::Unknown, why.to_owned())
                 }
                 (None, _) if name.starts_with("zookeeper.") => {
-                    (Fate::Ignored, "Apache's server does not read this option".to_owned())
+                    (Disposition::Ignored, "Apache's server does not read this option".to_owned())
                 }
-                (None, _) => (Fate::Ignored, OF_JAVA.to_owned()),
-                (Some(key), _) if is_of_log(&key) => (Fate::Ignored, OF_JAVA.to_owned()),
+                (None, _) => (Disposition::Ignored, OF_JAVA.to_owned()),
+                (Some(key), _) if is_of_log(&key) => (Disposition::Ignored, OF_JAVA.to_owned()),
                 (Some(key), _) if self.file.entries().any(|(own, _)| own == key) => {
-                    (Fate::Ignored, format!("zoo.cfg sets {key}"))
+                    (Disposition::Ignored, format!("zoo.cfg sets {key}"))
                 }
-                (Some(_), Some(doubt)) => (Fate::Unknown, doubt.to_string()),
+                (Some(_), Some(doubt)) => (Disposition::Unknown, doubt.to_string()),
                 (Some(key), None) => {
                     self.file.set(key, &found.completed(key, value));
-                    (Fate::Renamed, format!("{key} in zoo.cfg"))
+                    (Disposition::Renamed, format!("{key} in zoo.cfg"))
                 }
             };
             // Any other property may be a password that a JAAS file names.
-            let is_known = key_of_option(name).is_some() || fate != Fate::Ignored;
+            let is_known = key_of_option(name).is_some() || disposition != Disposition::Ignored;
             let shown = if is_known { found.scripts.shown(value) } else { String::new() };
-            self.rows.push(Row::new(&format!("-D{name}"), &shown, fate, remark));
+            self.rows.push(Row::new(&format!("-D{name}"), &shown, disposition, remark));
         }
         for option in &found.options {
             let shown = found.scripts.shown(option);
@@ -224,23 +228,23 @@ impl Plan {
             // An unresolved word may expand to any option, and an unresolved -D to any property.
             let may_set = !option.starts_with('-') || option.starts_with("-D");
             self.rows.push(match found.scripts.doubt(option).filter(|_| may_set) {
-                Some(doubt) => Row::new(key, "", Fate::Unknown, doubt.to_string()),
-                None => Row::new(key, "", Fate::Ignored, OF_JAVA),
+                Some(doubt) => Row::new(key, "", Disposition::Unknown, doubt.to_string()),
+                None => Row::new(key, "", Disposition::Ignored, OF_JAVA),
             });
         }
     }
 
-    /// Each key that `judge` refuses is left out, until it accepts the rest. Returns its warnings.
-    fn judge(&mut self, judge: &mut Judge<'_>) -> Result<Vec<(String, String)>> {
+    /// Each key that `check` refuses is left out, until it accepts the rest. Returns its warnings.
+    fn drop_refused(&mut self, check: &mut Checker<'_>) -> Result<Vec<(String, String)>> {
         let mut file = self.file.clone();
         loop {
-            let (number, why) = match judge(&file)? {
-                Judgement::Taken(warnings) => return Ok(warnings),
-                Judgement::Refused(number, why) => (number, why),
+            let (number, why) = match check(&file)? {
+                Verdict::Taken(warnings) => return Ok(warnings),
+                Verdict::Refused(number, why) => (number, why),
             };
             let entries = zk_wire::properties::parse_bytes(&file.bytes()).unwrap_or_default();
             let Some(entry) = entries.into_iter().find(|entry| entry.line == number) else {
-                self.rows.push(Row::new("zoo.cfg", "", Fate::Unsupported, why));
+                self.rows.push(Row::new("zoo.cfg", "", Disposition::Unsupported, why));
                 return Ok(Vec::new());
             };
             let is_option =
@@ -248,12 +252,12 @@ impl Plan {
             if self.rows.iter().any(is_option) && !decides(&entry.key) {
                 self.mark(
                     &entry.key,
-                    Fate::Unknown,
+                    Disposition::Unknown,
                     &format!("{why}, or add --options-taken to drop it"),
                 );
                 self.file.remove(|key| key == entry.key);
             } else {
-                self.mark(&entry.key, Fate::Unsupported, &why);
+                self.mark(&entry.key, Disposition::Unsupported, &why);
             }
             file.remove(|key| key == entry.key);
         }
@@ -264,25 +268,25 @@ impl Plan {
         let has = |words: &[&str]| words.iter().any(|words| text.contains(words));
         if text.ends_with(UNMARKED) {
             // The warnings of both stores come under the key of the first.
-            self.mark(&key.replace("keyStore", "trustStore"), Fate::Unsupported, text);
+            self.mark(&key.replace("keyStore", "trustStore"), Disposition::Unsupported, text);
         } else if text.contains(STOPS_HERE) {
-            self.mark(key, Fate::Unsupported, &text.replace(STOPS_HERE, "; "));
+            self.mark(key, Disposition::Unsupported, &text.replace(STOPS_HERE, "; "));
         } else if has(&no_effect) && has(LACKS) && decides(key) {
-            self.mark(key, Fate::Unsupported, text);
+            self.mark(key, Disposition::Unsupported, text);
         } else if has(&no_effect) {
-            self.mark(key, Fate::Ignored, text);
+            self.mark(key, Disposition::Ignored, text);
             // The keys of Java are carried over in any case: what they name decides on identities.
             self.idle.extend((!key.starts_with("java.security.")).then(|| key.to_owned()));
         } else if key.ends_with("ciphersuites") || key.ends_with("enabledProtocols") {
-            self.mark(key, Fate::Changed, text);
+            self.mark(key, Disposition::Changed, text);
         } else if let Some(row) = self.rows.iter().find(|row| row.new_key() == Some(key)) {
-            self.mark(key, row.fate, text);
+            self.mark(key, row.disposition, text);
         }
     }
 }
 
 /// Runs `check-config` on a file.
-pub type Judge<'a> = dyn FnMut(&Document) -> Result<Judgement> + 'a;
+pub type Checker<'a> = dyn FnMut(&Document) -> Result<Verdict> + 'a;
 
 /// The paths that zk-agent will use.
 pub struct Destination {
@@ -293,22 +297,22 @@ pub struct Destination {
 }
 
 /// Makes a plan. Without `places` the data stays where it is.
-pub fn plan(found: &Found, places: Option<&Destination>, judge: &mut Judge<'_>) -> Result<Plan> {
+pub fn plan(found: &Found, places: Option<&Destination>, check: &mut Checker<'_>) -> Result<Plan> {
     let mut plan = Plan { file: found.file.clone(), ..Plan::default() };
     plan.add_keys(found, places);
     plan.add_options(found);
-    for (key, text) in plan.judge(judge)? {
+    for (key, text) in plan.drop_refused(check)? {
         plan.add_warning(&key, &text);
     }
     for (key, what) in changes::of(&found.in_force(Program::Apache)) {
-        plan.mark(key, Fate::Changed, what);
+        plan.mark(key, Disposition::Changed, what);
     }
     Ok(plan)
 }
 
 /// Parses the output of `zk-agent check-config FILE`: a refusal is `FILE:LINE: key..` on standard
 /// error, a warning is `# warning: FILE:LINE: key: text` on standard output.
-pub fn judgement(file: &Path, code: i32, out: &str, error: &str) -> Judgement {
+pub fn judgement(file: &Path, code: i32, out: &str, error: &str) -> Verdict {
     let place = format!("{}:", file.display());
     if code != 0 {
         let said = error.lines().last().unwrap_or("").to_owned();
@@ -320,7 +324,7 @@ pub fn judgement(file: &Path, code: i32, out: &str, error: &str) -> Judgement {
             }
             _ => said.replace(&place, "zoo.cfg:"),
         };
-        return Judgement::Refused(number.unwrap_or(0), words);
+        return Verdict::Refused(number.unwrap_or(0), words);
     }
     let warnings = out.lines().filter_map(|line| {
         let line = line.strip_prefix("# warning: ")?;
@@ -328,7 +332,7 @@ pub fn judgement(file: &Path, code: i32, out: &str, error: &str) -> Judgement {
         let (key, text) = rest.split_once(": ")?;
         Some((key.to_owned(), text.to_owned()))
     });
-    Judgement::Taken(warnings.collect())
+    Verdict::Taken(warnings.collect())
 }
 
 #[cfg(test)]
@@ -353,7 +357,7 @@ mod tests {
     const ENVIRONMENT: &str = "JAVA=/usr/bin/java\nJAVA_OPTS=\"-Xmx1g -Dzookeeper.skipACL=yes \
         -Dfoo=1 -Dzookeeper.forceSync=yes -Djute.maxbuffer=0x200000\"\n";
 
-    fn fate<'a>(plan: &'a Plan, key: &str) -> &'a Row {
+    fn disposition<'a>(plan: &'a Plan, key: &str) -> &'a Row {
         plan.rows.iter().find(|row| row.key == key).unwrap_or_else(|| panic!("{key}: {plan:?}"))
     }
 
@@ -361,10 +365,13 @@ mod tests {
     fn a_trust_store_in_which_java_trusts_nothing_stops_it() {
         let found = found("ssl.trustStore.location=/t\n", "-Dbob.pw=hidden");
         let warning = ("ssl.keyStore.location".to_owned(), format!("/t: {UNMARKED}"));
-        let plan =
-            plan(&found, None, &mut |_| Ok(Judgement::Taken(vec![warning.clone()]))).unwrap();
-        assert!(fate(&plan, "ssl.trustStore.location").stops());
-        assert_eq!(fate(&plan, "-Dbob.pw").value, "", "a JAAS file may take a password from it");
+        let plan = plan(&found, None, &mut |_| Ok(Verdict::Taken(vec![warning.clone()]))).unwrap();
+        assert!(disposition(&plan, "ssl.trustStore.location").stops());
+        assert_eq!(
+            disposition(&plan, "-Dbob.pw").value,
+            "",
+            "a JAAS file may take a password from it"
+        );
     }
 
     #[test]
@@ -377,27 +384,27 @@ mod tests {
             asked += 1;
             let at = text.lines().position(|line| line.starts_with("sslQuorum"));
             Ok(match at {
-                Some(at) => Judgement::Refused(at + 1, "sslQuorum=true: later".to_owned()),
-                None => Judgement::Taken(vec![("bogus".to_owned(), "has no effect".to_owned())]),
+                Some(at) => Verdict::Refused(at + 1, "sslQuorum=true: later".to_owned()),
+                None => Verdict::Taken(vec![("bogus".to_owned(), "has no effect".to_owned())]),
             })
         })
         .unwrap();
         assert_eq!(asked, 2);
         assert!(plan.stops());
         let fates = [
-            ("tickTime", Fate::Kept),
-            ("dataDir", Fate::Renamed),
-            ("dataLogDir", Fate::Renamed),
-            ("bogus", Fate::Ignored),
-            ("sslQuorum", Fate::Unsupported),
-            ("-Xmx1g", Fate::Ignored),
-            ("-Dfoo", Fate::Ignored),
-            ("-Dzookeeper.forceSync", Fate::Ignored),
-            ("-Dzookeeper.skipACL", Fate::Renamed),
-            ("-Djute.maxbuffer", Fate::Renamed),
+            ("tickTime", Disposition::Kept),
+            ("dataDir", Disposition::Renamed),
+            ("dataLogDir", Disposition::Renamed),
+            ("bogus", Disposition::Ignored),
+            ("sslQuorum", Disposition::Unsupported),
+            ("-Xmx1g", Disposition::Ignored),
+            ("-Dfoo", Disposition::Ignored),
+            ("-Dzookeeper.forceSync", Disposition::Ignored),
+            ("-Dzookeeper.skipACL", Disposition::Renamed),
+            ("-Djute.maxbuffer", Disposition::Renamed),
         ];
         for (key, wanted) in fates {
-            assert_eq!(fate(&plan, key).fate, wanted, "{key}");
+            assert_eq!(disposition(&plan, key).disposition, wanted, "{key}");
         }
         assert_eq!(
             text(&plan),
@@ -422,17 +429,17 @@ mod tests {
         ];
         let warnings = warnings.map(|(key, text)| (key.to_owned(), text.to_owned())).to_vec();
         let plan =
-            plan(&found, Some(&places), &mut |_| Ok(Judgement::Taken(warnings.clone()))).unwrap();
+            plan(&found, Some(&places), &mut |_| Ok(Verdict::Taken(warnings.clone()))).unwrap();
         for (key, wanted) in [
-            ("ssl.quorum.keyStore.location", Fate::Unsupported),
-            ("authProvider.1", Fate::Unsupported),
-            ("ssl.sslProvider", Fate::Ignored),
-            ("secureClientPort", Fate::Kept),
-            ("-Dzookeeper.ssl.keyStore.location", Fate::Renamed),
-            ("-Djava.security.auth.login.config", Fate::Renamed),
-            ("-Djava.security.krb5.conf", Fate::Renamed),
+            ("ssl.quorum.keyStore.location", Disposition::Unsupported),
+            ("authProvider.1", Disposition::Unsupported),
+            ("ssl.sslProvider", Disposition::Ignored),
+            ("secureClientPort", Disposition::Kept),
+            ("-Dzookeeper.ssl.keyStore.location", Disposition::Renamed),
+            ("-Djava.security.auth.login.config", Disposition::Renamed),
+            ("-Djava.security.krb5.conf", Disposition::Renamed),
         ] {
-            assert_eq!(fate(&plan, key).fate, wanted, "{key}");
+            assert_eq!(disposition(&plan, key).disposition, wanted, "{key}");
         }
         let text = text(&plan);
         assert!(text.contains("\nssl.keyStore.location=/k\n"), "{text}");
@@ -448,14 +455,14 @@ mod tests {
         let config = "dataDir=/d\ndynamicConfigFile=conf/members\n";
         let found = stopped(config, flags);
         let places = Destination { data: "/new".into(), dynamic: None };
-        let plan = plan(&found, Some(&places), &mut |_| Ok(Judgement::Taken(Vec::new()))).unwrap();
-        assert_eq!(fate(&plan, "-Xmx$HEAP").fate, Fate::Ignored);
-        assert_eq!(fate(&plan, "-Dfoo").fate, Fate::Ignored);
-        let size = fate(&plan, "-Djute.maxbuffer");
-        assert_eq!((size.fate, size.value.as_str()), (Fate::Unknown, "$SIZE"));
+        let plan = plan(&found, Some(&places), &mut |_| Ok(Verdict::Taken(Vec::new()))).unwrap();
+        assert_eq!(disposition(&plan, "-Xmx$HEAP").disposition, Disposition::Ignored);
+        assert_eq!(disposition(&plan, "-Dfoo").disposition, Disposition::Ignored);
+        let size = disposition(&plan, "-Djute.maxbuffer");
+        assert_eq!((size.disposition, size.value.as_str()), (Disposition::Unknown, "$SIZE"));
         assert!(size.remark.starts_with("java.env:1: $SIZE: "), "{size:?}");
-        assert_eq!(fate(&plan, "$MORE").fate, Fate::Unknown);
-        assert_eq!(fate(&plan, "dynamicConfigFile").fate, Fate::Unsupported);
+        assert_eq!(disposition(&plan, "$MORE").disposition, Disposition::Unknown);
+        assert_eq!(disposition(&plan, "dynamicConfigFile").disposition, Disposition::Unsupported);
         assert_eq!(text(&plan), "dataDir=/new\n");
     }
 
@@ -464,16 +471,16 @@ mod tests {
         let file = Path::new("/t/zoo.cfg");
         let error = "zk-agent: /t/zoo.cfg:3: tickTime=x: not a number; give ms";
         match judgement(file, 78, "", error) {
-            Judgement::Refused(3, why) => assert_eq!(why, "tickTime=x: not a number; give ms"),
+            Verdict::Refused(3, why) => assert_eq!(why, "tickTime=x: not a number; give ms"),
             _ => panic!("{error}"),
         }
         let out = "tickTime=1\n# warning: /t/zoo.cfg:4: bogus: has no effect: it is like no key\n";
         match judgement(file, 0, out, "") {
-            Judgement::Taken(warnings) => {
+            Verdict::Taken(warnings) => {
                 assert_eq!(warnings[0].0, "bogus");
                 assert_eq!(warnings[0].1, "has no effect: it is like no key");
             }
-            Judgement::Refused(..) => panic!("{out}"),
+            Verdict::Refused(..) => panic!("{out}"),
         }
     }
 
@@ -482,7 +489,7 @@ mod tests {
         let options = "-Dzookeeper.portUnification=true -Dzookeeper.dataLogDir=/x -Djute.maxbuffer=99 \
                        -Dcom.sun.net.ssl.checkRevocation=true -Dznode.container.maxPerMinute=5";
         let found = found("dataDir=d\njute.maxbuffer=77\nsasl.users=/u\n", options);
-        let plan = plan(&found, None, &mut |_| Ok(Judgement::Taken(Vec::new()))).unwrap();
+        let plan = plan(&found, None, &mut |_| Ok(Verdict::Taken(Vec::new()))).unwrap();
         let wanted = "dataDir=/srv/d\njute.maxbuffer=99\nznode.container.maxPerMinute=5\n";
         assert_eq!(text(&plan), wanted);
         let stopping = plan.rows.iter().filter(|row| row.stops()).map(|row| row.key.as_str());

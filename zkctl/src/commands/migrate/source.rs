@@ -11,7 +11,7 @@ use super::admission::{Admission, Anonymous};
 use super::files;
 use super::found::Found;
 use super::newest::Program;
-use super::plan::{self, Destination, Fate, Judgement, Plan, Row, judgement};
+use super::plan::{self, Destination, Disposition, Plan, Row, Verdict, judgement};
 use super::running::Running;
 use super::scripts::Scripts;
 use super::units::Unit;
@@ -224,34 +224,40 @@ impl Source {
         Ok(Source { found, data, log, id, dynamic, address, tls_alone, pid, unknown })
     }
 
-    /// Plans the settings of zk-agent, and lets its `check-config` judge them.
+    /// Plans the settings of zk-agent, and lets its `check-config` check them.
     pub fn plan(&self, agent: &Path, places: Option<&Destination>, waived: Waived) -> Result<Plan> {
         // Mode 700: it may hold passwords.
         let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
         let work =
             tempfile::Builder::new().prefix("zkctl-migrate-").permissions(private).tempdir()?;
-        let mut plan =
-            plan::plan(&self.found, places, &mut |file| self.judged(agent, file, work.path()))?;
+        let mut plan = plan::plan(&self.found, places, &mut |file| {
+            self.check_config(agent, file, work.path())
+        })?;
         files::check_super_user(&mut plan, &self.found);
-        let (fate, or) = if waived.certificates {
-            (Fate::Changed, "")
+        let (disposition, or) = if waived.certificates {
+            (Disposition::Changed, "")
         } else {
-            (Fate::Unsupported, ", or add --force")
+            (Disposition::Unsupported, ", or add --force")
         };
         for (key, why) in tls::refused_in(&plan.file) {
-            plan.mark(&key, fate, &format!("{why}{or}"));
+            plan.mark(&key, disposition, &format!("{why}{or}"));
         }
         plan.rows.extend(
-            self.unknown.iter().map(|why| Row::new("Java options", "", Fate::Unknown, why)),
+            self.unknown.iter().map(|why| Row::new("Java options", "", Disposition::Unknown, why)),
         );
-        for row in plan.rows.iter_mut().filter(|row| waived.options && row.fate == Fate::Unknown) {
-            (row.fate, row.remark) = (Fate::Ignored, "left to you by --options-taken".to_owned());
+        for row in plan
+            .rows
+            .iter_mut()
+            .filter(|row| waived.options && row.disposition == Disposition::Unknown)
+        {
+            (row.disposition, row.remark) =
+                (Disposition::Ignored, "left to you by --options-taken".to_owned());
         }
         Ok(plan)
     }
 
     /// Runs `check-config` on a file, with a temporary directory as its dataDir.
-    fn judged(&self, agent: &Path, file: &Document, work: &Path) -> Result<Judgement> {
+    fn check_config(&self, agent: &Path, file: &Document, work: &Path) -> Result<Verdict> {
         let (mut file, path) = (file.clone(), work.join("zoo.cfg"));
         // New values come last, so that the other keys keep their line numbers.
         let mut last = Document::default();
@@ -266,9 +272,9 @@ impl Source {
         self.id.iter().try_for_each(|id| host::write(&work.join("myid"), &format!("{id}\n")))?;
         let ran = host::run(&mut check_config(agent, &path, &[]))?;
         Ok(match judgement(&path, ran.code, &ran.out, &ran.error) {
-            Judgement::Taken(mut warnings) => {
+            Verdict::Taken(mut warnings) => {
                 warnings.retain(|(key, _)| last.value(key).is_none());
-                Judgement::Taken(warnings)
+                Verdict::Taken(warnings)
             }
             refused => refused,
         })

@@ -11,7 +11,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
 };
-use zk_secure::certificate::{self, Facts};
+use zk_secure::certificate::{self, Info};
 use zk_secure::store;
 
 use crate::base::failure::{Failure, Result, exit};
@@ -69,17 +69,17 @@ impl Authority {
     /// Opens the CA of a folder.
     pub fn open(dir: &Path) -> Result<Authority> {
         let (path, key) = (dir.join("ca.pem"), dir.join("ca.key"));
-        let facts = read(&path)?;
+        let info = read(&path)?;
         let text = fs::read_to_string(&key).map_err(|error| failed(&key, error))?;
         let key = KeyPair::from_pem(&text).map_err(|error| failed(&key, error))?;
-        let name = facts.subject.strip_prefix("CN=").unwrap_or_default().to_owned();
+        let name = info.subject.strip_prefix("CN=").unwrap_or_default().to_owned();
         let issuer = Issuer::new(ca_params(&name), key);
         let authority = Authority { dir: dir.to_owned(), issuer };
         // Another program may have encoded the CA's name differently.
         let trial =
             authority.certificate(&Subject { name, hosts: Vec::new(), server: false }, 1)?;
         let trial = certificate::read(trial.0.der()).map_err(|error| failed(&path, error))?;
-        match trial.issuer_der == facts.subject_der {
+        match trial.issuer_der == info.subject_der {
             true => Ok(authority),
             false => Err(failed(&path, "zkctl tls init has not made this CA; use its own program")),
         }
@@ -130,21 +130,21 @@ pub fn issued(dir: &Path) -> Result<Vec<(Subject, i64)>> {
         let Some(name) = name.strip_suffix(".pem").filter(|name| *name != "ca") else {
             continue;
         };
-        let facts = read(&path)?;
-        if facts.issuer_der != ca.subject_der {
+        let info = read(&path)?;
+        if info.issuer_der != ca.subject_der {
             continue;
         }
-        let addresses = facts.addresses.iter().map(ToString::to_string);
-        let hosts: Vec<String> = facts.dns_names.iter().cloned().chain(addresses).collect();
+        let addresses = info.addresses.iter().map(ToString::to_string);
+        let hosts: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
         let server = !hosts.is_empty();
-        issued.push((Subject { name: name.to_owned(), hosts, server }, facts.not_after));
+        issued.push((Subject { name: name.to_owned(), hosts, server }, info.not_after));
     }
     issued.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name));
     Ok(issued)
 }
 
 /// The first certificate of a file.
-pub fn read(path: &Path) -> Result<Facts> {
+pub fn read(path: &Path) -> Result<Info> {
     let bytes = fs::read(path).map_err(|error| failed(path, error))?;
     let found = store::trusted(&bytes, "").map_err(|error| failed(path, error))?;
     let first = found.value.first().ok_or_else(|| failed(path, "it holds no certificate"))?;

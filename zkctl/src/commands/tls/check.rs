@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use zk_secure::certificate::{self, Facts};
+use zk_secure::certificate::{self, Info};
 use zk_secure::store;
 use zk_secure::tls::{Client, Settings};
 
-use super::probe::{self, Found, judged};
+use super::probe::{self, Found, verified};
 use super::{configured, refused};
 use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::stores;
@@ -38,17 +38,17 @@ pub fn run(ctx: &mut Context<'_>, args: &Check) -> Result<()> {
     let mut rows = Vec::new();
     let mut bad = 0;
     for (what, found) in args.what.iter().flat_map(|what| check(args, what)) {
-        let (facts, fault) = match found {
-            Ok((facts, fault)) => (Some(facts), fault),
+        let (info, fault) = match found {
+            Ok((info, fault)) => (Some(info), fault),
             Err(failure) => (None, Some(failure.what)),
         };
         bad += usize::from(fault.is_some());
         let text = |text: Option<String>| text.map_or(Value::Null, Value::String);
-        let fact = |of: fn(&Facts) -> String| text(facts.as_ref().map(of));
+        let fact = |of: fn(&Info) -> String| text(info.as_ref().map(of));
         rows.push(vec![
             json!(what),
-            fact(|facts| certificate::printable(&facts.subject)),
-            fact(|facts| certificate::day(facts.not_after)),
+            fact(|info| certificate::printable(&info.subject)),
+            fact(|info| certificate::day(info.not_after)),
             fact(names),
             text(Some(fault.unwrap_or_else(|| "well".to_owned()))),
         ]);
@@ -60,9 +60,9 @@ pub fn run(ctx: &mut Context<'_>, args: &Check) -> Result<()> {
     }
 }
 
-fn names(facts: &Facts) -> String {
-    let addresses = facts.addresses.iter().map(ToString::to_string);
-    let names: Vec<String> = facts.dns_names.iter().cloned().chain(addresses).collect();
+fn names(info: &Info) -> String {
+    let addresses = info.addresses.iter().map(ToString::to_string);
+    let names: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
     certificate::printable(&names.join(" "))
 }
 
@@ -91,7 +91,10 @@ fn check_file(args: &Check, path: &Path) -> Found {
         );
     }
     let unusable = Client::new(&settings).err().map(|refusal| refusal.to_string());
-    judged(probe::leaf(&settings.chain)?, unusable.or_else(|| refused::of_chain(&settings, false)))
+    verified(
+        probe::leaf(&settings.chain)?,
+        unusable.or_else(|| refused::of_chain(&settings, false)),
+    )
 }
 
 fn password(args: &Check) -> Result<String> {
@@ -126,5 +129,5 @@ fn check_server(args: &Check, what: &str) -> Found {
         return Err(Failure::new(exit::NOT_REACHED, reason.to_owned()));
     };
     let settings = settings(args, args.cert.as_deref())?;
-    judged(probe::dial(&settings, host.trim_matches(['[', ']']), port, b"ruok")?, None)
+    verified(probe::dial(&settings, host.trim_matches(['[', ']']), port, b"ruok")?, None)
 }

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use zk_secure::certificate::{self, Facts, printable};
+use zk_secure::certificate::{self, Info, printable};
 use zk_secure::store;
 use zk_secure::tls::{ClientCertificates, Names, Server, Settings, trial};
 use zk_wire::properties::Document;
 
-use super::probe::{self, Found, Store, judged};
+use super::probe::{self, Found, Store, verified};
 use super::refused;
-use super::steps::{Row, State};
+use super::steps::{State, Step};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::zoo_cfg;
 use crate::ensemble::stores;
@@ -28,7 +28,7 @@ pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
     if state.clients || state.shown.is_some() {
         found.push((format!("{CLIENTS}keyStore"), file.check_for_clients()));
     }
-    if state.row != Row::Plain || state.own.is_some() {
+    if state.step != Step::Plain || state.own.is_some() {
         match file.open(SERVERS) {
             Ok(settings) => found.extend(file.check_members(path, &settings, &state)?),
             Err(failure) => found.push((format!("{SERVERS}keyStore"), Err(failure))),
@@ -56,7 +56,7 @@ pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
 pub fn refused_in(settings: &Document) -> Vec<(String, String)> {
     let (file, state) = (Configured(settings.clone()), State::of(settings));
     let clients = state.clients || settings.is_on("client.portUnification");
-    let families = [(CLIENTS, clients), (SERVERS, state.row != Row::Plain)];
+    let families = [(CLIENTS, clients), (SERVERS, state.step != Step::Plain)];
     let mut all = Vec::new();
     for (family, _) in families.into_iter().filter(|(_, is_used)| *is_used) {
         let own = file.open(family).ok().and_then(|settings| refused::of_chain(&settings, true));
@@ -108,10 +108,10 @@ impl Configured {
         let settings = self.open(CLIENTS)?;
         let fault = Server::new(&settings).err().map(|refusal| refusal.to_string());
         let settings = Settings { clients: ClientCertificates::None, ..settings };
-        let (facts, fault) = judged(probe::leaf(&settings.chain)?, fault)?;
+        let (info, fault) = verified(probe::leaf(&settings.chain)?, fault)?;
         let is_trusted =
             !settings.trusted.is_empty() && refused::of_chain(&settings, false).is_none();
-        Ok((facts, fault.or_else(|| is_trusted.then(|| trial(&settings).err())?)))
+        Ok((info, fault.or_else(|| is_trusted.then(|| trial(&settings).err())?)))
     }
 
     /// Checks this server's certificate and, once it accepts TLS, those at the other members'
@@ -128,18 +128,18 @@ impl Configured {
         let own = servers.iter().filter(|(id, _)| me.is_none_or(|me| me == **id));
         let hosts: Vec<&str> =
             own.flat_map(|(_, server)| &server.addresses).map(|a| a.host.as_str()).collect();
-        let facts = probe::leaf(&settings.chain)?;
-        let fault = trial(settings).err().or_else(|| self.unnamed(&facts, &hosts));
-        let mut found = vec![(format!("{SERVERS}keyStore"), judged(facts, fault))];
+        let info = probe::leaf(&settings.chain)?;
+        let fault = trial(settings).err().or_else(|| self.unnamed(&info, &hosts));
+        let mut found = vec![(format!("{SERVERS}keyStore"), verified(info, fault))];
         for (id, server) in
-            servers.iter().filter(|(id, _)| state.row != Row::Plain && me != Some(**id))
+            servers.iter().filter(|(id, _)| state.step != Step::Plain && me != Some(**id))
         {
             let hosts: Vec<&str> = server.addresses.iter().map(|a| a.host.as_str()).collect();
             for address in &server.addresses {
                 let (host, port) = (&address.host, address.election_port);
-                let shown = probe::dial(settings, host, port, b"").and_then(|facts| {
-                    let fault = self.unnamed(&facts, &hosts);
-                    judged(facts, fault)
+                let shown = probe::dial(settings, host, port, b"").and_then(|info| {
+                    let fault = self.unnamed(&info, &hosts);
+                    verified(info, fault)
                 });
                 found.push((format!("server.{id}={host}:{port}"), shown));
             }
@@ -148,13 +148,13 @@ impl Configured {
     }
 
     /// The fault if a certificate names none of these hosts, unless the settings ignore names.
-    fn unnamed(&self, facts: &Facts, hosts: &[&str]) -> Option<String> {
+    fn unnamed(&self, info: &Info, hosts: &[&str]) -> Option<String> {
         let switch = self.value(SERVERS, "members").map_or("hostnameVerification", |_| "members");
         // Servers use the common name of a certificate that has no alternative names.
-        let names = certificate::hosts_named(facts);
-        let facts = Facts { dns_names: names.clone(), ..facts.clone() };
+        let names = certificate::hosts_named(info);
+        let info = Info { dns_names: names.clone(), ..info.clone() };
         let fits =
-            |host: &&str| certificate::named(&facts, host) || names.iter().any(|name| name == host);
+            |host: &&str| certificate::named(&info, host) || names.iter().any(|name| name == host);
         (!self.is(SERVERS, switch, "false") && !hosts.iter().any(fits)).then(|| {
             let (names, hosts) = (printable(&names.join(", ")), hosts.join(", "));
             format!("it names {names}, and the server list has {hosts}; issue one with that name")

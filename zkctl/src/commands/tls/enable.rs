@@ -1,6 +1,6 @@
 //! tls enable: switches a running ensemble from plain text to TLS without downtime.
 //!
-//! All servers get one row of settings before any gets the next, so that they can always talk to
+//! All servers get one step of settings before any gets the next, so that they can always talk to
 //! each other. One server is restarted at a time, and only while the others keep the quorum. The
 //! only state is each server's `zoo.cfg`, so the command can be interrupted and run again.
 
@@ -15,7 +15,7 @@ use super::args::Enable;
 use super::check;
 use super::files::Conf;
 use super::members::{Member, at_host, members};
-use super::steps::{Row, State, changes, in_force, towards};
+use super::steps::{State, Step, changes, in_force, towards};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::confirmed;
 use crate::commands::safe_to_stop::{of_id, staying};
@@ -42,9 +42,9 @@ pub fn run(ctx: &mut Context<'_>, args: &Enable) -> Result<()> {
     let survey = Survey::new(ctx)?;
     let mut call = Enabling { ctx, args, members: found.list, ensemble: found.ensemble, survey };
     if call.ensemble.is_some() {
-        for row in Row::STEPS {
+        for step in Step::STEPS {
             for at in call.order() {
-                call.step(at, Some(row))?;
+                call.advance(at, Some(step))?;
             }
         }
     } else {
@@ -57,14 +57,14 @@ pub fn run(ctx: &mut Context<'_>, args: &Enable) -> Result<()> {
             );
             return Err(Failure::new(exit::UNCONFIRMED, what));
         }
-        call.step(0, None)?;
+        call.advance(0, None)?;
     }
     if args.dry_run { Ok(()) } else { call.finish() }
 }
 
 impl Enabling<'_, '_> {
     /// The order of restarts. A server whose file is changed but not yet in effect comes first: it
-    /// may be down, and then no other can be spared. The leader comes last, so that each row costs
+    /// may be down, and then no other can be spared. The leader comes last, so that each step costs
     /// one election.
     fn order(&self) -> Vec<usize> {
         let mut order = Vec::new();
@@ -83,23 +83,23 @@ impl Enabling<'_, '_> {
     }
 
     /// Prints what happens to a server.
-    fn tell(&mut self, at: usize, row: Option<Row>, event: &str) -> Result<()> {
+    fn tell(&mut self, at: usize, step: Option<Step>, event: &str) -> Result<()> {
         let member = &self.members[at];
         let (id, name) = (member.id, &member.conf.remote.name);
-        let row = row.map(|row| row as u8);
+        let step = step.map(|step| step as u8);
         if self.ctx.printer.json() {
-            let line = json!({ "row": row, "server": id, "host": name, "event": event });
+            let line = json!({ "row": step, "server": id, "host": name, "event": event });
             return self.ctx.printer.value(&line);
         }
-        let line = match row {
-            Some(row) => format!("row {row} of 4, server {id} ({name}): {event}"),
+        let line = match step {
+            Some(step) => format!("row {step} of 4, server {id} ({name}): {event}"),
             None => format!("{name}: {event}"),
         };
         self.ctx.printer.line(&line)
     }
 
-    /// Brings one server to a row, unless it has it already.
-    fn step(&mut self, at: usize, row: Option<Row>) -> Result<()> {
+    /// Brings one server to a step, unless it has it already.
+    fn advance(&mut self, at: usize, step: Option<Step>) -> Result<()> {
         self.ctx.go_on()?;
         let member = &self.members[at];
         let remote = member.conf.remote.clone();
@@ -108,20 +108,20 @@ impl Enabling<'_, '_> {
             true => member.conf.clone(),
             false => Conf::read(&remote, &self.args.conf)?,
         };
-        let next = towards(&conf.text, row, &member.wanted);
+        let next = towards(&conf.text, step, &member.wanted);
         let state = State::of(&next);
         if !state.marked {
             return Ok(());
         }
-        let row = row.map(|row| row.max(state.row));
+        let step = step.map(|step| step.max(state.step));
         let mut event = changes(&conf.text, &next).join(" ");
         event.push_str(if event.is_empty() { "restart" } else { ", restart" });
-        self.tell(at, row, &event)?;
+        self.tell(at, step, &event)?;
         if self.args.dry_run {
             self.members[at].conf.text = in_force(&next);
             return Ok(());
         }
-        let done = self.change(at, row, &mut conf, &next);
+        let done = self.change(at, step, &mut conf, &next);
         done.map_err(|failure| match self.ctx.go_on() {
             Err(interrupted) => interrupted,
             Ok(()) => Failure {
@@ -137,20 +137,20 @@ impl Enabling<'_, '_> {
     fn change(
         &mut self,
         at: usize,
-        row: Option<Row>,
+        step: Option<Step>,
         conf: &mut Conf,
         next: &Document,
     ) -> Result<()> {
         self.copy_files(at, conf)?;
-        self.wait_until_safe(at, row)?;
+        self.wait_until_safe(at, step)?;
         conf.write(next)?;
         conf.remote.run(&self.args.restart, b"")?;
-        self.wait_until_back(at, row)?;
+        self.wait_until_back(at, step)?;
         let mut conf = Conf::read(&conf.remote, &self.args.conf)?;
         let text = in_force(&conf.text);
         conf.write(&text)?;
         self.members[at].conf = conf;
-        self.tell(at, row, "serves, and has what the others have")
+        self.tell(at, step, "serves, and has what the others have")
     }
 
     /// Copies certificate and CA beside the settings, if these name none yet.
@@ -171,7 +171,7 @@ impl Enabling<'_, '_> {
     fn wait(
         &mut self,
         at: usize,
-        row: Option<Row>,
+        step: Option<Step>,
         late: &str,
         mut ask: impl FnMut(&Self) -> Option<String>,
     ) -> Result<()> {
@@ -184,7 +184,7 @@ impl Enabling<'_, '_> {
                 return Err(at_host(&self.members[at].conf.remote, &failure));
             }
             if why != told {
-                self.tell(at, row, &format!("waits: {why}"))?;
+                self.tell(at, step, &format!("waits: {why}"))?;
                 told = why;
             }
             std::thread::sleep(PAUSE);
@@ -192,14 +192,14 @@ impl Enabling<'_, '_> {
         Ok(())
     }
 
-    fn wait_until_safe(&mut self, at: usize, row: Option<Row>) -> Result<()> {
-        if row.is_none() {
+    fn wait_until_safe(&mut self, at: usize, step: Option<Step>) -> Result<()> {
+        if step.is_none() {
             return Ok(());
         }
         let id = self.members[at].id;
         let servers = self.addresses(at);
         let late = "it was not restarted, because the ensemble cannot do without it";
-        self.wait(at, row, late, |call| match of_id(call.ctx, id, &servers) {
+        self.wait(at, step, late, |call| match of_id(call.ctx, id, &servers) {
             Ok((true, _)) => None,
             Ok((false, why)) => Some(why),
             Err(failure) => Some(failure.what),
@@ -207,10 +207,10 @@ impl Enabling<'_, '_> {
     }
 
     /// Waits until the server serves and has caught up with the others.
-    fn wait_until_back(&mut self, at: usize, row: Option<Row>) -> Result<()> {
+    fn wait_until_back(&mut self, at: usize, step: Option<Step>) -> Result<()> {
         let id = self.members[at].id;
         let late = "it was restarted and does not come back; its log has the reason";
-        self.wait(at, row, late, |call| {
+        self.wait(at, step, late, |call| {
             let Some(ensemble) = &call.ensemble else {
                 let status = call.survey.ask(&call.members[at].address).status;
                 return status.fault().map(|why| format!("the server {why}"));

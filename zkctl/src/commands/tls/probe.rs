@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::Duration;
 
-use zk_secure::certificate::{self, Facts};
+use zk_secure::certificate::{self, Info};
 use zk_secure::store;
 use zk_secure::tls::{Client, Settings};
 
@@ -23,7 +23,7 @@ const SOON_DAYS: i64 = 14;
 const DAY_S: i64 = 86_400;
 
 /// A certificate and what is wrong with it.
-pub type Found = Result<(Facts, Option<String>)>;
+pub type Found = Result<(Info, Option<String>)>;
 
 /// A file with its password.
 pub type Store<'a> = (&'a Path, String);
@@ -51,7 +51,7 @@ pub fn open(trust: Option<Store<'_>>, key: Option<Store<'_>>) -> Result<Settings
 }
 
 /// The first certificate of a chain.
-pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<Facts> {
+pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<Info> {
     let first = chain
         .first()
         .ok_or_else(|| Failure::new(exit::FAILED, "there is no certificate".to_owned()))?;
@@ -59,17 +59,17 @@ pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<Facts> {
 }
 
 /// Pairs a certificate with `fault`, or else with a warning about its expiry.
-pub fn judged(facts: Facts, fault: Option<String>) -> Found {
-    let ending = match (facts.not_after - now_s()).div_euclid(DAY_S) {
+pub fn verified(info: Info, fault: Option<String>) -> Found {
+    let ending = match (info.not_after - now_s()).div_euclid(DAY_S) {
         ..0 => Some("it has expired".to_owned()),
         left @ 0..=SOON_DAYS => Some(format!("it ends in {left} days")),
         _ => None,
     };
-    Ok((facts, fault.or(ending.map(|text| text + "; issue a new one by zkctl tls renew"))))
+    Ok((info, fault.or(ending.map(|text| text + "; issue a new one by zkctl tls renew"))))
 }
 
 /// Connects, sends `word`, and returns the certificate of the server.
-pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<Facts> {
+pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<Info> {
     let shaken = || {
         let sealed = Client::new(settings).and_then(|client| client.open(host));
         let mut sealed = sealed.map_err(io::Error::other)?;

@@ -1,6 +1,6 @@
 //! Certificates in a store that Java accepts and zk-agent refuses. The check of zk-secure decides.
 
-use zk_secure::certificate::{self, Facts, printable};
+use zk_secure::certificate::{self, Info, printable};
 use zk_secure::store::Loaded;
 use zk_secure::tls::Settings;
 use zk_secure::trust::{Kind, Role, Trust};
@@ -13,7 +13,7 @@ pub fn of_trusted(store: &Loaded<Vec<impl AsRef<[u8]>>>) -> Vec<String> {
     let refused = store.value.iter().filter_map(|der| {
         let fault = trust.check(der.as_ref(), &[], Role::Client, now_s()).err()?;
         // The dates of a trusted issuer do not count, but a self-signed one may be a client's own.
-        let only_issues = |it: Facts| it.is_authority && it.issuer_der != it.subject_der;
+        let only_issues = |it: Info| it.is_authority && it.issuer_der != it.subject_der;
         let is_harmless =
             fault.kind == Kind::Dates && certificate::read(der.as_ref()).is_ok_and(only_issues);
         (!is_harmless).then(|| fault.to_string())
@@ -31,11 +31,11 @@ pub fn of_chain(settings: &Settings, whoever: bool) -> Option<String> {
     let (leaf, others) = settings.chain.split_first()?;
     let issuers: Vec<_> =
         settings.trusted.iter().chain(others.last().filter(|_| whoever)).collect();
-    let facts = certificate::read(leaf).ok()?;
-    let is_issuer = |der| certificate::read(der).is_ok_and(|it| it.subject_der == facts.issuer_der);
+    let info = certificate::read(leaf).ok()?;
+    let is_issuer = |der| certificate::read(der).is_ok_and(|it| it.subject_der == info.issuer_der);
     let trusted_here = chain_top(settings).filter(|_| whoever);
     // The check does not look at the signature of a certificate that it trusts.
-    if let Some(Facts { subject, problem: Some(problem), .. }) = trusted_here {
+    if let Some(Info { subject, problem: Some(problem), .. }) = trusted_here {
         return Some(format!("{}: {problem}", printable(&subject)));
     }
     if whoever && others.is_empty() && !issuers.iter().any(|der| is_issuer(der)) {
@@ -53,7 +53,7 @@ pub fn is_not_for_clients(settings: &Settings) -> bool {
 }
 
 /// The last certificate of a chain, unless it is a root or in the trust store.
-fn chain_top(settings: &Settings) -> Option<Facts> {
+fn chain_top(settings: &Settings) -> Option<Info> {
     let top = settings.chain.last().filter(|top| !settings.trusted.contains(top))?;
     certificate::read(top).ok().filter(|it| it.issuer_der != it.subject_der)
 }

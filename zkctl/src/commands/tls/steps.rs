@@ -1,7 +1,7 @@
 //! Edits the text of a `zoo.cfg` step by step from plain text to TLS. Pure.
 //!
-//! TLS between servers takes four rows of settings (docs/SECURITY.md, section 7). All servers get
-//! one row before any gets the next; the TLS port for clients comes with the second row. All state
+//! TLS between servers takes four steps of settings (docs/SECURITY.md, section 7). All servers get
+//! one step before any gets the next; the TLS port for clients comes with the second step. All state
 //! is in `zoo.cfg`: a comment marks a file that is not yet in effect. Other lines stay unchanged.
 
 use zk_wire::properties::Document;
@@ -15,7 +15,7 @@ const SECURE_PORT: &str = "secureClientPort";
 
 /// How a server speaks with the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Row {
+pub enum Step {
     /// In plain text.
     Plain = 1,
     /// It also accepts TLS.
@@ -26,9 +26,9 @@ pub enum Row {
     Only = 4,
 }
 
-impl Row {
+impl Step {
     /// Those that an ensemble goes through.
-    pub const STEPS: [Row; 3] = [Row::TakesBoth, Row::Dials, Row::Only];
+    pub const STEPS: [Step; 3] = [Step::TakesBoth, Step::Dials, Step::Only];
 }
 
 /// The TLS settings for a server.
@@ -46,7 +46,7 @@ pub struct Wanted {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
     /// How it speaks with other servers.
-    pub row: Row,
+    pub step: Step,
     /// Whether clients have a port that takes TLS.
     pub clients: bool,
     /// The port that accepts only TLS.
@@ -64,15 +64,15 @@ pub struct State {
 impl State {
     /// Reads a `zoo.cfg`.
     pub fn of(text: &Document) -> State {
-        let row = match (text.is_on(DIALS), text.is_on(TAKES_BOTH)) {
-            (false, false) => Row::Plain,
-            (false, true) => Row::TakesBoth,
-            (true, true) => Row::Dials,
-            (true, false) => Row::Only,
+        let step = match (text.is_on(DIALS), text.is_on(TAKES_BOTH)) {
+            (false, false) => Step::Plain,
+            (false, true) => Step::TakesBoth,
+            (true, true) => Step::Dials,
+            (true, false) => Step::Only,
         };
         let port = text.value(SECURE_PORT).filter(|port| *port != "0").map(str::to_owned);
         State {
-            row,
+            step,
             clients: port.is_some() || text.is_on("client.portUnification"),
             port,
             shown: text.path("ssl.keyStore.location"),
@@ -92,19 +92,19 @@ fn name_stores(text: &mut Document, family: &str, wanted: &Wanted) {
     }
 }
 
-/// The text for a row, with a TLS port for clients; marked if anything changes. `row` is `None` for
+/// The text for a step, with a TLS port for clients; marked if anything changes. `step` is `None` for
 /// a standalone server.
-pub fn towards(text: &Document, row: Option<Row>, wanted: &Wanted) -> Document {
+pub fn towards(text: &Document, step: Option<Step>, wanted: &Wanted) -> Document {
     let before = State::of(text);
-    let row = row.unwrap_or(Row::Plain);
+    let step = step.unwrap_or(Step::Plain);
     let mut next = text.clone();
     if !before.clients {
         next.set(SECURE_PORT, &wanted.port.to_string());
         name_stores(&mut next, "ssl.", wanted);
     }
-    if row > before.row {
+    if step > before.step {
         name_stores(&mut next, "ssl.quorum.", wanted);
-        for (key, is_on) in [(DIALS, row >= Row::Dials), (TAKES_BOTH, row < Row::Only)] {
+        for (key, is_on) in [(DIALS, step >= Step::Dials), (TAKES_BOTH, step < Step::Only)] {
             if is_on { next.set(key, "true") } else { next.remove(|own| own == key) }
         }
     }
@@ -144,15 +144,15 @@ mod tests {
         Wanted { port: 2281, own: "/e/a.pem".to_owned(), ca: "/e/ca.pem".to_owned() }
     }
 
-    /// Goal: the file goes through the rows of the table, one at a time, and keeps every other line.
+    /// Goal: the file goes through the steps of the table, one at a time, and keeps every other line.
     #[test]
     fn a_file_goes_from_row_to_row() {
         let mut text = file(PLAIN);
-        for row in Row::STEPS {
-            let next = towards(&text, Some(row), &wanted());
+        for step in Step::STEPS {
+            let next = towards(&text, Some(step), &wanted());
             let state = State::of(&next);
-            assert_eq!((state.row, state.clients, state.marked), (row, true, true), "{next:?}");
-            assert_eq!(towards(&next, Some(row), &wanted()), next, "once is enough");
+            assert_eq!((state.step, state.clients, state.marked), (step, true, true), "{next:?}");
+            assert_eq!(towards(&next, Some(step), &wanted()), next, "once is enough");
             text = in_force(&next);
             assert!(!State::of(&text).marked);
         }
@@ -169,9 +169,9 @@ mod tests {
     fn what_has_tls_already_stays() {
         let own = "client.portUnification=true\nssl.keyStore.location=/mine\nsslQuorum=true\n\
                    ssl.quorum.keyStore.location=/too\n";
-        assert_eq!(towards(&file(own), Some(Row::Only), &wanted()), file(own));
+        assert_eq!(towards(&file(own), Some(Step::Only), &wanted()), file(own));
         let half = "portUnification=TRUE\nssl.quorum.keyStore.location=/too\nsecureClientPort=5\n";
-        let next = towards(&file(half), Some(Row::Dials), &wanted());
+        let next = towards(&file(half), Some(Step::Dials), &wanted());
         assert_eq!(
             changes(&file(half), &next),
             ["-portUnification=TRUE", "+portUnification=true", "+sslQuorum=true"]
@@ -182,12 +182,12 @@ mod tests {
     fn a_server_without_others_gets_a_port_alone() {
         let next = towards(&file("dataDir=/d\n"), None, &wanted());
         let state = State::of(&next);
-        assert!(state.clients && state.row == Row::Plain && state.own.is_none(), "{next:?}");
+        assert!(state.clients && state.step == Step::Plain && state.own.is_none(), "{next:?}");
     }
 
     #[test]
     fn a_value_over_several_lines_is_replaced() {
-        let next = towards(&file("\u{feff}sslQuorum=\\\nfalse\n"), Some(Row::Only), &wanted());
+        let next = towards(&file("\u{feff}sslQuorum=\\\nfalse\n"), Some(Step::Only), &wanted());
         assert!(next.bytes().starts_with(b"sslQuorum=true\nsecure"), "{next:?}");
     }
 }

@@ -432,10 +432,10 @@ impl Clients {
     /// Whether a connection's requests must not be read, because of its own queue or the server's.
     #[inline(always)]
     fn is_overloaded(&self, cx: &Cx, pipeline: &Pipeline, id: ConnId) -> bool {
-        let crowded = pipeline.pending().len().max(self.throttled.len())
+        let is_full = pipeline.pending().len().max(self.throttled.len())
             > cx.config.outstanding_max
             || pipeline.pending().bytes() > cx.config.pending_bytes_max;
-        self.conns[id].is_full() || (crowded && self.conns[id].outstanding > 0)
+        self.conns[id].is_full() || (is_full && self.conns[id].outstanding > 0)
     }
 
     pub(super) fn pause_if_needed(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {

@@ -9,7 +9,7 @@ use crate::replica::clients::Clients;
 use crate::replica::cx::Cx;
 use crate::replica::pipeline::Pipeline;
 
-/// The rest of the replica, lent to the role for one step.
+/// The rest of the replica, borrowed by the role for one step.
 pub struct Host<'a> {
     pub cx: Cx<'a>,
     pub peers: &'a mut Peers,

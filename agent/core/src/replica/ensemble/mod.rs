@@ -97,7 +97,7 @@ impl Ensemble {
         }
     }
 
-    /// Lends the role to the clients or the pipeline.
+    /// Passes the role to the clients or the pipeline.
     pub fn with_role<T>(&mut self, act: impl FnOnce(&mut dyn Upstream) -> T) -> T {
         let peers = &mut self.peers;
         match &mut self.role {

@@ -47,7 +47,7 @@ pub trait Watchers {
     );
 }
 
-/// The bytes of the pending txns, lent out while the committed ones are applied. Meanwhile no txn can
+/// The bytes of the pending txns, taken out while the committed ones are applied. Meanwhile no txn can
 /// be made.
 pub struct Batch {
     pub bytes: Vec<u8>,

@@ -22,7 +22,7 @@ impl Driver {
     fn token(&mut self, xid: i32, proof: Proof<'_>) {
         self.request(0, xid, Op::SASL, |out| out.extend_from_slice(&[0, 0, 0, 1, 7]));
         assert_eq!(self.tokens.pop(), Some(vec![7]));
-        assert!(self.sent.is_empty(), "the shell has not judged it");
+        assert!(self.sent.is_empty(), "the shell has not verified it");
         self.step(Event::ClientAuthenticated { conn: CLIENT, proof });
     }
 

@@ -341,7 +341,7 @@ fn a_leader_knows_its_own() {
 }
 
 /// Random actions of clients, and what the clients must find.
-struct Crowd {
+struct Workload {
     bed: Testbed,
     rng: Rng,
     next_conn: u32,
@@ -351,8 +351,8 @@ struct Crowd {
     conns: Vec<(Sid, ConnId)>,
 }
 
-impl Crowd {
-    fn one<T: Clone>(&mut self, of: impl Fn(&Crowd) -> &Vec<T>) -> Option<T> {
+impl Workload {
+    fn one<T: Clone>(&mut self, of: impl Fn(&Workload) -> &Vec<T>) -> Option<T> {
         let count = of(self).len() as u64;
         let at = self.rng.below(count) as usize;
         of(self).get(at).cloned()
@@ -372,7 +372,7 @@ impl Crowd {
 
     /// Some pipelined requests, perhaps followed by a close.
     fn ask(&mut self, number: i32) {
-        let Some((sid, conn)) = self.one(|crowd| &crowd.conns) else { return };
+        let Some((sid, conn)) = self.one(|many| &many.conns) else { return };
         for xid in 1..=1 + self.rng.below(3) as i32 {
             let flags = self.rng.below(2) as i32;
             let path = format!("/n{number}-{xid}");
@@ -393,12 +393,12 @@ impl Crowd {
         match self.rng.below(20) {
             0..=2 if runs => self.greet(sid, None),
             3..=4 if runs => {
-                let session = self.one(|crowd| &crowd.sessions);
+                let session = self.one(|many| &many.sessions);
                 self.greet(sid, session.as_ref());
             }
             5..=10 => self.ask(number),
             11 => {
-                if let Some((sid, conn)) = self.one(|crowd| &crowd.conns) {
+                if let Some((sid, conn)) = self.one(|many| &many.conns) {
                     self.bed.step(sid, Event::ClientClosed { conn });
                 }
             }
@@ -442,7 +442,7 @@ fn upgrades_by_chance_leave_no_ephemeral_without_a_session() {
     let mut upgraded = 0;
     for seed in 1..=100 {
         let bed = three(LocalSessions::Upgraded);
-        let mut crowd = Crowd {
+        let mut many = Workload {
             bed,
             rng: Rng::new(seed),
             next_conn: 1,
@@ -451,12 +451,12 @@ fn upgrades_by_chance_leave_no_ephemeral_without_a_session() {
             conns: Vec::new(),
         };
         // Printed when the test fails.
-        crowd.bed.nodes.get_mut(&1).unwrap().lines.push(format!("seed {seed}"));
+        many.bed.nodes.get_mut(&1).unwrap().lines.push(format!("seed {seed}"));
         for number in 1..=120 {
-            crowd.step(number);
-            crowd.look();
+            many.step(number);
+            many.look();
         }
-        let Crowd { mut bed, conns, .. } = crowd;
+        let Workload { mut bed, conns, .. } = many;
         for sid in 1..=3 {
             bed.release(sid);
             if bed.nodes[&sid].replica.is_none() {

@@ -48,7 +48,7 @@ fn a_hard_limit_holds_through_a_follower() {
 /// Goal: usage is what the leader has applied, as with Apache's. One whose own disk lags behind its
 /// quorum applies later than others, and lets more through until it has.
 #[test]
-fn a_leader_judges_by_what_it_has_applied() {
+fn a_leader_verifies_by_what_it_has_applied() {
     let mut bed = walled();
     bed.slow.insert(3);
     for path in ["/w/a", "/w/b", "/w/c", "/w/d"] {

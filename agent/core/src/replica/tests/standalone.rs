@@ -184,10 +184,10 @@ fn a_session_that_is_silent_expires_with_its_ephemerals() {
     assert!(driver.replica.tree().find("/e").is_none());
 }
 
-/// Goal: a crowd expires completely, and never has more than one batch of txns pending.
+/// Goal: many sessions expire completely, and never more than one batch of txns is pending.
 /// Method: the disk is held back while time passes from deadline to deadline.
 #[test]
-fn a_crowd_expires_in_batches() {
+fn many_sessions_expire_in_batches() {
     let mut driver = Driver::new(Config::default());
     let count = 3 * EXPIRING_MAX;
     for conn in 0..count as u32 {

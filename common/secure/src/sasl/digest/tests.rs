@@ -60,14 +60,14 @@ fn response([user, _, cnonce, response]: [&str; 4]) -> String {
 }
 
 /// What a fresh server does with a response.
-fn judge(response: &str) -> Step {
+fn verify(response: &str) -> Step {
     let mut server = Server::new(*NONCE);
     challenge(&mut server);
     server.step(&users(), response.as_bytes())
 }
 
 fn refusal(response: &str) -> String {
-    match judge(response) {
+    match verify(response) {
         Step::Refused(reason) => reason,
         other => panic!("{response} gave {other:?}"),
     }
@@ -108,7 +108,7 @@ fn the_server_takes_what_java_clients_send() {
                     charset=utf-8,algorithm=md5-sess";
     assert_eq!(challenge(&mut server), expected.as_bytes());
     for user in JAVA {
-        let step = judge(&response(user));
+        let step = verify(&response(user));
         assert!(matches!(&step, Step::Done { token: Some(_), id } if id == user[0]), "{step:?}");
     }
 }
@@ -144,7 +144,7 @@ fn order_unknown_fields_blanks_and_missing_options_do_not_matter() {
         format!("{plain},charset=UTF-8,qop=auth"),
         signed("carol", "ring the bell", Some("dave"), ",qop=\"auth\""),
     ] {
-        let step = judge(&text);
+        let step = verify(&text);
         assert!(matches!(&step, Step::Done { id, .. } if id == "carol"), "{text}: {step:?}");
     }
 }
@@ -152,7 +152,7 @@ fn order_unknown_fields_blanks_and_missing_options_do_not_matter() {
 /// Some clients hash in UTF-8 what Java hashes in ISO 8859-1.
 #[test]
 fn hashes_of_utf_8_are_taken_too() {
-    let step = judge(&signed("müller", "straße", None, ",charset=utf-8"));
+    let step = verify(&signed("müller", "straße", None, ",charset=utf-8"));
     assert!(matches!(&step, Step::Done { id, .. } if id == "müller"), "{step:?}");
     assert!(refusal(&signed("müller", "straße", None, "")).starts_with("no such user"));
 }

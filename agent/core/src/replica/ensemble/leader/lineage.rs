@@ -49,7 +49,7 @@ fn txn_at<'a>(host: &'a Host, zxid: Zxid) -> Option<Txn<'a>> {
     Txn::decode(txn).ok()
 }
 
-/// Judges a learner whose last txn has no branch here or there.
+/// Verifies a learner whose last txn has no branch here or there.
 fn by_digest(host: &Host, claim: &Claim) -> Verdict {
     let (zxid, digest) = claim.tree;
     let own = match zxid == host.peers.history.last() {
@@ -80,7 +80,7 @@ impl Leader {
         }
     }
 
-    /// Judges a learner by its claim. One that is refused is sent the verdict, so that it can report it.
+    /// Verifies a learner by its claim. One that is refused is sent the verdict, so that it can report it.
     pub(super) fn check_claim(
         &mut self,
         host: &mut Host,
@@ -89,7 +89,7 @@ impl Leader {
         claim: &Claim,
     ) -> PacketResult {
         let (lineage, end) = (host.peers.custody.lineage(), end_of_history(host));
-        let verdict = lineage.judge(claim, end, || by_digest(host, claim));
+        let verdict = lineage.verify(claim, end, || by_digest(host, claim));
         self.follower(peer).verdict = verdict;
         if verdict != Verdict::Diverged {
             self.empty.extend((claim.end.zxid.max(claim.floor.zxid) == Zxid::ZERO).then_some(sid));
@@ -104,7 +104,7 @@ impl Leader {
         refuse(format!("server {sid} has more: {}", claim.last.zxid))
     }
 
-    /// Judges a learner that makes no claim by the last zxid that it reports.
+    /// Verifies a learner that makes no claim by the last zxid that it reports.
     pub(super) fn check_position(&mut self, host: &Host, peer: PeerId) -> PacketResult {
         let (follower, lineage) = (self.follower(peer), host.peers.custody.lineage());
         let zxid = follower.position;

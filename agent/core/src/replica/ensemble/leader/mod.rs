@@ -82,7 +82,7 @@ pub struct Leader {
     next_repair_ms: i64,
 }
 
-/// The leader, lent to the pipeline and the clients.
+/// The leader, borrowed by the pipeline and the clients.
 pub struct Leading<'a> {
     pub leader: &'a mut Leader,
     pub peers: &'a mut Peers,

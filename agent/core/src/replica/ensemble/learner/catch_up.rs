@@ -47,8 +47,8 @@ impl Learner {
     /// DIFF, TRUNC or SNAP.
     pub(super) fn on_method(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
         let (kind, zxid, logged) = (packet.kind, packet.zxid, host.pipeline.logged());
-        let is_judged = self.terms.is_some() || self.sets_aside;
-        if kind != kind::DIFF && zxid < host.peers.custody.floor() && !is_judged {
+        let is_verified = self.terms.is_some() || self.sets_aside;
+        if kind != kind::DIFF && zxid < host.peers.custody.floor() && !is_verified {
             return self.keep_history(host);
         }
         self.store_list(host)?;

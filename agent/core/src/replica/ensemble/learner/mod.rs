@@ -109,7 +109,7 @@ pub struct Learner {
     requests: requests::Requests,
 }
 
-/// The learner, lent to the clients.
+/// The learner, borrowed by the clients.
 pub struct Following<'a> {
     pub learner: &'a mut Learner,
     pub peers: &'a mut Peers,

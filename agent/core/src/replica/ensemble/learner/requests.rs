@@ -37,7 +37,7 @@ impl Requests {
         self.writes.is_empty() && self.syncs.is_empty()
     }
 
-    /// Frees the memory that a crowd of clients has needed.
+    /// Frees the memory that many clients have needed.
     pub fn shrink(&mut self) {
         if self.is_empty() && self.revalidations.is_empty() {
             self.writes.shrink_to(ENTRIES_KEPT);
@@ -166,7 +166,7 @@ mod tests {
     use crate::ids::ConnId;
 
     #[test]
-    fn memory_returns_when_a_crowd_is_answered() {
+    fn memory_returns_when_many_clients_are_answered() {
         let (mut requests, client) = (Requests::default(), Client { conn: ConnId(0), serial: 1 });
         requests.revalidations.extend((0..20_000).map(|session| (session, client)));
         requests.revalidations.clear();

@@ -22,7 +22,7 @@ const PEERS_MAX: usize = 256;
 
 /// Counts the handshakes of one or more ends since it was made.
 #[derive(Debug, Default)]
-pub struct Tally {
+pub struct Stats {
     handshakes: [[AtomicU64; VERSIONS.len()]; Outcome::ALL.len()],
     /// Successful handshakes by duration. The last bucket has no bound.
     durations: [AtomicU64; BOUNDS_MS.len() + 1],
@@ -35,7 +35,7 @@ pub struct Tally {
     peers: Mutex<Vec<(Vec<String>, i64)>>,
 }
 
-impl Tally {
+impl Stats {
     /// Successful handshakes.
     pub fn done(&self) -> u64 {
         self.handshakes(Outcome::Ok).map(|(_, count)| count).sum()
@@ -173,7 +173,7 @@ impl Date {
 
 /// One handshake. It is counted once: when it ends, or as failed when it is dropped before.
 pub(super) struct Handshake {
-    tally: Option<Arc<Tally>>,
+    stats: Option<Arc<Stats>>,
     begun: Instant,
     /// Bytes that the other side has sent for it.
     pub bytes: usize,
@@ -187,9 +187,9 @@ pub(super) struct Handshake {
 
 impl Handshake {
     /// `is_client`: this side begins it.
-    pub fn new(tally: &Arc<Tally>, is_client: bool) -> Handshake {
+    pub fn new(stats: &Arc<Stats>, is_client: bool) -> Handshake {
         Handshake {
-            tally: Some(Arc::clone(tally)),
+            stats: Some(Arc::clone(stats)),
             begun: Instant::now(),
             bytes: 0,
             version: None,
@@ -201,10 +201,10 @@ impl Handshake {
 
     /// Counts the handshake, unless it is counted already.
     pub fn end(&mut self, outcome: Outcome) {
-        let Some(tally) = self.tally.take() else { return };
-        tally.count(outcome, self.version);
+        let Some(stats) = self.stats.take() else { return };
+        stats.count(outcome, self.version);
         if outcome == Outcome::Ok {
-            tally.count_duration(self.begun.elapsed().as_micros() as u64);
+            stats.count_duration(self.begun.elapsed().as_micros() as u64);
         }
     }
 }
@@ -224,9 +224,9 @@ mod tests {
 
     #[test]
     fn a_bucket_holds_its_bound_and_all_below() {
-        let tally = Tally::default();
-        [1000, 1001, 10_997_999].into_iter().for_each(|took_us| tally.count_duration(took_us));
-        let (buckets, count, sum_s) = tally.durations();
+        let stats = Stats::default();
+        [1000, 1001, 10_997_999].into_iter().for_each(|took_us| stats.count_duration(took_us));
+        let (buckets, count, sum_s) = stats.durations();
         assert_eq!((&buckets[..2], buckets[11]), (&[(0.001, 1), (0.002, 2)][..], (10.0, 2)));
         assert_eq!((count, sum_s), (3, 11.0));
     }

@@ -56,9 +56,9 @@ impl World {
         let (client, replica) = (&self.clients[client], &self.servers[server].replica);
         let known = replica.as_ref().is_none_or(|replica| replica.knows_session(client.session));
         match client.limited {
-            true => self.tally.count("read-only session"),
-            false if !known => self.tally.count("local session"),
-            false if client.locally => self.tally.count("upgraded session comes back"),
+            true => self.counts.count("read-only session"),
+            false if !known => self.counts.count("local session"),
+            false if client.locally => self.counts.count("upgraded session comes back"),
             false => {}
         }
     }
@@ -67,36 +67,36 @@ impl World {
     pub fn disconnect(&mut self, client: usize) {
         let Some((server, conn)) = self.clients[client].at else { return };
         self.clients[client].disconnected(&mut self.record);
-        let to = self.desk(server, conn);
+        let to = self.client_end(server, conn);
         self.net.send(&mut self.rng, self.now_ms, true, to, Packet::Gone(conn));
     }
 
     /// Where a client's requests arrive: a stream that no server's connection shares.
-    fn desk(&self, server: usize, conn: u32) -> End {
+    fn client_end(&self, server: usize, conn: u32) -> End {
         let peer = PeerId((1 << 61) + u64::from(conn));
         End { server, boot: self.servers[server].boots, peer }
     }
 
     /// Where a client's replies arrive. Each direction of a connection is a stream of its own.
     pub(super) fn inbox(&self, server: usize, conn: u32) -> End {
-        End { peer: PeerId((1 << 62) + u64::from(conn)), ..self.desk(server, conn) }
+        End { peer: PeerId((1 << 62) + u64::from(conn)), ..self.client_end(server, conn) }
     }
 
     /// The client takes no replies for a while, and goes on sending. Half of the time its server
     /// declines to read meanwhile, and reports that to its core.
     fn read_slowly(&mut self, client: usize) {
         let Some((server, conn)) = self.clients[client].at else { return };
-        self.tally.count("client reads slowly");
+        self.counts.count("client reads slowly");
         let until_ms = self.now_ms + self.rng.below(self.plan.timeout_ms as usize) as i64;
         // It ends with the other faults.
         let until_ms = until_ms.min(self.faults_end_ms);
         self.note(|| format!("client {client} reads nothing until {until_ms}"));
         self.net.hold(self.inbox(server, conn), until_ms);
         if self.rng.one_in(2) {
-            let desk = self.desk(server, conn);
-            self.net.hold(desk, until_ms);
+            let client_end = self.client_end(server, conn);
+            self.net.hold(client_end, until_ms);
             for at_ms in (self.now_ms + 1..until_ms).step_by(500) {
-                self.net.put(at_ms, desk, Packet::Unread(conn));
+                self.net.put(at_ms, client_end, Packet::Unread(conn));
             }
         }
     }
@@ -114,7 +114,7 @@ impl World {
 
     fn say(&mut self, client: usize, frame: Vec<u8>) {
         let Some((server, conn)) = self.clients[client].at else { return };
-        let to = self.desk(server, conn);
+        let to = self.client_end(server, conn);
         self.net.send(&mut self.rng, self.now_ms, true, to, Packet::ToServer(conn, frame));
     }
 
@@ -139,7 +139,7 @@ impl World {
         self.step(server, Event::ClientOpened { conn: ConnId(conn), peer, certificate: None });
         self.say(number, frame);
         if self.clients[number].is_early {
-            self.tally.count("client sends with its handshake");
+            self.counts.count("client sends with its handshake");
             self.greet(number);
             let frame = self.clients[number].ask(&mut self.rng, &mut self.record);
             self.say(number, frame);
@@ -177,12 +177,12 @@ impl World {
             0 | 1 if patient => {}
             0 => {
                 // It goes elsewhere with its session.
-                self.tally.count("client moves");
+                self.counts.count("client moves");
                 return self.disconnect(number);
             }
             1 => {
                 // It is away for so long that its session may end.
-                self.tally.count("client sleeps");
+                self.counts.count("client sleeps");
                 self.disconnect(number);
                 let timeout_ms = self.plan.timeout_ms as usize;
                 let sleep_ms = self.rng.below(2 * timeout_ms + 2_000) as i64;
@@ -191,7 +191,7 @@ impl World {
             }
             2 => {
                 // It stays connected and sends nothing.
-                self.tally.count("client is silent");
+                self.counts.count("client is silent");
                 let sleep_ms = self.rng.below(2 * self.plan.timeout_ms as usize) as i64;
                 self.clients[number].next_ms = now_ms + sleep_ms;
                 return;
@@ -209,7 +209,7 @@ impl World {
             self.say(number, frame);
         }
         if self.clients[number].moves_on(&mut self.rng) {
-            self.tally.count("client leaves a write in flight");
+            self.counts.count("client leaves a write in flight");
             self.disconnect(number);
             self.clients[number].next_ms = now_ms + 1;
         }

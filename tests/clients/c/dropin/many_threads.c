@@ -36,7 +36,7 @@ static void *work(void *number) {
     char path[64], buffer[64];
     int rc;
 
-    snprintf(path, sizeof path, "/crowd/%d", (int)(intptr_t)number);
+    snprintf(path, sizeof path, "/many/%d", (int)(intptr_t)number);
     rc = zoo_create(shared, path, "", 0, &ZOO_OPEN_ACL_UNSAFE, ZOO_EPHEMERAL, NULL, 0);
     if (rc != ZOK) fail("create", rc);
     for (int i = 0; i < ROUNDS; i++) {
@@ -74,7 +74,7 @@ int main(int argc, char **argv) {
     zoo_set_debug_level((ZooLogLevel)0);
     shared = zookeeper_init(argv[1], watcher, 10000, NULL, NULL, 0);
     await(1);
-    zoo_create(shared, "/crowd", "", 0, &ZOO_OPEN_ACL_UNSAFE, 0, NULL, 0);
+    zoo_create(shared, "/many", "", 0, &ZOO_OPEN_ACL_UNSAFE, 0, NULL, 0);
     for (int i = 0; i < THREADS; i++) {
         pthread_create(&threads[i], NULL, work, (void *)(intptr_t)i);
     }

@@ -19,7 +19,7 @@ use super::error::Error;
 use super::outcome::Outcome;
 use super::queue::Queue;
 use super::settings::suite_name;
-use super::tally::Handshake;
+use super::stats::Handshake;
 use super::verify::Verifier;
 use crate::trust::Role;
 
@@ -68,8 +68,8 @@ enum ReadState {
 /// One connection with TLS. It may move between threads.
 ///
 /// Any call that reads may produce records that TLS itself has to send (the handshake, alerts).
-/// After each, [`Sealed::owed`] shows whether [`Sealed::flush`] has work.
-pub struct Sealed {
+/// After each, [`TlsStream::owed`] shows whether [`TlsStream::flush`] has work.
+pub struct TlsStream {
     engine: Engine,
     /// `None` on a server that asks for no certificates.
     verifier: Option<Arc<Verifier>>,
@@ -89,13 +89,13 @@ pub struct Sealed {
     has_closed: bool,
 }
 
-impl Sealed {
+impl TlsStream {
     pub(super) fn new(
         engine: Engine,
         verifier: Option<Arc<Verifier>>,
         handshake: Handshake,
-    ) -> Sealed {
-        let mut sealed = Sealed {
+    ) -> TlsStream {
+        let mut sealed = TlsStream {
             engine,
             verifier,
             kept: Queue::default(),
@@ -119,7 +119,7 @@ impl Sealed {
     ///
     /// Errors: `WouldBlock` when the socket has nothing more; the socket's own; and `InvalidData`
     /// with an [`Error`] inside when TLS fails, after which an alert may wait for
-    /// [`Sealed::flush`].
+    /// [`TlsStream::flush`].
     pub fn read(&mut self, socket: &mut impl Read, to: &mut [u8]) -> io::Result<usize> {
         // Bytes may have arrived since the last call, and this one may return without reading them.
         self.is_drained = false;
@@ -163,13 +163,13 @@ impl Sealed {
     /// at most. Ciphertext that the socket does not take is kept and goes first next time.
     ///
     /// Errors: `WouldBlock` while earlier ciphertext waits, and before the handshake is over;
-    /// `BrokenPipe` after [`Sealed::end`]; the socket's own.
+    /// `BrokenPipe` after [`TlsStream::end`]; the socket's own.
     pub fn write(&mut self, socket: &mut impl Write, from: &[u8]) -> io::Result<usize> {
         let from = &from[..from.len().min(WRITE_BYTES_MAX)];
         self.send(socket, &Outgoing::Data(from)).map(|()| from.len())
     }
 
-    /// As [`Sealed::write`], for frames that begin with four bytes of length: each frame ends its
+    /// As [`TlsStream::write`], for frames that begin with four bytes of length: each frame ends its
     /// record. `from` continues where the last call stopped, and ends with a frame.
     ///
     /// kazoo and Apache's C client read one frame and then wait for the socket. They would not see a second frame
@@ -230,11 +230,11 @@ impl Sealed {
         self.out.len()
     }
 
-    /// Reads ciphertext of a handshake without any cryptography, for [`Sealed::shake`]. Returns how
+    /// Reads ciphertext of a handshake without any cryptography, for [`TlsStream::shake`]. Returns how
     /// many bytes; 0 means that the other side has ended the connection. `WouldBlock` when there is
-    /// nothing, when 64 KB wait already, and after the handshake, when [`Sealed::read`] takes over.
+    /// nothing, when 64 KB wait already, and after the handshake, when [`TlsStream::read`] takes over.
     pub fn fetch(&mut self, socket: &mut impl Read) -> io::Result<usize> {
-        // After the handshake, [`Sealed::seal`] requires that new records are processed at once.
+        // After the handshake, [`TlsStream::seal`] requires that new records are processed at once.
         if self.is_open() || self.kept.len() >= HANDSHAKE_BYTES_MAX {
             self.is_drained = false;
             return Err(ErrorKind::WouldBlock.into());
@@ -250,7 +250,7 @@ impl Sealed {
     }
 
     /// Does the cryptography for what was fetched, without input or output, so that another thread
-    /// can do it. True when the handshake is over. TLS's replies wait for [`Sealed::flush`], also
+    /// can do it. True when the handshake is over. TLS's replies wait for [`TlsStream::flush`], also
     /// after an error.
     ///
     /// In TLS 1.3 a client learns only by its first read after the handshake that the server
@@ -266,8 +266,8 @@ impl Sealed {
         Ok(self.is_open())
     }
 
-    /// Continues the handshake as far as the socket has bytes: [`Sealed::fetch`], [`Sealed::shake`]
-    /// and [`Sealed::flush`] in turn, for callers without another thread. True when the handshake
+    /// Continues the handshake as far as the socket has bytes: [`TlsStream::fetch`], [`TlsStream::shake`]
+    /// and [`TlsStream::flush`] in turn, for callers without another thread. True when the handshake
     /// is over, false when the socket has nothing more for now. `UnexpectedEof` when the other side
     /// ends the connection.
     pub fn shake_hands(&mut self, socket: &mut (impl Read + Write)) -> io::Result<bool> {
@@ -313,7 +313,7 @@ impl Sealed {
         self.is_drained
     }
 
-    /// Ends the connection: close_notify waits for [`Sealed::flush`]. All unread and later input is
+    /// Ends the connection: close_notify waits for [`TlsStream::flush`]. All unread and later input is
     /// discarded, so read first. Does nothing before the handshake is over.
     pub fn end(&mut self) {
         if self.has_closed || !self.is_open() || matches!(self.read_state, ReadState::Failed(_)) {
@@ -516,9 +516,9 @@ impl Sealed {
     }
 }
 
-impl fmt::Debug for Sealed {
+impl fmt::Debug for TlsStream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sealed")
+        f.debug_struct("TlsStream")
             .field("protocol", &self.protocol())
             .field("cipher", &self.cipher())
             .field("is_open", &self.is_open())

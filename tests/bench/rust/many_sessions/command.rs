@@ -1,4 +1,4 @@
-//! zk-test crowd: measures what a crowd of sessions costs three servers of `$ZK_AGENT_BIN` when their leader is
+//! zk-test many-sessions: measures what many sessions cost three servers of `$ZK_AGENT_BIN` when their leader is
 //! killed and all clients return. Ends with 1 when a session, an ephemeral or a watch is lost.
 //!
 //! The times are a measurement to look at, not a test: they hold for the machine and the build.
@@ -6,12 +6,12 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use crate::bench::crowd::{self, Plan, Report};
+use crate::bench::many_sessions::{self, Plan, Report};
 
-const USAGE: &str = "usage: zk-test crowd [OPTION]...
-  --sessions N      the size of the crowd; 100000 by default
+const USAGE: &str = "usage: zk-test many-sessions [OPTION]...
+  --sessions N      the size of the load; 100000 by default
   --timeout-ms MS   the timeout of its sessions; 30000 by default
-  --nice            run the crowd at the lowest priority, so that the probe measures the servers
+  --nice            run the load at the lowest priority, so that the probe measures the servers
   --vanish          at the end let the sessions expire, instead of closing them
   --per-process N   the most connections in one process; by default what open files allow
   --rest-ms MS      idle time before the last reading of memory; 5000 by default";
@@ -80,14 +80,14 @@ fn print(plan: &Plan, report: &Report) {
 pub fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(2).collect();
     if arguments.first().is_some_and(|first| first == "--worker") {
-        crowd::worker::run(&arguments[1..]);
+        many_sessions::worker::run(&arguments[1..]);
         return ExitCode::SUCCESS;
     }
     let Some(plan) = plan(&arguments) else {
         eprintln!("{USAGE}");
         return ExitCode::from(2);
     };
-    let report = crowd::run(&plan);
+    let report = many_sessions::run(&plan);
     print(&plan, &report);
     ExitCode::from(u8::from(report.lost != [0; 3]))
 }

@@ -1,7 +1,7 @@
-//! A crowd of sessions on an ensemble whose leader is killed, while another client reads and writes.
+//! Many sessions on an ensemble whose leader is killed, while another client reads and writes.
 //!
 //! Each session has an address of its own in 127.0.0.0/8, an ephemeral and three watches. The limit of
-//! open files applies to each process: the crowd runs in several, and observers are added where two
+//! open files applies to each process: the load runs in several, and observers are added where two
 //! voters cannot hold all connections.
 
 mod client;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
-use zk_secure::tls::{Client, Names, Sealed, Settings};
+use zk_secure::tls::{Client, Names, Settings, TlsStream};
 use zk_wire::Reader;
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 
@@ -28,7 +28,7 @@ const TIMEOUT_MS: i32 = 30_000;
 /// How long clients may take to be connected.
 const LIMIT: Duration = Duration::from_secs(180);
 
-/// What a storm has cost.
+/// What a burst of reconnects has cost.
 #[derive(Debug)]
 pub struct Report {
     /// Resident memory of the server before the clients came, in bytes.
@@ -50,7 +50,7 @@ pub struct Report {
 /// One client's connection.
 struct Link {
     socket: TcpStream,
-    sealed: Sealed,
+    sealed: TlsStream,
     /// The connect request, until it is sent.
     request: Vec<u8>,
     session: Option<ConnectResponse>,
@@ -73,13 +73,13 @@ impl Link {
 }
 
 /// Makes connections.
-struct Crowd {
+struct Clients {
     address: SocketAddr,
     tls: Client,
     dialled: usize,
 }
 
-impl Crowd {
+impl Clients {
     fn dial(&mut self, request: &ConnectRequest<'_>, poll: &Poll, at: usize) -> Link {
         // No TLS session is resumed under a name that is new.
         self.dialled += 1;
@@ -126,17 +126,17 @@ pub fn run(clients: usize, timeout_ms: i32) -> Report {
     let (options, address) = files.secure(Options::new(Kind::Ours));
     let server = Server::start(options.line(&format!("maxSessionTimeout={timeout_ms}")));
     let tls = Settings { names: Names::Unchecked, ..settings(&files.ca, Some(&files.client)) };
-    let mut crowd = Crowd { address, tls: Client::new(&tls).expect("good files"), dialled: 0 };
+    let mut load = Clients { address, tls: Client::new(&tls).expect("good files"), dialled: 0 };
     // The first handshakes bring the server's code and threads into memory.
     let requests: Vec<_> = (0..clients).map(|_| new_session(timeout_ms)).collect();
-    crowd.connect(&requests[..clients.min(CALM)]);
+    load.connect(&requests[..clients.min(CALM)]);
     let empty_bytes = resident_bytes(&server);
-    let links: Vec<Link> = requests.chunks(CALM).flat_map(|some| crowd.connect(some)).collect();
+    let links: Vec<Link> = requests.chunks(CALM).flat_map(|some| load.connect(some)).collect();
     let idle_bytes = resident_bytes(&server);
 
     let (reader, (stop, stopped)) = (Conn::open(server.address()), mpsc::channel());
     let reading = std::thread::spawn(move || read_until(reader, &stopped));
-    let (begun, dialled) = (Instant::now(), crowd.dialled);
+    let (begun, dialled) = (Instant::now(), load.dialled);
     let sessions: Vec<ConnectResponse> =
         links.into_iter().filter_map(|link| link.session).collect();
     let requests = sessions.iter().map(|old| ConnectRequest {
@@ -144,7 +144,7 @@ pub fn run(clients: usize, timeout_ms: i32) -> Report {
         password: Some(&old.password),
         ..new_session(timeout_ms)
     });
-    let links = crowd.connect(&requests.collect::<Vec<_>>());
+    let links = load.connect(&requests.collect::<Vec<_>>());
     let took = begun.elapsed();
     drop(stop);
     let back = links.iter().flat_map(|link| &link.session).zip(&sessions);
@@ -154,7 +154,7 @@ pub fn run(clients: usize, timeout_ms: i32) -> Report {
         after_bytes: resident_bytes(&server),
         took,
         expired: back.filter(|(new, old)| new.session_id != old.session_id).count(),
-        retries: crowd.dialled - dialled - clients,
+        retries: load.dialled - dialled - clients,
         reads: reading.join().expect("the other client is served all the time"),
     }
 }
@@ -181,11 +181,11 @@ pub(crate) fn resident_bytes(server: &Server) -> usize {
     line.trim_end_matches("kB").trim().parse::<usize>().expect("a number") * 1024
 }
 
-/// zk-test storm [CLIENTS]: measures what 10,000 clients with certificates cost the server of `$ZK_AGENT_BIN`, while they are
+/// zk-test reconnect [CLIENTS]: measures what 10,000 clients with certificates cost the server of `$ZK_AGENT_BIN`, while they are
 /// idle and when all come back at once. Ends with 1 when a session has expired.
 pub fn main() -> ExitCode {
     let clients = std::env::args().nth(2).map_or(Ok(10_000), |text| text.parse());
-    let clients = clients.map_err(|_| "usage: zk-test storm [CLIENTS]".to_owned());
+    let clients = clients.map_err(|_| "usage: zk-test reconnect [CLIENTS]".to_owned());
     let report = match clients.map(|clients| run(clients, TIMEOUT_MS)) {
         Ok(report) => report,
         Err(error) => {
@@ -196,7 +196,7 @@ pub fn main() -> ExitCode {
     let sizes = [report.empty_bytes, report.idle_bytes, report.after_bytes];
     let [empty, idle, after] = sizes.map(|bytes| bytes as f64 / 1e6);
     println!(
-        "resident: {empty:.1} MB empty, {idle:.1} MB with idle clients, {after:.1} MB after the storm"
+        "resident: {empty:.1} MB empty, {idle:.1} MB with idle clients, {after:.1} MB after the burst of reconnects"
     );
     println!(
         "back in {:.1?}: {} sessions expired, {} retries",

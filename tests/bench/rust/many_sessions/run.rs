@@ -1,4 +1,4 @@
-//! Starts the servers and the crowd's processes, leads them through the storm, and measures.
+//! Starts the servers and the load's processes, leads them through the burst of reconnects, and measures.
 
 use std::io::{BufRead, BufReader, Write};
 use std::ops::Range;
@@ -16,9 +16,9 @@ use crate::fixture::Conn;
 use crate::record;
 use crate::server::{Kind, Server};
 
-/// A process keeps one of this many descriptors for other things than the crowd.
+/// A process keeps one of this many descriptors for other things than the load.
 const SPARE_ONE_IN: usize = 20;
-/// How long the crowd may take for one task.
+/// How long the load may take for one task.
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// What to run.
@@ -26,15 +26,15 @@ const LIMIT: Duration = Duration::from_secs(300);
 pub struct Plan {
     /// A program that passes its arguments after `--worker` to [`worker::run`](super::worker::run).
     pub program: PathBuf,
-    /// The size of the crowd.
+    /// The number of sessions.
     pub sessions: usize,
     /// The timeout of each session, in ms.
     pub timeout_ms: i32,
-    /// The most connections of the crowd in one process; by default what the limit of open files allows.
+    /// The most connections of the load in one process; by default what the limit of open files allows.
     pub per_process: Option<usize>,
-    /// The crowd's processes have the lowest priority.
+    /// The load's processes have the lowest priority.
     pub nice: bool,
-    /// At the end the crowd vanishes and its sessions expire. Otherwise it closes them.
+    /// At the end the load vanishes and its sessions expire. Otherwise it closes them.
     pub vanishes: bool,
     /// How long the servers are idle before their memory is read for the last time.
     pub rest: Duration,
@@ -43,7 +43,7 @@ pub struct Plan {
 /// A part of the run.
 #[derive(Debug)]
 pub struct Stretch {
-    /// What the crowd did.
+    /// What the load did.
     pub name: &'static str,
     /// From its beginning until the last client was done.
     pub time: Range<Instant>,
@@ -60,20 +60,20 @@ pub struct Stretch {
 pub struct Memory {
     /// Its id.
     pub server: usize,
-    /// Before the crowd came.
+    /// Before the load came.
     pub before: usize,
     /// The most that it has had.
     pub peak: usize,
-    /// After all sessions of the crowd have ended.
+    /// After all sessions of the load have ended.
     pub after: usize,
 }
 
-/// What the storm has cost.
+/// What the burst of reconnects has cost.
 #[derive(Debug)]
 pub struct Report {
     /// Servers beside the three voters.
     pub observers: usize,
-    /// The crowd's processes.
+    /// The load's processes.
     pub processes: usize,
     /// Sessions that have expired, ephemerals that were gone, and watches that did not fire.
     pub lost: [usize; 3],
@@ -85,7 +85,7 @@ pub struct Report {
     pub memory: Vec<Memory>,
 }
 
-/// The crowd's processes, each with the lines that it prints. They end when this is dropped.
+/// The load's processes, each with the lines that it prints. They end when this is dropped.
 struct Workers(Vec<(Child, Receiver<String>)>);
 
 impl Workers {
@@ -94,7 +94,9 @@ impl Workers {
             let mut command = Command::new("nice");
             command.args(["-n", if plan.nice { "19" } else { "0" }]).arg(&plan.program);
             let numbers = [first, per_process.min(plan.sessions - first), plan.timeout_ms as usize];
-            command.args(["crowd", "--worker"]).args(numbers.map(|number| number.to_string()));
+            command
+                .args(["many-sessions", "--worker"])
+                .args(numbers.map(|number| number.to_string()));
             command.args(ensemble.servers.iter().map(|server| server.address().to_string()));
             let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
             let mut child = child.expect("nice runs");
@@ -112,7 +114,7 @@ impl Workers {
     fn order(&mut self, order: &str) {
         for (child, _) in &mut self.0 {
             let input = child.stdin.as_mut().expect("it is a pipe");
-            writeln!(input, "{order}").expect("a process of the crowd reads");
+            writeln!(input, "{order}").expect("a process of the load reads");
         }
         self.wait("begun");
     }
@@ -121,7 +123,7 @@ impl Workers {
     fn wait(&self, word: &str) -> [usize; 3] {
         let mut sums = [0; 3];
         for (_, printed) in &self.0 {
-            let line = printed.recv_timeout(LIMIT).expect("a process of the crowd answers in time");
+            let line = printed.recv_timeout(LIMIT).expect("a process of the load answers in time");
             let numbers = line.strip_prefix(word).expect("it answers in order").split_whitespace();
             for (sum, number) in sums.iter_mut().zip(numbers) {
                 *sum += number.parse::<usize>().expect("a count");
@@ -141,15 +143,15 @@ impl Drop for Workers {
 }
 
 /// The ensemble, and the parts of the run so far.
-struct Storm {
+struct Run {
     ensemble: Ensemble,
-    /// A server that is not killed, for requests that are not the crowd's.
+    /// A server that is not killed, for requests that are not the load's.
     contact: usize,
     stretches: Vec<Stretch>,
 }
 
-impl Storm {
-    fn measure<T>(&mut self, name: &'static str, act: impl FnOnce(&mut Storm) -> T) -> T {
+impl Run {
+    fn measure<T>(&mut self, name: &'static str, act: impl FnOnce(&mut Run) -> T) -> T {
         let (before, begun) = (self.loop_times(), Instant::now());
         let result = act(self);
         let time = begun..Instant::now();
@@ -168,37 +170,37 @@ impl Storm {
         Conn::open(self.ensemble.address(self.contact))
     }
 
-    /// Returns the sums of the crowd's counts, and the time from the leader's signal to its end.
+    /// Returns the sums of the load's counts, and the time from the leader's signal to its end.
     fn rage(&mut self, plan: &Plan, per_process: usize) -> ([usize; 3], Range<Instant>) {
-        let mut workers = self.measure("join", |storm| {
-            let workers = Workers::start(plan, per_process, &storm.ensemble);
+        let mut workers = self.measure("join", |run| {
+            let workers = Workers::start(plan, per_process, &run.ensemble);
             workers.wait("done");
             workers
         });
         let leader = self.ensemble.wait_serving(self.ensemble.servers.len());
         self.contact = usize::from(leader == 0);
         workers.order(&format!("return {leader}"));
-        let killed = self.measure("return", |storm| {
+        let killed = self.measure("return", |run| {
             let signalled = Instant::now();
-            storm.ensemble.servers[leader].kill();
+            run.ensemble.servers[leader].kill();
             let killed = signalled..Instant::now();
             workers.wait("done");
             killed
         });
-        let counts = self.measure("fire", |storm| {
-            let mut conn = storm.conn();
+        let counts = self.measure("fire", |run| {
+            let mut conn = run.conn();
             conn.ok(Op::SET_DATA, &record::set_data(SETTINGS, None, -1));
             conn.create(&format!("{SERVICES}/new"), 0);
             workers.order("check");
             workers.wait("done")
         });
-        self.measure(if plan.vanishes { "expire" } else { "close" }, |storm| {
+        self.measure(if plan.vanishes { "expire" } else { "close" }, |run| {
             if !plan.vanishes {
                 workers.order("close");
                 workers.wait("done");
             }
             drop(workers);
-            let (mut conn, begun) = (storm.conn(), Instant::now());
+            let (mut conn, begun) = (run.conn(), Instant::now());
             while conn.stat(MEMBERS).num_children > 0 {
                 let limit = LIMIT + Duration::from_millis(plan.timeout_ms as u64);
                 assert!(begun.elapsed() < limit, "ephemerals outlive their sessions");
@@ -209,10 +211,10 @@ impl Storm {
     }
 }
 
-/// Runs a storm on servers of its own.
+/// Runs a burst of reconnects on servers of its own.
 ///
 /// # Panics
-/// When the crowd does not get done in time.
+/// When the load does not get done in time.
 pub fn run(plan: &Plan) -> Report {
     let files = zk_agent::sys::limits::raise_open_files() as usize;
     let per_process = plan.per_process.unwrap_or(files - (files / SPARE_ONE_IN).max(128));
@@ -223,19 +225,19 @@ pub fn run(plan: &Plan) -> Report {
     let timeout = format!("maxSessionTimeout={}", plan.timeout_ms.max(30_000));
     let mut ensemble = Ensemble::start(&kinds, &[&timeout]);
     let contact = usize::from(ensemble.wait_serving(kinds.len()) == 0);
-    let mut storm = Storm { ensemble, contact, stretches: Vec::new() };
-    let mut conn = storm.conn();
+    let mut run = Run { ensemble, contact, stretches: Vec::new() };
+    let mut conn = run.conn();
     for path in [MEMBERS, SETTINGS, SERVICES, "/probe"] {
         conn.create(path, 0);
     }
-    let before: Vec<usize> = storm.ensemble.servers.iter().map(|it| bytes(it, "VmRSS:")).collect();
-    let servers = [contact, 1 - contact].map(|at| storm.ensemble.address(at));
+    let before: Vec<usize> = run.ensemble.servers.iter().map(|it| bytes(it, "VmRSS:")).collect();
+    let servers = [contact, 1 - contact].map(|at| run.ensemble.address(at));
     let reader = Probe::start(servers, Op::GET_DATA, record::path_watch("/probe", false));
     let writer = Probe::start(servers, Op::SET_DATA, record::set_data("/probe", None, -1));
-    let ([expired, ephemerals, events], killed) = storm.rage(plan, per_process);
+    let ([expired, ephemerals, events], killed) = run.rage(plan, per_process);
     let (reads, writes) = (reader.finish(), writer.finish());
     std::thread::sleep(plan.rest);
-    let Storm { mut ensemble, mut stretches, .. } = storm;
+    let Run { mut ensemble, mut stretches, .. } = run;
     ensemble.assert_no_mismatch();
     for it in &mut stretches {
         (it.reads, it.writes) = (within(&reads, &it.time), within(&writes, &it.time));

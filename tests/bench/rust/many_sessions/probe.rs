@@ -1,4 +1,4 @@
-//! A client beside the crowd that repeats one request and times it.
+//! A client beside the load that repeats one request and times it.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream};

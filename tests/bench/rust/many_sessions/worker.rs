@@ -1,4 +1,4 @@
-//! A process that runs a part of the crowd in one thread.
+//! A process that runs a part of the load in one thread.
 //!
 //! It takes orders as lines on its input: `return SERVER`, `check` and `close`. It prints `begun` when
 //! its clients have an order, and `done` with three counts when all have carried it out: expired
@@ -34,7 +34,7 @@ struct Link {
 }
 
 struct Worker {
-    /// The number of its first client in the crowd.
+    /// The number of its first client in the load.
     first: usize,
     timeout_ms: i32,
     servers: Vec<SocketAddrV4>,
@@ -208,11 +208,11 @@ impl Link {
 
 /// Begins a connection from this address; `None` if it fails at once.
 fn connect(own: Ipv4Addr, server: SocketAddrV4) -> Option<TcpStream> {
-    assert!(server.ip().is_loopback(), "the crowd stays on loopback: {server}");
+    assert!(server.ip().is_loopback(), "the load stays on loopback: {server}");
     let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
     let fd = socket::socket(AddressFamily::Inet, SockType::Stream, flags, None);
     let fd = fd.expect("a descriptor for each client; see ulimit -Hn");
-    // Ports that `bind` chooses are lost to every `connect` of the host, and a crowd would take all.
+    // Ports that `bind` chooses are lost to every `connect` of the host, and many clients would take all.
     socket::setsockopt(&fd, sockopt::IpBindAddressNoPort, &true).expect("a socket has options");
     socket::setsockopt(&fd, sockopt::TcpNoDelay, &true).expect("a socket has options");
     let own = SockaddrIn::from(SocketAddrV4::new(own, 0));

@@ -54,7 +54,7 @@ impl fmt::Display for Verdict {
 ///
 /// # Panics
 /// With fewer than [`SAMPLES_MIN`] samples.
-pub fn judge(figure: &Figure, samples: &[f64]) -> Verdict {
+pub fn evaluate(figure: &Figure, samples: &[f64]) -> Verdict {
     let count = samples.len();
     assert!(count >= SAMPLES_MIN, "{count} samples of {} are too few", figure.name);
     let beginning = part_below(&samples[count / 4..count / 2], 0.5);
@@ -105,7 +105,7 @@ mod tests {
             (&READ_MEDIAN, slow(1.0, 0.5)),
             (&PROCESSOR, slow(12.0, 0.8)),
         ] {
-            let verdict = judge(figure, &samples);
+            let verdict = evaluate(figure, &samples);
             assert!(verdict.grew(), "{}: {verdict}", figure.name);
         }
     }
@@ -129,7 +129,7 @@ mod tests {
                 (&WRITE_MEDIAN, run(|_| 3.0 + noise(5))),
                 (&PROCESSOR, run(|_| 12.0 + noise(6))),
             ] {
-                let verdict = judge(figure, &samples);
+                let verdict = evaluate(figure, &samples);
                 assert!(!verdict.grew(), "{}, seed {seed}: {verdict}", figure.name);
             }
         }
@@ -139,14 +139,14 @@ mod tests {
     #[test]
     fn a_busy_neighbour_passes() {
         for figure in [&WRITE_MEDIAN, &WRITE_LATE, &READ_MEDIAN] {
-            let verdict = judge(figure, &run(|at| if at > 51 { 500.0 } else { 4.0 }));
+            let verdict = evaluate(figure, &run(|at| if at > 51 { 500.0 } else { 4.0 }));
             assert!(!verdict.grew(), "{}: {verdict}", figure.name);
         }
     }
 
     #[test]
     #[should_panic(expected = "too few")]
-    fn a_run_of_a_moment_is_not_judged() {
-        judge(&MEMORY, &[1.0; SAMPLES_MIN - 1]);
+    fn a_run_of_a_moment_is_not_evaluated() {
+        evaluate(&MEMORY, &[1.0; SAMPLES_MIN - 1]);
     }
 }

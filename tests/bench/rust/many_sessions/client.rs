@@ -1,4 +1,4 @@
-//! The protocol of one client of the crowd, without I/O.
+//! The protocol of one client of the load, without I/O.
 //!
 //! A client has one task at a time. On each new connection it sets its watches again, and repeats the
 //! task if that is not done.

@@ -1,13 +1,13 @@
-//! A small crowd on real servers whose leader is killed. Nothing is timed.
+//! Some hundred sessions on real servers whose leader is killed. Nothing is timed.
 
 use std::time::Duration;
 
-use zk_tests::bench::crowd::{self, Plan};
+use zk_tests::bench::many_sessions::{self, Plan};
 
 /// Goal: no session, ephemeral or watch is lost, at voters or at an observer.
-/// Method: a process takes so few connections that the crowd needs three, and an observer.
+/// Method: a process takes so few connections that the load needs three, and an observer.
 #[test]
-fn a_crowd_outlives_its_leader() {
+fn many_sessions_outlive_their_leader() {
     let plan = Plan {
         program: env!("CARGO_BIN_EXE_zk-test").into(),
         sessions: 300,
@@ -17,7 +17,7 @@ fn a_crowd_outlives_its_leader() {
         vanishes: false,
         rest: Duration::ZERO,
     };
-    let report = crowd::run(&plan);
+    let report = many_sessions::run(&plan);
     assert_eq!((report.processes, report.observers, report.memory.len()), (3, 1, 3));
     assert_eq!(report.lost, [0; 3], "sessions, ephemerals, watches");
 }
