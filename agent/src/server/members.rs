@@ -11,11 +11,10 @@ use mio::{Interest, Registry};
 use zk_core::Members;
 
 use crate::admin::Info;
-use crate::disk::Disk;
 use crate::dynamic::DynamicFiles;
 use crate::net::resolver::{self, Resolver};
 use crate::net::{Listener, Peers};
-use crate::server::{End, LISTENER, Parts, Server};
+use crate::server::LISTENER;
 
 /// Time between two attempts to listen for clients, or to write a file, in ms.
 const PAUSE_MS: i64 = 1000;
@@ -144,13 +143,7 @@ impl Membership {
     }
 
     /// Saves the configuration in force, and starts to move this server's ports.
-    pub fn activate(
-        &mut self,
-        members: &Members,
-        kept: bool,
-        info: &mut Info,
-        peers: Option<&mut Peers>,
-    ) {
+    pub fn activate(&mut self, members: &Members, kept: bool, info: &mut Info, peers: &mut Peers) {
         if kept {
             self.unwritten = None;
             // Another attempt is due at once.
@@ -160,11 +153,9 @@ impl Membership {
             info.set_members(members);
         }
         let own = members.servers.get(&self.me).filter(|_| self.moves_ports);
-        if let Some(peers) = peers {
-            peers.know_members(members, true);
-            if let Some(own) = own {
-                peers.listen_at(&own.election, &own.quorum);
-            }
+        peers.know_members(members, true);
+        if let Some(own) = own {
+            peers.listen_at(&own.election, &own.quorum);
         }
         let Some(place) = own.and(members.clients.get(&self.me)) else { return };
         let place = (place.host.clone(), place.port);
@@ -240,48 +231,6 @@ impl Membership {
             }
         }
         true
-    }
-}
-
-/// Saves a proposed configuration. On a full disk the log waits for it.
-///
-/// # Errors
-/// As [`Membership::propose`].
-pub(super) fn propose(
-    here: Option<&mut Membership>,
-    next: &Members,
-    now_ms: i64,
-    disk: &mut Disk,
-) -> Result<(), String> {
-    if let Some(here) = here {
-        disk.hold(!here.propose(next, now_ms)?);
-    }
-    Ok(())
-}
-
-impl Server {
-    /// The core has been given the list of the settings. Goes by the list that it has put into force.
-    pub fn on_list_read(&mut self) {
-        let Parts { core, info, peers, .. } = &mut self.parts;
-        let (Some(overview), Some(info), Some(peers)) =
-            (core.overview(), &mut info.ensemble, peers)
-        else {
-            return;
-        };
-        info.set_members(&overview.members);
-        peers.know_members(&overview.members, true);
-        overview.proposed.or(overview.edited).inspect(|next| peers.know_members(next, false));
-        core.warnings(self.now).iter().for_each(|warning| log::warn!("ensemble: note {warning}"));
-    }
-
-    /// Tries again to write the files of the configuration, if there is need.
-    pub(super) fn write_members(&mut self) {
-        let Parts { members, disk, .. } = &mut self.parts;
-        match members.as_mut().map_or(Ok(false), |here| here.write_again(self.now.mono_ms)) {
-            Ok(true) => disk.hold(false),
-            Ok(false) => {}
-            Err(error) => self.end = Some(End::DiskFailed(error)),
-        }
     }
 }
 

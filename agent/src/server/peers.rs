@@ -1,109 +1,131 @@
-//! The loop's side of the connections to other servers. A standalone server uses none of it.
+//! The loop's side of the other servers: the connections to them, and the list that names them.
 
-use zk_core::measures::Sizes;
-use zk_core::{Effect, Event, Now};
+use mio::Registry;
+use zk_core::{Effect, Now, Replica};
 
-use crate::admin::ensemble::EnsembleInfo;
-use crate::net::{Clients, PeerEvent, Peers};
-use crate::server::{Parts, Server};
-use crate::service::systemd::Systemd;
+use super::members::Membership;
+use super::{AT_ONCE, NEVER};
+use crate::admin::Info;
+use crate::disk::Disk;
+use crate::net::certificates::InUse;
+use crate::net::{Peers, Ports};
+use crate::settings::{PeerSettings, PortKind};
 
-/// Other servers are not read while the log lags by this many times the limit for clients. So the
-/// ensemble continues while clients wait.
-const PEERS_QUEUED_FACTOR: usize = 4;
-/// How often in a turn the core may refill a drained connection.
-const REFILLS_PER_TURN: usize = 8;
-
-/// What the effects of an ensemble need.
-pub(super) struct Ensemble<'a> {
-    pub peers: Option<&'a mut Peers>,
-    pub info: Option<&'a mut EnsembleInfo>,
-    pub systemd: &'a mut Systemd,
-    pub clients: &'a mut Clients,
+/// What a member of an ensemble has, and a standalone server lacks.
+pub struct PeerSide {
+    pub(super) links: Box<Peers>,
+    members: Membership,
+    /// The client port has moved.
+    has_moved: bool,
 }
 
-impl Ensemble<'_> {
-    /// Carries out an effect that only a server of an ensemble has.
-    pub fn carry_out(self, effect: Effect, bytes: &[u8], now: Now) {
-        let peers = self.peers.expect("only a server with peers has such effects");
+impl PeerSide {
+    /// With `links` that listen already.
+    pub fn new(links: Box<Peers>, members: Membership) -> PeerSide {
+        PeerSide { links, members, has_moved: false }
+    }
+
+    /// `held`: the other servers are not read.
+    pub(super) fn deadline_ms(&self, now_ms: i64, held: bool) -> i64 {
+        match self.links.has_work(now_ms, held) {
+            true => AT_ONCE,
+            false => self.links.deadline_ms().min(self.members.deadline_ms().unwrap_or(NEVER)),
+        }
+    }
+
+    /// Tries again to write the files of the configuration, if there is need.
+    ///
+    /// # Errors
+    /// As [`Membership::propose`].
+    pub(super) fn begin_turn(&mut self, disk: &mut Disk, now_ms: i64) -> Result<(), String> {
+        self.links.begin_turn(now_ms);
+        if self.members.write_again(now_ms)? {
+            disk.hold(false);
+        }
+        Ok(())
+    }
+
+    /// Carries out an effect that only a member has.
+    ///
+    /// # Errors
+    /// As [`Membership::propose`].
+    #[inline]
+    pub(super) fn carry_out(
+        &mut self,
+        effect: Effect,
+        bytes: &[u8],
+        disk: &mut Disk,
+        info: &mut Info,
+        now_ms: i64,
+    ) -> Result<(), String> {
         match effect {
-            Effect::SendPeer { peer, bytes: range } => peers.send(peer, &bytes[range]),
+            Effect::SendPeer { peer, bytes: range } => self.links.send(peer, &bytes[range]),
             Effect::Dial { peer, addresses, port } => {
-                peers.dial(peer, addresses, port, now.mono_ms);
+                self.links.dial(peer, addresses, port, now_ms)
             }
-            Effect::ClosePeer { peer } => peers.close(peer, now.mono_ms),
-            Effect::Serve { on } => {
-                log::info!("server: serves={on}");
-                self.clients.set_served(on);
-                if let Some(info) = self.info {
-                    info.since_ms = now.mono_ms;
-                    info.proposals = Sizes::default();
-                }
-                self.systemd.status_is_due();
+            Effect::ClosePeer { peer } => self.links.close(peer, now_ms),
+            Effect::MembersProposed { members } => {
+                self.links.know_members(&members, false);
+                // On a full disk the log waits for the configuration.
+                disk.hold(!self.members.propose(&members, now_ms)?);
+            }
+            Effect::MembersInForce { members, kept } => {
+                self.members.activate(&members, kept, info, &mut self.links);
             }
             other => unreachable!("{other:?} is carried out by the loop"),
         }
-    }
-}
-
-impl Server {
-    fn peers_are_held(&self) -> bool {
-        self.parts.disk.queued_bytes() > PEERS_QUEUED_FACTOR * self.log_queued_bytes_max()
+        Ok(())
     }
 
-    /// Whether a connection to another server needs work now.
-    #[inline]
-    pub(super) fn peers_have_work(&self) -> bool {
-        match &self.parts.peers {
-            Some(peers) => peers.has_work(self.now.mono_ms, self.peers_are_held()),
-            None => false,
+    /// The core has been given the list of the settings. Goes by the list that it has put into force.
+    pub(super) fn on_list_read(&mut self, core: &Replica, info: &mut Info, now: Now) {
+        let Some((overview, info)) = core.overview().zip(info.ensemble.as_mut()) else { return };
+        info.set_members(&overview.members);
+        self.links.know_members(&overview.members, true);
+        overview.proposed.or(overview.edited).inspect(|next| self.links.know_members(next, false));
+        core.warnings(now).iter().for_each(|warning| log::warn!("ensemble: note {warning}"));
+    }
+
+    /// Moves the plain client port to the address in this server's line.
+    pub(super) fn move_client_port(
+        &mut self,
+        ports: &mut Ports,
+        info: &mut Info,
+        registry: &Registry,
+        now_ms: i64,
+    ) {
+        if ports.kind != PortKind::Secure {
+            self.has_moved |= self.members.listen(now_ms, &mut ports.main, info, registry);
         }
     }
 
-    /// Reads from the other servers, each up to its share of the turn.
-    #[inline]
-    pub(super) fn serve_peers(&mut self) {
-        let Some(peers) = &mut self.parts.peers else { return };
-        peers.begin_turn(self.now.mono_ms);
-        let held = self.peers_are_held();
-        loop {
-            let Parts { peers, core, .. } = &mut self.parts;
-            let Some(peer_event) = peers.as_mut().and_then(|peers| peers.next(held)) else {
-                return;
-            };
-            let event = match &peer_event {
-                PeerEvent::Proven(peer, shown) => {
-                    let (subject, names) = (shown.subject.as_str(), &shown.names[..]);
-                    Event::PeerProven { peer: *peer, subject, names }
-                }
-                PeerEvent::Accepted(peer, port) => Event::PeerAccepted { peer: *peer, port: *port },
-                PeerEvent::Connected(peer) => Event::PeerConnected { peer: *peer },
-                PeerEvent::Bytes(peer, bytes) => Event::PeerBytes { peer: *peer, bytes },
-                PeerEvent::Closed(peer) => Event::PeerClosed { peer: *peer },
-            };
-            self.stepped = self.now;
-            core.step(self.now, event, &mut self.effects);
-            self.carry_out();
+    /// Whether one of this server's ports has moved since the last call.
+    pub(super) fn take_moved(&mut self) -> bool {
+        std::mem::take(&mut self.has_moved) | self.links.take_moved()
+    }
+
+    /// Takes new logins and certificates, and adds a line for each difference to `changes`.
+    pub(super) fn reload(&mut self, new: Option<PeerSettings>, changes: &mut Vec<String>) {
+        let (sasl, tls) = new.map_or((None, None), |new| (new.sasl, new.tls));
+        changes.extend(self.links.take_logins(sasl));
+        if let Some(new) = tls.as_ref().and_then(InUse::between_servers) {
+            changes.extend(self.links.show_certificates(new).err());
         }
     }
 
-    /// Flushes the connections to other servers, and lets the core refill the drained ones.
-    #[inline]
-    pub(super) fn flush_peers(&mut self) {
-        if self.parts.peers.is_none() {
-            return;
+    pub(super) fn close(&mut self) {
+        self.members.close();
+    }
+
+    /// The core knows a connection only by its number. Adds the address to a line whose first field
+    /// is `peer`.
+    pub(super) fn with_address(&self, line: String) -> String {
+        if let [module, event, field, rest] = line.splitn(4, ' ').collect::<Vec<_>>()[..]
+            && let Some(address) =
+                field.strip_prefix("peer=").and_then(|name| self.links.address_of(name))
+        {
+            return format!("{module} {event} {field} address={address} {rest}");
         }
-        for _ in 0..REFILLS_PER_TURN {
-            let Some(peers) = &mut self.parts.peers else { return };
-            peers.flush();
-            let mut refilled = false;
-            while let Some(peer) = self.parts.peers.as_mut().and_then(|peers| peers.pop_drained()) {
-                refilled = true;
-                self.step(Event::PeerDrained { peer });
-            }
-            if !refilled {
-                return;
-            }
-        }
+        line
     }
 }

@@ -7,14 +7,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use zk_core::event::Proof;
-use zk_core::refusal::Cause;
-use zk_core::{ConnId, Event};
 use zk_secure::sasl::digest::{self, Users};
 use zk_secure::sasl::{Step, gssapi};
 
 use crate::metrics::tls::count_sasl;
-use crate::server::Server;
 use crate::settings::SaslSettings;
 use crate::settings::sasl::Verifier;
 use crate::sys::file::random_bytes;
@@ -224,35 +220,7 @@ impl Sasl {
     }
 
     /// The id of a user in ACLs.
-    fn id(&self, user: &str) -> String {
+    pub fn id(&self, user: &str) -> String {
         self.settings.as_ref().map_or(String::new(), |settings| settings.naming.id(user))
-    }
-}
-
-impl Server {
-    /// Passes the results of clients' tokens to the core.
-    #[inline]
-    pub(super) fn authenticate_clients(&mut self) {
-        while let Some((slot, step)) = self.parts.sasl.next_verified() {
-            self.take_verified(slot, &step);
-        }
-    }
-
-    fn take_verified(&mut self, slot: u32, step: &Step) {
-        let conn = ConnId(slot);
-        let id;
-        let proof = match step {
-            Step::Continue(token) => Proof::GoesOn(token),
-            Step::Done { token, id: user } => {
-                id = self.parts.sasl.id(user);
-                log::debug!("sasl: authenticated conn={slot} id={id:?}");
-                Proof::Done(token.as_deref(), &id)
-            }
-            Step::Refused(reason) => {
-                self.parts.clients.note_refusal(slot, Cause::Sasl, reason);
-                Proof::Refused
-            }
-        };
-        self.step(Event::ClientAuthenticated { conn, proof });
     }
 }

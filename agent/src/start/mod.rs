@@ -18,10 +18,12 @@ use crate::admin::{self, Info};
 use crate::dynamic::DynamicFiles;
 use crate::metrics::meters::Meters;
 use crate::net::clients::Threads;
-use crate::net::clients::throttle::Throttle;
 use crate::net::resolver::Resolver;
 use crate::net::{Clients, PassedSockets};
-use crate::server::{DISK, End, Membership, Parts, Reloader, Sasl, Server, keep_sockets};
+use crate::server::{
+    ClientSide, Core, DISK, End, Manager, Membership, Operators, PeerSide, Reloader, Server,
+    keep_sockets,
+};
 use crate::service::audit::AuditLog;
 use crate::service::systemd::{self, Systemd};
 use crate::service::{journal, logging, memory};
@@ -121,20 +123,12 @@ fn run_to_the_end(source: &Source) -> Result<(), Failure> {
     }
     let mut server = assembled?;
     let end = server.run().map_err(system("poll"))?;
-    let parts = server.parts;
     if end == End::StoppedAtOnce {
         // All acknowledged txns are on disk, so the log need not be closed.
         log::warn!("start: stopped_at_once");
         std::process::exit(1);
     }
-    // From here on the next SIGTERM ends the process, however long the disk takes.
-    parts.signals.release();
-    let Parts { core, disk, systemd, admin, clients, .. } = parts;
-    drop((admin, clients.threads));
-    systemd.closing();
-    drop(disk);
-    // Freeing a million znodes one by one would only delay the end.
-    std::mem::forget(core);
+    server.close();
     match end {
         End::Stopped | End::StoppedAtOnce => {
             log::info!("start: stopped");
@@ -214,39 +208,24 @@ pub fn assemble(
     let mut clients = Clients::new(settings.limits.clone(), descriptors as usize);
     clients.start_threads(poll.registry(), wake).map_err(system("start the network threads"))?;
     let certificates = enable_tls(&settings, &mut clients, wake);
-    let now = clock::now();
-    let parts = Parts {
-        core,
-        wants_snapshot: loaded.wants_snapshot,
-        disk,
-        poll,
-        ports,
-        certificates,
-        sasl: Sasl::new(settings.sasl.clone(), wake),
-        peers,
-        members,
-        clients,
-        signals,
-        systemd,
-        audit: AuditLog::new(settings.core.audit),
-        throttle: Throttle::new(settings.throttle.clone(), now.mono_ms),
-        whitelist: settings.whitelist,
-        info: Info { secure_address, ..Info::new(&settings, address, epoch, started) },
-        memory,
-        reloader: Reloader::new(source.clone(), &settings, wake),
-        meters: Meters::new(loaded),
-        admin,
-    };
-    let id = parts.info.ensemble.as_ref().map_or(0, |it| it.me);
-    let mut server = Server::new(parts).map_err(system("register with the poll"))?;
+    let clients = ClientSide::new(&settings, ports, clients, certificates, wake);
+    let peers = peers.map(|links| PeerSide::new(links, members.expect("a member has a list")));
+    let core = Core::new(core, loaded.wants_snapshot);
+    let manager = Manager::new(systemd, AuditLog::new(settings.core.audit), signals);
+    let reloader = Reloader::new(source.clone(), &settings, wake);
+    let info = Info { secure_address, ..Info::new(&settings, address, epoch, started) };
+    let id = info.ensemble.as_ref().map_or(0, |it| it.me);
+    let operators = Operators::new(info, Meters::new(loaded), settings.whitelist, admin);
+    let mut server =
+        Server::new(poll, (core, disk, memory), (clients, peers), (manager, reloader, operators))
+            .map_err(system("register with the poll"))?;
     log::info!(
         "start: serving address={address} data={} log={} took_ms={} version={} id={id}",
         settings.data_dir.display(),
         settings.log_dir.display(),
-        now.mono_ms - started.mono_ms,
+        clock::now().mono_ms - started.mono_ms,
         env!("CARGO_PKG_VERSION")
     );
-    server.on_list_read();
     server.announce();
     Ok(server)
 }

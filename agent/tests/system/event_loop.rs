@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use mio::{Events, Interest};
 use zk_agent::net::clients::conn::Place;
-use zk_agent::server::{DISK, Parts};
+use zk_agent::server::{DISK, Server};
 use zk_agent::settings::{self, Source};
 use zk_agent::start::assemble;
 use zk_agent::sys::signal::Signals;
@@ -20,7 +20,7 @@ use zk_wire::{Acl, Op, Reader, Writer};
 use crate::support::{PATIENCE, wait_until};
 
 /// Runs between two turns of the loop; `None` ends the loop.
-type Visit = Option<Box<dyn FnOnce(&mut Parts) + Send>>;
+type Visit = Option<Box<dyn FnOnce(&mut Server) + Send>>;
 
 struct Running {
     _dir: tempfile::TempDir,
@@ -46,14 +46,14 @@ fn run(overrides: &[(&str, &str)]) -> Running {
         let settings = settings::load(&source).unwrap();
         let mut server = assemble(&source, settings, Signals::open().unwrap()).unwrap();
         let mut rung = mio::net::UnixStream::from_std(rung);
-        server.parts.poll.registry().register(&mut rung, DISK, Interest::READABLE).unwrap();
+        server.registry_and_disk().0.register(&mut rung, DISK, Interest::READABLE).unwrap();
         let mut events = Events::with_capacity(64);
         loop {
             server.turn(&mut events).unwrap();
             for visit in visitors.try_iter() {
                 let Some(visit) = visit else { return };
                 rung.read_exact(&mut [0]).unwrap();
-                visit(&mut server.parts);
+                visit(&mut server);
             }
         }
     });
@@ -74,19 +74,19 @@ impl Drop for Running {
 }
 
 impl Running {
-    fn visit<T: Send + 'static>(&self, look: impl FnOnce(&mut Parts) -> T + Send + 'static) -> T {
+    fn visit<T: Send + 'static>(&self, look: impl FnOnce(&mut Server) -> T + Send + 'static) -> T {
         let (to, result) = channel();
-        self.visits.send(Some(Box::new(move |parts| to.send(look(parts)).unwrap()))).unwrap();
+        self.visits.send(Some(Box::new(move |server| to.send(look(server)).unwrap()))).unwrap();
         (&self.bell).write_all(&[0]).unwrap();
         result.recv_timeout(PATIENCE).unwrap()
     }
 
-    fn wait_until(&self, what: &str, holds: fn(&mut Parts) -> bool) {
+    fn wait_until(&self, what: &str, holds: fn(&mut Server) -> bool) {
         wait_until(what, || self.visit(holds));
     }
 
     fn connect(&self) -> TcpStream {
-        let port = self.visit(|parts| parts.ports.main.address().port());
+        let port = self.visit(|server| server.view().info.address.port());
         let stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream.set_nodelay(true).unwrap();
@@ -196,18 +196,18 @@ fn requests_are_answered_in_order_however_they_are_cut() {
 fn a_write_is_answered_when_durable_and_its_paused_client_delays_no_other() {
     for running in both(&[]) {
         let (mut paused, mut other) = (running.client(), running.client());
-        running.visit(|parts| parts.disk.hold(true));
+        running.visit(|server| server.registry_and_disk().1.hold(true));
         let reads = (2..=6000).flat_map(|xid| get(xid, "/", false));
         let bytes: Vec<u8> = create("/a", b"").into_iter().chain(reads).collect();
         let mut writer = paused.try_clone().unwrap();
         std::thread::spawn(move || writer.write_all(&bytes));
-        running.wait_until("the pause", |parts| !parts.clients.is_served(0));
+        running.wait_until("the pause", |server| !server.view().clients.is_served(0));
         assert!(is_served(&mut other));
-        let conn = running.visit(|parts| parts.clients.get(0).map(|conn| conn.received));
+        let conn = running.visit(|server| server.view().clients.get(0).map(|conn| conn.received));
         assert!(conn.is_some_and(|received| received < 6000), "{conn:?}");
-        let sent = running.visit(|parts| parts.core.status().stats.sent);
+        let sent = running.visit(|server| server.view().core.status().stats.sent);
         assert_eq!(sent, 3, "two handshakes and the read of the other client");
-        running.visit(|parts| parts.disk.hold(false));
+        running.visit(|server| server.registry_and_disk().1.hold(false));
         for xid in 1..=6000i32 {
             assert_eq!(receive(&mut paused)[..4], xid.to_be_bytes());
         }
@@ -218,12 +218,12 @@ fn a_write_is_answered_when_durable_and_its_paused_client_delays_no_other() {
 fn the_core_learns_of_each_end_and_slots_are_used_again() {
     for running in both(&[]) {
         drop(running.client());
-        running.wait_until("the first end", |parts| parts.core.status().connections == 0);
+        running.wait_until("the first end", |server| server.view().core.status().connections == 0);
         let mut client = running.client();
-        assert!(running.visit(|parts| parts.clients.get(0).is_some()));
+        assert!(running.visit(|server| server.view().clients.get(0).is_some()));
         assert_eq!(call(&mut client, &request(1, Op::CLOSE_SESSION, |_| ())), 0);
         assert!(is_closed(&mut client));
-        running.wait_until("the second end", |parts| parts.core.status().connections == 0);
+        running.wait_until("the second end", |server| server.view().core.status().connections == 0);
     }
 }
 
@@ -248,9 +248,9 @@ fn a_slow_reader_is_not_read_until_it_reads() {
         let data: Vec<u8> = (0..1_000_000u32).map(|at| (at % 251) as u8).collect();
         assert_eq!(call(&mut slow, &create("/a", &data)), 0);
         slow.write_all(&get(2, "/a", false).repeat(80)).unwrap();
-        running.wait_until("a full queue", |parts| !parts.clients.is_served(0));
+        running.wait_until("a full queue", |server| !server.view().clients.is_served(0));
         assert!(is_served(&mut other));
-        let sent = running.visit(|parts| parts.core.status().stats.sent);
+        let sent = running.visit(|server| server.view().core.status().stats.sent);
         assert!(sent < 40, "{sent} replies of 1 MB were made for a client that does not read");
         for _ in 0..80 {
             assert!(receive(&mut slow)[20..].starts_with(&data));
@@ -272,11 +272,11 @@ fn a_flood_of_events_closes_the_client_that_does_not_read() {
         for sent in 0.. {
             assert!(sent < 80, "40 MB were queued or sent");
             assert_eq!(call(&mut other, &set), 0);
-            if running.visit(|parts| parts.clients.counters.output_overflows == 1) {
+            if running.visit(|server| server.view().clients.counters.output_overflows == 1) {
                 break;
             }
         }
-        running.wait_until("the end", |parts| parts.core.status().connections == 1);
+        running.wait_until("the end", |server| server.view().core.status().connections == 1);
         assert!(is_served(&mut other));
     }
 }
@@ -293,7 +293,7 @@ fn watches_and_digests_are_listed_as_by_apaches_server() {
     assert_eq!(word(&running, b"wchc"), format!("{id:#x}\n\t/1\n\t/2\n\n"));
     assert_eq!(word(&running, b"wchp"), format!("/1\n\t{id:#x}\n/2\n\t{id:#x}\n\n"));
     assert!(word(&running, b"mntr").contains("zk_watch_count\t2\n"));
-    let (_, digest) = running.visit(|parts| parts.core.digests().last().unwrap());
+    let (_, digest) = running.visit(|server| server.view().core.digests().last().unwrap());
     assert!(word(&running, b"hash").ends_with(&format!("80: {digest}\n")));
 }
 
@@ -322,7 +322,7 @@ fn too_many_connections_are_reset() {
         let mut third = running.connect();
         assert!(is_closed(&mut third));
         drop(clients);
-        running.wait_until("both ends", |parts| parts.clients.count() == 0);
+        running.wait_until("both ends", |server| server.view().clients.count() == 0);
         drop(running.client());
     }
 }
@@ -337,8 +337,8 @@ fn a_client_without_a_handshake_in_time_is_closed() {
     // The test moves the clock here, so that the handshake is never late.
     for running in both(&[]) {
         let (mut greeted, mut silent) = (running.client(), running.connect());
-        running.wait_until("both clients", |parts| parts.clients.count() == 2);
-        running.visit(|parts| parts.clients.expire(i64::MAX / 2));
+        running.wait_until("both clients", |server| server.view().clients.count() == 2);
+        running.visit(|server| server.view().clients.expire(i64::MAX / 2));
         assert!(is_closed(&mut silent));
         assert!(is_served(&mut greeted));
     }
@@ -360,9 +360,11 @@ fn the_throttle_drops_handshakes() {
 fn sockets_are_handed_off_after_the_first_frame_and_only_to_several_threads() {
     for (running, has_threads) in both(&[]).zip([false, true]) {
         let (_greeted, _silent) = (running.client(), running.connect());
-        running.wait_until("both clients", |parts| parts.clients.count() == 2);
-        let handed_off = running.visit(|parts| {
-            [0, 1].map(|slot| matches!(parts.clients.get(slot).unwrap().place, Place::Thread(_)))
+        running.wait_until("both clients", |server| server.view().clients.count() == 2);
+        let handed_off = running.visit(|server| {
+            [0, 1].map(|slot| {
+                matches!(server.view().clients.get(slot).unwrap().place, Place::Thread(_))
+            })
         });
         assert_eq!(handed_off, [has_threads, false]);
     }
@@ -373,15 +375,15 @@ fn sockets_are_handed_off_after_the_first_frame_and_only_to_several_threads() {
 fn little_is_read_ahead_of_a_paused_client() {
     for running in both(&[]) {
         let (mut paused, mut other) = (running.client(), running.client());
-        running.visit(|parts| parts.disk.hold(true));
+        running.visit(|server| server.registry_and_disk().1.hold(true));
         paused.write_all(&create("/a", b"")).unwrap();
         paused.set_write_timeout(Some(Duration::from_millis(300))).unwrap();
         let reads = get(2, "/", false).repeat(10_000);
         assert!((0..1000).any(|_| paused.write_all(&reads).is_err()), "all was read");
         assert!(is_served(&mut other));
-        let (input_bytes, _) = running.visit(|parts| parts.clients.buffered_bytes());
+        let (input_bytes, _) = running.visit(|server| server.view().clients.buffered_bytes());
         assert!(input_bytes <= 128 << 10, "{input_bytes}");
-        running.visit(|parts| parts.disk.hold(false));
+        running.visit(|server| server.registry_and_disk().1.hold(false));
     }
 }
 
@@ -402,15 +404,16 @@ fn many_clients_are_served_over_several_turns() {
         let set = request(2, Op::SET_DATA, |out| encode_set_data(out, "/a", None, -1));
         assert_eq!(call(&mut writer, &set), 0);
         assert!(many.iter_mut().all(|client| receive(client)[..4] == (-1i32).to_be_bytes()));
-        let left = running.visit(|parts| {
-            (1..=COUNT as u32).for_each(|slot| parts.clients.close(slot, i64::MAX / 2));
-            parts.clients.flush_dirty();
-            parts.clients.dirty_count()
+        let left = running.visit(|server| {
+            (1..=COUNT as u32).for_each(|slot| server.view().clients.close(slot, i64::MAX / 2));
+            server.view().clients.flush_dirty();
+            server.view().clients.dirty_count()
         });
         assert_eq!(left, COUNT - 128, "one turn closes a part of them");
         assert!(many.iter_mut().all(is_closed));
-        running.wait_until("their ends", |parts| parts.core.status().connections == 1);
-        running.wait_until("empty buffers", |parts| parts.clients.buffered_bytes() == (0, 0));
+        running.wait_until("their ends", |server| server.view().core.status().connections == 1);
+        running
+            .wait_until("empty buffers", |server| server.view().clients.buffered_bytes() == (0, 0));
     }
 }
 
@@ -427,5 +430,5 @@ fn threads_go_on_after_the_loop_has_stood_still() {
         clients
     });
     assert!(clients.iter_mut().all(|client| receive(client)[..4] == 7i32.to_be_bytes()));
-    running.wait_until("empty buffers", |parts| parts.clients.buffered_bytes() == (0, 0));
+    running.wait_until("empty buffers", |server| server.view().clients.buffered_bytes() == (0, 0));
 }

@@ -47,7 +47,9 @@ fn sources(dir: &Path, all: &mut String) {
         let path = entry.expect("an entry").path();
         if path.is_dir() {
             sources(&path, all);
-        } else if path.extension().is_some_and(|e| e == "rs") && !path.ends_with("events.rs") {
+        } else if path.extension().is_some_and(|e| e == "rs")
+            && !path.ends_with("journal/events.rs")
+        {
             all.push_str(&std::fs::read_to_string(&path).expect("text"));
         }
     }

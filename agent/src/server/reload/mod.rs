@@ -1,15 +1,17 @@
 //! Reloads the settings after SIGHUP. A helper thread reads them, because a file system or a name
 //! server may be slow; the loop applies them.
 
-use crate::net::certificates::InUse;
-use crate::server::users::UsersWatch;
-use crate::server::{Parts, Server};
+mod users;
+
+use crate::server::sasl::Sasl;
 use crate::service::logging;
 use crate::service::reload_result::{self, Outcome};
+use crate::service::systemd::Systemd;
 use crate::settings::effective::{Change, Effective};
 use crate::settings::keys::Part;
 use crate::settings::{self, Settings, Source};
 use crate::worker::{Pool, Wake};
+use users::UsersWatch;
 
 /// The new settings, or why they were refused.
 type Reloaded = Result<Box<Settings>, String>;
@@ -22,12 +24,12 @@ pub struct Reloader {
     source: Source,
     /// The settings as they were last read, as text.
     current: String,
-    pub(super) in_force: InForce,
+    in_force: InForce,
     pool: Pool<Reloaded>,
     /// Another reload was requested while one was running.
     again: bool,
     count: u64,
-    pub(super) users: UsersWatch,
+    users: UsersWatch,
 }
 
 impl Reloader {
@@ -43,78 +45,51 @@ impl Reloader {
     pub fn settings(&self) -> &str {
         &self.current
     }
-}
 
-impl Server {
-    pub(super) fn reload(&mut self) {
-        let Parts { reloader, systemd, .. } = &mut self.parts;
-        reloader.again = reloader.pool.pending() > 0;
-        if reloader.again {
-            return;
+    /// Has the helper read the settings, or read them again when it is done.
+    ///
+    /// # Errors
+    /// When there is no thread for it.
+    pub(super) fn begin(&mut self, systemd: &Systemd) -> Result<(), String> {
+        self.again = self.pool.pending() > 0;
+        if self.again {
+            return Ok(());
         }
         systemd.reloading();
-        let source = reloader.source.clone();
+        let source = self.source.clone();
         let read = move || settings::load(&source).map(Box::new).map_err(|why| why.to_string());
-        if let Err(error) = reloader.pool.run(read) {
-            self.end_reload(&Err(error.to_string()));
-        }
+        self.pool.run(read).map_err(|error| error.to_string())
     }
 
+    /// Called once a turn. New users go to `sasl` at once.
     #[inline]
-    pub(super) fn take_reloaded(&mut self) {
-        self.watch_users();
-        if let Some(reloaded) = self.parts.reloader.pool.next_result() {
-            let outcome = reloaded.map(|new| self.apply(*new));
-            self.end_reload(&outcome);
-        }
+    pub(super) fn next(&mut self, sasl: &mut Sasl, now_ms: i64) -> Option<Reloaded> {
+        self.users.look(sasl, &self.in_force.keys, now_ms);
+        self.pool.next_result()
     }
 
-    /// Applies the settings that can change at run time. Returns a line for each difference.
-    fn apply(&mut self, new: Settings) -> Vec<String> {
-        let changes = self.parts.reloader.in_force.reload(&new);
-        let mut changes: Vec<String> = changes.into_iter().map(logged).collect();
+    /// Takes new settings as those in force, and returns a line for each difference.
+    pub(super) fn adopt(&mut self, new: &Settings) -> Vec<String> {
+        let changes = self.in_force.reload(new).into_iter().map(logged).collect();
         logging::set_level(new.log_level);
-        if let Some(ensemble) = &new.core.ensemble {
-            self.step(zk_core::Event::FileRead { members: &ensemble.members });
-            self.on_list_read();
-        }
-        changes.extend(self.parts.admin.iter().flat_map(|admin| admin.reload(&new)));
-        self.parts.memory.tree_percent = new.tree_memory_percent;
-        let Parts { reloader, sasl, whitelist, clients, peers, certificates, .. } = &mut self.parts;
-        reloader.current = new.to_string();
-        changes.extend(sasl.replace(new.sasl));
-        *whitelist = new.whitelist;
-        let limits = clients.limits_mut();
-        limits.connections_per_ip_max = new.limits.connections_per_ip_max;
-        limits.connections_max = new.limits.connections_max;
-        let (peer_sasl, peer_tls) = new.peers.map_or((None, None), |new| (new.sasl, new.tls));
-        changes.extend(peers.as_mut().and_then(|peers| peers.take_logins(peer_sasl)));
-        let for_clients = new.secure.as_ref().and_then(InUse::for_clients);
-        if let Some((certificates, new)) = certificates.as_mut().zip(for_clients) {
-            changes.extend(certificates.replace(new).err());
-            clients.show_certificates(certificates.in_use());
-        }
-        let between_servers = peer_tls.as_ref().and_then(InUse::between_servers);
-        if let Some((peers, new)) = peers.as_mut().zip(between_servers) {
-            changes.extend(peers.show_certificates(new).err());
-        }
+        self.current = new.to_string();
         changes
     }
 
-    fn end_reload(&mut self, outcome: &Outcome) {
+    /// Reports the outcome. Returns true instead if another reload was requested meanwhile: only its
+    /// outcome is reported.
+    pub(super) fn finish(&mut self, outcome: &Outcome, systemd: &mut Systemd, now_ms: i64) -> bool {
         if let Err(why) = outcome {
             log::error!("settings: reload_refused reason=\"{why}\"");
         }
-        self.fit_memory();
-        let Parts { reloader, systemd, .. } = &mut self.parts;
-        // A second reload was requested meanwhile: only its result is reported.
-        if reloader.again {
+        if self.again {
             systemd.ready();
-            return self.reload();
+            return true;
         }
-        reloader.count += 1;
-        reload_result::store(reloader.count, outcome);
-        systemd.reloaded(&reload_result::status_line(outcome), self.now.mono_ms);
+        self.count += 1;
+        reload_result::store(self.count, outcome);
+        systemd.reloaded(&reload_result::status_line(outcome), now_ms);
+        false
     }
 }
 
@@ -129,8 +104,8 @@ fn logged(Change { text, is_applied }: Change) -> String {
 }
 
 /// The settings of the running server.
-pub struct InForce {
-    pub keys: Effective,
+struct InForce {
+    keys: Effective,
     /// As it was last read.
     list: Vec<String>,
 }

@@ -2,7 +2,8 @@
 //!
 //! Nothing else of the settings takes effect that way: an edited `zoo.cfg` waits for a reload.
 
-use crate::server::{Parts, Server};
+use crate::server::sasl::Sasl;
+use crate::settings::effective::Effective;
 use crate::settings::keys::Part;
 use crate::settings::stores::{Stamp, stamp};
 use crate::settings::{self, SaslSettings, Settings, Source};
@@ -24,31 +25,27 @@ impl UsersWatch {
     pub fn new(source: Source, wake: &Wake) -> UsersWatch {
         UsersWatch { source, helper: Pool::new("users", 1, wake), stamp: None, due_ms: 0 }
     }
-}
 
-impl Server {
-    pub(super) fn watch_users(&mut self) {
-        let Parts { reloader, sasl, .. } = &mut self.parts;
+    pub fn look(&mut self, sasl: &mut Sasl, in_force: &Effective, now_ms: i64) {
         let Some(SaslSettings { users_file: Some(file), .. }) = sasl.settings() else {
             return;
         };
-        let watch = &mut reloader.users;
-        if let Some((stamp, new)) = watch.helper.next_result() {
-            watch.stamp = Some(stamp);
+        if let Some((stamp, new)) = self.helper.next_result() {
+            self.stamp = Some(stamp);
             let Some(new) = new else { return };
-            if !reloader.in_force.keys.agrees_with(&new.effective, &[Part::Logins, Part::Sasl]) {
+            if !in_force.agrees_with(&new.effective, &[Part::Logins, Part::Sasl]) {
                 return log::warn!("settings: needs_reload the settings of SASL were edited");
             }
             sasl.replace(new.sasl);
-        } else if self.now.mono_ms >= watch.due_ms && watch.helper.pending() == 0 {
-            watch.due_ms = self.now.mono_ms + LOOK_EVERY_MS;
-            let (source, file, before) = (watch.source.clone(), file.clone(), watch.stamp.clone());
+        } else if now_ms >= self.due_ms && self.helper.pending() == 0 {
+            self.due_ms = now_ms + LOOK_EVERY_MS;
+            let (source, file, before) = (self.source.clone(), file.clone(), self.stamp.clone());
             let look = move || {
                 let now = stamp(&file);
                 let new = if before.as_ref() == Some(&now) { None } else { read(&source) };
                 (now, new)
             };
-            if let Err(error) = watch.helper.run(look) {
+            if let Err(error) = self.helper.run(look) {
                 log::error!("settings: users_not_looked_at error=\"{error}\"");
             }
         }

@@ -1,0 +1,172 @@
+//! The loop's side of clients: their ports and connections, and what admits them.
+
+use mio::event::Event;
+use mio::{Registry, Token};
+use zk_core::Now;
+use zk_core::refusal::Cause;
+
+use super::sasl::Sasl;
+use super::{AT_ONCE, CLIENTS, LISTENER, NEVER, SECURE};
+use crate::net::certificates::{Certificates, InUse};
+use crate::net::clients::batch::Batch;
+use crate::net::clients::client_port;
+use crate::net::clients::throttle::Throttle;
+use crate::net::ports::Arrival;
+use crate::net::{Clients, Ports};
+use crate::settings::Settings;
+use crate::sys::clock;
+use crate::worker::Wake;
+
+/// Clients that are served in one turn. Peers and the disk have their turn before the next ones.
+pub const CLIENTS_PER_TURN_MAX: usize = 128;
+/// A client whose socket a network thread drives counts as this fraction of one.
+pub const HANDED_OFF_PER_CLIENT: usize = 8;
+/// Connections that are accepted in one turn. Each brings several requests, so a burst of clients that
+/// connects at once waits in the kernel and not in front of the connected clients.
+const ACCEPTS_PER_TURN_MAX: usize = 16;
+/// The same while more clients wait than a turn serves.
+const ACCEPTS_WHEN_BUSY_MAX: usize = 8;
+
+/// Everything between a client and the core.
+pub struct ClientSide {
+    pub(super) ports: Ports,
+    pub(super) table: Clients,
+    pub(super) sasl: Sasl,
+    /// `None` where no port takes TLS.
+    certificates: Option<Certificates>,
+    throttle: Throttle,
+    /// The state of the generator that chooses which handshakes the throttle drops.
+    chance: u64,
+    /// Empty between turns; its memory is kept.
+    pub(super) batches: Vec<(u32, Batch)>,
+}
+
+impl ClientSide {
+    /// With an empty `table`.
+    pub fn new(
+        settings: &Settings,
+        ports: Ports,
+        table: Clients,
+        certificates: Option<Certificates>,
+        wake: &Wake,
+    ) -> ClientSide {
+        let now = clock::now();
+        ClientSide {
+            ports,
+            table,
+            sasl: Sasl::new(settings.sasl.clone(), wake),
+            certificates,
+            throttle: Throttle::new(settings.throttle.clone(), now.mono_ms),
+            chance: now.wall_ms as u64 | 1,
+            batches: Vec::new(),
+        }
+    }
+
+    pub(super) fn deadline_ms(&self, now_ms: i64, may_read: bool) -> i64 {
+        let table = &self.table;
+        let has_work = (may_read && table.ready_count() > 0)
+            || table.has_gone()
+            || table.dirty_count() > 0
+            || table.has_handshakes()
+            || self.sasl.has_verified()
+            || self.ports.have_work(now_ms);
+        if has_work {
+            return AT_ONCE;
+        }
+        let certificates_ms = self.certificates.as_ref().map_or(NEVER, Certificates::deadline_ms);
+        certificates_ms
+            .min(table.deadline_ms().unwrap_or(NEVER))
+            .min(self.ports.deadline_ms().unwrap_or(NEVER))
+    }
+
+    /// The poll has returned.
+    pub(super) fn on_woken(&mut self, is_stall: bool, now_ms: i64) {
+        if let Some(threads) = &mut self.table.threads {
+            threads.on_woken();
+            if is_stall {
+                threads.catch_up(now_ms);
+            }
+        }
+    }
+
+    #[inline]
+    pub(super) fn on_event(&mut self, event: &Event) {
+        match event.token() {
+            LISTENER => self.ports.main.on_ready(),
+            SECURE => self.ports.on_secure_ready(),
+            Token(token) => self.table.on_event((token - CLIENTS) as u32, event),
+        }
+    }
+
+    /// Whether the network threads still read what has come during a stall.
+    pub(super) fn threads_catch_up(&self, now_ms: i64) -> bool {
+        self.table.threads.as_ref().is_some_and(|threads| threads.are_catching_up(now_ms))
+    }
+
+    /// How many connections this turn may accept.
+    pub(super) fn accepts_max(&self) -> usize {
+        match self.table.ready_count() > CLIENTS_PER_TURN_MAX {
+            true => ACCEPTS_WHEN_BUSY_MAX,
+            false => ACCEPTS_PER_TURN_MAX,
+        }
+    }
+
+    /// Returns the slot of a connection that is admitted and needs no TLS handshake.
+    pub(super) fn admit(&mut self, arrival: Arrival, registry: &Registry, now: Now) -> Option<u32> {
+        self.table.admit(arrival, registry, now, CLIENTS)
+    }
+
+    /// Continues TLS handshakes, with new certificates if their files have changed.
+    pub(super) fn shake_hands(&mut self, now_ms: i64) {
+        if let Some(new) = self.certificates.as_mut().and_then(|files| files.look(now_ms)) {
+            self.table.show_certificates(new);
+        }
+        self.table.shake_hands(now_ms);
+    }
+
+    pub(super) fn admits_handshake(&mut self, slot: u32, frame: &[u8], now_ms: i64) -> bool {
+        // xorshift is enough: predicting which handshakes are dropped gains nothing.
+        self.chance ^= self.chance << 13;
+        self.chance ^= self.chance >> 7;
+        self.chance ^= self.chance << 17;
+        let chance = (self.chance >> 11) as f64 / (1u64 << 53) as f64;
+        let renewal = client_port::renews(frame);
+        let admitted = self.throttle.admits(renewal, now_ms, chance);
+        if !admitted {
+            self.table.counters.rejected += 1;
+            let reason = "too many clients ask for sessions; see connection_throttle_tokens";
+            self.table.note_refusal(slot, Cause::Connections, reason);
+        }
+        self.table.drop_probability = self.throttle.drop_probability();
+        admitted
+    }
+
+    pub(super) fn refuse_oversized(&mut self, slot: u32, length: i32, limit: usize) {
+        let reason = format_args!(
+            "its request has {length} bytes, and jute.maxbuffer is {limit}; send less, or raise that \
+             on all servers and clients"
+        );
+        self.table.note_refusal(slot, Cause::TooLarge, reason);
+        self.table.slow_down(slot);
+    }
+
+    /// Applies what can change at run time, and adds a line for each difference to `changes`.
+    pub(super) fn reload(&mut self, new: &Settings, changes: &mut Vec<String>) {
+        changes.extend(self.sasl.replace(new.sasl.clone()));
+        let limits = self.table.limits_mut();
+        limits.connections_per_ip_max = new.limits.connections_per_ip_max;
+        limits.connections_max = new.limits.connections_max;
+        let in_use = new.secure.as_ref().and_then(InUse::for_clients);
+        if let Some((certificates, new)) = self.certificates.as_mut().zip(in_use) {
+            changes.extend(certificates.replace(new).err());
+            self.table.show_certificates(certificates.in_use());
+        }
+    }
+
+    /// New clients are refused at once and can try another server; if the service manager holds the
+    /// socket, they wait for the next start.
+    pub(super) fn on_stopping(&mut self, registry: &Registry) {
+        self.ports.leave(registry);
+        self.table.threads.iter_mut().for_each(|threads| threads.on_stopping());
+    }
+}

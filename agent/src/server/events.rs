@@ -1,0 +1,306 @@
+//! Passes to the core what has happened: on the disk, at the other servers, at clients, and in time.
+
+use zk_core::event::Proof;
+use zk_core::refusal::Cause;
+use zk_core::replica::ConnStatus;
+use zk_core::{ConnId, Event};
+use zk_secure::sasl::Step;
+
+use super::clients::{CLIENTS_PER_TURN_MAX, HANDED_OFF_PER_CLIENT};
+use super::core::Due;
+use super::{End, Server};
+use crate::disk::log::reader::Answer;
+use crate::disk::{DiskReport, Report};
+use crate::net::clients::batch::Batch;
+use crate::net::clients::{BATCHES_MAX, REQUESTS_PER_TURN_MAX};
+use crate::net::{Item, PeerEvent};
+
+/// Bytes of effects after which they are carried out within a client's batch.
+const EFFECT_BYTES_MAX: usize = 256 << 10;
+/// Bytes of a snapshot that are asked for in one turn.
+const SNAPSHOT_SLICE_BYTES: usize = 32 << 10;
+/// How often in a turn the core may refill a drained connection.
+const REFILLS_PER_TURN: usize = 8;
+
+impl Server {
+    /// Handles all reports, until the disk fails.
+    pub(super) fn take_disk_reports(&mut self) {
+        while !self.has_failed()
+            && let Some(report) = self.disk.next_report()
+        {
+            match report {
+                DiskReport::Log(Report::Durable(zxid)) => {
+                    self.operators.meters.on_durable(zxid, self.disk.log_stats());
+                    self.step(Event::Durable { zxid });
+                }
+                DiskReport::EpochsSaved(epochs) => {
+                    if let Some(info) = &mut self.operators.info.ensemble {
+                        info.epoch = epochs.current;
+                    }
+                    self.step(Event::EpochsSaved { epochs });
+                }
+                DiskReport::Reloaded(recovered) => {
+                    self.step(Event::Reloaded { recovered: &mut Some(recovered) });
+                }
+                DiskReport::LogRead(Answer { peer, after, piece }) => {
+                    self.step(Event::LogRead { peer, after, piece: piece.as_deref() });
+                }
+                DiskReport::Log(Report::Space(available)) => {
+                    self.step(Event::DiskSpace { available })
+                }
+                DiskReport::Log(Report::Failed { error }) => {
+                    self.end = Some(End::DiskFailed(error))
+                }
+                DiskReport::SnapshotTaken(zxid) => {
+                    let snapshots = &mut self.operators.meters.snapshots;
+                    snapshots.took_ms.add(self.now.mono_ms - snapshots.began_ms);
+                    snapshots.newest = Some(zxid);
+                    self.step(Event::SnapshotTaken { zxid });
+                }
+                DiskReport::SnapshotFailed(error) => {
+                    log::error!("server: snapshot_failed error={error:?}");
+                    self.operators.meters.snapshots.failures += 1;
+                    self.step(Event::SnapshotFailed);
+                }
+            }
+        }
+    }
+
+    /// Reads from the other servers, each up to its share of the turn.
+    #[inline]
+    pub(super) fn serve_peers(&mut self) {
+        let Some(peers) = &mut self.peers else { return };
+        if let Err(error) = peers.begin_turn(&mut self.disk, self.now.mono_ms) {
+            self.end = Some(End::DiskFailed(error));
+        }
+        let held = self.peers_are_held();
+        while let Some(peer_event) = self.peers.as_mut().and_then(|peers| peers.links.next(held)) {
+            let event = match &peer_event {
+                PeerEvent::Proven(peer, shown) => {
+                    let (subject, names) = (shown.subject.as_str(), &shown.names[..]);
+                    Event::PeerProven { peer: *peer, subject, names }
+                }
+                PeerEvent::Accepted(peer, port) => Event::PeerAccepted { peer: *peer, port: *port },
+                PeerEvent::Connected(peer) => Event::PeerConnected { peer: *peer },
+                PeerEvent::Bytes(peer, bytes) => Event::PeerBytes { peer: *peer, bytes },
+                PeerEvent::Closed(peer) => Event::PeerClosed { peer: *peer },
+            };
+            self.core.step(self.now, event);
+            self.carry_out();
+        }
+    }
+
+    /// Flushes the connections to other servers, and lets the core refill the drained ones.
+    #[inline]
+    pub(super) fn flush_peers(&mut self) {
+        for _ in 0..REFILLS_PER_TURN {
+            let Some(peers) = &mut self.peers else { return };
+            peers.links.flush();
+            let mut refilled = false;
+            while let Some(peer) = self.peers.as_mut().and_then(|peers| peers.links.pop_drained()) {
+                refilled = true;
+                self.step(Event::PeerDrained { peer });
+            }
+            if !refilled {
+                return;
+            }
+        }
+    }
+
+    pub(super) fn accept_clients(&mut self) {
+        let (now, is_open) = (self.now, !self.manager.is_stopping());
+        if let Some(peers) = self.peers.as_mut().filter(|_| is_open) {
+            let (ports, info) = (&mut self.clients.ports, &mut self.operators.info);
+            peers.move_client_port(ports, info, self.poll.registry(), now.mono_ms);
+        }
+        let (mut count, count_max) = (0, self.clients.accepts_max());
+        while is_open && self.clients.ports.have_work(now.mono_ms) && count < count_max {
+            count += 1;
+            match self.clients.ports.accept(now.mono_ms) {
+                Ok(None) => break,
+                Err(e) => log::warn!("net: accept_failed error={e}"),
+                Ok(Some(arrival)) => {
+                    let peer = arrival.1.ip();
+                    if let Some(slot) = self.clients.admit(arrival, self.poll.registry(), now) {
+                        self.step(Event::ClientOpened {
+                            conn: ConnId(slot),
+                            peer,
+                            certificate: None,
+                        });
+                    }
+                }
+            }
+        }
+        self.open_clients();
+        self.clients.table.ready_parting(count);
+        self.clients.table.expire(now.mono_ms);
+    }
+
+    /// Reports the clients whose TLS handshake is complete.
+    pub(super) fn open_clients(&mut self) {
+        self.clients.shake_hands(self.now.mono_ms);
+        while let Some(opened) = self.clients.table.next_opened() {
+            let (conn, certificate) = (ConnId(opened.slot), opened.certificate.as_deref());
+            self.step(Event::ClientOpened { conn, peer: opened.peer, certificate });
+        }
+    }
+
+    pub(super) fn serve_clients(&mut self) {
+        let mut ready = self.clients.table.ready_count();
+        let mut batches = std::mem::take(&mut self.clients.batches);
+        // After a stall only a limited number of turns is left to read all clients.
+        let mut share = if self.core.is_after_stall() {
+            usize::MAX
+        } else {
+            CLIENTS_PER_TURN_MAX * HANDED_OFF_PER_CLIENT
+        };
+        while ready > 0 && share > 0 && self.may_serve() {
+            // Read several clients first, so that the core can prefetch their znodes together.
+            let count = ready.min(BATCHES_MAX);
+            ready -= count;
+            for _ in 0..count {
+                let Some(slot) = self.clients.table.pop_ready() else { break };
+                batches.extend(self.clients.table.receive(slot).map(|batch| (slot, batch)));
+            }
+            self.core.replica.warm(batches.iter().filter_map(|(_, batch)| batch.requests()));
+            for (slot, batch) in batches.drain(..) {
+                share = share.saturating_sub(if batch.is_handed_off {
+                    1
+                } else {
+                    HANDED_OFF_PER_CLIENT
+                });
+                self.serve_client(slot, batch);
+            }
+        }
+        self.clients.batches = batches;
+    }
+
+    /// Handles a client's requests, up to its share of the turn.
+    fn serve_client(&mut self, slot: u32, mut batch: Batch) {
+        let conn = ConnId(slot);
+        let length_max = self.clients.table.limits().request_bytes_max;
+        let mut seen = 0;
+        while self.clients.table.is_served(slot) && batch.frames() < REQUESTS_PER_TURN_MAX {
+            let (first, mut request) = (batch.is_first(), None);
+            let event = match batch.next(length_max) {
+                Item::Frame(frame) => {
+                    let refused = if first {
+                        !self.clients.admits_handshake(slot, frame, self.now.mono_ms)
+                    } else {
+                        !self.clients.table.admits_large(slot, frame.len())
+                    };
+                    if refused {
+                        batch.ended = true;
+                        break;
+                    }
+                    request = (!first).then_some(frame);
+                    Event::ClientRequest { conn, frame }
+                }
+                Item::Oversized(head, length) => {
+                    self.clients.refuse_oversized(
+                        slot,
+                        length,
+                        self.core.replica.config().request_bytes_max,
+                    );
+                    Event::ClientOversized { conn, head }
+                }
+                Item::Wait(_) => break,
+                Item::Word(word, mask) => {
+                    self.serve_word(slot, word, mask);
+                    break;
+                }
+                Item::Refused(why) => {
+                    self.clients.table.refuse_stream(slot, why, first);
+                    batch.ended = true;
+                    break;
+                }
+            };
+            self.core.step(self.now, event);
+            let is_large = self.core.effects.bytes.len() > EFFECT_BYTES_MAX;
+            if let Some(frame) = request
+                && self.operators.meters.traffic.count(frame) | is_large
+            {
+                self.operators.observe(
+                    conn,
+                    frame,
+                    &self.core.replica,
+                    &self.clients.table,
+                    self.now,
+                );
+            }
+            if is_large {
+                self.carry_out();
+                seen = 0;
+            }
+            if self.core.must_stop_reading(conn, &mut seen) {
+                break;
+            }
+        }
+        self.carry_out();
+        self.operators.meters.frames += batch.frames() as u64;
+        self.clients.table.finish(slot, batch);
+    }
+
+    /// Reports closed connections to the core; only then are their slots free.
+    pub(super) fn release_closed_clients(&mut self) {
+        while let Some((slot, lost)) = self.clients.table.pop_gone() {
+            // If the session expires, only this line says whose it was.
+            let status = self.core.replica.conn_status(ConnId(slot)).filter(|it| it.session != 0);
+            if let Some((peer, ConnStatus { session, timeout_ms, .. })) = lost.zip(status) {
+                log::info!(
+                    "net: client_lost peer={peer} session={session:#x} timeout_ms={timeout_ms}"
+                );
+            }
+            self.step(Event::ClientClosed { conn: ConnId(slot) });
+            self.clients.sasl.forget(slot);
+            self.clients.table.release(slot);
+        }
+    }
+
+    pub(super) fn report_unread_clients(&mut self) {
+        let is_reading = self.may_serve();
+        for slot in self.clients.table.take_unread(self.now.mono_ms, is_reading) {
+            self.step(Event::ClientUnread { conn: ConnId(slot) });
+        }
+    }
+
+    /// Passes on the results of clients' SASL tokens.
+    #[inline]
+    pub(super) fn authenticate_clients(&mut self) {
+        while let Some((slot, step)) = self.clients.sasl.next_verified() {
+            let id;
+            let proof = match &step {
+                Step::Continue(token) => Proof::GoesOn(token),
+                Step::Done { token, id: user } => {
+                    id = self.clients.sasl.id(user);
+                    log::debug!("sasl: authenticated conn={slot} id={id:?}");
+                    Proof::Done(token.as_deref(), &id)
+                }
+                Step::Refused(reason) => {
+                    self.clients.table.note_refusal(slot, Cause::Sasl, reason);
+                    Proof::Refused
+                }
+            };
+            self.step(Event::ClientAuthenticated { conn: ConnId(slot), proof });
+        }
+    }
+
+    pub(super) fn pass_time(&mut self) {
+        let now_ms = self.now.mono_ms;
+        match self.core.take_due(now_ms, || self.clients.threads_catch_up(now_ms)) {
+            Due::Nothing => {}
+            Due::Tick => self.step(Event::Tick),
+            Due::Snapshot => {
+                self.step(Event::Tick);
+                self.step(Event::SnapshotWanted);
+            }
+        }
+    }
+
+    pub(super) fn slice_snapshot(&mut self) {
+        let bytes_max = self.disk.snapshots.wanted_bytes().min(SNAPSHOT_SLICE_BYTES);
+        if bytes_max > 0 {
+            self.step(Event::SnapshotSlice { bytes_max });
+        }
+    }
+}

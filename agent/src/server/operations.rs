@@ -1,0 +1,207 @@
+//! What the loop does for the service manager and for operators: signals, reloads, status, the bounds
+//! of memory, and the orders of the admin port.
+
+use zk_core::{ConnId, Event, Recovered};
+
+use super::manager::{keep_sockets, status_line};
+use super::operators::answer_word;
+use super::{End, Server};
+use crate::admin::health::STUCK_MS;
+use crate::admin::view::{Order, View};
+use crate::service::reload_result::Outcome;
+use crate::settings::{PortKind, Settings, Word};
+use crate::sys::signal::Request;
+use crate::sys::{clock, heap};
+
+impl Server {
+    /// Notifies the service manager that clients are served.
+    pub fn announce(&mut self) {
+        self.on_list_read();
+        self.keep_sockets();
+        self.manager.on_ready();
+        self.notify_status();
+    }
+
+    /// What operators may see of the server between two turns.
+    pub fn view(&mut self) -> View<'_> {
+        View {
+            stepped_ms: self.core.stepped_ms(),
+            core: &mut self.core.replica,
+            clients: &mut self.clients.table,
+            info: &mut self.operators.info,
+            meters: &mut self.operators.meters,
+            disk: &self.disk,
+            peers: self.peers.as_ref().map(|peers| &*peers.links),
+            settings: self.reloader.settings(),
+            now: self.now,
+            is_stopping: self.manager.is_stopping(),
+            order: None,
+        }
+    }
+
+    pub(super) fn take_signals(&mut self) {
+        while let Some(request) = self.manager.next_request() {
+            match request {
+                Request::Reload => self.reload(),
+                Request::Stop if self.manager.is_stopping() => self.end = Some(End::StoppedAtOnce),
+                Request::Stop => {
+                    log::info!("server: stopping clients={}", self.clients.table.count());
+                    self.clients.on_stopping(self.poll.registry());
+                    self.manager.on_stopping(self.now.mono_ms);
+                    self.step(Event::Stopping);
+                }
+            }
+        }
+    }
+
+    fn reload(&mut self) {
+        if let Err(why) = self.reloader.begin(&self.manager.systemd) {
+            self.end_reload(&Err(why));
+        }
+    }
+
+    #[inline]
+    pub(super) fn take_reloaded(&mut self) {
+        if let Some(reloaded) = self.reloader.next(&mut self.clients.sasl, self.now.mono_ms) {
+            let outcome = reloaded.map(|new| self.apply(*new));
+            self.end_reload(&outcome);
+        }
+    }
+
+    /// Applies the settings that can change at run time. Returns a line for each difference.
+    fn apply(&mut self, new: Settings) -> Vec<String> {
+        let mut changes = self.reloader.adopt(&new);
+        if let Some(ensemble) = &new.core.ensemble {
+            self.step(Event::FileRead { members: &ensemble.members });
+            self.on_list_read();
+        }
+        self.memory.tree_percent = new.tree_memory_percent;
+        self.operators.reload(&new, &mut changes);
+        self.clients.reload(&new, &mut changes);
+        if let Some(peers) = &mut self.peers {
+            peers.reload(new.peers, &mut changes);
+        }
+        changes
+    }
+
+    fn end_reload(&mut self, outcome: &Outcome) {
+        self.fit_memory();
+        if self.reloader.finish(outcome, &mut self.manager.systemd, self.now.mono_ms) {
+            self.reload();
+        }
+    }
+
+    fn on_list_read(&mut self) {
+        if let Some(peers) = &mut self.peers {
+            peers.on_list_read(&self.core.replica, &mut self.operators.info, self.now);
+        }
+    }
+
+    /// Ends a turn: pings the watchdog and updates the status line, when these are due.
+    pub(super) fn notify_manager(&mut self) {
+        let now_ms = self.now.mono_ms;
+        if self.peers.as_mut().is_some_and(|peers| peers.take_moved()) {
+            self.keep_sockets();
+        }
+        if self.memory.is_due(now_ms) {
+            self.fit_memory();
+        }
+        self.memory.look_at_tree(&self.core.replica, now_ms);
+        self.memory.look(now_ms);
+        if self.memory.peak.has_left(self.clients.table.count(), now_ms) {
+            self.clients.table.shrink();
+            heap::trim();
+        }
+        let stuck_ms = || Some(self.disk.busy_ms()).filter(|busy_ms| *busy_ms > STUCK_MS);
+        self.manager.systemd.after_turn(now_ms, stuck_ms);
+        self.notify_status();
+    }
+
+    fn keep_sockets(&self) {
+        let links = self.peers.as_ref().map(|peers| &*peers.links);
+        keep_sockets(&self.manager.systemd, &self.clients.ports, links);
+    }
+
+    /// Reads the memory limit, and applies the bounds that can change while the server runs.
+    fn fit_memory(&mut self) {
+        let (bounds, config) = (self.memory.read(), self.core.replica.config());
+        self.clients.table.bound(bounds.output_bytes, bounds.input_bytes);
+        if let Some(peers) = &mut self.peers {
+            // A learner is sent the txns in memory at once, and the pending ones after them.
+            peers.links.bound(2 * (config.history_pinned_bytes_max + config.request_bytes_max));
+        }
+        let bytes_max = self.memory.tree_bytes();
+        if bytes_max != config.tree_bytes_max {
+            self.step(Event::TreeLimit { bytes_max });
+        }
+    }
+
+    fn notify_status(&mut self) {
+        if self.manager.is_stopping() || !self.manager.systemd.wants_status(self.now.mono_ms) {
+            return;
+        }
+        let scarce = self.memory.scarce();
+        let (line, lacks_quorum) = status_line(&self.view(), scarce);
+        self.manager.systemd.status(&line);
+        if lacks_quorum {
+            self.manager.systemd.status_is_bad(self.now.mono_ms);
+        }
+    }
+
+    pub(super) fn serve_word(&mut self, slot: u32, word: Word, mask: Option<i64>) {
+        self.clients.table.count_word(slot);
+        let whitelist = self.operators.whitelist;
+        let text = answer_word(&mut self.view(), &whitelist, word, mask);
+        self.clients.table.send(slot, text.as_bytes());
+        self.clients.table.close(slot, self.now.mono_ms);
+    }
+
+    /// Answers one query of the admin port, if one is waiting.
+    #[inline]
+    pub(super) fn answer_query(&mut self) {
+        if self.end.is_some() {
+            return;
+        }
+        let Some(query) = self.operators.next_query(self.now.mono_ms) else { return };
+        let (began_us, mut view) = (clock::mono_us(), self.view());
+        query(&mut view);
+        let order = view.order;
+        self.operators.meters.admin_us.add(clock::mono_us() - began_us);
+        match order {
+            None => {}
+            Some(Order::Snapshot) => self.step(Event::SnapshotWanted),
+            Some(Order::Leader(number, order)) => {
+                self.step(Event::Order { number, order: &order });
+                // The turn has passed these steps.
+                self.disk.submit();
+                self.flush_peers();
+            }
+            Some(Order::Restore(state)) => self.restore(*state),
+            Some(Order::Admit(socket, peer, certificate, is_super)) => {
+                let arrival = (socket, peer, PortKind::Plain);
+                let Some(slot) = self.clients.admit(arrival, self.poll.registry(), self.now) else {
+                    return;
+                };
+                let (conn, certificate) = (ConnId(slot), certificate.as_deref());
+                self.step(Event::ClientOpened { conn, peer: peer.ip(), certificate });
+                if is_super {
+                    self.step(Event::ClientTrusted { conn });
+                }
+            }
+        }
+    }
+
+    /// Disconnects all clients of a standalone server, and goes on from another state.
+    fn restore(&mut self, state: Recovered) {
+        self.open_clients();
+        (0..self.clients.table.slots()).for_each(|slot| self.clients.table.drop_now(slot));
+        self.release_closed_clients();
+        if !self.disk.restore(state.tree.last_zxid()) {
+            return self.take_disk_reports();
+        }
+        self.now = clock::now();
+        self.core.replace(state, self.now);
+        self.operators.meters.snapshots.newest = None;
+        self.operators.meters.commits.set_role(self.core.replica.role(), true);
+    }
+}

@@ -1,0 +1,110 @@
+//! What the loop keeps for operators: its measurements, the four-letter words and the admin port.
+
+use zk_core::{ConnId, Now, Replica};
+use zk_wire::Reader;
+use zk_wire::header::RequestHeader;
+
+use super::{AT_ONCE, NEVER};
+use crate::admin::collect::{self, Metrics};
+use crate::admin::port::Listening;
+use crate::admin::queries::Query;
+use crate::admin::view::View;
+use crate::admin::{self, Asked, Info};
+use crate::metrics::apache::complete_mntr;
+use crate::metrics::meters::Meters;
+use crate::metrics::meters::slow::{SlowRequest, client_of};
+use crate::metrics::meters::traffic::path_of;
+use crate::net::Clients;
+use crate::settings::{Settings, Whitelist, Word};
+use crate::sys::clock;
+
+/// What operators ask for, and where they ask.
+pub struct Operators {
+    pub(super) info: Info,
+    pub(super) meters: Meters,
+    pub(super) whitelist: Whitelist,
+    /// `None` if nothing listens for HTTP.
+    port: Option<Listening>,
+}
+
+impl Operators {
+    /// `whitelist`: the four-letter words that are answered.
+    pub fn new(
+        info: Info,
+        meters: Meters,
+        whitelist: Whitelist,
+        port: Option<Listening>,
+    ) -> Operators {
+        Operators { info, meters, whitelist, port }
+    }
+
+    pub(super) fn deadline_ms(&self) -> i64 {
+        if self.port.as_ref().is_some_and(|port| port.queue.may_have_more) {
+            AT_ONCE
+        } else {
+            NEVER
+        }
+    }
+
+    #[inline]
+    pub(super) fn next_query(&mut self, now_ms: i64) -> Option<Query> {
+        self.port.as_mut()?.queue.next(now_ms)
+    }
+
+    /// Applies what can change at run time, and adds a line for each difference to `changes`.
+    pub(super) fn reload(&mut self, new: &Settings, changes: &mut Vec<String>) {
+        self.whitelist = new.whitelist;
+        changes.extend(self.port.iter().flat_map(|port| port.reload(new)));
+    }
+
+    /// Takes a request as a sample if one is due, and keeps it if the turn has made it slow.
+    #[cold]
+    pub(super) fn observe(
+        &mut self,
+        conn: ConnId,
+        frame: &[u8],
+        core: &Replica,
+        clients: &Clients,
+        now: Now,
+    ) {
+        let meters = &mut self.meters;
+        meters.traffic.sample(frame, client_of(conn, core, clients), core.tree());
+        let (took_us, mut body) = (clock::mono_us() - meters.began_us, Reader::new(frame));
+        if core.config().slow_request_ms.is_some_and(|ms| took_us / 1000 >= ms)
+            && let Ok(RequestHeader { op, .. }) = RequestHeader::decode(&mut body)
+            && !zk_core::replica::is_write(op)
+        {
+            let (request, path) =
+                (SlowRequest::of(conn, op, core, clients, now), path_of(op, &mut body));
+            meters.slow.reads += 1;
+            meters.slow.add(request, path.unwrap_or(""), &[("loop", took_us)], now.mono_ms);
+        }
+    }
+}
+
+/// The answer to a four-letter word.
+pub(super) fn answer_word(
+    view: &mut View<'_>,
+    whitelist: &Whitelist,
+    word: Word,
+    mask: Option<i64>,
+) -> String {
+    let (disk, now, stepped_ms) = (view.disk, view.now, view.stepped_ms);
+    let asked = Asked { word, mask, whitelist, now, stepped_ms, sizes: &|| disk.sizes() };
+    let mut text = admin::answer(asked, view.core, view.clients, view.info);
+    if !whitelist.allows(word) {
+        return text;
+    }
+    match word {
+        Word::Srst if view.serves() => collect::reset(view),
+        Word::Mntr if view.serves() => {
+            complete_mntr(&mut text, &Metrics::of_view(view).since_reset())
+        }
+        _ => {}
+    }
+    match (word, view.core.trouble()) {
+        (Word::Srvr, Some((_, why))) => text + &format!("Trouble: {why}\n"),
+        (Word::Mntr, Some((_, why))) => text + &format!("zk_agent_trouble\t{why}\n"),
+        _ => text,
+    }
+}
