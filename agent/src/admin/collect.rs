@@ -7,16 +7,16 @@ use std::sync::Arc;
 use zk_core::Replica;
 use zk_core::histogram::{Distribution, Histogram};
 use zk_core::measures::{Queue, Sizes, by_namespace};
-use zk_core::replica::{LearnerStatus, Overview, ServerRole};
+use zk_core::replica::ServerRole;
 use zk_core::tree::quota::Track;
-use zk_wire::{Op, Zxid};
+use zk_wire::Op;
 
-use crate::admin::health::{self, Check};
 use crate::admin::info::Info;
 use crate::admin::queries::{QueryHandle, Unanswered};
 use crate::admin::view::View;
-use crate::admin::{ensemble, format};
-use crate::metrics::baseline::Baseline;
+use crate::admin::{ensemble, format, health};
+use crate::metrics::readings::{Baseline, Metrics, Value, mean};
+use crate::metrics::table::Metric;
 use crate::net::Clients;
 use crate::sys::limits;
 
@@ -24,7 +24,7 @@ use crate::sys::limits;
 const QUOTAS_PER_PIECE: usize = 32;
 /// The same for namespaces. Each has two histograms, of up to 8 KiB in use.
 const NAMESPACES_PER_PIECE: usize = 8;
-const PER_NAMESPACE: [&str; 2] = ["read_per_namespace", "write_per_namespace"];
+const PER_NAMESPACE: [Metric; 2] = [Metric::read_per_namespace, Metric::write_per_namespace];
 /// Operations by Apache's names for their counters.
 const OPS: [(&str, &[Op]); 22] = [
     ("add_watch", &[Op::ADD_WATCH]),
@@ -51,126 +51,51 @@ const OPS: [(&str, &[Op]); 22] = [
     ("who_am_i", &[Op::WHO_AM_I]),
 ];
 
-/// The value of a metric.
-#[derive(Clone, Debug)]
-pub enum Value {
-    /// A counter or a gauge.
-    Int(i64),
-    /// A gauge with a fraction.
-    Decimal(f64),
-    /// One counter or gauge for each key.
-    Keyed(Vec<(String, i64)>),
-    /// Distributions by key, which is empty if the metric has only one. The number is how many of their
-    /// units make one of the metric: 1000 for µs in a metric of ms.
-    Summary(Vec<(String, Distribution)>, f64),
+type Values = Vec<(Metric, Value)>;
+
+/// Asks the loop.
+///
+/// # Errors
+/// When it does not answer.
+pub fn all(queries: &QueryHandle) -> Result<Metrics, Unanswered> {
+    let mut metrics = queries.ask(begin)?;
+    let values = &mut metrics.values;
+    values.extend(queries.ask(summaries)?);
+    values.extend(queries.ask(summaries_of_writes)?);
+    values.extend(PER_NAMESPACE.into_iter().zip(namespaces(queries)?));
+    values.extend(quota_gauges(&quotas(queries)?));
+    values.insert(Metric::open_file_descriptor_count, Value::Int(limits::open_files() as i64));
+    values.insert(Metric::max_file_descriptor_count, Value::Int(limits::open_files_max() as i64));
+    Ok(metrics)
 }
 
-impl Value {
-    /// The summary of a histogram in the metric's own unit.
-    pub fn of(histogram: &Histogram) -> Value {
-        Value::Summary(vec![(String::new(), histogram.distribution())], 1.0)
-    }
-
-    fn of_us(histogram: &Histogram) -> Value {
-        Value::Summary(vec![(String::new(), histogram.distribution())], 1000.0)
-    }
-
-    fn by_key<'h, K: ToString>(histograms: impl IntoIterator<Item = (K, &'h Histogram)>) -> Value {
-        let all = histograms.into_iter().map(|(key, it)| (key.to_string(), it.distribution()));
-        Value::Summary(all.collect(), 1.0)
-    }
+/// The same in one piece and without open files, for the word `mntr`, which the loop answers.
+pub fn of_view(view: &mut View<'_>) -> Metrics {
+    let mut metrics = begin(view);
+    metrics.values.extend(all_summaries(view));
+    metrics.values.extend(quota_gauges(&quotas_after(view, "", usize::MAX)));
+    metrics
 }
 
-type Values = Vec<(&'static str, Value)>;
-
-/// All metrics at about one time.
-#[derive(Debug)]
-pub struct Metrics {
-    /// By Apache's name, or by ours without `zk_agent_`.
-    pub values: BTreeMap<&'static str, Value>,
-    /// This server's role.
-    pub role: ServerRole,
-    /// Its health.
-    pub checks: Vec<Check>,
-    /// The ensemble, if it is a member.
-    pub overview: Option<Overview>,
-    /// The newest txn that it has logged.
-    pub logged: Zxid,
-    /// The time, `Now::mono_ms`.
-    pub now_ms: i64,
-    baseline: Arc<Baseline>,
+/// With the counters and gauges.
+fn begin(view: &mut View<'_>) -> Metrics {
+    let mut metrics = of_gauges(view.core, view.clients, view.info, view.now.mono_ms);
+    metrics.values.extend(counters(view).into_iter().chain(own_numbers(view)));
+    metrics.checks =
+        health::of_view(view).into_iter().map(|it| (it.name, it.failure.is_none())).collect();
+    metrics
 }
 
-impl Metrics {
-    /// Asks the loop.
-    ///
-    /// # Errors
-    /// When it does not answer.
-    pub fn collect(queries: &QueryHandle) -> Result<Metrics, Unanswered> {
-        let mut metrics = queries.ask(Metrics::begin)?;
-        let values = &mut metrics.values;
-        values.extend(queries.ask(summaries)?);
-        values.extend(queries.ask(summaries_of_writes)?);
-        values.extend(PER_NAMESPACE.into_iter().zip(namespaces(queries)?));
-        values.extend(quota_gauges(&quotas(queries)?));
-        values.insert("open_file_descriptor_count", Value::Int(limits::open_files() as i64));
-        values.insert("max_file_descriptor_count", Value::Int(limits::open_files_max() as i64));
-        Ok(metrics)
-    }
-
-    /// The same in one piece and without open files, for the word `mntr`, which the loop answers.
-    pub fn of_view(view: &mut View<'_>) -> Metrics {
-        let mut metrics = Metrics::begin(view);
-        metrics.values.extend(all_summaries(view));
-        metrics.values.extend(quota_gauges(&quotas_after(view, "", usize::MAX)));
-        metrics
-    }
-
-    /// With the counters and gauges.
-    fn begin(view: &mut View<'_>) -> Metrics {
-        let mut metrics = Metrics::of_gauges(view.core, view.clients, view.info, view.now.mono_ms);
-        metrics.values.extend(counters(view).into_iter().chain(own_numbers(view)));
-        metrics.checks = health::of_view(view);
-        metrics
-    }
-
-    /// Only Apache's gauges, and no checks.
-    pub fn of_gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> Metrics {
-        Metrics {
-            values: gauges(core, clients, info, now_ms).into_iter().collect(),
-            role: core.role(),
-            checks: Vec::new(),
-            overview: core.overview(),
-            logged: core.status().logged,
-            now_ms,
-            baseline: Arc::clone(&info.baseline),
-        }
-    }
-
-    /// What was added since the last [`reset`]. Keys without anything new are left out.
-    pub fn since_reset(mut self) -> Metrics {
-        let Baseline { counts, distributions } = &*self.baseline;
-        for (name, value) in &mut self.values {
-            let count = |key: &str| counts.get(&(*name, key.to_owned())).unwrap_or(&0);
-            match value {
-                Value::Int(number) => *number -= count(""),
-                Value::Keyed(all) => all.iter_mut().for_each(|(key, number)| *number -= count(key)),
-                Value::Summary(all, _) => all.retain_mut(|(key, now)| {
-                    let Some(before) = distributions.get(&(*name, key.clone())) else {
-                        return true;
-                    };
-                    *now = now.since(before).narrowed();
-                    key.is_empty() || now.count > 0
-                }),
-                Value::Decimal(_) => {}
-            }
-        }
-        self
-    }
-
-    /// A counter or a gauge; 0 if there is none.
-    pub fn int(&self, name: &str) -> i64 {
-        if let Some(Value::Int(number)) = self.values.get(name) { *number } else { 0 }
+/// Only Apache's gauges, and no checks.
+pub fn of_gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> Metrics {
+    Metrics {
+        values: gauges(core, clients, info, now_ms).into_iter().collect(),
+        role: core.role(),
+        checks: Vec::new(),
+        overview: core.overview(),
+        logged: core.status().logged,
+        now_ms,
+        baseline: Arc::clone(&info.baseline),
     }
 }
 
@@ -205,18 +130,7 @@ fn all_summaries(view: &mut View<'_>) -> Values {
     all
 }
 
-/// How many txns a learner lacks, when `last` is the newest.
-pub fn lag_txns(last: Zxid, has: Zxid) -> i64 {
-    let had = if has.epoch() >= last.epoch() { i64::from(has.counter()) } else { 0 };
-    (i64::from(last.counter()) - had).max(0)
-}
-
-/// For how many ms a follower has owed an acknowledgement.
-pub fn lag_ms(learner: &LearnerStatus, now_ms: i64) -> i64 {
-    learner.owes_since_ms.map_or(0, |since_ms| now_ms - since_ms)
-}
-
-fn ints<const COUNT: usize>(all: [(&'static str, i64); COUNT]) -> Values {
+fn ints<const COUNT: usize>(all: [(Metric, i64); COUNT]) -> Values {
     all.into_iter().map(|(name, number)| (name, Value::Int(number))).collect()
 }
 
@@ -224,43 +138,43 @@ fn gauges(core: &mut Replica, clients: &Clients, info: &Info, now_ms: i64) -> Va
     let (status, role, replies) = (core.status(), core.role(), core.measures().replies);
     let (stats, counters) = (&status.stats, &clients.counters);
     let mut all = ints([
-        ("approximate_data_size", status.content_bytes as i64),
-        ("auth_failed_count", stats.auth_failed as i64),
-        ("ephemerals_count", status.ephemerals as i64),
-        ("global_sessions", status.sessions as i64),
-        ("local_sessions", status.local_sessions as i64),
-        ("last_client_response_size", replies.last),
-        ("max_client_response_size", replies.max),
-        ("min_client_response_size", replies.min),
-        ("max_latency", stats.max_latency_ms),
-        ("min_latency", format::minimum(stats.min_latency_ms, stats.count)),
-        ("non_mtls_local_conn_count", counters.plain_local as i64),
-        ("non_mtls_remote_conn_count", counters.plain_remote as i64),
-        ("num_alive_connections", clients.count() as i64),
-        ("outstanding_requests", status.outstanding as i64),
-        ("outstanding_tls_handshake", clients.handshakes() as i64),
-        ("packets_received", counters.packets_received as i64),
-        ("packets_sent", (stats.sent + counters.words_answered) as i64),
-        ("uptime", now_ms - info.started_ms),
-        ("watch_count", (status.data_watches + status.child_watches) as i64),
-        ("znode_count", status.znodes as i64),
+        (Metric::approximate_data_size, status.content_bytes as i64),
+        (Metric::auth_failed_count, stats.auth_failed as i64),
+        (Metric::ephemerals_count, status.ephemerals as i64),
+        (Metric::global_sessions, status.sessions as i64),
+        (Metric::local_sessions, status.local_sessions as i64),
+        (Metric::last_client_response_size, replies.last),
+        (Metric::max_client_response_size, replies.max),
+        (Metric::min_client_response_size, replies.min),
+        (Metric::max_latency, stats.max_latency_ms),
+        (Metric::min_latency, format::minimum(stats.min_latency_ms, stats.count)),
+        (Metric::non_mtls_local_conn_count, counters.plain_local as i64),
+        (Metric::non_mtls_remote_conn_count, counters.plain_remote as i64),
+        (Metric::num_alive_connections, clients.count() as i64),
+        (Metric::outstanding_requests, status.outstanding as i64),
+        (Metric::outstanding_tls_handshake, clients.handshakes() as i64),
+        (Metric::packets_received, counters.packets_received as i64),
+        (Metric::packets_sent, (stats.sent + counters.words_answered) as i64),
+        (Metric::uptime, now_ms - info.started_ms),
+        (Metric::watch_count, (status.data_watches + status.child_watches) as i64),
+        (Metric::znode_count, status.znodes as i64),
     ]);
     all.push((
-        "avg_latency",
-        Value::Decimal(format::mean(stats.total_latency_ms as f64, stats.count)),
+        Metric::avg_latency,
+        Value::Decimal(mean(stats.total_latency_ms as f64, stats.count)),
     ));
-    all.push(("connection_drop_probability", Value::Decimal(clients.drop_probability)));
+    all.push((Metric::connection_drop_probability, Value::Decimal(clients.drop_probability)));
     if let Some(info) = info.ensemble.as_ref().filter(|_| role != ServerRole::ReadOnly) {
         let metrics = ensemble::metrics(&role, info, now_ms);
         all.extend(metrics.into_iter().map(|(name, number)| (name, Value::Int(number))));
     }
     if role == ServerRole::Following {
         // Observers connect only to the leader.
-        all.push(("synced_observers", Value::Int(0)));
+        all.push((Metric::synced_observers, Value::Int(0)));
     }
     if role == ServerRole::Observing {
         let leader = core.overview().and_then(|overview| overview.leader);
-        all.push(("observer_master_id", Value::Int(leader.unwrap_or(-1))));
+        all.push((Metric::observer_master_id, Value::Int(leader.unwrap_or(-1))));
     }
     all
 }
@@ -270,45 +184,45 @@ fn counters(view: &mut View<'_>) -> Values {
     let (measures, meters, net) = (view.core.measures(), &*view.meters, &view.clients.counters);
     let (counts, commits) = (&measures.counts, &meters.commits);
     let plain = [
-        ("bytes_received_count", net.bytes_received),
-        ("cnxn_closed_without_zk_server_running", counts.connects_unserved),
-        ("commit_count", commits.led.committed),
-        ("connection_drop_count", net.dropped),
-        ("connection_rejected", net.rejected),
-        ("connection_request_count", counts.connects),
-        ("connection_revalidate_count", counts.resumes),
-        ("diff_count", counts.diffs),
-        ("digest_mismatches_count", counts.mismatches),
-        ("ensemble_auth_fail", counts.ensemble_wrong),
-        ("ensemble_auth_success", counts.ensemble_right),
-        ("large_requests_rejected", net.large_rejected),
-        ("learner_commit_received_count", commits.learned.committed),
-        ("learner_proposal_received_count", commits.learned.logged),
-        ("looking_count", meters.phases.elections),
-        ("proposal_count", commits.led.logged),
-        ("request_throttle_wait_count", counts.throttled),
-        ("response_bytes", net.bytes_sent),
-        ("revalidate_count", counts.revalidations),
-        ("sessionless_connections_expired", net.handshake_late),
-        ("snap_count", counts.databases),
-        ("stale_requests_dropped", counts.throttled_dropped),
-        ("stale_sessions_expired", expired),
-        ("sync_processor_request_queued", commits.batch_txns.distribution().sum),
-        ("throttled_ops", counts.throttled_refused),
-        ("tls_handshake_exceeded", net.handshakes_exceeded),
-        ("ttl_node_created_count", counts.ttl_created),
-        ("ttl_node_deleted_count", counts.ttl_deleted),
-        ("unsuccessful_handshake", view.info.secured.failed_handshakes()),
-        ("watch_bytes", counts.watch_bytes),
+        (Metric::bytes_received_count, net.bytes_received),
+        (Metric::cnxn_closed_without_zk_server_running, counts.connects_unserved),
+        (Metric::commit_count, commits.led.committed),
+        (Metric::connection_drop_count, net.dropped),
+        (Metric::connection_rejected, net.rejected),
+        (Metric::connection_request_count, counts.connects),
+        (Metric::connection_revalidate_count, counts.resumes),
+        (Metric::diff_count, counts.diffs),
+        (Metric::digest_mismatches_count, counts.mismatches),
+        (Metric::ensemble_auth_fail, counts.ensemble_wrong),
+        (Metric::ensemble_auth_success, counts.ensemble_right),
+        (Metric::large_requests_rejected, net.large_rejected),
+        (Metric::learner_commit_received_count, commits.learned.committed),
+        (Metric::learner_proposal_received_count, commits.learned.logged),
+        (Metric::looking_count, meters.phases.elections),
+        (Metric::proposal_count, commits.led.logged),
+        (Metric::request_throttle_wait_count, counts.throttled),
+        (Metric::response_bytes, net.bytes_sent),
+        (Metric::revalidate_count, counts.revalidations),
+        (Metric::sessionless_connections_expired, net.handshake_late),
+        (Metric::snap_count, counts.databases),
+        (Metric::stale_requests_dropped, counts.throttled_dropped),
+        (Metric::stale_sessions_expired, expired),
+        (Metric::sync_processor_request_queued, commits.batch_txns.distribution().sum),
+        (Metric::throttled_ops, counts.throttled_refused),
+        (Metric::tls_handshake_exceeded, net.handshakes_exceeded),
+        (Metric::ttl_node_created_count, counts.ttl_created),
+        (Metric::ttl_node_deleted_count, counts.ttl_deleted),
+        (Metric::unsuccessful_handshake, view.info.secured.failed_handshakes()),
+        (Metric::watch_bytes, counts.watch_bytes),
     ];
     let mut all = ints(plain.map(|(name, count)| (name, count as i64)));
     let refusals = measures.quota_refusals.iter().map(|(key, count)| (key.clone(), *count as i64));
-    all.push(("quota_exceeded_error_per_namespace", Value::Keyed(refusals.collect())));
+    all.push((Metric::quota_exceeded_error_per_namespace, Value::Keyed(refusals.collect())));
     let of = |ops: &[Op]| ops.iter().map(|op| meters.traffic.of(*op)).sum::<u64>();
     let sessions = ("create_session", counts.connects - counts.resumes - counts.connects_unserved);
     let ops = OPS.iter().map(|(name, ops)| (*name, of(ops))).chain([sessions]);
     all.push((
-        "requests",
+        Metric::zk_agent_requests_total,
         Value::Keyed(ops.map(|(op, count)| (op.to_owned(), count as i64)).collect()),
     ));
     all
@@ -323,16 +237,22 @@ fn own_numbers(view: &mut View<'_>) -> Values {
     let memory = memory.map(|(kind, bytes)| ((*kind).to_owned(), bytes as i64));
     let info = view.info.ensemble.as_ref();
     let mut all = ints([
-        ("server_id", info.map_or(0, |info| info.me)),
-        ("epoch", info.map_or(0, |info| info.epoch)),
-        ("log_queue_bytes", log_queue as i64),
-        ("slow_requests", (view.core.measures().slow_writes + view.meters.slow.reads) as i64),
-        ("repairs", view.info.ensemble.as_ref().map_or(0, |info| info.repairs)),
-        ("snapshot_failures", view.meters.snapshots.failures as i64),
+        (Metric::zk_agent_server_id, info.map_or(0, |info| info.me)),
+        (Metric::zk_agent_epoch, info.map_or(0, |info| info.epoch)),
+        (Metric::zk_agent_log_queue_bytes, log_queue as i64),
+        (
+            Metric::zk_agent_slow_requests_total,
+            (view.core.measures().slow_writes + view.meters.slow.reads) as i64,
+        ),
+        (
+            Metric::zk_agent_repairs_total,
+            view.info.ensemble.as_ref().map_or(0, |info| info.repairs),
+        ),
+        (Metric::zk_agent_snapshot_failures_total, view.meters.snapshots.failures as i64),
     ]);
     let refusals = view.clients.refusals.counts().map(|(cause, n)| (cause.to_owned(), n as i64));
-    all.push(("client_refusals", Value::Keyed(refusals.collect())));
-    all.push(("memory_bytes", Value::Keyed(memory.collect())));
+    all.push((Metric::zk_agent_client_refusals_total, Value::Keyed(refusals.collect())));
+    all.push((Metric::zk_agent_memory_bytes, Value::Keyed(memory.collect())));
     all
 }
 
@@ -342,25 +262,25 @@ fn summaries(view: &mut View<'_>) -> Values {
     let [created, deleted, changed, children] = measures.watchers.each_ref().map(Value::of);
     let once = |value: i64| Value::Summary(vec![(String::new(), Distribution::of_one(value))], 1.0);
     vec![
-        ("dbinittime", once(started.took_ms)),
-        ("election_time", Value::of(&phases.election_ms)),
-        ("follower_sync_time", Value::of(&phases.follower_sync_ms)),
-        ("fsynctime", Value::of_us(&meters.sync_us)),
-        ("jvm_pause_time_ms", Value::of(&meters.stall_ms)),
-        ("leader_unavailable_time", Value::of(&phases.leader_unavailable_ms)),
-        ("node_changed_watch_count", changed),
-        ("node_children_watch_count", children),
-        ("node_created_watch_count", created),
-        ("node_deleted_watch_count", deleted),
-        ("observer_sync_time", Value::of(&phases.observer_sync_ms)),
-        ("readlatency", Value::of_us(&meters.read_us)),
-        ("snapshottime", Value::of(&meters.snapshots.took_ms)),
-        ("startup_snap_load_time", once(started.snapshot_ms)),
-        ("startup_txns_load_time", once(started.took_ms - started.snapshot_ms)),
-        ("startup_txns_loaded", once(started.txns as i64)),
-        ("unavailable_time", Value::of(&phases.unavailable_ms)),
-        ("loop_turn", Value::of_us(&meters.turn_us)),
-        ("admin_loop", Value::of_us(&meters.admin_us)),
+        (Metric::dbinittime, once(started.took_ms)),
+        (Metric::election_time, Value::of(&phases.election_ms)),
+        (Metric::follower_sync_time, Value::of(&phases.follower_sync_ms)),
+        (Metric::fsynctime, Value::of_us(&meters.sync_us)),
+        (Metric::jvm_pause_time_ms, Value::of(&meters.stall_ms)),
+        (Metric::leader_unavailable_time, Value::of(&phases.leader_unavailable_ms)),
+        (Metric::node_changed_watch_count, changed),
+        (Metric::node_children_watch_count, children),
+        (Metric::node_created_watch_count, created),
+        (Metric::node_deleted_watch_count, deleted),
+        (Metric::observer_sync_time, Value::of(&phases.observer_sync_ms)),
+        (Metric::readlatency, Value::of_us(&meters.read_us)),
+        (Metric::snapshottime, Value::of(&meters.snapshots.took_ms)),
+        (Metric::startup_snap_load_time, once(started.snapshot_ms)),
+        (Metric::startup_txns_load_time, once(started.took_ms - started.snapshot_ms)),
+        (Metric::startup_txns_loaded, once(started.txns as i64)),
+        (Metric::unavailable_time, Value::of(&phases.unavailable_ms)),
+        (Metric::zk_agent_loop_turn_seconds, Value::of_us(&meters.turn_us)),
+        (Metric::zk_agent_admin_loop_seconds, Value::of_us(&meters.admin_us)),
     ]
 }
 
@@ -371,16 +291,18 @@ fn summaries_of_writes(view: &mut View<'_>) -> Values {
         Value::by_key(measures.queues.iter().map(|(sid, queue)| (sid, part(queue))))
     };
     vec![
-        ("ack_latency", Value::by_key(&measures.ack_ms)),
-        ("learner_handler_qp_size", of_queues(|queue| &queue.packets)),
-        ("learner_handler_qp_time_ms", of_queues(|queue| &queue.wait_ms)),
-        ("propagation_latency", Value::of(&measures.propagation_ms)),
-        ("quorum_ack_latency", Value::of_us(&commits.led_us)),
-        ("sync_processor_batch_size", Value::of(&commits.batch_txns)),
-        ("sync_processor_queue_and_flush_time_ms", Value::of_us(&commits.log_us)),
-        ("updatelatency", Value::of(&measures.write_ms)),
-        ("commit_quorum", Value::of_us(&commits.quorum_us)),
-        ("commit_total", Value::of_us(&commits.total_us)),
+        (Metric::ack_latency, Value::by_key(&measures.ack_ms)),
+        (Metric::learner_handler_qp_size, of_queues(|queue| &queue.packets)),
+        (Metric::learner_handler_qp_time_ms, of_queues(|queue| &queue.wait_ms)),
+        (Metric::propagation_latency, Value::of(&measures.propagation_ms)),
+        (Metric::quorum_ack_latency, Value::of_us(&commits.led_us)),
+        (Metric::sync_processor_batch_size, Value::of(&commits.batch_txns)),
+        (Metric::sync_processor_queue_and_flush_time_ms, Value::of_us(&commits.log_us)),
+        (Metric::updatelatency, Value::of(&measures.write_ms)),
+        (
+            Metric::zk_agent_commit_seconds,
+            Value::by_key([("quorum", &commits.quorum_us), ("total", &commits.total_us)]),
+        ),
     ]
 }
 
@@ -443,22 +365,15 @@ fn quota_gauges(quotas: &[Quota]) -> Values {
     let limit =
         |limits: &Track, hard, soft| limits.get(if limits.get(hard) < 0 { soft } else { hard });
     vec![
-        ("quota_count_limit_per_namespace", sum(&|it| limit(&it.1, "countHardLimit", "count"))),
-        ("quota_bytes_limit_per_namespace", sum(&|it| limit(&it.1, "byteHardLimit", "bytes"))),
-        ("quota_count_usage_per_namespace", sum(&|it| it.2.get("count"))),
-        ("quota_bytes_usage_per_namespace", sum(&|it| it.2.get("bytes"))),
+        (
+            Metric::quota_count_limit_per_namespace,
+            sum(&|it| limit(&it.1, "countHardLimit", "count")),
+        ),
+        (
+            Metric::quota_bytes_limit_per_namespace,
+            sum(&|it| limit(&it.1, "byteHardLimit", "bytes")),
+        ),
+        (Metric::quota_count_usage_per_namespace, sum(&|it| it.2.get("count"))),
+        (Metric::quota_bytes_usage_per_namespace, sum(&|it| it.2.get("bytes"))),
     ]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_learner_of_the_last_epoch_lacks_only_the_txns_of_this_one() {
-        let lag = |last, has| lag_txns(Zxid(last), Zxid(has));
-        assert_eq!(lag(0x2_0000_0009, 0x2_0000_0004), 5);
-        assert_eq!(lag(0x2_0000_0003, 0x1_0000_0777), 3);
-        assert_eq!(lag(0x2_0000_0003, 0x2_0000_0004), 0);
-    }
 }

@@ -6,6 +6,7 @@ use zk_core::measures::Sizes;
 use zk_core::replica::{Replica, ServerRole};
 use zk_core::{Config, Members};
 
+use crate::metrics::table::Metric;
 use crate::net::Peers;
 use crate::net::resolver::HostPort;
 use crate::settings::PeerSettings;
@@ -120,32 +121,20 @@ impl EnsembleInfo {
     }
 }
 
-/// The mode as `srvr` calls it.
-pub fn mode(role: &ServerRole) -> &'static str {
-    match role {
-        ServerRole::Standalone => "standalone",
-        ServerRole::Looking => "looking",
-        ServerRole::ReadOnly => "read-only",
-        ServerRole::Leading(_) => "leader",
-        ServerRole::Following => "follower",
-        ServerRole::Observing => "observer",
-    }
-}
-
-/// The lines of `mntr` about the ensemble, as names and numbers.
-pub fn metrics(role: &ServerRole, info: &EnsembleInfo, now_ms: i64) -> Vec<(&'static str, i64)> {
-    let mut out = vec![("quorum_size", info.voters as i64)];
+/// The gauges of the ensemble.
+pub fn metrics(role: &ServerRole, info: &EnsembleInfo, now_ms: i64) -> Vec<(Metric, i64)> {
+    let mut out = vec![(Metric::quorum_size, info.voters as i64)];
     if let ServerRole::Leading(leading) = role {
         out.extend([
-            ("learners", leading.learners as i64),
-            ("synced_followers", leading.synced_followers as i64),
-            ("synced_non_voting_followers", leading.synced_non_voting as i64),
-            ("synced_observers", leading.synced_observers as i64),
-            ("pending_syncs", leading.pending_syncs as i64),
-            ("leader_uptime", now_ms - info.since_ms),
-            ("last_proposal_size", info.proposals.last),
-            ("max_proposal_size", info.proposals.max),
-            ("min_proposal_size", info.proposals.min),
+            (Metric::learners, leading.learners as i64),
+            (Metric::synced_followers, leading.synced_followers as i64),
+            (Metric::synced_non_voting_followers, leading.synced_non_voting as i64),
+            (Metric::synced_observers, leading.synced_observers as i64),
+            (Metric::pending_syncs, leading.pending_syncs as i64),
+            (Metric::leader_uptime, now_ms - info.since_ms),
+            (Metric::last_proposal_size, info.proposals.last),
+            (Metric::max_proposal_size, info.proposals.max),
+            (Metric::min_proposal_size, info.proposals.min),
         ]);
     }
     out
@@ -200,9 +189,12 @@ mod tests {
         };
         let leading = LeadingStatus { epoch: 7, synced_followers: 2, ..LeadingStatus::default() };
         let leading = ServerRole::Leading(leading);
-        assert_eq!(metrics(&ServerRole::Following, &info, 2000), [("quorum_size", 3)]);
+        assert_eq!(metrics(&ServerRole::Following, &info, 2000), [(Metric::quorum_size, 3)]);
         let all = metrics(&leading, &info, 2500);
-        assert!(all.contains(&("synced_followers", 2)) && all.contains(&("leader_uptime", 1500)));
+        assert!(
+            all.contains(&(Metric::synced_followers, 2))
+                && all.contains(&(Metric::leader_uptime, 1500))
+        );
         let line = |role, now_ms| role_line(role, &info, now_ms);
         assert_eq!(line(&leading, 0), "leading epoch 7, 2/2 followers synced");
         assert_eq!(line(&ServerRole::Looking, 5200), "NO QUORUM for 4 s");

@@ -24,11 +24,6 @@ pub fn average(total_ms: i64, count: u64) -> String {
     format!("{}.{fraction}", ten_thousandths / 10_000)
 }
 
-/// The same as a number.
-pub fn mean(total: f64, count: u64) -> f64 {
-    (total * 1e4 / count.max(1) as f64).round() / 1e4
-}
-
 /// Java's bits for what a socket is polled for: 1 for reading, 4 for writing.
 pub fn interest(conn: &Conn) -> u8 {
     u8::from(conn.is_served()) | if conn.has_unsent() { 4 } else { 0 }

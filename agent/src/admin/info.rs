@@ -6,7 +6,7 @@ use std::sync::Arc;
 use zk_core::Now;
 
 use crate::admin::ensemble::EnsembleInfo;
-use crate::metrics::baseline::Baseline;
+use crate::metrics::readings::Baseline;
 use crate::metrics::tls::Secured;
 use crate::settings::Settings;
 

@@ -2,21 +2,10 @@
 
 use std::fmt::Write;
 
+use super::table::{Family, Kind, Metric};
+
 /// The labels of a sample, as names and values.
 pub type Labels<'a> = &'a [(&'a str, &'a str)];
-
-/// The type of a metric family.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// It only grows.
-    Counter,
-    /// It goes up and down.
-    Gauge,
-    /// Quantiles, a count and a sum.
-    Summary,
-    /// Cumulative buckets, a count and a sum.
-    Histogram,
-}
 
 /// The text of a scrape. Each sample belongs to the family that was begun last.
 #[derive(Debug, Default)]
@@ -26,6 +15,8 @@ pub struct Exposition {
     /// Only these families are written; all if it is empty.
     wanted: Vec<String>,
     skips: bool,
+    /// The labels that the family declares.
+    labels: Option<&'static [&'static str]>,
 }
 
 impl Exposition {
@@ -34,13 +25,21 @@ impl Exposition {
         Exposition { wanted, ..Exposition::default() }
     }
 
-    /// Begins a family.
+    /// Begins the family of a metric. Its samples must have the labels that it declares.
+    pub fn begin(&mut self, metric: Metric) -> &mut Exposition {
+        let Family { name, kind, labels, help } = metric.family();
+        self.family(name, kind, help).labels = Some(labels);
+        self
+    }
+
+    /// Begins a family whose name is derived from that of a metric.
     pub fn family(&mut self, name: &str, kind: Kind, help: &str) -> &mut Exposition {
         let is_named = |wanted: &String| {
             matches!(wanted.strip_prefix(name), Some("" | "_count" | "_sum" | "_bucket"))
         };
         self.skips = !self.wanted.is_empty() && !self.wanted.iter().any(is_named);
         name.clone_into(&mut self.family);
+        self.labels = None;
         if !self.skips {
             let kind = match kind {
                 Kind::Counter => "counter",
@@ -87,6 +86,12 @@ impl Exposition {
     }
 
     fn line(&mut self, suffix: &str, labels: Labels<'_>, last: Option<(&str, &str)>, value: f64) {
+        let names = labels.iter().map(|(name, _)| name);
+        debug_assert!(
+            self.labels.is_none_or(|declared| names.eq(declared)),
+            "{}: {labels:?}",
+            self.family
+        );
         if self.skips {
             return;
         }

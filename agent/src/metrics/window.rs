@@ -4,26 +4,26 @@ use std::collections::BTreeMap;
 
 use zk_core::histogram::Distribution;
 
-use crate::admin::collect::Value;
+use super::readings::Value;
 
-type Copies = BTreeMap<&'static str, Vec<(String, Distribution)>>;
+type Copies<K> = BTreeMap<K, Vec<(String, Distribution)>>;
 
 /// Earlier copies of distributions. For regular readers the window is one to two periods long. After a
 /// pause it reaches back to the last reading.
 #[derive(Debug)]
-pub struct Window {
+pub struct Window<K> {
     period_ms: i64,
-    older: Copies,
-    newer: Copies,
+    older: Copies<K>,
+    newer: Copies<K>,
     /// When `newer` was taken.
     newer_ms: Option<i64>,
     /// The reading that `newer` comes from ended a pause.
     was_late: bool,
 }
 
-impl Window {
+impl<K: Copy + Ord> Window<K> {
     /// A window that begins at the start of the server.
-    pub fn new(period_ms: i64) -> Window {
+    pub fn new(period_ms: i64) -> Window<K> {
         Window {
             period_ms,
             older: Copies::new(),
@@ -34,7 +34,7 @@ impl Window {
     }
 
     /// Moves the window on, before a reading of these values.
-    pub fn advance(&mut self, values: &BTreeMap<&'static str, Value>, now_ms: i64) {
+    pub fn advance(&mut self, values: &BTreeMap<K, Value>, now_ms: i64) {
         let age_ms = self.newer_ms.map_or(i64::MAX, |newer_ms| now_ms - newer_ms);
         if age_ms < self.period_ms && !self.was_late {
             return;
@@ -48,9 +48,9 @@ impl Window {
     }
 
     /// The values of a distribution that lie in the window.
-    pub fn recent(&self, name: &str, key: &str, all: &Distribution) -> Distribution {
+    pub fn recent(&self, name: K, key: &str, all: &Distribution) -> Distribution {
         let before =
-            self.older.get(name).and_then(|keys| keys.iter().find(|(known, _)| known == key));
+            self.older.get(&name).and_then(|keys| keys.iter().find(|(known, _)| known == key));
         before.map_or_else(|| all.clone(), |(_, before)| all.since(before))
     }
 }

@@ -5,11 +5,10 @@ use zk_wire::Reader;
 use zk_wire::header::RequestHeader;
 
 use super::{AT_ONCE, NEVER};
-use crate::admin::collect::{self, Metrics};
 use crate::admin::port::Listening;
 use crate::admin::queries::Query;
 use crate::admin::view::View;
-use crate::admin::{self, Asked, Info};
+use crate::admin::{self, Asked, Info, collect};
 use crate::metrics::apache::complete_mntr;
 use crate::metrics::meters::Meters;
 use crate::metrics::meters::slow::{SlowRequest, client_of};
@@ -98,7 +97,7 @@ pub(super) fn answer_word(
     match word {
         Word::Srst if view.serves() => collect::reset(view),
         Word::Mntr if view.serves() => {
-            complete_mntr(&mut text, &Metrics::of_view(view).since_reset())
+            complete_mntr(&mut text, &collect::of_view(view).since_reset())
         }
         _ => {}
     }

@@ -11,7 +11,7 @@ use crate::settings::files::{parse, read_entries};
 use crate::settings::io_threads::IoThreads;
 use crate::settings::properties::Entry;
 use crate::settings::source::Source;
-use crate::settings::values::{Origin, Refusal, Scope, Values};
+use crate::settings::values::{Origin, Refusal, Values};
 use crate::settings::{
     ClientLimits, DiskSettings, EnsembleSettings, PortKind, Settings, ThrottleSettings, Whitelist,
     Word, admin, client, credentials, digest, paths, quorum, quorum_sasl, sasl, secure,
@@ -501,7 +501,7 @@ mod tests {
         let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
         let overrides = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         let state_dir = Some(PathBuf::from("/x"));
-        let only_checks = Some(Scope::Anywhere);
+        let only_checks = Some(crate::settings::values::Scope::Anywhere);
         let source = Source { overrides, state_dir, only_checks, ..Source::default() };
         let values = read(&source).unwrap();
         assemble(&source, &values).unwrap();

@@ -7,6 +7,7 @@ use zk_core::{Now, Replica};
 
 use crate::admin::ensemble;
 use crate::admin::info::Info;
+use crate::metrics::readings;
 use crate::net::Clients;
 use crate::sys::limits;
 
@@ -19,7 +20,7 @@ pub fn text(version: &str, core: &Replica, clients: &Clients, info: &Info, now: 
     let (role, counters) = (core.role(), &clients.counters);
     let (input_bytes, output_bytes) = clients.buffered_bytes();
     line("version", &version);
-    line("server_state", &ensemble::mode(&role));
+    line("server_state", &readings::mode(&role));
     if let Some(state) = ensemble::peer_state(&role) {
         line("peer_state", &state);
     }

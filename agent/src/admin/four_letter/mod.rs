@@ -11,9 +11,10 @@ use zk_core::start::clients_znodes;
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::ensemble::hosts_checksum;
 
-use crate::admin::ensemble::{self, NOT_SERVING};
+use crate::admin::ensemble::NOT_SERVING;
 use crate::admin::format::{average, connections, expiry_sets, groups, minimum, peer, session};
 use crate::admin::info::Info;
+use crate::metrics::readings;
 use crate::net::Clients;
 use crate::settings::{Whitelist, Word};
 use crate::sys::date::Date;
@@ -141,7 +142,7 @@ fn itself(core: &Replica, info: &Info) -> String {
     let lists = of_file.chain(overview.iter().map(|it| &it.members));
     let learners = overview.iter().flat_map(|it| &it.learners).map(|learner| &learner.sid);
     let id_max = lists.flat_map(|list| list.servers.keys()).chain(learners).max().unwrap_or(&0);
-    let (mode, znodes) = (ensemble::mode(&core.role()), clients_znodes(core.tree()));
+    let (mode, znodes) = (readings::mode(&core.role()), clients_znodes(core.tree()));
     let agreed = overview.as_ref().map(|it| it.id).filter(|it| it.agreed);
     let ensemble = agreed.map_or(String::new(), |it| format!("Ensemble: {:032x}\n", it.id));
     format!(
@@ -205,7 +206,7 @@ fn srvr(core: &Replica, clients: &Clients, info: &Info, now: Now) -> String {
     let _ = writeln!(out, "Connections: {}", clients.count());
     let _ = writeln!(out, "Outstanding: {}", status.outstanding);
     let _ = writeln!(out, "Zxid: 0x{:x}", status.zxid.0);
-    let _ = writeln!(out, "Mode: {}", ensemble::mode(&role));
+    let _ = writeln!(out, "Mode: {}", readings::mode(&role));
     let _ = writeln!(out, "Node count: {}", status.znodes);
     if let (ServerRole::Leading(_), Some(info)) = (role, &info.ensemble) {
         let Sizes { last, min, max } = info.proposals;
@@ -314,7 +315,7 @@ fn connection_sets(core: &Replica, clients: &Clients, now: Now) -> Vec<(i64, Vec
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::collect::Metrics;
+    use crate::admin::collect;
     use crate::metrics::apache::complete_mntr;
     use crate::settings::{self, Source};
     use zk_wire::{StatPersisted, Zxid};
@@ -350,7 +351,7 @@ mod tests {
         let mut core = sample(&settings.core, now);
         let mut text = answer(asked, &mut core, &mut clients, &mut info);
         if word == Word::Mntr {
-            complete_mntr(&mut text, &Metrics::of_gauges(&mut core, &clients, &info, 0));
+            complete_mntr(&mut text, &collect::of_gauges(&mut core, &clients, &info, 0));
         }
         text
     }

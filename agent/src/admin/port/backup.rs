@@ -23,6 +23,7 @@ use crate::admin::view::Order;
 use crate::disk::apache::export::ApacheSnapshotWriter;
 use crate::disk::directory::layout::temporary_path;
 use crate::disk::recovery::restore;
+use crate::metrics::table::Metric;
 use crate::sys::file::{random_u64, space};
 
 /// Bytes of the database that one turn of the loop encodes, as for a snapshot of its own.
@@ -54,13 +55,13 @@ fn begin(shared: &Shared, which: usize) -> Result<MutexGuard<'_, [RateLimit; 2]>
             "snapshot",
             it.snapshot,
             Duration::from_micros(it.rate_interval),
-            "snapshot_rate_limited_count",
+            Metric::snapshot_rate_limited_count,
         ),
         (_, it) => (
             "restore",
             it.restore,
             Duration::from_millis(it.rate_interval),
-            "restore_rate_limited_count",
+            Metric::restore_rate_limited_count,
         ),
     };
     if !is_on {
@@ -97,7 +98,7 @@ pub fn snapshot(shared: &Shared, caller: &Caller, streams: bool) -> Result<Taken
             log::info!("admin: snapshot zxid={} bytes={} for={from}", taken.zxid, taken.bytes)
         }
         Err((_, reason)) => {
-            shared.count("snapshot_error_count");
+            shared.count(Metric::snapshot_error_count);
             log::warn!("admin: snapshot_failed for={from} reason={reason:?}");
         }
     }
@@ -208,7 +209,7 @@ pub fn restore(
             log::warn!("admin: restored zxid={zxid} by={from} (all earlier data is replaced)");
         }
         Err((_, reason)) => {
-            shared.count("restore_error_count");
+            shared.count(Metric::restore_error_count);
             // The reason may name a znode.
             log::warn!(
                 "admin: restore_failed by={from} reason={:?}",

@@ -11,8 +11,8 @@ use super::rights::Rights;
 use super::shared::Shared;
 use super::{ensemble, lists};
 use crate::admin::collect;
-use crate::admin::ensemble::{NOT_SERVING, mode, peer_state};
-use crate::admin::format::{mean, minimum};
+use crate::admin::ensemble::{NOT_SERVING, peer_state};
+use crate::admin::format::minimum;
 use crate::admin::four_letter::{environment, version};
 use crate::admin::http::body::Body;
 use crate::admin::http::response::Content;
@@ -21,6 +21,7 @@ use crate::admin::queries::{Unanswered, lock};
 use crate::admin::view::View;
 use crate::json::{Json, object};
 use crate::metrics::apache;
+use crate::metrics::readings::{mean, mode};
 use crate::sys::file::dir_bytes;
 
 /// Every command, sorted: its name, then its aliases.

@@ -21,6 +21,7 @@ use super::shared::{CONNECTIONS_MAX, ClientRules, Shared, Taken};
 use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Response};
 use crate::admin::queries::{self, QueryQueue, lock};
+use crate::metrics::table::Metric;
 use crate::metrics::tls::Secured;
 use crate::net::Listener;
 use crate::net::certificates::{Certificates, InUse};
@@ -65,7 +66,7 @@ enum Socket {
 }
 
 /// One listener.
-struct Port {
+struct Endpoint {
     socket: Socket,
     offer: Offer,
     certificates: Option<Arc<Mutex<Certificates>>>,
@@ -80,7 +81,7 @@ struct Port {
 /// When a standalone server cannot open the admin port, as in Apache's server. In all other cases the
 /// server logs the error and keeps trying.
 pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotBound> {
-    let (admin, mut secured, mut ports) = (&settings.admin, Secured::new(settings), Vec::new());
+    let (admin, mut secured, mut endpoints) = (&settings.admin, Secured::new(settings), Vec::new());
     let mut certificates = [None, None];
     let ports =
         [("admin.serverPort", &admin.port), ("metricsProvider.httpPort", &admin.metrics_port)];
@@ -97,7 +98,7 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
                 log::warn!("admin: not_listening address={} error=\"{error}\" (it is tried again; see {key})", port.address);
             }),
         };
-        let mut port = Port::new(
+        let mut endpoint = Endpoint::new(
             Socket::Tcp(Box::new(port.clone()), listener.ok()),
             offer,
             CONNECTIONS_MAX[at],
@@ -107,19 +108,19 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
             secured = if at == 0 { secured.with_admin(stats) } else { secured };
             let watched = Certificates::new(in_use, &(Arc::new(|| ()) as Wake));
             certificates[at] = Some(Arc::new(Mutex::new(watched)));
-            port.certificates = certificates[at].clone();
+            endpoint.certificates = certificates[at].clone();
         }
-        ports.push(port);
+        endpoints.push(endpoint);
     }
-    ports.extend(unix_ports(admin.socket.clone()));
-    if ports.is_empty() {
+    endpoints.extend(unix_endpoints(admin.socket.clone()));
+    if endpoints.is_empty() {
         return Ok(None);
     }
     let (queue, queries) = queries::open(wake);
     let shared = Arc::new(Shared::new(settings, secured, queries));
     let started = UnixStream::pair().and_then(|(stop, stopped)| {
         let shared = Arc::clone(&shared);
-        Ok((stop, spawn("zk-admin", move || accept_all(&shared, ports, &stopped))?))
+        Ok((stop, spawn("zk-admin", move || accept_all(&shared, endpoints, &stopped))?))
     });
     let stop =
         started.inspect_err(|error| log::error!("admin: not_started error=\"{error}\"")).ok();
@@ -127,7 +128,7 @@ pub fn start(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, NotB
 }
 
 /// The private socket, and the one for probes, which units without any rights may ask.
-fn unix_ports(private: Option<PathBuf>) -> impl Iterator<Item = Port> {
+fn unix_endpoints(private: Option<PathBuf>) -> impl Iterator<Item = Endpoint> {
     let at_runtime = |name| Some(reload_result::file()?.with_file_name(name));
     let private = private.or_else(|| at_runtime("admin.sock"));
     let sockets = [
@@ -139,7 +140,7 @@ fn unix_ports(private: Option<PathBuf>) -> impl Iterator<Item = Port> {
         let socket = bind_socket(&path, mode).inspect_err(|error| {
             log::warn!("admin: no_socket file={} error=\"{error}\"{remedy}", path.display());
         });
-        Some(Port::new(Socket::Unix(socket.ok()?, path), offer, CONNECTIONS_MAX[2]))
+        Some(Endpoint::new(Socket::Unix(socket.ok()?, path), offer, CONNECTIONS_MAX[2]))
     })
 }
 
@@ -201,11 +202,11 @@ fn bind_socket(path: &Path, mode: u32) -> io::Result<UnixListener> {
     Ok(socket)
 }
 
-fn accept_all(shared: &Arc<Shared>, mut ports: Vec<Port>, stopped: &UnixStream) {
+fn accept_all(shared: &Arc<Shared>, mut endpoints: Vec<Endpoint>, stopped: &UnixStream) {
     // The threads of the connections inherit it.
     lower_thread_priority(NICE);
     loop {
-        let listeners = ports.iter_mut().filter_map(|port| match &mut port.socket {
+        let listeners = endpoints.iter_mut().filter_map(|endpoint| match &mut endpoint.socket {
             Socket::Tcp(_, listener) => {
                 listener.as_mut().map(|listener| (*listener.source()).as_fd())
             }
@@ -218,21 +219,21 @@ fn accept_all(shared: &Arc<Shared>, mut ports: Vec<Port>, stopped: &UnixStream) 
         if fds[0].any() == Some(true) {
             break;
         }
-        ports.iter_mut().for_each(|port| port.accept(shared));
+        endpoints.iter_mut().for_each(|endpoint| endpoint.accept(shared));
         thread::sleep(ACCEPT_PAUSE);
     }
-    for port in ports {
-        if let Socket::Unix(_, path) = port.socket {
+    for endpoint in endpoints {
+        if let Socket::Unix(_, path) = endpoint.socket {
             // The next start replaces a file that stays.
             let _ = std::fs::remove_file(path);
         }
     }
 }
 
-impl Port {
-    fn new(socket: Socket, offer: Offer, connections_max: usize) -> Port {
+impl Endpoint {
+    fn new(socket: Socket, offer: Offer, connections_max: usize) -> Endpoint {
         let refusals = Arc::new(Mutex::new(LogLimit::for_clients()));
-        Port { socket, offer, certificates: None, refusals, connections_max }
+        Endpoint { socket, offer, certificates: None, refusals, connections_max }
     }
 
     /// The next connection, its address, and the kind of its port.
@@ -338,7 +339,7 @@ impl Connection {
                 Some(reason.to_owned())
             }
             (false, tls) => {
-                tls.iter().for_each(|_| self.shared.count("insecure_admin_count"));
+                tls.iter().for_each(|_| self.shared.count(Metric::insecure_admin_count));
                 None
             }
         };

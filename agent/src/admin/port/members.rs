@@ -12,10 +12,9 @@ use zk_wire::Zxid;
 
 use super::ensemble::place;
 use super::shared::{Outcome, Shared};
-use crate::admin::collect::{lag_ms, lag_txns};
-use crate::admin::ensemble::mode;
 use crate::admin::queries::lock;
 use crate::json::{Json, object};
+use crate::metrics::readings::{lag_ms, lag_txns, mode};
 use crate::net::resolver::HostPort;
 use crate::settings::hosts;
 

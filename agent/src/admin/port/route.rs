@@ -12,7 +12,8 @@ use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Request, Response};
 use crate::admin::queries::lock;
 use crate::json::{Json, object};
-use crate::metrics::exposition::{Exposition, Kind};
+use crate::metrics::exposition::Exposition;
+use crate::metrics::table::Metric;
 use crate::metrics::{apache, own};
 use crate::service::logging;
 
@@ -203,7 +204,7 @@ fn metrics(shared: &Shared, request: &Request) -> Outcome {
     shared
         .secured
         .write_metrics(&mut out, metrics.overview.as_ref().map(|overview| &overview.members));
-    out.family("zk_agent_admin_requests_total", Kind::Counter, "Requests over HTTP.");
+    out.begin(Metric::zk_agent_admin_requests_total);
     for ((command, code), count) in &lock(&shared.counts).requests {
         out.sample(&[("command", command), ("code", &code.to_string())], *count as f64);
     }

@@ -13,11 +13,13 @@ use zk_secure::tls::ClientCertificates;
 use zk_wire::Zxid;
 
 use super::origin::TrustedUsers;
-use crate::admin::collect::{Metrics, Value};
+use crate::admin::collect;
 use crate::admin::http::Response;
 use crate::admin::queries::{Pace, QueryHandle, Unanswered, lock};
 use crate::disk::directory::layout::list_snapshots;
 use crate::json::Json;
+use crate::metrics::readings::{Metrics, Value};
+use crate::metrics::table::Metric;
 use crate::metrics::tls::Secured;
 use crate::metrics::window::Window;
 use crate::service::memory;
@@ -62,7 +64,7 @@ pub struct Counts {
     /// By route and status.
     pub requests: BTreeMap<(&'static str, u16), u64>,
     /// By Apache's name of the counter.
-    pub events: BTreeMap<&'static str, i64>,
+    pub events: BTreeMap<Metric, i64>,
     pub restore_ms: Histogram,
 }
 
@@ -126,8 +128,8 @@ pub struct Shared {
     /// Held during a snapshot or a restore; has the rate limits of both.
     pub backup: Mutex<[RateLimit; 2]>,
     /// For the quantiles of Prometheus, and for those of the console.
-    pub scrapes: Mutex<Window>,
-    pub glances: Mutex<Window>,
+    pub scrapes: Mutex<Window<Metric>>,
+    pub glances: Mutex<Window<&'static str>>,
     /// The last answer about the members, and its time.
     pub members: Mutex<Option<(Instant, Json)>>,
 }
@@ -159,18 +161,18 @@ impl Shared {
     }
 
     /// Adds one to a counter of Apache's.
-    pub fn count(&self, name: &'static str) {
+    pub fn count(&self, name: Metric) {
         *lock(&self.counts).events.entry(name).or_default() += 1;
     }
 
     /// The loop's metrics with those of the admin port.
     pub fn metrics(&self) -> Result<Metrics, Unanswered> {
-        let mut metrics = Metrics::collect(&self.queries)?;
+        let mut metrics = collect::all(&self.queries)?;
         let counts = lock(&self.counts);
         metrics
             .values
             .extend(counts.events.iter().map(|(name, count)| (*name, Value::Int(*count))));
-        metrics.values.insert("restore_time", Value::of(&counts.restore_ms));
+        metrics.values.insert(Metric::restore_time, Value::of(&counts.restore_ms));
         Ok(metrics)
     }
 

@@ -7,8 +7,6 @@ use zk_core::histogram::Histogram;
 use super::access::Caller;
 use super::rights::Rights;
 use super::shared::{Outcome, Shared};
-use crate::admin::collect::Value;
-use crate::admin::ensemble::mode;
 use crate::admin::four_letter::version;
 use crate::admin::health;
 use crate::admin::http::{Request, Response};
@@ -16,6 +14,7 @@ use crate::admin::queries::lock;
 use crate::admin::view::View;
 use crate::json::{Json, object};
 use crate::metrics::meters::hot::{Hit, hottest};
+use crate::metrics::readings::{Value, mode};
 use crate::service::{logging, memory};
 use crate::sys::process;
 

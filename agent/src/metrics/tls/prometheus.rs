@@ -9,7 +9,8 @@ use zk_core::{Members, is_named};
 use zk_secure::tls::{Outcome, Stats};
 
 use super::Secured;
-use crate::metrics::exposition::{Exposition, Kind};
+use crate::metrics::exposition::Exposition;
+use crate::metrics::table::Metric;
 use crate::settings::sasl::Verifier;
 
 /// `none` stands for a server that has no users.
@@ -49,8 +50,7 @@ impl Secured {
 }
 
 fn write_certificates(out: &mut Exposition, ports: &[(&str, &Stats)]) {
-    let help = "Unix time at which the first certificate of this role expires.";
-    out.family("zk_agent_tls_certificate_expiry_seconds", Kind::Gauge, help);
+    out.begin(Metric::zk_agent_tls_certificate_expiry_seconds);
     for (port, stats) in ports {
         let [issuer, trust] = stats.authorities_expire_s();
         for (role, at_s) in [("leaf", stats.expires_s()), ("issuer", issuer), ("trust", trust)] {
@@ -59,21 +59,20 @@ fn write_certificates(out: &mut Exposition, ports: &[(&str, &Stats)]) {
             }
         }
     }
-    out.family("zk_agent_tls_reloads_total", Kind::Counter, "Reloads of the certificate files.");
+    out.begin(Metric::zk_agent_tls_reloads_total);
     for (port, stats) in ports {
         for (result, count) in ["ok", "refused"].into_iter().zip(stats.reloads()) {
             out.sample(&[("use", port), ("result", result)], count as f64);
         }
     }
-    let help = "0 while the certificate files are refused and older certificates are in use.";
-    out.family("zk_agent_tls_last_reload_success", Kind::Gauge, help);
+    out.begin(Metric::zk_agent_tls_last_reload_success);
     for (port, stats) in ports {
         out.sample(&[("use", port)], f64::from(!stats.files_refused()));
     }
 }
 
 fn write_handshakes(out: &mut Exposition, ports: &[(&str, &Stats)]) {
-    out.family("zk_agent_tls_handshakes_total", Kind::Counter, "TLS handshakes that have ended.");
+    out.begin(Metric::zk_agent_tls_handshakes_total);
     for (port, stats) in ports {
         for (outcome, result) in Outcome::ALL {
             for (version, count) in stats.handshakes(outcome) {
@@ -82,8 +81,7 @@ fn write_handshakes(out: &mut Exposition, ports: &[(&str, &Stats)]) {
             }
         }
     }
-    let help = "Duration of successful TLS handshakes, with the waits for the other side.";
-    out.family("zk_agent_tls_handshake_seconds", Kind::Histogram, help);
+    out.begin(Metric::zk_agent_tls_handshake_seconds);
     for (port, stats) in ports {
         let (buckets, count, sum_s) = stats.durations();
         out.histogram(&[("port", port)], &buckets, count, sum_s);
@@ -92,8 +90,7 @@ fn write_handshakes(out: &mut Exposition, ports: &[(&str, &Stats)]) {
 
 /// Members are matched by their hosts, so those that share a name get the last certificate with it.
 fn write_peers(out: &mut Exposition, stats: &Stats, members: &Members, me: Option<i64>) {
-    let help = "Unix time at which the certificate expires that a member showed last.";
-    out.family("zk_agent_tls_peer_certificate_expiry_seconds", Kind::Gauge, help);
+    out.begin(Metric::zk_agent_tls_peer_certificate_expiry_seconds);
     let shown = stats.peers();
     for (sid, member) in members.servers.iter().filter(|(sid, _)| Some(**sid) != me) {
         let fits = |name: &String| member.quorum.iter().any(|(host, _)| is_named(host, name));
@@ -104,7 +101,7 @@ fn write_peers(out: &mut Exposition, stats: &Stats, members: &Members, me: Optio
 }
 
 fn write_sasl(out: &mut Exposition) {
-    out.family("zk_agent_sasl_total", Kind::Counter, "SASL exchanges of clients that have ended.");
+    out.begin(Metric::zk_agent_sasl_total);
     for (mechanism, counts) in MECHANISMS.into_iter().zip(&EXCHANGES) {
         for (result, count) in ["ok", "refused"].into_iter().zip(counts) {
             let labels = [("mechanism", mechanism), ("result", result)];

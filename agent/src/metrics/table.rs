@@ -1,0 +1,215 @@
+//! Every metric, declared once. Other code names one by its variant of [`Metric`], which is spelt as
+//! Prometheus shows it.
+
+/// The type of a family in Prometheus.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// It only grows.
+    Counter,
+    /// It goes up and down.
+    Gauge,
+    /// Quantiles, a count and a sum.
+    Summary,
+    /// Cumulative buckets, a count and a sum.
+    Histogram,
+}
+
+/// The type of a metric in Apache's server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ApacheType {
+    Gauge,
+    Counter,
+    /// A counter that 3.9 lacks.
+    CounterOf3_10,
+    /// A summary with one quantile.
+    Median,
+    /// A summary with several.
+    Quantiles,
+    /// The same for pauses of the JVM. Here it holds the stalls of the process.
+    Pauses,
+}
+
+/// What a scrape and the manual say of a metric.
+#[derive(Clone, Copy, Debug)]
+pub struct Family {
+    pub name: &'static str,
+    pub kind: Kind,
+    pub labels: &'static [&'static str],
+    pub help: &'static str,
+}
+
+impl ApacheType {
+    fn kind(self) -> Kind {
+        match self {
+            ApacheType::Gauge => Kind::Gauge,
+            ApacheType::Counter | ApacheType::CounterOf3_10 => Kind::Counter,
+            ApacheType::Median | ApacheType::Quantiles | ApacheType::Pauses => Kind::Summary,
+        }
+    }
+}
+
+macro_rules! metrics {
+    (
+        apache { $($type:ident, $has_key:literal: $($apache:ident)*;)* }
+        own { $($own:ident: $kind:ident($($label:ident),*) $help:literal;)* }
+    ) => {
+        /// A metric.
+        #[allow(non_camel_case_types, reason = "a search for the name finds where it is counted")]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Metric { $($($apache,)*)* $($own,)* }
+
+        /// The metrics of Apache's server, with their type and whether they have the label `key`.
+        pub const APACHE: &[(Metric, ApacheType, bool)] =
+            &[$($((Metric::$apache, ApacheType::$type, $has_key),)*)*];
+
+        /// The metrics that only this server has, and those of its process.
+        pub const OWN: &[Metric] = &[$(Metric::$own,)*];
+
+        impl Metric {
+            /// Its declaration. Apache's help is the name.
+            pub fn family(self) -> Family {
+                let (name, kind, labels, help): (_, _, &[&str], _) = match self {
+                    $($(Metric::$apache => {
+                        let labels: &[&str] = if $has_key { &["key"] } else { &[] };
+                        (stringify!($apache), ApacheType::$type.kind(), labels, stringify!($apache))
+                    })*)*
+                    $(Metric::$own => (stringify!($own), Kind::$kind, &[$(stringify!($label)),*], $help),)*
+                };
+                Family { name, kind, labels, help }
+            }
+        }
+    };
+}
+
+metrics! {
+    apache {
+        Gauge, false:
+            approximate_data_size auth_failed_count avg_latency connection_drop_probability
+            ephemerals_count global_sessions last_client_response_size last_proposal_size
+            leader_uptime learners local_sessions max_client_response_size max_file_descriptor_count
+            max_latency max_proposal_size min_client_response_size min_latency min_proposal_size
+            non_mtls_local_conn_count non_mtls_remote_conn_count num_alive_connections
+            observer_master_id open_file_descriptor_count outstanding_requests
+            outstanding_tls_handshake packets_received packets_sent pending_syncs quorum_size
+            synced_followers synced_non_voting_followers synced_observers uptime watch_count
+            znode_count;
+        Gauge, true:
+            quota_bytes_limit_per_namespace quota_bytes_usage_per_namespace
+            quota_count_limit_per_namespace quota_count_usage_per_namespace;
+        Counter, false:
+            add_dead_watcher_stall_time bytes_received_count cnxn_closed_without_zk_server_running
+            commit_count connection_drop_count connection_rejected connection_request_count
+            connection_revalidate_count dead_watchers_cleared dead_watchers_queued diff_count
+            digest_mismatches_count ensemble_auth_fail ensemble_auth_skip ensemble_auth_success
+            insecure_admin_count large_requests_rejected learner_commit_received_count
+            learner_proposal_received_count looking_count outstanding_changes_queued
+            outstanding_changes_removed prep_processor_request_queued proposal_count
+            quit_leading_due_to_disloyal_voter request_commit_queued request_throttle_wait_count
+            requests_not_forwarded_to_commit_processor response_bytes response_packet_cache_hits
+            response_packet_cache_misses response_packet_get_children_cache_hits
+            response_packet_get_children_cache_misses restore_error_count restore_rate_limited_count
+            revalidate_count sessionless_connections_expired
+            skip_learner_request_to_next_processor_count snap_count snapshot_error_count
+            snapshot_rate_limited_count stale_replies stale_requests stale_requests_dropped
+            stale_sessions_expired sync_processor_request_queued throttled_ops
+            tls_handshake_exceeded unrecoverable_error_count unsuccessful_handshake watch_bytes;
+        Counter, true:
+            quota_exceeded_error_per_namespace;
+        Median, false:
+            commit_commit_proc_req_queued commit_process_time
+            concurrent_request_processing_in_commit_processor connection_token_deficit dbinittime
+            election_time follower_sync_time fsynctime inflight_diff_count inflight_snap_count
+            leader_unavailable_time learner_request_processor_queue_size
+            netty_queued_buffer_capacity node_changed_watch_count node_children_watch_count
+            node_created_watch_count node_deleted_watch_count observer_sync_time
+            pending_session_queue_size prep_process_time prep_processor_queue_size
+            proposal_process_time read_commit_proc_issued read_commit_proc_req_queued
+            reads_after_write_in_session_queue reads_issued_from_session_queue
+            requests_in_session_queue restore_time session_queues_drained snapshottime
+            socket_closing_time startup_snap_load_time startup_txns_load_time startup_txns_loaded
+            sync_process_time sync_processor_batch_size sync_processor_queue_size
+            time_waiting_empty_pool_in_commit_processor_read_ms unavailable_time
+            write_batch_time_in_commit_processor write_commit_proc_issued
+            write_commit_proc_req_queued;
+        Median, true:
+            learner_handler_qp_size read_per_namespace write_per_namespace;
+        Quantiles, false:
+            close_session_prep_time commit_propagation_latency dead_watchers_cleaner_latency
+            local_write_committed_time_ms om_commit_process_time_ms om_proposal_process_time_ms
+            prep_processor_queue_time_ms propagation_latency proposal_ack_creation_latency
+            proposal_latency quorum_ack_latency read_commitproc_time_ms read_final_proc_time_ms
+            readlatency request_throttle_queue_time_ms server_write_committed_time_ms
+            sync_processor_queue_and_flush_time_ms sync_processor_queue_flush_time_ms
+            sync_processor_queue_time_ms updatelatency write_commitproc_time_ms
+            write_final_proc_time_ms;
+        Quantiles, true:
+            ack_latency learner_handler_qp_time_ms;
+        Pauses, false:
+            jvm_pause_time_ms;
+        CounterOf3_10, false:
+            ttl_node_created_count ttl_node_deleted_count;
+    }
+    own {
+        zk_agent_build_info: Gauge(version, revision) "The version of the program.";
+        zk_agent_role: Gauge(role) "1 for the server's current role.";
+        zk_agent_ready: Gauge() "1 if clients can read and write here.";
+        zk_agent_check_ok: Gauge(check) "1 for each check of /health/ready that passes.";
+        zk_agent_server_id: Gauge() "The server's id; 0 for a standalone server.";
+        zk_agent_epoch: Gauge() "The current epoch.";
+        zk_agent_member_up: Gauge(sid, voter)
+            "On the leader: 1 for each other member that has caught up.";
+        zk_agent_member_lag_transactions: Gauge(sid)
+            "On the leader: txns that a follower has not acknowledged.";
+        zk_agent_member_lag_seconds: Gauge(sid)
+            "On the leader: how long a follower has owed an acknowledgement.";
+        zk_agent_commit_seconds: Histogram(stage)
+            "A txn's time until it is durable here (log), from then until it is applied (quorum), and both.";
+        zk_agent_log_sync_seconds: Histogram() "One synced write of the log.";
+        zk_agent_read_seconds: Histogram()
+            "From the poll that found a read to the end of its turn.";
+        zk_agent_requests_total: Counter(op) "Requests of this server's clients.";
+        zk_agent_slow_requests_total: Counter()
+            "Requests that took agent.slowRequestMs or longer.";
+        zk_agent_client_refusals_total: Counter(cause)
+            "Connections and oversized requests that were refused.";
+        zk_agent_loop_turn_seconds: Histogram() "The work of one turn of the loop.";
+        zk_agent_loop_stalls_total: Counter() "Turns that began 500 ms late or more.";
+        zk_agent_loop_stall_seconds_total: Counter() "How late they began.";
+        zk_agent_admin_loop_seconds: Histogram()
+            "One piece of the loop's work for the admin port.";
+        zk_agent_admin_requests_total: Counter(command, code) "Requests over HTTP.";
+        zk_agent_memory_bytes: Gauge(kind) "Memory by what it holds.";
+        zk_agent_memory_limit_bytes: Gauge() "The memory limit of the control group.";
+        zk_agent_log_queue_bytes: Gauge() "Bytes of txns that are not on disk yet.";
+        zk_agent_disk_free_bytes: Gauge(dir)
+            "Free space on the filesystem of dataDir and of dataLogDir.";
+        zk_agent_disk_size_bytes: Gauge(dir) "The size of those filesystems.";
+        zk_agent_last_snapshot_timestamp_seconds: Gauge() "When the newest snapshot was written.";
+        zk_agent_snapshot_failures_total: Counter() "Snapshots that could not be written.";
+        zk_agent_repairs_total: Counter()
+            "Times that this server has replaced damaged files or a wrong tree.";
+        zk_agent_tls_certificate_expiry_seconds: Gauge(use, role)
+            "Unix time at which the first certificate of this role expires.";
+        zk_agent_tls_peer_certificate_expiry_seconds: Gauge(sid)
+            "Unix time at which the certificate expires that a member showed last.";
+        zk_agent_tls_reloads_total: Counter(use, result) "Reloads of the certificate files.";
+        zk_agent_tls_last_reload_success: Gauge(use)
+            "0 while the certificate files are refused and older certificates are in use.";
+        zk_agent_tls_handshakes_total: Counter(port, version, result)
+            "TLS handshakes that have ended.";
+        zk_agent_tls_handshake_seconds: Histogram(port)
+            "Duration of successful TLS handshakes, with the waits for the other side.";
+        zk_agent_sasl_total: Counter(mechanism, result)
+            "SASL exchanges of clients that have ended.";
+        process_cpu_seconds_total: Counter() "Processor time.";
+        process_max_fds: Gauge() "The limit of open files.";
+        process_open_fds: Gauge() "Open files.";
+        process_resident_memory_bytes: Gauge() "Resident memory.";
+        process_virtual_memory_bytes: Gauge() "Virtual memory.";
+        process_start_time_seconds: Gauge() "When the process began.";
+        jvm_memory_bytes_used: Gauge(area) "Resident memory.";
+        jvm_memory_bytes_max: Gauge(area) "The memory limit of the control group; -1 without one.";
+        jvm_memory_used_bytes: Gauge(area) "Resident memory.";
+        jvm_memory_max_bytes: Gauge(area) "The memory limit of the control group; -1 without one.";
+    }
+}
