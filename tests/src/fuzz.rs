@@ -86,3 +86,15 @@ pub fn mutate(rng: &mut Rng, input: &[u8]) -> Vec<u8> {
     }
     out
 }
+
+/// The corpus of a target.
+pub fn corpus(target: &str) -> Vec<Vec<u8>> {
+    match target {
+        "peer_stream" => peer::corpus(),
+        "txn" => self::core::txns(),
+        "key_store" | "certificate" | "tls_stream" | "sasl_digest" | "jaas" | "kerberos_names" => {
+            secure::corpus(target)
+        }
+        _ => base::corpus(target),
+    }
+}

@@ -113,8 +113,8 @@ fn texts(list: &[&str]) -> Vec<Vec<u8>> {
     list.iter().map(|text| text.as_bytes().to_vec()).collect()
 }
 
-/// The corpus of a target.
-pub fn corpus(target: &str) -> Vec<Vec<u8>> {
+/// The corpus of a target that has no module of its own.
+pub(super) fn corpus(target: &str) -> Vec<Vec<u8>> {
     let bodies = || -> Vec<Vec<u8>> {
         let list = requests().into_iter();
         list.map(|(op, record)| {
@@ -134,7 +134,6 @@ pub fn corpus(target: &str) -> Vec<Vec<u8>> {
             list.extend(texts(&["ruok", "stmk\0\0\0\0\0\0\0\u{1}", "srvr\n"]));
             list
         }
-        "peer_stream" => super::peer::corpus(),
         "request" => bodies(),
         "connect" => vec![handshake(None), handshake(Some(true))],
         "multi" => [of(Op::MULTI), of(Op::MULTI_READ)].concat(),
@@ -157,10 +156,6 @@ pub fn corpus(target: &str) -> Vec<Vec<u8>> {
         "path" => texts(&["/", "/a/b", "//", "/a/../b", "/\u{1}", "/\u{e000}", "/\u{1f600}", ""]),
         "reply" => vec![replies()],
         "ensemble" => texts(ENSEMBLES),
-        "txn" => super::core::txns(),
-        "key_store" | "certificate" | "tls_stream" | "sasl_digest" | "jaas" | "kerberos_names" => {
-            super::secure::corpus(target)
-        }
         "http_request" => texts(&[
             "GET /api/children?path=%2Fa+b&limit=5 HTTP/1.1\r\nHost: localhost\r\nAuthorization: digest a:b\r\n\r\n",
             "POST http://h/commands/restore HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n\

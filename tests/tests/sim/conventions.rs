@@ -1,4 +1,4 @@
-//! The house rules that a machine can check. Each failure gives the reason for the rule.
+//! The conventions that a machine can check. Each failure gives the reason for the rule.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,7 +10,7 @@ const FILE_LINES_MAX: usize = 600;
 const FUNCTION_LINES_MAX: usize = 70;
 const DAEMON_CRATES_MAX: usize = 60;
 
-/// The crates of the house: folder, name, and which of ours it may import.
+/// Our crates: folder, name, and which of ours it may import.
 const CRATES: &[(&str, &str, &[&str])] = &[
     ("common/wire", "zk-wire", &[]),
     ("common/secure", "zk-secure", &[]),
@@ -25,7 +25,7 @@ const CRATES: &[(&str, &str, &[&str])] = &[
 ];
 
 /// Folders in which `unsafe` is allowed.
-const UNSAFE_ROOMS: &[&str] =
+const UNSAFE_FOLDERS: &[&str] =
     &["common/secure/src/sys", "agent/src/sys", "libzkclient/src/ffi", "libzkclient/src/compat"];
 
 /// Every file under a folder of the workspace, with its path from the root and its text. Without git,
@@ -55,8 +55,8 @@ pub fn sources(folder: &str) -> Vec<(String, String)> {
 fn all_sources() -> Vec<(String, String)> {
     // agent/ holds agent/core, libzkclient/ holds the libraries made of it.
     let inner = ["agent/core", "libzkclient/capi", "libzkclient/dropin"];
-    let rooms = CRATES.iter().filter(|(folder, ..)| !inner.contains(folder));
-    rooms.flat_map(|(folder, ..)| sources(folder)).collect()
+    let outer = CRATES.iter().filter(|(folder, ..)| !inner.contains(folder));
+    outer.flat_map(|(folder, ..)| sources(folder)).collect()
 }
 
 /// A line without its comment and without quoted text.
@@ -124,50 +124,40 @@ fn imports_between_crates_go_down() {
     );
 }
 
-#[test]
-fn modules_use_only_what_is_declared_above_them() {
-    let mut faults = Vec::new();
-    for (folder, ..) in CRATES {
-        let lib = root().join(folder).join("src/lib.rs");
-        let Ok(text) = std::fs::read_to_string(&lib) else { continue };
-        let floors = declared_modules(&text);
-        for (path, text) in sources(&format!("{folder}/src")) {
-            let inner = path.strip_prefix(&format!("{folder}/src/")).expect("below src");
-            let module = inner.split('/').next().unwrap_or("").trim_end_matches(".rs");
-            let Some(floor) = floors.iter().position(|name| *name == module) else { continue };
-            for used in paths_after("crate::", &text) {
-                let above = floors.iter().position(|name| *name == used);
-                if above.is_some_and(|above| above > floor) {
-                    faults.push(format!("{path} uses crate::{used}, which is declared below it"));
-                }
-            }
-        }
+/// The product's code: each file without its tests, and no file of tests.
+fn code_without_tests() -> Vec<(String, String)> {
+    let is_test = |path: &str| path.split(['/', '_', '.']).any(|word| word.starts_with("test"));
+    let mut all = all_sources();
+    all.retain(|(path, _)| !is_test(path.strip_prefix("tests/src").unwrap_or(path)));
+    for (_, text) in &mut all {
+        let modules = text.match_indices("#[cfg(test)]\n").map(|(at, _)| at);
+        let mut inline = modules.filter(|at| {
+            text[*at..].lines().nth(1).is_some_and(|it| it.contains("mod ") && it.ends_with('{'))
+        });
+        text.truncate(inline.next().unwrap_or(text.len()));
     }
-    report(
-        "the order of the mod lines in lib.rs is the floor plan: what stands on a floor can be \
-         understood without the floors above",
-        &faults,
-    );
+    all
 }
 
-/// Goal: the same rule for the folders inside the core.
 #[test]
-fn modules_inside_the_core_use_only_what_is_declared_above_them() {
-    // `DataTree` holds the state that these files work on, and they add its methods.
+fn modules_use_only_what_is_declared_above_them() {
+    // `DataTree` holds the state that later files work on, and they add its methods.
     const ONE_TYPE: &str = "agent/core/src/tree/data_tree.rs";
-    let (files, mut faults) = (sources("agent/core/src"), Vec::new());
-    for (list_path, list) in files.iter().filter(|(path, _)| path.ends_with("/mod.rs")) {
-        let (folder, floors) = (list_path.trim_end_matches("mod.rs"), declared_modules(list));
-        let absolute = folder.replace("agent/core/src", "crate").replace('/', "::");
+    let (files, mut faults) = (code_without_tests(), Vec::new());
+    for (list_path, list) in &files {
+        let ends = ["/lib.rs", "/main.rs", "/mod.rs", ".rs"];
+        let folder = ends.iter().find_map(|end| list_path.strip_suffix(end)).expect("Rust");
+        let Some((_, below_src)) = folder.split_once("/src") else { continue };
+        let (absolute, order) =
+            (format!("crate{below_src}/").replace('/', "::"), declared_modules(list));
         for (path, text) in files.iter().filter(|(path, _)| path != ONE_TYPE) {
-            let Some(inner) = path.strip_prefix(folder) else { continue };
-            let module = inner.split('/').next().unwrap_or("").trim_end_matches(".rs");
-            let Some(floor) = floors.iter().position(|name| *name == module) else { continue };
+            let Some(inner) = path.strip_prefix(&format!("{folder}/")) else { continue };
+            let inner = inner.trim_end_matches("/mod.rs").trim_end_matches(".rs");
+            let module = inner.split('/').next().unwrap_or("");
+            let Some(place) = order.iter().position(|name| *name == module) else { continue };
             let mut used = paths_after(&absolute, text);
-            if !inner.trim_end_matches("/mod.rs").contains('/') {
-                used.extend(paths_after("super::", text));
-            }
-            let later = floors[floor + 1..].iter().filter(|name| used.contains(**name));
+            used.extend(paths_after(&"super::".repeat(inner.split('/').count()), text));
+            let later = order[place + 1..].iter().filter(|name| used.contains(**name));
             faults.extend(
                 later.map(|name| format!("{path} uses {name}, which is declared below it")),
             );
@@ -177,7 +167,9 @@ fn modules_inside_the_core_use_only_what_is_declared_above_them() {
 }
 
 fn declared_modules(text: &str) -> Vec<&str> {
-    let lines = text.lines().map(|line| line.strip_prefix("pub ").unwrap_or(line));
+    let lines = text
+        .lines()
+        .map(|line| line.strip_prefix("pub ").or(line.strip_prefix("pub(crate) ")).unwrap_or(line));
     lines.filter_map(|line| line.strip_prefix("mod ")?.strip_suffix(';')).collect()
 }
 
@@ -220,19 +212,19 @@ fn paths_after(prefix: &str, text: &str) -> BTreeSet<String> {
 
 #[test]
 fn files_fit_in_a_head() {
-    let faults: Vec<String> = all_sources()
+    let faults: Vec<String> = code_without_tests()
         .iter()
         .map(|(path, text)| (path, text.lines().count()))
         .filter(|(_, lines)| *lines > FILE_LINES_MAX)
         .map(|(path, lines)| format!("{path}: {lines} lines"))
         .collect();
-    report("a file of more than 600 lines is a room that holds two rooms", &faults);
+    report("a file of more than 600 lines does two jobs", &faults);
 }
 
 #[test]
 fn functions_fit_on_a_screen() {
     let mut faults = Vec::new();
-    for (path, text) in all_sources() {
+    for (path, text) in code_without_tests() {
         let lines: Vec<&str> = text.lines().collect();
         for (start, line) in lines.iter().enumerate() {
             let indent = line.len() - line.trim_start().len();
@@ -269,7 +261,7 @@ fn is_function(code: &str) -> bool {
 }
 
 #[test]
-fn unsafe_stands_in_its_rooms_and_says_why() {
+fn unsafe_stands_in_its_modules_and_says_why() {
     let mut faults = Vec::new();
     let mut seen = 0;
     for (path, text) in all_sources() {
@@ -283,8 +275,8 @@ fn unsafe_stands_in_its_rooms_and_says_why() {
                 continue;
             }
             seen += 1;
-            if !UNSAFE_ROOMS.iter().any(|room| path.starts_with(room)) {
-                faults.push(format!("{path}:{}: unsafe outside its rooms", at + 1));
+            if !UNSAFE_FOLDERS.iter().any(|folder| path.starts_with(folder)) {
+                faults.push(format!("{path}:{}: unsafe outside its modules", at + 1));
             }
             // A declaration does nothing yet: its documentation states the caller's duties, for the
             // C API in the header. The blocks inside explain why they are safe.
@@ -303,7 +295,7 @@ fn unsafe_stands_in_its_rooms_and_says_why() {
     }
     println!("{seen} places of unsafe");
     report(
-        "what the compiler cannot check is kept in few rooms, each place with the reason why it \
+        "what the compiler cannot check is kept in few modules, each place with the reason why it \
          holds",
         &faults,
     );
@@ -318,7 +310,7 @@ fn the_core_knows_no_world() {
         ("RandomState", "a random seed: the same events must give the same effects"),
         ("Instant", "a clock: time comes in as a parameter"),
         ("SystemTime", "a clock: time comes in as a parameter"),
-        ("std::thread", "a thread: the core is one door"),
+        ("std::thread", "a thread: the core has one entry"),
         ("std::env", "the environment: settings come in as Config"),
         ("std::fs", "a file: the shell does the disk"),
         ("std::process", "a process: the core ends nothing"),

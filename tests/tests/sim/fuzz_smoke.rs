@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use zk_tests::fuzz::{TARGETS, base, mutate};
+use zk_tests::fuzz::{TARGETS, corpus, mutate};
 use zk_tests::rng::Rng;
 
 const MUTATIONS: u64 = 3000;
@@ -32,7 +32,7 @@ fn smoke(target: &str) {
     let (_, run) = TARGETS.iter().find(|(name, _)| *name == target).expect("a target");
     let files = committed(target);
     assert!(!files.is_empty(), "fuzz/corpus/{target} holds the beginning of every run");
-    let mut corpus = base::corpus(target);
+    let mut corpus = corpus(target);
     corpus.extend(files);
     corpus.iter().for_each(|input| run(input));
     let seed = number("FUZZ_SEED", SEED);

@@ -4,14 +4,14 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use zk_tests::fuzz::{TARGETS, base};
+use zk_tests::fuzz::{TARGETS, corpus};
 
 fn write(root: PathBuf) -> std::io::Result<usize> {
     let mut written = 0;
     for (target, _) in TARGETS {
         let dir = root.join(target);
         std::fs::create_dir_all(&dir)?;
-        for (number, input) in base::corpus(target).iter().enumerate() {
+        for (number, input) in corpus(target).iter().enumerate() {
             std::fs::write(dir.join(format!("seed-{number:02}")), input)?;
             written += 1;
         }
