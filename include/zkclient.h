@@ -801,6 +801,16 @@ int32_t zkc_delete(struct zkc_client_t *client,
                    const struct zkc_call_t *call,
                    struct zkc_result_t **out);
 
+// Creates a znode and its ancestors where they are missing: persistent, empty and with the open
+// ACL. It blocks.
+int32_t zkc_create_all(struct zkc_client_t *client,
+                       const char *path);
+
+// Deletes a znode and all its descendants; one that is missing is no error. It blocks, and is not
+// atomic. `ZKC_NOT_EMPTY` if others keep creating children.
+int32_t zkc_delete_all(struct zkc_client_t *client,
+                       const char *path);
+
 // The stat of a znode, or `ZKC_NO_NODE`. A watch is set even if the znode does not exist.
 int32_t zkc_exists(struct zkc_client_t *client,
                    const char *path,

@@ -132,6 +132,10 @@ class Client {
   void remove(const std::string &path, std::int32_t version = any_version) {
     run({}, zkc_delete, path.c_str(), version);
   }
+  /* Creates a znode and its ancestors where they are missing: persistent, empty and open. */
+  void create_all(const std::string &path) { detail::must(zkc_create_all(get(), path.c_str())); }
+  /* Deletes a znode and all its descendants; one that is missing is no error. Not atomic. */
+  void remove_all(const std::string &path) { detail::must(zkc_delete_all(get(), path.c_str())); }
   /* The stat, or nothing when the znode does not exist. */
   std::optional<zkc_stat_t> exists(const std::string &path, Watcher watcher = {}) {
     try {

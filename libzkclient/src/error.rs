@@ -156,7 +156,7 @@ impl Error {
 
 impl std::fmt::Display for Error {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let fate = |maybe: &bool| match maybe {
+        let outcome = |maybe: &bool| match maybe {
             true => "it may have been executed",
             false => "it was not sent",
         };
@@ -167,20 +167,31 @@ impl std::fmt::Display for Error {
                 "the server answered {code}: the request is larger than it accepts (jute.maxbuffer, \
                  by default 1048575 bytes); send less, or raise that setting on all servers"
             ),
-            Error::Server(code) => write!(f, "the server answered {code}"),
+            Error::Server(code) => {
+                let meaning = match *code {
+                    Code::NO_NODE => "no such znode; ",
+                    Code::NODE_EXISTS => "the znode exists already; ",
+                    Code::NOT_EMPTY => "the znode has children; ",
+                    Code::NO_CHILDREN_FOR_EPHEMERALS => "an ephemeral cannot have children; ",
+                    Code::BAD_VERSION => "the version differs; ",
+                    Code::NO_AUTH => "not permitted by the ACL; ",
+                    _ => "",
+                };
+                write!(f, "{meaning}the server answered {code}")
+            }
             Error::SessionExpired => write!(f, "the session has expired; open a new one"),
             Error::AuthFailed => {
                 write!(f, "the server refused an identity; check the credentials")
             }
             Error::NoSession { why, .. } => write!(f, "no session: {why}"),
             Error::ConnectionLoss { maybe_executed } => {
-                write!(f, "the connection was lost before the answer; {}", fate(maybe_executed))
+                write!(f, "the connection was lost before the answer; {}", outcome(maybe_executed))
             }
             Error::Timeout { waited_ms, maybe_executed } => {
-                write!(f, "no answer within {waited_ms} ms; {}", fate(maybe_executed))
+                write!(f, "no answer within {waited_ms} ms; {}", outcome(maybe_executed))
             }
             Error::Cancelled { maybe_executed } => {
-                write!(f, "the call was cancelled; {}", fate(maybe_executed))
+                write!(f, "the call was cancelled; {}", outcome(maybe_executed))
             }
             Error::Closing => write!(f, "the handle is closed"),
             Error::Busy { limit: UNREAD_EVENTS, max } => {

@@ -4,6 +4,7 @@ use zk_wire::{Code, Stat};
 
 use crate::api::calls::Mode;
 use crate::api::client::Client;
+use crate::api::multi::{Outcome, Write};
 use crate::error::{Error, Result};
 
 /// As a `version` argument: the znode may have any version.
@@ -14,6 +15,12 @@ pub const WATCH: bool = true;
 
 /// As a `watch` argument: the call sets no watch.
 pub const NO_WATCH: bool = false;
+
+/// Children that one multi deletes, and the bytes of their paths.
+const BATCH_MAX: usize = 100;
+const BATCH_BYTES_MAX: usize = 64 << 10;
+/// How often a znode is emptied while others give it new children.
+const ROUNDS_MAX: u8 = 10;
 
 /// Turns the error of a missing znode into `None`.
 pub(crate) fn found<T>(result: Result<T>) -> Result<Option<T>> {
@@ -76,6 +83,48 @@ impl Client {
                 // The server checks the parent's ACL before it looks for the znode.
                 Err(Error::Server(Code::NO_AUTH)) if self.stat(part)?.is_some() => {}
                 Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes a znode and all its descendants. One that is missing is no error, so the call may be
+    /// repeated after a failure. It is not atomic: others may see a part of the subtree.
+    ///
+    /// ```
+    /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
+    /// client.create_all("/app/config/size")?;
+    /// client.remove_all("/app")?;
+    /// assert_eq!(client.stat("/app")?, None);
+    /// # Ok::<(), zkclient::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::BadArgument`] for `/`, and `NOT_EMPTY` if others keep creating children.
+    pub fn remove_all(&self, path: &str) -> Result<()> {
+        if path == "/" {
+            return Err(Error::argument("path", "the root cannot be deleted; name its children"));
+        }
+        let mut left = vec![(path.to_owned(), 0)];
+        while let Some((path, rounds)) = left.pop() {
+            match found(self.remove(&path)) {
+                Err(Error::Server(Code::NOT_EMPTY)) if rounds < ROUNDS_MAX => {}
+                done => {
+                    done?;
+                    continue;
+                }
+            }
+            let names = found(self.children(&path, NO_WATCH))?.unwrap_or_default();
+            let children: Vec<String> = names.iter().map(|name| format!("{path}/{name}")).collect();
+            left.push((path, rounds + 1));
+            let longest = children.iter().map(String::len).max().unwrap_or(1) + self.chroot().len();
+            for batch in children.chunks((BATCH_BYTES_MAX / longest).clamp(1, BATCH_MAX)) {
+                let writes: Vec<_> =
+                    batch.iter().map(|it| Write::Delete(it, ANY_VERSION)).collect();
+                // Most children are leaves. If one is not, the multi changes nothing.
+                if self.multi(&writes)?.iter().any(|it| matches!(it, Outcome::Failed(_))) {
+                    left.extend(batch.iter().map(|child| (child.clone(), 0)));
+                }
             }
         }
         Ok(())

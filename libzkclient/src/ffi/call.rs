@@ -3,12 +3,12 @@
 use std::ffi::{CString, c_void};
 
 use super::border::{UserData, border, sized};
-use super::failure::fail;
+use super::failure::{fail, fail_of};
 use super::registry::{self, Entry, zkc_client_t};
 use super::result::zkc_result_t;
 use super::types::{ZKC_EVENT_SESSION, zkc_drop_fn, zkc_event_t, zkc_watcher_fn};
 use crate::api::call::{Call, Encode};
-use crate::api::client::Watcher;
+use crate::api::client::{Client, Watcher};
 use crate::error::{Error, Result};
 use crate::session::Ticket;
 use crate::state::{State, WatchEvent};
@@ -149,6 +149,19 @@ pub(super) unsafe fn make<'a, R: 'static, E: Encode>(
     })
 }
 
+pub(super) fn plain(client: *mut zkc_client_t, call: impl FnOnce(&Client) -> Result<i32>) -> i32 {
+    border(|| on(client, call).unwrap_or_else(|code| code))
+}
+
+/// Runs a call on the client of a handle. A failure is recorded, and its code returned.
+pub(super) fn on<T>(
+    client: *mut zkc_client_t,
+    call: impl FnOnce(&Client) -> Result<T>,
+) -> std::result::Result<T, i32> {
+    let entry = registry::get(client).map_err(|error| fail(&error))?;
+    call(&entry.client).map_err(|error| fail_of(&entry.client, &error))
+}
+
 /// The user data that a call takes ownership of.
 pub(super) struct Owned {
     pub(super) completion: UserData,
@@ -190,8 +203,13 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
         ms => ms,
     };
     let Some(completion) = how.completion else {
-        let done = client.run_with(call, watcher, timeout_ms);
-        return Ok(Some(zkc_result_t::of(&session, done, result)));
+        let subject = call.op.name().zip(call.path);
+        return Ok(Some(match (client.run_with(call, watcher, timeout_ms), subject) {
+            (Err(error @ Error::Server(_)), Some((op, path))) => {
+                zkc_result_t::described(&error, format!("{op} {path}: {error}"))
+            }
+            (done, _) => zkc_result_t::of(&session, done, result),
+        }));
     };
     let data = owned.completion;
     let Ticket(number) = client.start_with(call, watcher, timeout_ms, move |done| {

@@ -10,7 +10,7 @@ use std::ffi::{c_char, c_void};
 use zk_wire::request::ReconfigRequest;
 
 use super::border::{border, bytes, sized, text, text_or_none};
-use super::call::{Owned, make, zkc_call_t};
+use super::call::{Owned, make, plain, zkc_call_t};
 use super::codes::ZKC_OK;
 use super::registry::{self, zkc_client_t};
 use super::result::zkc_result_t;
@@ -93,6 +93,22 @@ pub unsafe extern "C" fn zkc_delete(
             zkc_result_t::nothing,
         )
     }
+}
+
+/// Creates a znode and its ancestors where they are missing: persistent, empty and with the open
+/// ACL. It blocks.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_create_all(client: *mut zkc_client_t, path: *const c_char) -> i32 {
+    // SAFETY: the header's promise.
+    plain(client, |client| client.create_all(unsafe { text("path", path) }?).map(|()| ZKC_OK))
+}
+
+/// Deletes a znode and all its descendants; one that is missing is no error. It blocks, and is not
+/// atomic. `ZKC_NOT_EMPTY` if others keep creating children.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_delete_all(client: *mut zkc_client_t, path: *const c_char) -> i32 {
+    // SAFETY: the header's promise.
+    plain(client, |client| client.remove_all(unsafe { text("path", path) }?).map(|()| ZKC_OK))
 }
 
 /// The stat of a znode, or `ZKC_NO_NODE`. A watch is set even if the znode does not exist.

@@ -7,9 +7,10 @@ use std::ffi::{c_char, c_void};
 use std::time::Duration;
 
 use super::border::{UserData, border, bytes, text};
+use super::call::{on, plain};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_NOTHING, ZKC_OK};
-use super::failure::{fail, fail_of};
-use super::registry::{self, zkc_client_t};
+use super::failure::fail;
+use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
 use super::types::{ZKC_EVENT_CHANGED, ZKC_EVENT_DELETED, ZKC_EVENT_SESSION, zkc_drop_fn};
 use crate::api::client::Client;
@@ -86,19 +87,6 @@ unsafe fn return_object<T>(
             Err(code) => code,
         }
     })
-}
-
-fn plain(client: *mut zkc_client_t, call: impl FnOnce(&Client) -> Result<i32>) -> i32 {
-    border(|| on(client, call).unwrap_or_else(|code| code))
-}
-
-/// Runs a call on the client of a handle. A failure is recorded, and its code returned.
-fn on<T>(
-    client: *mut zkc_client_t,
-    call: impl FnOnce(&Client) -> Result<T>,
-) -> std::result::Result<T, i32> {
-    let entry = registry::get(client).map_err(|error| fail(&error))?;
-    call(&entry.client).map_err(|error| fail_of(&entry.client, &error))
 }
 
 fn in_time(done: bool) -> i32 {

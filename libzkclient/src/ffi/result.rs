@@ -51,7 +51,7 @@ impl zkc_result_t {
         zkc_result_t::described(error, error.to_string())
     }
 
-    fn described(error: &Error, message: String) -> zkc_result_t {
+    pub(super) fn described(error: &Error, message: String) -> zkc_result_t {
         zkc_result_t {
             code: error.code().0,
             message: Some(c_string(message)),

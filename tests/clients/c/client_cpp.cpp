@@ -252,6 +252,10 @@ static void watches_and_caches(zkc::Client &client) {
   CHECK(cache.wait_ready() && cache.get("/w")->data == "1");
   CHECK(cache.get("/w")->strings == Names{"child"});
   client.remove("/w/child");
+  client.create_all("/all/a/b");
+  CHECK(client.exists("/all/a/b"));
+  client.remove_all("/all");
+  CHECK(!client.exists("/all"));
   CHECK(gone->get_future().get() == "/w/child" && !cache.get("/w/child"));
 }
 

@@ -131,6 +131,18 @@ impl AsyncClient {
         self.run(calls::delete(path, version))
     }
 
+    /// As [`Client::create_all`], on a thread of its own.
+    pub fn create_all(&self, path: &str) -> Reply<()> {
+        let path = path.to_owned();
+        self.unblock(move |client| client.create_all(&path))
+    }
+
+    /// As [`Client::remove_all`], on a thread of its own.
+    pub fn remove_all(&self, path: &str) -> Reply<()> {
+        let path = path.to_owned();
+        self.unblock(move |client| client.remove_all(&path))
+    }
+
     /// As [`Client::stat`].
     pub fn stat(&self, path: &str) -> Reply<Option<Stat>> {
         self.run_then(calls::exists(path, NO_WATCH), found)

@@ -122,6 +122,12 @@ int main(int argc, char **argv) {
   OK(zkc_remove_watches(client, "/m", ZKC_WATCHES_RECURSIVE, NULL, NULL));
   CODE(ZKC_NO_WATCHER, zkc_remove_watches(client, "/m", ZKC_WATCHES_ANY, NULL, NULL));
   OK(zkc_delete(client, "/m/n", 0, NULL, NULL));
+  OK(zkc_create_all(client, "/all/a/b"));
+  OK(zkc_exists(client, "/all/a/b", NULL, NULL));
+  OK(zkc_delete_all(client, "/all"));
+  CODE(ZKC_NO_NODE, zkc_get(client, "/all", NULL, NULL));
+  CHECK(strstr(zkc_last_error(), "getData /all: no such znode") != NULL);
+  CODE(ZKC_BAD_ARGUMENTS, zkc_delete_all(client, NULL));
 
   int64_t id = 0, value = 0;
   unsigned char password[16];

@@ -6,3 +6,4 @@ mod futures;
 mod lost_messages;
 mod recipes;
 mod secure;
+mod subtrees;
