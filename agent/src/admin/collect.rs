@@ -248,6 +248,7 @@ fn own_numbers(view: &mut View<'_>) -> Values {
             Metric::zk_agent_repairs_total,
             view.info.ensemble.as_ref().map_or(0, |info| info.repairs),
         ),
+        (Metric::zk_agent_long_lists_total, view.meters.long_lists.warnings as i64),
         (Metric::zk_agent_snapshot_failures_total, view.meters.snapshots.failures as i64),
     ]);
     let refusals = view.clients.refusals.counts().map(|(cause, n)| (cause.to_owned(), n as i64));

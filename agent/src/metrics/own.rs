@@ -38,6 +38,7 @@ pub fn write(out: &mut Exposition, metrics: &Metrics) {
         Metric::zk_agent_epoch,
         Metric::zk_agent_log_queue_bytes,
         Metric::zk_agent_slow_requests_total,
+        Metric::zk_agent_long_lists_total,
         Metric::zk_agent_repairs_total,
         Metric::zk_agent_snapshot_failures_total,
     ] {

@@ -170,6 +170,8 @@ metrics! {
         zk_agent_requests_total: Counter(op) "Requests of this server's clients.";
         zk_agent_slow_requests_total: Counter()
             "Requests that took agent.slowRequestMs or longer.";
+        zk_agent_long_lists_total: Counter()
+            "Warnings in the log of a list of children near jute.maxbuffer.";
         zk_agent_client_refusals_total: Counter(cause)
             "Connections and oversized requests that were refused.";
         zk_agent_loop_turn_seconds: Histogram() "The work of one turn of the loop.";

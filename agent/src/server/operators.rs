@@ -68,6 +68,7 @@ impl Operators {
     ) {
         let meters = &mut self.meters;
         meters.traffic.sample(frame, client_of(conn, core, clients), core.tree());
+        meters.long_lists.look(frame, core.tree(), now.mono_ms);
         let (took_us, mut body) = (clock::mono_us() - meters.began_us, Reader::new(frame));
         if core.config().slow_request_ms.is_some_and(|ms| took_us / 1000 >= ms)
             && let Ok(RequestHeader { op, .. }) = RequestHeader::decode(&mut body)

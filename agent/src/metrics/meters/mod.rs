@@ -8,6 +8,7 @@ pub mod hot;
 pub mod phases;
 pub mod traffic;
 pub mod slow;
+pub mod long_lists;
 
 use zk_core::histogram::Histogram;
 use zk_core::measures::SlowWrite;
@@ -42,6 +43,8 @@ pub struct Snapshots {
 pub struct Meters {
     /// Requests by operation, path and client.
     pub traffic: Traffic,
+    /// Znodes with too many children.
+    pub long_lists: long_lists::LongLists,
     /// The stages of txns.
     pub commits: Commits,
     /// Elections, and the time without a leader.

@@ -6,5 +6,6 @@ mod apache;
 mod api;
 mod backup;
 mod commands;
+mod long_lists;
 mod metrics;
 mod protocol;

@@ -1,0 +1,83 @@
+//! Finds znodes whose list of children nears the size at which clients fail.
+//!
+//! A reply has no limit in the server, but most clients drop the connection at one above their own
+//! `jute.maxbuffer`. The size is estimated from the first names, so a look takes constant time.
+
+use zk_core::measures::{MULTI_PATHS_MAX, shortened};
+use zk_core::tree::DataTree;
+use zk_wire::header::RequestHeader;
+use zk_wire::multi::{SubRequest, SubRequests};
+use zk_wire::{Op, Reader, path};
+
+use super::traffic::path_of;
+
+/// The default of `jute.maxbuffer`. Clients keep it when the server's is raised.
+const CLIENT_BYTES_MAX: usize = 0xf_ffff;
+/// A list counts as long from three quarters of that.
+const LONG_BYTES: usize = CLIENT_BYTES_MAX / 4 * 3;
+/// A znode with fewer children is passed over: their names would need 8 KB each.
+const CHILDREN_MIN: usize = 100;
+/// Names from which the mean length is taken.
+const NAMES_MAX: usize = 16;
+/// A znode is named again after this time, in ms.
+const AGAIN_MS: i64 = 600_000;
+/// Znodes that are named within that time.
+const NAMED_MAX: usize = 32;
+
+/// The warnings so far.
+#[derive(Debug, Default)]
+pub struct LongLists {
+    /// The znodes that were named lately, by number, and when.
+    named: Vec<(u32, i64)>,
+    pub warnings: u64,
+}
+
+impl LongLists {
+    /// Looks at the znode that a request lists, or gives a child.
+    pub fn look(&mut self, frame: &[u8], tree: &DataTree, now_ms: i64) {
+        let mut body = Reader::new(frame);
+        let Ok(RequestHeader { op, .. }) = RequestHeader::decode(&mut body) else { return };
+        let create;
+        let parent = match op {
+            Op::GET_CHILDREN | Op::GET_CHILDREN2 => path_of(op, &mut body),
+            Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL => {
+                path_of(op, &mut body).and_then(path::parent)
+            }
+            Op::MULTI => {
+                let mut requests = SubRequests::new(body);
+                let mut parts =
+                    std::iter::from_fn(|| requests.read_next().ok()?).take(MULTI_PATHS_MAX);
+                create = parts.find(|part| matches!(part, SubRequest::Create(..)));
+                create.as_ref().and_then(|create| path::parent(create.path()?))
+            }
+            _ => None,
+        };
+        let Some(path) = parent.map(|path| if path.is_empty() { "/" } else { path }) else {
+            return;
+        };
+        let Some(number) = tree.find(path) else { return };
+        let children = tree.stat(number).num_children as usize;
+        if children < CHILDREN_MIN {
+            return;
+        }
+        let first = tree.children(number).take(NAMES_MAX);
+        let bytes = first.map(|child| 4 + tree.name_bytes(child).len()).sum::<usize>() * children
+            / NAMES_MAX;
+        if bytes >= LONG_BYTES && self.is_new(number, now_ms) {
+            self.warnings += 1;
+            log::warn!(
+                "server: long_list path={:?} children={children} bytes={bytes} (most clients cannot list \
+                 more than 1 MB; delete children, or raise jute.maxbuffer on the clients)",
+                shortened(path)
+            );
+        }
+    }
+
+    fn is_new(&mut self, number: u32, now_ms: i64) -> bool {
+        self.named.retain(|(_, at_ms)| now_ms - at_ms < AGAIN_MS);
+        let is_new =
+            self.named.len() < NAMED_MAX && self.named.iter().all(|(known, _)| *known != number);
+        self.named.extend(is_new.then_some((number, now_ms)));
+        is_new
+    }
+}
