@@ -251,7 +251,7 @@ pub enum Command {
     Reconfig(reconfig::Reconfig),
     /// Print the configuration of the ensemble
     Config(config::Config),
-    /// Show the load of the servers, busy paths and clients, or slow requests
+    /// Show the load of the servers, busy paths, subtrees, clients and hosts, or slow requests
     Top(top::Top),
     /// Browse the tree, the sessions and the ensemble on a full screen
     Ui(ui::Ui),

@@ -132,20 +132,31 @@ pub fn slow(shared: &Shared, caller: &Caller) -> Outcome<Json> {
 }
 
 pub fn top(shared: &Shared, caller: &Caller) -> Outcome<Json> {
-    let (paths, clients, window_ms) = shared.queries.ask(|view| {
+    let ([paths, subtrees], clients, hosts, window_ms) = shared.queries.ask(|view| {
         let traffic = &view.meters.traffic;
-        (traffic.paths.copy(), traffic.clients.copy(), traffic.window_ms(view.now.mono_ms))
+        (
+            [traffic.paths.copy(), traffic.subtrees.copy()],
+            traffic.clients.copy(),
+            traffic.hosts.copy(),
+            traffic.window_ms(view.now.mono_ms),
+        )
     })?;
     let rates = |reads: u64, writes: u64| {
         let rate = |count: u64| (count as f64 * 1e5 / window_ms as f64).round() / 100.0;
         object! { "reads_per_s": rate(reads), "writes_per_s": rate(writes) }
     };
-    let paths = hottest(paths, TOP_MAX);
-    let shown = visible(shared, &caller.rights, paths.iter().map(|hit| hit.key.clone()).collect())?;
-    let paths = paths
-        .iter()
-        .zip(shown)
-        .map(|(hit, path)| object! { "path": path }.and(rates(hit.reads, hit.writes)));
+    let by_path = |hits: Vec<Hit<String>>| -> Outcome<Json> {
+        let hits = hottest(hits, TOP_MAX);
+        let shown =
+            visible(shared, &caller.rights, hits.iter().map(|hit| hit.key.clone()).collect())?;
+        let rows = hits.iter().zip(shown);
+        Ok(Json::list(
+            rows.map(|(hit, path)| object! { "path": path }.and(rates(hit.reads, hit.writes))),
+        ))
+    };
+    let hosts = hottest(hosts, TOP_MAX).into_iter().map(|Hit { key, reads, writes }| {
+        object! { "host": key.map(|host| host.to_string()) }.and(rates(reads, writes))
+    });
     let clients = hottest(clients, TOP_MAX).into_iter().map(
         |Hit { key: (session, address), reads, writes }| {
             let address = address.map(|address| address.to_string());
@@ -153,7 +164,13 @@ pub fn top(shared: &Shared, caller: &Caller) -> Outcome<Json> {
         },
     );
     let window_s = (window_ms + 500) / 1000;
-    Ok(object! { "window_s": window_s, "paths": Json::list(paths), "clients": Json::list(clients) })
+    Ok(object! {
+        "window_s": window_s,
+        "paths": by_path(paths)?,
+        "clients": Json::list(clients),
+        "subtrees": by_path(subtrees)?,
+        "hosts": Json::list(hosts),
+    })
 }
 
 fn level_name() -> String {

@@ -4,7 +4,7 @@
 //! second at random distances, and each counts for the mean distance.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use zk_core::hash::{Rng, hash};
 use zk_core::histogram::Histogram;
@@ -25,6 +25,8 @@ const BUSY_SAMPLES: u64 = 500;
 const SAMPLES_PER_DOUBLING: u64 = 100;
 /// The length of a period of the hot tables, in ms.
 const PERIOD_MS: i64 = 10_000;
+/// Subtrees are counted down to this depth.
+const SUBTREE_DEPTH_MAX: usize = 3;
 /// What Apache's server adds to the bytes of a read for its stat.
 const STAT_BYTES: usize = 68;
 
@@ -49,6 +51,10 @@ pub struct Traffic {
     pub paths: Hot<String>,
     /// The hottest clients.
     pub clients: Hot<Client>,
+    /// The hottest subtrees; a request counts for the ancestors of its znode.
+    pub subtrees: Hot<String>,
+    /// The hottest hosts of clients.
+    pub hosts: Hot<Option<IpAddr>>,
     /// Bytes of each read, by namespace.
     pub read_bytes: BTreeMap<String, Histogram>,
     /// Bytes of each write that has succeeded, by namespace.
@@ -66,6 +72,8 @@ impl Default for Traffic {
             rng: Rng::new(1),
             paths: Hot::default(),
             clients: Hot::default(),
+            subtrees: Hot::default(),
+            hosts: Hot::default(),
             read_bytes: BTreeMap::new(),
             write_bytes: BTreeMap::new(),
         }
@@ -114,6 +122,13 @@ impl Traffic {
             return 0;
         }
         self.clients.add(client.0 as u64, is_write(op), weight, |key| *key = client);
+        let host = client.1.map(|address| address.ip().to_canonical());
+        let of_host = match host {
+            Some(IpAddr::V4(ip)) => ip.to_bits().into(),
+            Some(IpAddr::V6(ip)) => hash(0, &ip.octets()),
+            None => 0,
+        };
+        self.hosts.add(of_host, is_write(op), weight, |key| *key = host);
         let mut add = |path: Option<&str>| {
             if let Some(path) = path.filter(|path| path::check(shortened(path)).is_ok()) {
                 self.add_path(path, is_write(op), weight, tree);
@@ -134,6 +149,11 @@ impl Traffic {
         let kept = shortened(path);
         let store = |key: &mut String| kept.clone_into(key);
         self.paths.add(hash(0, kept.as_bytes()), is_write, weight, store);
+        let slashes = kept.bytes().enumerate().skip(1).filter(|(_, byte)| *byte == b'/');
+        for subtree in slashes.take(SUBTREE_DEPTH_MAX).map(|(at, _)| &kept[..at]) {
+            self.subtrees
+                .add(hash(0, subtree.as_bytes()), is_write, weight, |key| subtree.clone_into(key));
+        }
         if !is_write
             && let Some(found) = tree.find(path)
             && let Some(sizes) = by_namespace(&mut self.read_bytes, path)
@@ -175,6 +195,8 @@ impl Traffic {
             self.periods_ms = (self.periods_ms.1, now_ms);
             self.paths.rotate();
             self.clients.rotate();
+            self.subtrees.rotate();
+            self.hosts.rotate();
         }
     }
 

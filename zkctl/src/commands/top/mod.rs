@@ -55,7 +55,7 @@ pub struct Top {
     /// Ask the admin port for this instead
     #[arg(value_enum)]
     pub view: Option<View>,
-    /// With a view (paths, clients or slow): the most rows for each server
+    /// With a view: the most rows for each server
     #[arg(short = 'n', long, default_value_t = 20, value_name = "N", requires = "view")]
     pub limit: usize,
     /// Refresh interval, such as 2 (seconds) or 500ms
@@ -202,7 +202,7 @@ pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
     }
 }
 
-/// top paths, top clients, top slow. The server computes the rates, so one round is enough for a
+/// A view. The server computes the rates, so one round is enough for a
 /// script.
 fn top_view(ctx: &mut Context<'_>, args: &Top, view: View) -> Result<()> {
     let clients = Client::each(ctx, args.all)?;

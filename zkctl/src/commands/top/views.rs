@@ -1,4 +1,4 @@
-//! top paths, top clients and top slow: where a server's load and its delays come from.
+//! top paths, subtrees, clients, hosts and slow: where a server's load and its delays come from.
 
 use std::sync::mpsc::channel;
 
@@ -12,6 +12,10 @@ use crate::output::printer::{Output, date_as};
 pub enum View {
     /// The znodes with the most requests.
     Paths,
+    /// The subtrees with the most requests below their root, down to the third level.
+    Subtrees,
+    /// The hosts whose sessions make the most requests.
+    Hosts,
     /// The sessions with the most requests.
     Clients,
     /// The newest slow requests, with the stages that they waited in.
@@ -22,7 +26,8 @@ impl View {
     /// The columns. After the first they are the names of the server's fields.
     pub fn columns(self, output: Output) -> &'static [&'static str] {
         match (self, output) {
-            (View::Paths, _) => &["server", "path", "reads_per_s", "writes_per_s"],
+            (View::Hosts, _) => &["server", "host", "reads_per_s", "writes_per_s"],
+            (View::Paths | View::Subtrees, _) => &["server", "path", "reads_per_s", "writes_per_s"],
             (View::Clients, _) => &["server", "session", "address", "reads_per_s", "writes_per_s"],
             (View::Slow, Output::Table) => {
                 &["server", "at", "total_ms", "op", "path", "session", "address", "stages"]
@@ -36,7 +41,7 @@ impl View {
     /// The ranks of a table's columns on a narrow screen, and the column that sorts at first.
     pub fn ranks(self) -> (&'static [u8], usize) {
         match self {
-            View::Paths => (&[3, 0, 1, 2], 2),
+            View::Paths | View::Subtrees | View::Hosts => (&[3, 0, 1, 2], 2),
             View::Clients => (&[4, 0, 3, 1, 2], 3),
             View::Slow => (&[5, 3, 0, 2, 1, 7, 6, 4], 2),
         }
@@ -46,6 +51,8 @@ impl View {
     pub fn rows(self, clients: &[Client], output: Output, limit: usize) -> Rows {
         let (path, list) = match self {
             View::Paths => ("/api/top", "paths"),
+            View::Subtrees => ("/api/top", "subtrees"),
+            View::Hosts => ("/api/top", "hosts"),
             View::Clients => ("/api/top", "clients"),
             View::Slow => ("/api/slow", "requests"),
         };
