@@ -220,11 +220,11 @@ pub enum Command {
     Diff(diff::Diff),
     /// Add up the znodes and bytes of subtrees
     Du(du::Du),
-    /// List connected sessions
+    /// List connected sessions, or end one
     Sessions(sessions::Sessions),
     /// List ephemerals with their sessions
     Ephemerals(ephemerals::Ephemerals),
-    /// Run a command while holding a lock
+    /// Run a command while holding a lock, or show who holds it
     Lock(lock::Lock),
     /// Run a command while being the elected leader
     Elect(elect::Elect),

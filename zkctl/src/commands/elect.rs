@@ -6,7 +6,7 @@ use zkclient::recipes;
 use crate::base::failure::{Failure, Result, exit};
 use crate::session::conn::Conn;
 use crate::session::context::Context;
-use crate::tree::holding::{Acquired, hold, place, wait};
+use crate::tree::holding::{Acquired, hold, own_name, place, wait};
 
 /// Most candidates that `elect --who` counts.
 const CANDIDATES_MAX: usize = 1000;
@@ -34,10 +34,7 @@ pub fn elect(ctx: &mut Context<'_>, args: &Elect) -> Result<()> {
         return who(ctx, &conn, &args.path);
     }
     let root = place(ctx, &args.path)?;
-    let value = args.value.clone().unwrap_or_else(|| {
-        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        format!("{}:{}", host.trim(), std::process::id())
-    });
+    let value = args.value.clone().unwrap_or_else(own_name);
     let limit = ctx.left();
     let recipe = recipes::Election::new(conn.client(), &root);
     let campaign = || Ok(recipe.campaign(value.as_bytes(), limit)?.map(Acquired::Lead));

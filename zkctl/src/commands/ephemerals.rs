@@ -20,7 +20,7 @@ pub struct Ephemerals {
 }
 
 /// Parses a session id: hex with or without 0x.
-fn session_id(text: &str) -> Result<i64> {
+pub fn session_id(text: &str) -> Result<i64> {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     u64::from_str_radix(digits, 16).map(|id| id as i64).map_err(|_| {
         Failure::usage(format!("{text:?} is not a session id, such as 0x100000000000001"))

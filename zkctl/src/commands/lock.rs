@@ -2,11 +2,20 @@
 
 use std::time::Duration;
 
+use serde_json::{Value, json};
 use zkclient::recipes;
 
-use crate::base::failure::Result;
+use crate::base::failure::{Failure, Result, exit};
+use crate::commands::sessions;
+use crate::output::printer::{Output, date, hex, printable, remark};
+use crate::session::conn::Conn;
 use crate::session::context::Context;
-use crate::tree::holding::{Acquired, hold, place, wait};
+use crate::tree::holding::{Acquired, hold, own_name, place, wait};
+
+/// Most contenders that `--who` shows.
+const CONTENDERS_MAX: usize = 1000;
+/// What `--who` shows of the data of each.
+const OWNER_BYTES_MAX: usize = 200;
 
 /// Runs a command while holding a lock; ends with its exit code.
 #[derive(Clone, Debug, clap::Args)]
@@ -16,8 +25,11 @@ pub struct Lock {
     /// Fail at once if another session holds the lock
     #[arg(long)]
     pub try_once: bool,
+    /// Print who holds the lock and who waits, also for those of Curator and kazoo
+    #[arg(long, conflicts_with_all = ["command", "try_once"])]
+    pub who: bool,
     /// The command, run with ZKCTL_LOCK and ZKCTL_TOKEN set
-    #[arg(last = true, required = true)]
+    #[arg(last = true, required_unless_present = "who")]
     pub command: Vec<String>,
 }
 
@@ -25,12 +37,93 @@ pub struct Lock {
 pub fn lock(ctx: &mut Context<'_>, args: &Lock) -> Result<()> {
     let conn = ctx.conn()?;
     let root = place(ctx, &args.path)?;
+    if args.who {
+        return who(ctx, &conn, &root);
+    }
     let limit = if args.try_once { Some(Duration::ZERO) } else { ctx.left() };
     let recipe = recipes::Lock::new(conn.client(), &root);
-    let won = wait(ctx, &conn, &root, || Ok(recipe.acquire(limit)?.map(Acquired::Lock)))?;
+    let won = wait(ctx, &conn, &root, || {
+        Ok(recipe.acquire_as(own_name().as_bytes(), limit)?.map(Acquired::Lock))
+    })?;
     let path = match &won {
         Acquired::Lock(held) => held.path().to_owned(),
         Acquired::Lead(_) => unreachable!("a lock was asked for"),
     };
     hold(ctx, &conn, &root, won, &args.command, ("ZKCTL_LOCK", path))
+}
+
+/// The contenders in their order, each with whether it holds the lock. Readers at the front hold it
+/// together; every library has `read` or `rlock` in their names.
+fn in_line(names: Vec<String>) -> Vec<(String, bool)> {
+    let number = |name: &str| name.get(name.len().checked_sub(10)?..)?.parse::<u64>().ok();
+    let mut line: Vec<_> =
+        names.into_iter().filter_map(|name| Some((number(&name)?, name))).collect();
+    line.sort();
+    let is_reader =
+        |name: &str| ["-read-", "__READ__", "__rlock__"].iter().any(|it| name.contains(it));
+    let holders = line.iter().take_while(|(_, name)| is_reader(name)).count().max(1);
+    line.into_iter().enumerate().map(|(at, (_, name))| (name, at < holders)).collect()
+}
+
+fn who(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()> {
+    conn.sync(root)?;
+    let line = match conn.children(root, false) {
+        // The server deletes the znode of a lock that nobody uses.
+        Err(failure) if failure.is_no_node() => Vec::new(),
+        listed => in_line(listed?.0),
+    };
+    if line.is_empty() {
+        return Err(Failure::new(exit::NO, format!("lock {root}: nobody holds it")));
+    }
+    let (addresses, is_table) = (sessions::addresses(ctx), ctx.printer.output == Output::Table);
+    let mut rows = Vec::new();
+    for (name, holds) in line.iter().take(CONTENDERS_MAX) {
+        let (data, stat) = match conn.get(&format!("{root}/{name}"), false) {
+            Err(failure) if failure.is_no_node() => continue,
+            read => read?,
+        };
+        let session = hex(stat.ephemeral_owner);
+        let owner = data.filter(|data| !data.is_empty()).map(|data| {
+            json!(printable(&String::from_utf8_lossy(&data[..data.len().min(OWNER_BYTES_MAX)])))
+        });
+        let address = addresses.get(&session).cloned().unwrap_or(Value::Null);
+        let since = if is_table { json!(date(stat.ctime_ms)) } else { json!(stat.ctime_ms) };
+        rows.push(vec![
+            json!(if *holds { "holds" } else { "waits" }),
+            json!(session),
+            json!(owner),
+            address,
+            since,
+        ]);
+    }
+    if rows.iter().any(|row| row[2].is_null() && row[3].is_null()) {
+        remark("for an address that is missing, run this as root on each other member");
+    }
+    if line.len() > CONTENDERS_MAX {
+        remark(&format!("{} more wait", line.len() - CONTENDERS_MAX));
+    }
+    ctx.printer.rows(
+        &["state", "session", "owner", "address", if is_table { "since" } else { "since_ms" }],
+        rows,
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_holds_or_the_readers_at_the_front() {
+        let holds = |names: &str| {
+            let line = in_line(names.split(' ').map(str::to_owned).collect());
+            line.into_iter()
+                .map(|(name, holds)| format!("{}{}", &name[..1], u8::from(holds)))
+                .collect::<String>()
+        };
+        assert_eq!(holds("a-lock-0000000002 b__lock__0000000001 leases"), "b1a0");
+        assert_eq!(
+            holds("a-read-0000000001 b__READ__0000000002 c__WRIT__0000000003 d__rlock__0000000004"),
+            "a1b1c0d0"
+        );
+    }
 }

@@ -1,11 +1,14 @@
 //! sessions: the connected sessions, from the local socket, or else from the words `cons` and `dump`.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use crate::base::failure::{Failure, Result, exit};
+use crate::commands::ephemerals::session_id;
 use crate::ensemble::admin::Client;
 use crate::ensemble::servers::{limit, servers};
-use crate::output::printer::{complain, hex, printable};
+use crate::output::printer::{cell, complain, hex, printable};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, connections, ephemerals, remedy};
 
@@ -25,6 +28,9 @@ pub struct Sessions {
     /// Ask all members of the ensemble
     #[arg(short = 'a', long)]
     pub all: bool,
+    /// End this session instead, through the admin port of any member; its ephemerals and locks go
+    #[arg(long, value_name = "SESSION", conflicts_with = "all")]
+    pub end: Option<String>,
 }
 
 /// Puts the cells of a row, or the names of the columns, in their order.
@@ -83,8 +89,36 @@ fn by_admin_port(client: &Client, server: &str) -> Result<Vec<Vec<Value>>> {
     Ok(rows.collect())
 }
 
+/// The address of each session, as far as this host's socket and the members tell it.
+pub fn addresses(ctx: &mut Context<'_>) -> BTreeMap<String, Value> {
+    let mut lists =
+        Vec::from_iter(Client::local(ctx).ok().flatten().map(|it| by_admin_port(&it, "")));
+    let servers = servers(ctx, true).unwrap_or_default();
+    lists.extend(servers.iter().map(|server| by_words(ctx, server)));
+    let rows = lists.into_iter().flatten().flatten();
+    rows.map(|row| (cell(&row[0]), row[1].clone())).collect()
+}
+
+fn end(ctx: &mut Context<'_>, id: i64) -> Result<()> {
+    let clients = match Client::local(ctx)? {
+        Some(client) => vec![client],
+        None => Client::each(ctx, false)?,
+    };
+    let mut ended = Ok(());
+    for client in clients {
+        ended = client.json("POST", &format!("/api/session/end?id={}", hex(id))).map(drop);
+        if !ended.as_ref().is_err_and(|failure| failure.exit == exit::NOT_REACHED) {
+            break;
+        }
+    }
+    ended
+}
+
 /// sessions
 pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
+    if let Some(id) = &args.end {
+        return end(ctx, session_id(id)?);
+    }
     let servers = servers(ctx, args.all)?;
     let answers = match Client::local(ctx)?.filter(|_| servers.len() == 1) {
         Some(client) => vec![by_admin_port(&client, &servers[0])],

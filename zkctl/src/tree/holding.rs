@@ -8,6 +8,7 @@ use zkclient::calls;
 use zkclient::recipes::{Held, Holding, Leader};
 
 use crate::base::failure::{Failure, Result, exit};
+use crate::base::host;
 use crate::base::job::{GRACE, Job};
 use crate::session::conn::Conn;
 use crate::session::context::Context;
@@ -150,4 +151,9 @@ pub fn place(ctx: &Context<'_>, given: &str) -> Result<String> {
         return Err(Failure::usage("path /: the root cannot be a lock; name a znode below it"));
     }
     Ok(root)
+}
+
+/// `HOST:PID`, by which others know this process.
+pub fn own_name() -> String {
+    format!("{}:{}", host::name(), std::process::id())
 }

@@ -22,7 +22,7 @@ pub const COST: Duration = Duration::from_millis(4);
 /// The same for a scrape, which formats 40 KB.
 const SCRAPE_COST: Duration = Duration::from_millis(40);
 const METHODS: &str = "GET, HEAD, POST, OPTIONS";
-const API: [&str; 20] = [
+const API: [&str; 21] = [
     "/api/status",
     "/api/members",
     "/api/ensemble",
@@ -31,6 +31,7 @@ const API: [&str; 20] = [
     "/api/whoami",
     "/api/sessions",
     "/api/session",
+    "/api/session/end",
     "/api/znode",
     "/api/children",
     "/api/search",
@@ -235,8 +236,8 @@ fn api(
     body: &mut Body<'_, Link>,
 ) -> Outcome<Json> {
     let name = &request.path["/api/".len()..];
-    let changes =
-        matches!(name, "log-level" | "create" | "set" | "delete") || name.starts_with("ensemble/");
+    let changes = matches!(name, "log-level" | "session/end" | "create" | "set" | "delete")
+        || name.starts_with("ensemble/");
     if changes != (request.method == "POST") {
         let allowed = if changes { "POST" } else { "GET, HEAD" };
         return Err(Response::error(405, format!("this takes {allowed}")).with("Allow", allowed));
@@ -250,7 +251,9 @@ fn api(
     }
     caller.check_login()?;
     match name {
-        "log" | "log-level" => caller.refusal_for_the_log()?.map_or(Ok(()), refuse)?,
+        "log" | "log-level" | "session/end" => {
+            caller.refusal_for_the_log()?.map_or(Ok(()), refuse)?
+        }
         "whoami" => caller.check_console()?,
         "status" | "members" | "slow" | "top" | "settings" => as_reader(caller)?,
         _ if name.starts_with("ensemble") => as_reader(caller)?,
@@ -272,6 +275,7 @@ fn api(
         "whoami" => sessions::whoami(shared, caller),
         "sessions" => sessions::sessions(shared, request),
         "session" => sessions::session(shared, caller, request),
+        "session/end" => writes::end_session(shared, caller, request),
         "znode" => tree::znode(shared, caller, request),
         "children" => tree::children(shared, caller, request),
         "search" => tree::search(shared, caller, request),

@@ -78,12 +78,18 @@ pub fn sessions(shared: &Shared, request: &Request) -> Outcome<Json> {
     Ok(object! { "total": total, "matched": matched, "sessions": Json::List(rows) })
 }
 
-pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
+/// The argument `id`.
+pub fn id_of(request: &Request) -> Outcome<i64> {
     let given = request.argument("id").unwrap_or("");
     let id = given.strip_prefix("0x").and_then(|digits| u64::from_str_radix(digits, 16).ok());
-    let id = id.ok_or_else(|| {
-        Response::error(400, format!("id={given}: give 0x and hexadecimal digits"))
-    })? as i64;
+    let id = id.filter(|id| *id != 0).map(|id| id as i64);
+    id.ok_or_else(|| {
+        Response::error(400, format!("id={given}: give 0x and the hexadecimal digits of a session"))
+    })
+}
+
+pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
+    let id = id_of(request)?;
     let rights = caller.rights.clone();
     let found = shared.queries.ask(move |view| {
         let find = |is_local| view.core.sessions_from(is_local, id).next().filter(|it| it.id == id);
@@ -99,7 +105,7 @@ pub fn session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<J
         Some((owned, ephemerals, watched, watches))
     })?;
     let (owned, mut ephemerals, watched, mut watches) = found.ok_or_else(|| {
-        Response::error(404, format!("there is no session {given}; it may have ended"))
+        Response::error(404, format!("there is no session {id:#x}; it may have ended"))
     })?;
     ephemerals.sort();
     watches.sort();

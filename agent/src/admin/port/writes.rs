@@ -1,4 +1,4 @@
-//! The API that changes znodes.
+//! The API that changes znodes, and ends sessions.
 //!
 //! Each change is the request of a real session with the caller's address, certificate and login, over a pair of
 //! sockets. So ACLs, quotas, the audit log and the ensemble treat it like any client's.
@@ -8,13 +8,14 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use zk_wire::connect::ConnectRequest;
+use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::request::{encode_auth, encode_create, encode_path_int, encode_set_data};
 use zk_wire::{Acl, Code, Op, Reader, frame, path};
 
 use super::access::Caller;
 use super::origin::Origin;
+use super::sessions::id_of;
 use super::shared::{Outcome, Shared};
 use super::tree::path_of;
 use crate::admin::http::body::Body;
@@ -27,6 +28,9 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// Bytes of a reply at most: a header, and a path or a stat.
 const REPLY_BYTES_MAX: u32 = 64 << 10;
 
+/// How often a session is taken from a client that takes it back.
+const ATTEMPTS_MAX: usize = 5;
+
 /// `name`: `create`, `set` or `delete`.
 pub fn change(
     shared: &Shared,
@@ -38,7 +42,7 @@ pub fn change(
     if !shared.settings.console_writes {
         return Err(Response::error(
             403,
-            "the console changes nothing; set admin.console.writes=true",
+            "the console is read-only; set admin.console.writes=true",
         ));
     }
     let version = request.number("version", -1).map_err(|reason| Response::error(400, reason))?;
@@ -62,12 +66,13 @@ pub fn change(
         Op::SET_DATA => encode_set_data(&mut record, &path, Some(&data), version),
         _ => encode_path_int(&mut record, &path, version),
     }
-    let code = call(&mut connect(shared, caller)?, caller, op, &record).map_err(|error| {
-        Response::error(
-            503,
-            format!("the server did not answer ({error}); look whether the change was made"),
-        )
-    })?;
+    let code = call(&mut connect(shared, caller, caller.origin.is_socket)?, caller, op, &record)
+        .map_err(|error| {
+            Response::error(
+                503,
+                format!("the server did not answer ({error}); look whether the change was made"),
+            )
+        })?;
     let (status, reason) = match code {
         Code::OK => return Ok(object! {}),
         Code::NO_AUTH => (403, "the ACL does not permit that; log in".to_owned()),
@@ -78,6 +83,58 @@ pub fn change(
         other => (409, format!("the server refuses it: {other}")),
     };
     Err(Response::error(status, format!("{path}: {reason}")))
+}
+
+/// Takes a session over and closes it, which works through any member.
+pub fn end_session(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
+    let id = id_of(request)?;
+    let (mut why, mut is_taken) = (String::new(), false);
+    for _ in 0..ATTEMPTS_MAX {
+        match close(&mut connect(shared, caller, true)?, id, &mut is_taken) {
+            Ok(None) if !is_taken => {
+                return Err(Response::error(
+                    404,
+                    format!(
+                        "there is no session {id:#x}; it has ended, or is a local session of another member"
+                    ),
+                ));
+            }
+            Ok(None | Some(Code::OK)) => {
+                let login = caller.login.as_deref().and_then(|login| login.split(':').next());
+                let user = login.or(caller.origin.certificate.as_deref()).unwrap_or_default();
+                let by = caller.origin.address.ip();
+                log::warn!("admin: session_ended session={id:#x} by={by} user={user:?}");
+                return Ok(object! { "id": Json::hex(id) });
+            }
+            Ok(Some(code)) => why = code.to_string(),
+            Err(error) => why = error.to_string(),
+        }
+    }
+    Err(Response::error(503, format!("session {id:#x} may still exist ({why}); try again")))
+}
+
+/// `None` if the session does not exist. Sets `is_taken` once it is known to exist.
+fn close(socket: &mut UnixStream, id: i64, is_taken: &mut bool) -> io::Result<Option<Code>> {
+    let reply = exchange(socket, |out| hello(id, &session_password(id)).encode(out))?;
+    if ConnectResponse::decode(&mut Reader::new(&reply)).map_err(io::Error::other)?.timeout_ms <= 0
+    {
+        return Ok(None);
+    }
+    *is_taken = true;
+    let reply =
+        exchange(socket, |out| RequestHeader { xid: 1, op: Op::CLOSE_SESSION }.encode(out))?;
+    Ok(Some(ReplyHeader::decode(&mut Reader::new(&reply)).map_err(io::Error::other)?.code))
+}
+
+fn hello(session_id: i64, password: &[u8]) -> ConnectRequest<'_> {
+    ConnectRequest {
+        protocol_version: 0,
+        last_zxid_seen: 0,
+        timeout_ms: PATIENCE.as_millis() as i32,
+        session_id,
+        password: Some(password),
+        read_only: Some(false),
+    }
 }
 
 /// A new znode is protected like its parent.
@@ -93,7 +150,7 @@ fn parent_acl(shared: &Shared, path: &str) -> Outcome<Vec<Acl>> {
     }
 }
 
-fn connect(shared: &Shared, caller: &Caller) -> Outcome<UnixStream> {
+fn connect(shared: &Shared, caller: &Caller, is_super: bool) -> Outcome<UnixStream> {
     let failed = |error: io::Error| Response::error(503, format!("cannot open a session: {error}"));
     let (ours, theirs) = UnixStream::pair().map_err(failed)?;
     theirs.set_nonblocking(true).map_err(failed)?;
@@ -101,8 +158,8 @@ fn connect(shared: &Shared, caller: &Caller) -> Outcome<UnixStream> {
         .and_then(|()| ours.set_write_timeout(Some(PATIENCE)))
         .map_err(failed)?;
     let theirs = mio::net::TcpStream::from_std(OwnedFd::from(theirs).into());
-    let Origin { address, certificate, is_socket, .. } = caller.origin.clone();
-    let order = Order::Admit(theirs, address, certificate, is_socket);
+    let Origin { address, certificate, .. } = caller.origin.clone();
+    let order = Order::Admit(theirs, address, certificate, is_super);
     match shared.queries.ask(|view| (view.serves(), view.order = Some(order)).0)? {
         true => Ok(ours),
         false => Err(Response::error(503, "this server has no quorum, and changes nothing")),
@@ -110,15 +167,7 @@ fn connect(shared: &Shared, caller: &Caller) -> Outcome<UnixStream> {
 }
 
 fn call(socket: &mut UnixStream, caller: &Caller, op: Op, record: &[u8]) -> io::Result<Code> {
-    let hello = ConnectRequest {
-        protocol_version: 0,
-        last_zxid_seen: 0,
-        timeout_ms: PATIENCE.as_millis() as i32,
-        session_id: 0,
-        password: Some(&[0; 16]),
-        read_only: Some(false),
-    };
-    exchange(socket, |out| hello.encode(out))?;
+    exchange(socket, |out| hello(0, &[0; 16]).encode(out))?;
     let mut request = |xid, op, record: &[u8]| {
         let reply = exchange(socket, |out| {
             RequestHeader { xid, op }.encode(out);

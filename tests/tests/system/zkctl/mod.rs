@@ -15,6 +15,7 @@ mod data;
 mod enable;
 mod follow;
 mod habits;
+mod holders;
 mod hosts;
 mod in_place;
 mod jobs;

@@ -170,6 +170,7 @@ impl Client {
         };
         let (code, remedy) = match status {
             401 | 403 => (exit::NO_AUTH, "; use --auth, --cert, or the server's unix socket"),
+            404 if why.starts_with("there is no session") => (exit::FAILED, ""),
             404 => (exit::FAILED, "; only zk-agent has this, on its admin port"),
             _ => (exit::FAILED, ""),
         };

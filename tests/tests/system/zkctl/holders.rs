@@ -1,0 +1,62 @@
+//! Who holds a lock or makes the load, and ending a session.
+
+use zk_tests::scratch::Scratch;
+use zk_tests::server::{Kind, Options};
+use zk_tests::wait;
+use zkclient::Client;
+
+use super::admin::{Watched, ensemble};
+use super::{bad, ended, good, spawn, zkctl};
+
+/// Goal: an operator finds the holder, and frees the lock through another member than the holder's.
+#[test]
+fn a_holder_is_found_and_its_session_is_ended() {
+    let scratch = Scratch::new("holders");
+    let (ensemble, socket) = ensemble(&scratch, &["4lw.commands.whitelist=*"]);
+    let (here, there) = (&ensemble.servers[0], ensemble.address(1).to_string());
+    let who = || zkctl(ensemble.address(1), &["lock", "/l", "--who"]).out;
+    assert!(bad(here, 10, &["lock", "/l", "--who"]).contains("nobody holds it"));
+    let holder = spawn(&there, &["lock", "/l", "--", "sleep", "600"]);
+    wait::until("it is held", || who().lines().count() == 1);
+    let waiter = spawn(&there, &["lock", "/l", "--", "echo", "mine"]);
+    wait::until("another waits", || who().lines().count() == 2);
+    let listed = who();
+    let rows: Vec<Vec<&str>> = listed.lines().map(|line| line.split('\t').collect()).collect();
+    for (row, state, child) in [(&rows[0], "holds", &holder), (&rows[1], "waits", &waiter)] {
+        assert!(row[0] == state && row[2].ends_with(&format!(":{}", child.id())), "{listed}");
+        assert!(row[3].contains("127.0.0.1:"), "{listed}");
+    }
+    let end = ["sessions", "--end", rows[0][1], "--admin", &socket];
+    good(here, &end);
+    assert_eq!(ended(waiter).out, "mine\n");
+    assert!(ended(holder).error.contains("lost, the command was ended"));
+    here.wait_line(&format!("admin: session_ended session={}", rows[0][1]));
+    assert!(bad(here, 1, &end).contains("there is no session"));
+    assert!(bad(here, 1, &["sessions", "--end", "0", "--admin", &socket]).contains("id=0x0"));
+}
+
+#[test]
+fn the_data_of_a_contender_stays_in_its_field() {
+    let server = super::server(Kind::Ours);
+    let data = format!("a\nholds\t0x1{}", "x".repeat(5000));
+    good(&server, &["create", "-p", "-s", "/l/x-lock-", &data]);
+    let out = good(&server, &["lock", "/l", "--who"]);
+    assert!(out.lines().count() == 1 && out.split('\t').count() == 5 && out.len() < 300, "{out}");
+}
+
+#[test]
+fn a_load_over_many_znodes_and_sessions_is_summed() {
+    let Watched { server, socket, .. } = &Watched::start(Options::new(Kind::Ours));
+    for session in 0..5 {
+        let client = Client::connect_to(&server.address().to_string()).unwrap();
+        (0..80).for_each(|n| _ = client.stat(&format!("/app/jobs/{session}-{n}/state")).unwrap());
+    }
+    let first = |view| {
+        let out = good(server, &["top", view, "--admin", socket, "-n", "1"]);
+        let row: Vec<&str> = out.trim_end().split('\t').collect();
+        (row[1].to_owned(), row[row.len() - 2].parse::<f64>().unwrap())
+    };
+    let [path, subtree, client, host] = ["paths", "subtrees", "clients", "hosts"].map(first);
+    assert!(subtree.0.starts_with("/app") && subtree.1 > 20.0 * path.1, "{subtree:?} {path:?}");
+    assert!(host.0 == "127.0.0.1" && host.1 > client.1, "{host:?} {client:?}");
+}
