@@ -1,10 +1,12 @@
 //! set: replaces the data of a znode.
 
-use std::io::Read;
+use zk_wire::{Acl, Stat};
+use zkclient::Mode;
 
 use crate::base::failure::{Failure, Result};
+use crate::session::conn::Conn;
 use crate::session::context::Context;
-use crate::tree::znode::{Data, print_stat, version};
+use crate::tree::znode::{Data, create_parents, print_stat, version};
 
 /// Sets the data of a znode.
 #[derive(Clone, Debug, clap::Args)]
@@ -16,6 +18,9 @@ pub struct Set {
     /// Only change it if it still has this version
     #[arg(short = 'v', long, default_value_t = -1, value_name = "VERSION", hide_default_value = true, allow_negative_numbers = true, value_parser = version)]
     pub version: i32,
+    /// Create the znode and its parents if they are missing
+    #[arg(short = 'p', long, conflicts_with = "version")]
+    pub parents: bool,
     /// Print the stat
     #[arg(short = 's', long)]
     pub stat: bool,
@@ -28,9 +33,29 @@ pub fn set(ctx: &mut Context<'_>, args: &Set) -> Result<()> {
         let what = format!("set {path}: no data; give it after the path, or --file FILE");
         return Err(Failure::usage(what));
     };
-    let stat = ctx.conn()?.set(&path, Some(&data), args.version)?;
+    let conn = ctx.conn()?;
+    let stat = match conn.set(&path, Some(&data), args.version) {
+        Err(failure) if failure.is_no_node() && args.parents => create(&conn, &path, &data)?,
+        Err(failure) if failure.is_no_node() && conn.exists("/", false)?.is_some() => {
+            return Err(failure.because(
+                "set",
+                &path,
+                "no such znode; set -p creates it, and its parents",
+            ));
+        }
+        set => set?,
+    };
     match args.stat || ctx.printer.json() {
         true => print_stat(ctx, &stat),
         false => Ok(()),
+    }
+}
+
+/// Nobody sees the znode without its data.
+fn create(conn: &Conn, path: &str, data: &[u8]) -> Result<Stat> {
+    create_parents(conn, path)?;
+    match conn.create(path, Some(data), &Acl::open(), Mode::Persistent) {
+        Err(failure) if failure.is_exists() => conn.set(path, Some(data), -1),
+        created => created.and_then(|_| conn.stat(path)),
     }
 }

@@ -156,3 +156,13 @@ fn edit_writes_back_or_keeps_the_edit() {
     good(&server, &["set", "/who", "-b", "AAEC/w=="]);
     refused(edit("true"), 1, "not text");
 }
+
+#[test]
+fn set_creates_only_when_it_is_asked_to() {
+    let server = super::server(Kind::Ours);
+    assert!(super::bad(&server, 3, &["put", "/new/key", "v"]).contains("set -p creates it"));
+    for data in ["v", "w"] {
+        good(&server, &["set", "-p", "/new/key", data]);
+        assert_eq!(good(&server, &["get", "/new/key"]), data);
+    }
+}
