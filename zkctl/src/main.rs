@@ -69,9 +69,11 @@ fn call(cli: &Cli, out: &mut dyn Write) -> Result<()> {
     let usual = if std::io::stdout().is_terminal() { Output::Table } else { Output::Plain };
     let printer = Printer::of_stdout(cli.globals.output.unwrap_or(usual), out);
     let limit = limit(cli.globals.timeout)?;
-    // The files that a new context names need not exist yet.
+    // These open no session, so the files that the options name need not exist.
     let target = match command {
-        Command::Context(_) => cli.globals.anonymous_target(),
+        Command::Context(_) | Command::Demo(_) | Command::User(_) | Command::Digest(_) => {
+            cli.globals.anonymous_target()
+        }
         _ => cli.globals.target()?,
     };
     let mut ctx = Context::new(target, limit, printer, base::interrupt::flag());

@@ -10,3 +10,4 @@ pub mod quoting;
 pub mod suggest;
 pub mod lines;
 pub mod job;
+pub mod password;

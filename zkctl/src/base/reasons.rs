@@ -113,7 +113,10 @@ pub fn not_permitted(guard: &str, acl: Option<&str>, users: &[String]) -> String
     };
     match users {
         [] => format!("{by}; give an identity, such as --auth digest:USER:PASSWORD"),
-        _ => format!("{by} for {}; check the password, or use another --auth", users.join(", ")),
+        _ => format!(
+            "{by} for {}; check the password, or use another --user or --auth",
+            users.join(", ")
+        ),
     }
 }
 

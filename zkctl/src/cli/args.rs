@@ -7,10 +7,10 @@ use clap::{Parser, Subcommand};
 use crate::base::duration;
 use crate::base::failure::{EXIT_CODES, Failure, Result};
 use crate::commands::{
-    acl, backup, bench, cluster, config, context, create, debug, demo, diff, du, edit, elect,
-    ephemerals, export, find, get, health, import, lock, log_level, ls, migrate, multi, quota,
-    reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui, wait, watch,
-    word,
+    acl, backup, bench, cluster, config, context, create, debug, demo, diff, digest, du, edit,
+    elect, ephemerals, export, find, get, health, import, lock, log_level, ls, migrate, multi,
+    quota, reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui, user,
+    wait, watch, word,
 };
 use crate::output::printer::Output;
 use crate::session::conn::{SERVERS, Target};
@@ -245,6 +245,11 @@ pub enum Command {
     /// Create and check TLS certificates, and enable TLS
     #[command(subcommand)]
     Tls(tls::TlsCommand),
+    /// Add and remove the users and administrators of this machine's server
+    #[command(subcommand)]
+    User(user::UserCommand),
+    /// Print the id of a password, for digest ACLs and superDigest
+    Digest(digest::Digest),
     /// List the members of the ensemble
     Members,
     /// Change the members of the ensemble

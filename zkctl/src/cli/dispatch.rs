@@ -10,10 +10,10 @@ use crate::cli::args::Command;
 use crate::cli::manual;
 use crate::commands::health::{self, checks};
 use crate::commands::{
-    acl, backup, bench, cluster, config, context, cp, create, debug, demo, diff, du, edit, elect,
-    ephemerals, export, find, get, import, lock, log_level, ls, members, migrate, multi, mv, quota,
-    reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui, wait, watch,
-    word,
+    acl, backup, bench, cluster, config, context, cp, create, debug, demo, diff, digest, du, edit,
+    elect, ephemerals, export, find, get, import, lock, log_level, ls, members, migrate, multi, mv,
+    quota, reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui, user,
+    wait, watch, word,
 };
 use crate::session::context::Context;
 
@@ -53,6 +53,8 @@ pub fn run(ctx: &mut Context<'_>, command: &Command) -> Result<()> {
         Command::Migrate(command) => migrate::run(ctx, command),
         Command::Tls(command) => tls::run(ctx, command),
         Command::SafeToStop(args) => safe_to_stop::safe_to_stop(ctx, args),
+        Command::User(command) => user::run(ctx, command),
+        Command::Digest(args) => digest::digest(ctx, args),
         Command::Members => members::members(ctx),
         Command::Reconfig(args) => reconfig::reconfig(ctx, args),
         Command::Config(args) => config::config(ctx, args),
@@ -166,6 +168,8 @@ fn is_long(command: &Command) -> bool {
             | Command::Bench(_)
             | Command::Backup(_)
             | Command::Shell
+            | Command::User(_)
+            | Command::Digest(_)
             | Command::Tls(tls::TlsCommand::Enable(_))
             | Command::Deleteall(_)
     )

@@ -12,7 +12,7 @@ const GROUPS: [(&str, &str); 8] = [
     ("Changes and coordination", "watch wait lock elect"),
     ("Checking servers", "health top sessions members config srvr word sync safe-to-stop"),
     ("Finding causes", "log-level debug bench"),
-    ("Setting up servers", "demo cluster reconfig tls migrate backup restore"),
+    ("Setting up servers", "demo cluster reconfig tls user digest migrate backup restore"),
     ("zkctl", "shell ui context completions man version"),
     ("In the shell", "cd pwd connect source history quit"),
 ];

@@ -85,9 +85,12 @@ fn given(matches: &ArgMatches) -> Options {
 
 /// The context of a command, if it has one.
 fn context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Options)>> {
-    use Command::{Completions, Context, Demo, Man, Version};
+    use Command::{Completions, Context, Demo, Digest, Man, User, Version};
     use ValueSource::{CommandLine, EnvVariable};
-    if matches!(cli.command, Some(Completions(_) | Context(_) | Demo(_) | Man | Version)) {
+    if matches!(
+        cli.command,
+        Some(Completions(_) | Context(_) | Demo(_) | Digest(_) | User(_) | Man | Version)
+    ) {
         return Ok(None);
     }
     let name = cli.globals.context.as_deref();

@@ -9,6 +9,8 @@ pub mod edit;
 pub mod rm;
 pub mod stat;
 pub mod acl;
+pub mod digest;
+pub mod user;
 pub mod quota;
 pub mod multi;
 pub mod ls;

@@ -65,6 +65,8 @@ pub struct Conn {
     servers: String,
     /// The identities that were added, without their passwords.
     users: RefCell<Vec<String>>,
+    /// The id of a login by password. The server is not asked: before 3.7 it would close the connection.
+    login: Option<String>,
 }
 
 /// Receives events on the library's callback thread, instead of queueing them.
@@ -165,6 +167,13 @@ fn checked(path: &str) -> Result<&str> {
     Ok(path)
 }
 
+fn login(target: &Target) -> Option<String> {
+    match &target.sasl {
+        Some(zkclient::Sasl::Digest { user, .. }) => Some(format!("sasl:{user}")),
+        _ => None,
+    }
+}
+
 impl Conn {
     /// Connects to one of the servers and authenticates.
     pub fn open(target: &Target) -> Result<Conn> {
@@ -223,14 +232,15 @@ impl Conn {
             Err(error) => return Err(Failure { exit: exit::NOT_REACHED, ..wrong(error) }),
         }
         let (client, servers) = (Interruptible(client), target.servers.clone());
-        let conn = Conn { client, feed, servers, users: RefCell::default() };
+        let conn = Conn { client, feed, servers, users: RefCell::default(), login: login(target) };
         target.auth.iter().try_for_each(|(scheme, proof)| conn.auth(scheme, proof))?;
         Ok(conn)
     }
 
     /// The failure of a request, with the most exact reason that the server can be asked for.
     fn failed(&self, request: Request<'_>, error: &Error) -> Failure {
-        explain(&self.client, &self.servers, &self.users.borrow(), request, error)
+        let users: Vec<String> = self.login.iter().chain(&*self.users.borrow()).cloned().collect();
+        explain(&self.client, &self.servers, &users, request, error)
     }
 
     /// Whether an identity was added to the session.

@@ -28,6 +28,7 @@ mod shell;
 mod terminal;
 mod tls;
 mod trees;
+mod users;
 mod zkcli;
 
 use std::io::Write;

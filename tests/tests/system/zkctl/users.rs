@@ -1,0 +1,89 @@
+//! user and digest.
+
+use std::os::unix::fs::PermissionsExt;
+
+use zk_tests::scratch::Scratch;
+use zk_tests::server::Kind;
+use zk_tests::wait;
+
+use super::{bad, fed, good, good_fed, server, zkctl};
+
+#[test]
+fn users_log_in_and_an_administrator_passes_every_acl() {
+    let (mut server, scratch) = (server(Kind::Ours), Scratch::new("users"));
+    let conf = server.home().join("zoo.cfg").display().to_string();
+    let address = server.address();
+    let user = |words: &[&str], input| {
+        fed(address, &[&["user"], words, &["--conf", &conf]].concat(), input)
+    };
+    assert!(user(&["add", "ann"], "a: b \r\n").error.contains("next start"));
+    assert_eq!(user(&["add", "root", "--super"], "r\n").exit, 0);
+    let file = server.home().join("users");
+    assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    server.respawn_as_left();
+    wait::until("it serves", || zkctl(address, &["health"]).exit == 0);
+    let logged_in = |name: &str, password: &str, words: &[&str]| {
+        let file = scratch.path().join("password");
+        std::fs::write(&file, password).unwrap();
+        zkctl(
+            address,
+            &[&["--user", name, "--password-file", file.to_str().unwrap()], words].concat(),
+        )
+    };
+    good(&server, &["create", "/bobs", "x", "--acl", "sasl:bob:cdrwa"]);
+    assert!(logged_in("ann", "a: b ", &["get", "/bobs"]).error.contains("for sasl:ann"));
+    assert_eq!(logged_in("root", "r", &["get", "/bobs"]).out, "x");
+    assert!(user(&["add", "bob"], "b\n").error.contains("within ten seconds"));
+    wait::until("bob is known", || logged_in("bob", "b", &["get", "/bobs"]).out == "x");
+
+    for (name, input) in [("a:b", "p\n"), ("eve", "\n"), ("eve", "p\0q\n")] {
+        assert_eq!(user(&["add", name], input).exit, 2, "{name}");
+    }
+    assert_eq!([user(&["remove", "root"], "").exit, user(&["remove", "root"], "").exit], [0, 10]);
+    assert!(!std::fs::read_to_string(&conf).unwrap().contains("superUser"));
+    assert_eq!(user(&["remove", "bob"], "").exit, 0);
+    let listed = format!("ann\tfalse\t{}\n", file.display());
+    assert_eq!(user(&["list"], "").out, listed);
+
+    let settings = std::fs::read_to_string(&conf).unwrap();
+    std::fs::write(&conf, format!("{settings}\ntickTime=soon\n")).unwrap();
+    assert!(user(&["add", "eve"], "e\n").error.contains("nothing was changed"));
+    assert_eq!(user(&["list"], "").out, listed);
+    std::fs::write(&conf, settings).unwrap();
+
+    assert_eq!(user(&["remove", "ann"], "").exit, 0);
+    wait::until("the last user is gone", || logged_in("ann", "a: b ", &["whoami"]).exit == 6);
+}
+
+#[test]
+fn instances_in_one_folder_get_a_file_each() {
+    let (server, scratch) = (server(Kind::Ours), Scratch::new("instances"));
+    let [a, b] = ["a", "b"].map(|name| {
+        let conf = scratch.path().join(format!("{name}.cfg"));
+        let data = scratch.path().join(name);
+        std::fs::write(&conf, format!("dataDir={}\nclientPort=0\n", data.display())).unwrap();
+        conf.display().to_string()
+    });
+    let ran = fed(server.address(), &["user", "add", "ann", "--conf", &a, &b], "secret\n");
+    assert_eq!(ran.exit, 0, "{ran:?}");
+    for name in ["a.users", "b.users"] {
+        assert_eq!(std::fs::read_to_string(scratch.path().join(name)).unwrap(), "ann:secret\n");
+    }
+}
+
+#[test]
+fn a_digest_is_the_id_that_the_server_computes() {
+    let server = server(Kind::Ours);
+    let id = good_fed(&server, &["digest", "ann"], "secret\n");
+    good(&server, &["create", "/anns", "x", "--acl", &format!("digest:{}:r", id.trim())]);
+    bad(&server, 6, &["get", "/anns"]);
+    assert_eq!(good(&server, &["--auth", "digest:ann:secret", "get", "/anns"]), "x");
+}
+
+#[test]
+fn a_missing_znode_keeps_its_exit_code_below_a_root_that_nobody_may_read() {
+    let server = server(Kind::Ours);
+    good(&server, &["create", "/app"]);
+    good(&server, &["acl", "set", "/", "world:anyone:a"]);
+    assert!(bad(&server, 3, &["set", "/app/missing", "x"]).contains("set -p"));
+}

@@ -1,0 +1,64 @@
+//! A new password: from a file, from standard input, or typed twice without an echo.
+
+use std::io::{IsTerminal, stdin};
+
+use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
+
+use super::failure::{Failure, Result};
+use super::{host, interrupt};
+
+/// Where the password comes from.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Password {
+    /// Take the password from the first line of this file (default: ask, or read standard input)
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<std::path::PathBuf>,
+}
+
+impl Password {
+    /// Errors never repeat it.
+    pub fn read(&self) -> Result<String> {
+        let text = match &self.password_file {
+            Some(file) => host::read(file)?,
+            None if stdin().is_terminal() => typed_twice()?,
+            None => line()?,
+        };
+        match text.trim_start_matches('\u{feff}').lines().next() {
+            Some(line) if !line.is_empty() && !line.contains(char::is_control) => {
+                Ok(line.to_owned())
+            }
+            _ => Err(Failure::usage(
+                "the password is empty, or has control characters; give one line of UTF-8",
+            )),
+        }
+    }
+}
+
+fn line() -> Result<String> {
+    Ok(interrupt::aside(|| stdin().lines().next().transpose())??.unwrap_or_default())
+}
+
+fn typed_twice() -> Result<String> {
+    let before = tcgetattr(stdin()).map_err(std::io::Error::from)?;
+    let mut hidden = before.clone();
+    hidden.local_flags = (hidden.local_flags - LocalFlags::ECHO) | LocalFlags::ECHONL;
+    tcsetattr(stdin(), SetArg::TCSANOW, &hidden).map_err(std::io::Error::from)?;
+    let ask = |prompt| {
+        eprint!("{prompt}: ");
+        line()
+    };
+    let typed = ask("Password").and_then(|first| Ok((first, ask("Once more")?)));
+    tcsetattr(stdin(), SetArg::TCSANOW, &before).map_err(std::io::Error::from)?;
+    match typed? {
+        (first, second) if first == second => Ok(first),
+        _ => Err(Failure::usage("the two passwords differ; nothing was changed")),
+    }
+}
+
+/// Parses the name of a user, which stands before a colon and in `zoo.cfg`.
+pub fn user_name(text: &str) -> std::result::Result<String, String> {
+    match !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
+        true => Ok(text.to_owned()),
+        false => Err("give letters of ASCII, digits, dots, dashes and underscores".to_owned()),
+    }
+}

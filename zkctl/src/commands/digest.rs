@@ -1,0 +1,25 @@
+//! digest: prints the id of a user and a password, for ACLs of the scheme `digest` and for `superDigest`.
+
+use serde_json::json;
+use sha1::{Digest as _, Sha1};
+
+use crate::base::failure::Result;
+use crate::base::password::{Password, user_name};
+use crate::output::encoding::to_base64;
+use crate::session::context::Context;
+
+/// Prints NAME:HASH, with the servers' default algorithm, SHA-1.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Digest {
+    /// The user
+    #[arg(value_parser = user_name)]
+    pub name: String,
+    #[command(flatten)]
+    pub password: Password,
+}
+
+/// digest
+pub fn digest(ctx: &mut Context<'_>, args: &Digest) -> Result<()> {
+    let hash = Sha1::digest(format!("{}:{}", args.name, args.password.read()?));
+    ctx.printer.list(vec![json!(format!("{}:{}", args.name, to_base64(&hash)))])
+}

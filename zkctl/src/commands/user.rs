@@ -1,0 +1,240 @@
+//! user: the users of SASL and the administrators, in the files of this host's server.
+//!
+//! Users are not replicated, so each member needs the command. The server checks the result, and both
+//! files are put back if it refuses.
+
+use std::fs::{OpenOptions, Permissions};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use nix::unistd;
+use serde_json::json;
+use zk_wire::properties::Document;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host::{self, of_file};
+use crate::base::password::{Password, user_name};
+use crate::base::zoo_cfg;
+use crate::output::printer::remark;
+use crate::session::context::Context;
+
+const USERS: &str = "sasl.users";
+
+/// Changes the users of this host's server.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum UserCommand {
+    /// Add a user, or give one a new password; run it on each member
+    Add(Add),
+    /// Remove a user; run it on each member
+    Remove(User),
+    /// List the users of this host's server
+    List(Conf),
+}
+
+/// The server's settings.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Conf {
+    /// The server's settings; several files for several servers on this host
+    #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED, num_args = 1..)]
+    pub conf: Vec<PathBuf>,
+}
+
+/// A user of a server.
+#[derive(Clone, Debug, clap::Args)]
+pub struct User {
+    /// The user; its id in ACLs is sasl:NAME
+    #[arg(value_parser = user_name)]
+    pub name: String,
+    #[command(flatten)]
+    pub conf: Conf,
+}
+
+/// A new user or password.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Add {
+    #[command(flatten)]
+    pub user: User,
+    /// Make it an administrator, whom no ACL restricts
+    #[arg(long = "super")]
+    pub is_super: bool,
+    #[command(flatten)]
+    pub password: Password,
+}
+
+/// A `zoo.cfg`, and the file of users that it names or will name.
+#[derive(Clone)]
+struct Files {
+    conf: PathBuf,
+    settings: Document,
+    path: PathBuf,
+    lines: Vec<String>,
+}
+
+fn name_in(line: &str) -> Option<&str> {
+    Some(line.split_once(':').filter(|_| !line.starts_with('#'))?.0)
+}
+
+impl Files {
+    fn read(conf: &Path) -> Result<Files> {
+        let conf = std::path::absolute(conf).map_err(|error| of_file(conf, &error))?;
+        let settings = zoo_cfg::read(&conf)?;
+        // The instances of zk-agent@.service share a folder.
+        let usual = match conf.ends_with("zoo.cfg") {
+            true => conf.with_file_name("users"),
+            false => conf.with_extension("users"),
+        };
+        let path = settings.path(USERS).map_or(usual, PathBuf::from);
+        let refused =
+            |why: String| Err(Failure::new(exit::FAILED, format!("{}: {why}", conf.display())));
+        if path.is_relative() {
+            return refused(format!(
+                "{USERS} depends on the server's folder; give it a whole path"
+            ));
+        }
+        let exists = path.try_exists().map_err(|error| of_file(&path, &error))?;
+        let text = if exists { host::read(&path)? } else { String::new() };
+        if settings.value(USERS).is_none() && !text.is_empty() {
+            return refused(format!(
+                "{} exists and is not in use; name it in {USERS}, or move it away",
+                path.display()
+            ));
+        }
+        let lines = text.trim_start_matches('\u{feff}').lines().map(str::to_owned).collect();
+        Ok(Files { conf, settings, path, lines })
+    }
+
+    /// The keys that make a user an administrator.
+    fn super_keys(&self, name: &str) -> Vec<String> {
+        let is_super = |key: &str| key.split('.').next() == Some("superUser");
+        let keys =
+            self.settings.entries().filter(|(key, value)| is_super(key) && value.trim() == name);
+        keys.map(|(key, _)| key.to_owned()).collect()
+    }
+
+    fn add(&mut self, name: &str, password: &str, is_super: bool) -> Result<()> {
+        self.lines.retain(|line| name_in(line) != Some(name));
+        self.lines.push(format!("{name}:{password}"));
+        if self.settings.value(USERS).is_none() {
+            self.settings.set(USERS, &self.path.to_string_lossy());
+        }
+        if is_super && self.super_keys(name).is_empty() {
+            let is_free =
+                |key: &String| !self.settings.entries().any(|(used, _)| used.ends_with(key));
+            let key = (1..).map(|number| format!("superUser.{number}")).find(is_free);
+            self.settings.set(&key.expect("some number is free"), name);
+        }
+        Ok(())
+    }
+
+    fn remove(&mut self, name: &str) -> Result<()> {
+        if !self.lines.iter().any(|line| name_in(line) == Some(name)) {
+            let what = format!("{} has no user {name}; see zkctl user list", self.path.display());
+            return Err(Failure::new(exit::NO, what));
+        }
+        self.lines.retain(|line| name_in(line) != Some(name));
+        let keys = self.super_keys(name);
+        self.settings.remove(|key| keys.iter().any(|it| it == key));
+        Ok(())
+    }
+
+    /// A new file of users is readable by its owner and by the server.
+    fn create(&self) -> std::io::Result<()> {
+        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&self.path)?;
+        if let Some(group) = self.servers_group()? {
+            fchown(&file, None, Some(group))?;
+            file.set_permissions(Permissions::from_mode(0o640))?;
+        }
+        Ok(())
+    }
+
+    /// The group of the data directory's owner, unless that is the caller. The package's unit creates
+    /// the directory only at its first start.
+    fn servers_group(&self) -> std::io::Result<Option<u32>> {
+        let data = self.settings.path("dataDir").and_then(|it| std::fs::metadata(it).ok());
+        let group = |user: unistd::User| user.gid.as_raw();
+        Ok(match data {
+            Some(data) if data.uid() == unistd::geteuid().as_raw() => None,
+            Some(data) => {
+                Some(unistd::User::from_uid(data.uid().into())?.map_or(data.gid(), group))
+            }
+            None if unistd::geteuid().is_root() => unistd::User::from_name("zk-agent")?.map(group),
+            None => None,
+        })
+    }
+
+    fn write(&self, instead_of: &Files) -> Result<()> {
+        host::write(
+            &self.path,
+            &self.lines.iter().map(|line| format!("{line}\n")).collect::<String>(),
+        )?;
+        match self.settings.bytes() {
+            bytes if bytes != instead_of.settings.bytes() => {
+                host::write_like(&self.conf, &bytes, &self.conf)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check(&self) -> Result<()> {
+        let ran = host::run(Command::new(host::agent()?).arg("check-config").arg(&self.conf))?;
+        match ran.code {
+            0 => Ok(()),
+            _ => Err(Failure::new(
+                exit::FAILED,
+                format!("the server would refuse it, so nothing was changed: {}", ran.error),
+            )),
+        }
+    }
+}
+
+fn change(confs: &[PathBuf], edit: impl Fn(&mut Files) -> Result<()>) -> Result<()> {
+    let mut needs_restart = false;
+    for conf in confs {
+        let old = Files::read(conf)?;
+        let mut new = old.clone();
+        edit(&mut new)?;
+        let is_new = !new.path.exists();
+        if is_new {
+            new.create().map_err(|error| of_file(&new.path, &error))?;
+        }
+        if let Err(failure) = new.write(&old).and_then(|()| new.check()) {
+            old.write(&new)?;
+            if is_new {
+                host::remove(&new.path)?;
+            }
+            return Err(failure);
+        }
+        needs_restart |= new.settings.bytes() != old.settings.bytes();
+    }
+    remark(match needs_restart {
+        true => {
+            "this takes effect at the server's next start; do the same on each other member, and restart one at a time"
+        }
+        false => "the server takes this within ten seconds; do the same on each other member",
+    });
+    Ok(())
+}
+
+/// user
+pub fn run(ctx: &mut Context<'_>, command: &UserCommand) -> Result<()> {
+    match command {
+        UserCommand::Add(Add { user, is_super, password }) => {
+            user.conf.conf.iter().try_for_each(|conf| Files::read(conf).map(drop))?;
+            let password = password.read()?;
+            change(&user.conf.conf, |files| files.add(&user.name, &password, *is_super))
+        }
+        UserCommand::Remove(user) => change(&user.conf.conf, |files| files.remove(&user.name)),
+        UserCommand::List(Conf { conf }) => {
+            let mut rows = Vec::new();
+            for files in conf.iter().map(|conf| Files::read(conf)) {
+                let files = files?;
+                let row = |name| {
+                    vec![json!(name), json!(!files.super_keys(name).is_empty()), json!(files.path)]
+                };
+                rows.extend(files.lines.iter().filter_map(|line| name_in(line)).map(row));
+            }
+            ctx.printer.rows(&["user", "super", "file"], rows)
+        }
+    }
+}
