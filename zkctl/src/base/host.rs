@@ -225,16 +225,21 @@ impl Process {
 
     /// Sends SIGTERM, and SIGKILL after `limit`.
     pub fn end(&self, limit: Duration) {
-        for (signal, limit) in [(Signal::SIGTERM, limit), (Signal::SIGKILL, Duration::from_secs(5))]
-        {
-            if !self.runs() {
-                return;
-            }
+        self.signal(Signal::SIGTERM, limit);
+        self.kill();
+    }
+
+    /// Sends SIGKILL.
+    pub fn kill(&self) {
+        self.signal(Signal::SIGKILL, Duration::from_secs(5));
+    }
+
+    /// Sends a signal if the process runs, and waits for its end.
+    fn signal(&self, signal: Signal, limit: Duration) {
+        if self.runs() {
             // It may have ended meanwhile.
             let _ = kill(Pid::from_raw(self.pid), signal);
-            if wait_for(limit, || !self.runs()) {
-                return;
-            }
+            wait_for(limit, || !self.runs());
         }
     }
 }

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::{Process, agent, folder, free_ports, of_file, read, wait_for, write};
+use crate::commands::tls::{self, quoted};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask_plain, fields};
 
@@ -19,6 +20,13 @@ const END: Duration = Duration::from_secs(20);
 
 /// Time limit for one answer.
 const ANSWER: Duration = Duration::from_secs(2);
+
+/// The ports for TLS and the admin ports lie this far above the client ports, if those are free.
+const SECURE_ABOVE: u16 = 100;
+const ADMIN_ABOVE: u16 = 10_000;
+
+/// The folder of the certificates.
+const TLS: &str = "tls";
 
 /// Starts, stops and shows an ensemble on this machine.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -29,6 +37,10 @@ pub enum DemoCommand {
     Down(Down),
     /// Show the state of the servers
     Status(DemoDir),
+    /// Print the variables that point zkctl at the demo: eval "$(zkctl demo env)"
+    Env(DemoDir),
+    /// Kill a server as a crash would, and wait for the next leader; up starts it again
+    Kill(Kill),
 }
 
 /// The directory of a demo.
@@ -44,10 +56,12 @@ pub struct DemoDir {
 pub struct Up {
     #[command(flatten)]
     pub dir: DemoDir,
-    /// Number of servers of a new demo
-    #[arg(long, value_name = "N", default_value_t = 3,
-        value_parser = clap::value_parser!(u16).range(1..=9))]
-    pub servers: u16,
+    /// Number of servers of a new demo (default: 3)
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
+    pub servers: Option<u16>,
+    /// Give a new demo certificates: TLS between the servers, and on a second port for clients
+    #[arg(long)]
+    pub tls: bool,
     /// First client port of a new demo; ports that are taken are replaced by free ones
     #[arg(long, value_name = "PORT", default_value_t = 2181)]
     pub port: u16,
@@ -63,11 +77,24 @@ pub struct Down {
     pub purge: bool,
 }
 
+/// Kills a server of a demo.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Kill {
+    /// leader, follower, or a server's id
+    pub server: String,
+    #[command(flatten)]
+    pub dir: DemoDir,
+}
+
 /// One server of a demo.
 struct Node {
     id: usize,
     folder: PathBuf,
     address: String,
+    /// The address for TLS.
+    secure: Option<String>,
+    /// The URL of its admin port.
+    admin: Option<String>,
 }
 
 impl DemoDir {
@@ -105,7 +132,13 @@ impl DemoDir {
                     format!("{}: no client port; remove {}", config.display(), top.display());
                 Failure::new(exit::FAILED, what)
             })?;
-            nodes.push(Node { id, folder, address });
+            let port = |key| {
+                text.lines()
+                    .find_map(|line| line.strip_prefix(key))
+                    .map(|port| format!("127.0.0.1:{port}"))
+            };
+            let admin = port("admin.serverPort=").map(|address| format!("http://{address}"));
+            nodes.push(Node { id, folder, address, secure: port("secureClientPort="), admin });
         }
         Ok(nodes)
     }
@@ -139,9 +172,14 @@ impl Node {
 }
 
 /// The settings of `count` servers, each with its own ports.
-fn settings(count: usize, port: u16, top: &Path) -> Result<Vec<String>> {
-    let wished: Vec<u16> = (0..count).map(|at| port.saturating_add(at as u16)).collect();
-    let (clients, others) = free_ports(&wished, count * 2)?;
+fn settings(count: usize, port: u16, has_tls: bool, top: &Path) -> Result<Vec<String>> {
+    let row = |above: u16| {
+        (0..count as u16)
+            .map(move |at| port.checked_add(above + at).filter(|_| port > 0).unwrap_or(0))
+    };
+    let wished: Vec<u16> = [0, SECURE_ABOVE, ADMIN_ABOVE].into_iter().flat_map(row).collect();
+    let (ports, others) = free_ports(&wished, count * 2)?;
+    let [clients, secure, admin] = [0, 1, 2].map(|row| &ports[row * count..]);
     let servers: Vec<String> = (0..count)
         .map(|at| {
             let (quorum, election) = (others[2 * at], others[2 * at + 1]);
@@ -156,28 +194,66 @@ fn settings(count: usize, port: u16, top: &Path) -> Result<Vec<String>> {
         1 => format!("clientPort={}\nclientPortAddress=127.0.0.1\n", clients[0]),
         _ => servers.concat(),
     };
-    let each = (1..=count).map(|id| {
-        format!(
+    let each = (0..count).map(|at| {
+        let mut text = format!(
             "# Made by zkctl demo up.\ndataDir={}\ntickTime=2000\ninitLimit=10\nsyncLimit=5\n\
-             4lw.commands.whitelist=*\n{members}",
-            top.join(id.to_string()).join("data").display()
-        )
+             4lw.commands.whitelist=*\nadmin.enableServer=true\nadmin.serverPort={}\n{members}",
+            top.join((at + 1).to_string()).join("data").display(),
+            admin[at]
+        );
+        if has_tls {
+            text += &format!(
+                "secureClientPort={}\nsecureClientPortAddress=127.0.0.1\nsslQuorum={}\n",
+                secure[at],
+                count > 1
+            );
+            for family in ["ssl", "ssl.quorum"].iter().take(count) {
+                for (store, file) in [("keyStore", "localhost"), ("trustStore", "ca")] {
+                    text += &format!(
+                        "{family}.{store}.location={}/{file}.pem\n",
+                        top.join(TLS).display()
+                    );
+                }
+            }
+        }
+        text
     });
     Ok(each.collect())
 }
 
-fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
-    let agent = agent()?;
-    let top = args.dir.folder()?;
-    if args.dir.nodes()?.is_empty() {
-        for (at, text) in settings(args.servers.into(), args.port, &top)?.iter().enumerate() {
-            let id = at + 1;
-            let here = top.join(id.to_string());
-            folder(&here.join("data"))?;
-            write(&here.join("data/myid"), &format!("{id}\n"))?;
-            write(&here.join("zoo.cfg"), text)?;
+/// Writes the files of a new demo, or refuses options that the existing one does not have.
+fn prepare(args: &Up, top: &Path) -> Result<()> {
+    let nodes = args.dir.nodes()?;
+    if let Some(first) = nodes.first() {
+        if args.servers.is_some_and(|count| usize::from(count) != nodes.len())
+            || (args.tls && first.secure.is_none())
+        {
+            let tls = if first.secure.is_some() { "with" } else { "without" };
+            return Err(Failure::usage(format!(
+                "demo: there is one already, of {} servers {tls} TLS; remove it with zkctl demo down --purge, or give another --dir",
+                nodes.len()
+            )));
         }
+        return Ok(());
     }
+    if args.tls {
+        folder(top)?;
+        tls::for_localhost(&top.join(TLS))?;
+    }
+    for (id, text) in
+        (1..).zip(settings(args.servers.unwrap_or(3).into(), args.port, args.tls, top)?)
+    {
+        let here = top.join(format!("{id}"));
+        folder(&here.join("data"))?;
+        write(&here.join("data/myid"), &format!("{id}\n"))?;
+        write(&here.join("zoo.cfg"), &text)?;
+    }
+    Ok(())
+}
+
+fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
+    let (agent, top) = (agent()?, args.dir.folder()?);
+    prepare(args, &top)?;
     let nodes = args.dir.nodes()?;
     for node in nodes.iter().filter(|node| node.process().is_none()) {
         node.start(&agent)?;
@@ -202,11 +278,73 @@ fn up(ctx: &mut Context<'_>, args: &Up) -> Result<()> {
     }
     show(ctx, &nodes)?;
     if !ctx.printer.json() {
-        let list: Vec<&str> = nodes.iter().map(|node| node.address.as_str()).collect();
-        eprintln!("zkctl: try: zkctl -s {} create /greeting hello", list.join(","));
-        eprintln!("zkctl: stop it with: zkctl demo down; data and logs are in {}", top.display());
+        let dir = args
+            .dir
+            .dir
+            .as_ref()
+            .map(|_| format!(" --dir {}", quoted(&top.to_string_lossy())))
+            .unwrap_or_default();
+        eprintln!("zkctl: point zkctl at it with: eval \"$(zkctl demo env{dir})\"");
+        if let Some(url) = &nodes[0].admin {
+            eprintln!("zkctl: the console is at {url}/console/, the metrics at {url}/metrics");
+        }
+        eprintln!(
+            "zkctl: stop it with: zkctl demo down{dir}; data and logs are in {}",
+            top.display()
+        );
     }
     Ok(())
+}
+
+fn none_yet() -> Failure {
+    Failure::new(exit::NO, "demo: there is none; run zkctl demo up")
+}
+
+fn env(ctx: &mut Context<'_>, dir: &DemoDir) -> Result<()> {
+    let (nodes, tls) = (dir.nodes()?, dir.folder()?.join(TLS));
+    let has_tls = nodes.first().ok_or_else(none_yet)?.secure.is_some();
+    let list = |of: fn(&Node) -> Option<&str>| {
+        Some(nodes.iter().map(of).collect::<Option<Vec<_>>>()?.join(","))
+    };
+    let file = |name| has_tls.then(|| tls.join(name).display().to_string());
+    let variables = [
+        ("ZKCTL_SERVERS", list(|node| node.secure.as_deref().or(Some(&node.address)))),
+        ("ZKCTL_ADMIN", list(|node| node.admin.as_deref())),
+        ("ZKCTL_CA", file("ca.pem")),
+        ("ZKCTL_CERT", file("client.pem")),
+        ("ZKCTL_CONTEXT", None),
+    ];
+    if ctx.printer.json() {
+        return ctx
+            .printer
+            .value(&variables.into_iter().map(|(name, value)| (name, json!(value))).collect());
+    }
+    variables.into_iter().try_for_each(|(name, value)| match value {
+        Some(value) => ctx.printer.line(&format!("export {name}={}", quoted(&value))),
+        None => ctx.printer.line(&format!("unset {name}")),
+    })
+}
+
+fn kill(ctx: &mut Context<'_>, args: &Kill) -> Result<()> {
+    let nodes = args.dir.nodes()?;
+    nodes.first().ok_or_else(none_yet)?;
+    let is_meant = |node: &&Node| {
+        node.id.to_string() == args.server || node.mode().as_ref() == Some(&args.server)
+    };
+    let process = nodes.iter().find(is_meant).and_then(Node::process).ok_or_else(|| {
+        let what = format!("demo kill {}: no such server runs; give leader, follower or an id of zkctl demo status", args.server);
+        Failure::new(exit::NO, what)
+    })?;
+    process.kill();
+    let left: Vec<&Node> = nodes.iter().filter(|node| node.process().is_some()).collect();
+    let has_quorum = 2 * left.len() > nodes.len();
+    wait_for(ctx.limit.unwrap_or(END), || {
+        let modes: Vec<String> = left.iter().filter_map(|node| node.mode()).collect();
+        let is_led = modes.len() == left.len() && modes.iter().any(|mode| mode == "leader");
+        ctx.go_on().is_err() || if has_quorum { is_led } else { modes.is_empty() }
+    });
+    ctx.go_on()?;
+    show(ctx, &nodes)
 }
 
 fn show(ctx: &mut Context<'_>, nodes: &[Node]) -> Result<()> {
@@ -239,6 +377,10 @@ fn down(args: &Down) -> Result<()> {
         for node in &nodes {
             std::fs::remove_dir_all(&node.folder).map_err(|e| of_file(&node.folder, &e))?;
         }
+        if nodes.first().is_some_and(|node| node.secure.is_some()) {
+            let tls = args.dir.folder()?.join(TLS);
+            std::fs::remove_dir_all(&tls).map_err(|error| of_file(&tls, &error))?;
+        }
     }
     Ok(())
 }
@@ -248,6 +390,8 @@ pub fn run(ctx: &mut Context<'_>, command: &DemoCommand) -> Result<()> {
     match command {
         DemoCommand::Up(args) => up(ctx, args),
         DemoCommand::Down(args) => down(args),
+        DemoCommand::Env(dir) => env(ctx, dir),
+        DemoCommand::Kill(args) => kill(ctx, args),
         DemoCommand::Status(dir) => {
             let nodes = dir.nodes()?;
             show(ctx, &nodes)?;
@@ -267,11 +411,11 @@ mod tests {
 
     #[test]
     fn settings_name_all_servers_at_different_ports() {
-        let all = settings(3, 0, Path::new("/d")).unwrap();
+        let all = settings(3, 0, false, Path::new("/d")).unwrap();
         assert_eq!(all.len(), 3);
         assert!(all[2].contains("dataDir=/d/3/data\n"), "{}", all[2]);
         assert_eq!(all[0].matches(":participant;127.0.0.1:").count(), 3, "{}", all[0]);
-        let alone = settings(1, 0, Path::new("/d")).unwrap();
+        let alone = settings(1, 0, false, Path::new("/d")).unwrap();
         assert!(alone[0].contains("clientPort=") && !alone[0].contains("server."));
     }
 }

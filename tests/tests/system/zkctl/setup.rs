@@ -68,6 +68,31 @@ fn a_demo_goes_up_and_down() {
     assert!(!scratch.path().join("demo/1").exists());
 }
 
+/// Goal: a demo with TLS has its admin ports, outlives its leader, and its variables are safe for a shell.
+#[test]
+fn a_demo_has_tls_and_an_admin_port_and_loses_its_leader() {
+    let scratch = Scratch::new("zkctl-demo");
+    let demo = Demo(scratch.path().join("it's $(a demo)"));
+    let ran = demo.call(&["up", "--tls", "--port", "0"]);
+    assert!(ran.exit == 0 && ran.error.contains("/console/"), "{ran:?}");
+    assert!(demo.call(&["up", "--servers", "5"]).error.contains("of 3 servers with TLS"));
+    let shell = |line: &str| {
+        let script = format!("set -e; eval \"$(\"$0\" demo env --dir \"$1\")\"; \"$0\" {line}");
+        zk_tests::program::run(Command::new("sh").args(["-c", &script]).arg(binary()).arg(&demo.0))
+    };
+    assert!(shell("whoami").contains("CN=client"));
+    assert_eq!(shell("log-level").lines().count(), 3);
+    let killed = demo.call(&["kill", "leader"]).out;
+    assert!(
+        ["down", "leader", "follower"].iter().all(|it| killed.contains(&format!("\t{it}\t"))),
+        "{killed}"
+    );
+    assert_eq!(shell("create /after"), "/after\n");
+    assert_eq!(demo.call(&["kill", "7"]).exit, 10);
+    assert_eq!(demo.call(&["down", "--purge"]).exit, 0);
+    assert_eq!(demo.0.read_dir().unwrap().count(), 0);
+}
+
 /// Goal: health and wait tell by their exit codes whether a server is there, has a quorum, and has
 /// what the leader has.
 #[test]

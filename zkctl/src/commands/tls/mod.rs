@@ -78,6 +78,22 @@ fn servers(args: &Init) -> Result<Vec<Subject>> {
     Ok(subjects)
 }
 
+/// Makes a CA in a new folder, with `localhost.pem` for servers on loopback and `client.pem`.
+pub fn for_localhost(dir: &std::path::Path) -> Result<()> {
+    let authority = Authority::create(dir)?;
+    for (name, hosts) in [
+        ("localhost", vec!["localhost".to_owned(), "127.0.0.1".to_owned()]),
+        ("client", Vec::new()),
+    ] {
+        authority.issue(
+            &Subject { name: name.to_owned(), server: !hosts.is_empty(), hosts },
+            365,
+            false,
+        )?;
+    }
+    Ok(())
+}
+
 fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     let mut subjects = servers(args)?;
     subjects.push(Subject { name: "client".to_owned(), hosts: Vec::new(), server: false });
