@@ -197,6 +197,15 @@ fn explained(table: &clap::Command, path: &[String], error: &clap::Error) -> Res
             format!("{word} is given when the shell starts; see also connect and addauth")
         }
         _ if is_unknown && word == "-s" => "after the command, write --servers for -s".to_owned(),
+        // clap's tip makes a misspelt option the value of an argument.
+        _ if is_unknown && word.trim_start_matches('-').starts_with(char::is_alphabetic) => {
+            let lines = text.lines().filter(|line| !line.contains("tip: to pass"));
+            reworded(
+                &lines.collect::<Vec<_>>().join("\n").replace("\n\n\n", "\n\n"),
+                command,
+                &help,
+            )
+        }
         _ => reworded(&text, command, &help),
     }))
 }

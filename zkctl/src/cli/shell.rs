@@ -151,6 +151,18 @@ impl Shell {
             Some(topic) => format!("help {topic}"),
             None => line.to_owned(),
         };
+        // A script may have such a word as data.
+        if is_interactive() {
+            if line.trim() == "clear" {
+                return ctx.printer.clear().map(|()| true);
+            }
+            if !line.contains(['"', '\''])
+                && line.split(' ').any(|word| [">", ">>", "<", "|"].contains(&word))
+            {
+                self.failed(&Failure::usage("the shell has no pipes or redirections; run zkctl from bash, or quote the word"));
+                return Ok(true);
+            }
+        }
         let line = match split(&line).and_then(of_shell) {
             Ok(Parsed::Run(line)) => line,
             Ok(Parsed::Text(text)) => {

@@ -17,6 +17,7 @@ use crate::ensemble::quorum::is_quorum;
 use crate::ensemble::servers::{CONFIG, parse_config};
 use crate::ensemble::states::NOT_SYNCED;
 use crate::ensemble::survey::{Seen, Status, Survey, in_parallel};
+use crate::output::printer::Output;
 use crate::session::conn::{Conn, Target, addresses};
 use crate::session::context::Context;
 use crate::session::four_letter::connect;
@@ -247,6 +248,20 @@ pub fn of_server(ctx: &Context<'_>, address: &str) -> Result<(bool, String)> {
     Ok((verdict.safe, verdict.reason))
 }
 
+/// The reason in plainer words than those that JSON and plain lines have to keep.
+fn for_people(verdict: &Verdict) -> String {
+    if verdict.reason == STANDALONE {
+        return "single server: clients wait until it is back".to_owned();
+    }
+    let mut parts = verdict.reason.split("; ");
+    let mut text = parts.next().unwrap_or_default().replace("voters stay", "voters would be left");
+    for part in parts {
+        let server = if part.starts_with(|c: char| c.is_ascii_digit()) { "server " } else { "" };
+        text += &format!("; {server}{part}");
+    }
+    text
+}
+
 /// safe-to-stop
 pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
     if !(0.0..=86_400.0).contains(&args.wait) {
@@ -269,11 +284,15 @@ pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
         std::thread::sleep(PAUSE);
     };
     let (verdict, _) = found?;
-    ctx.printer.record(verdict.fields(&servers[0]))?;
+    let (mut fields, reason) = (verdict.fields(&servers[0]), for_people(&verdict));
+    if ctx.printer.output == Output::Table {
+        fields["reason"] = json!(reason);
+    }
+    ctx.printer.record(fields)?;
     match verdict.safe {
         true => Ok(()),
         false => {
-            let what = format!("safe-to-stop {}: no: {}", servers[0], verdict.reason);
+            let what = format!("safe-to-stop {}: no: {reason}", servers[0]);
             Err(Failure::new(exit::NO, what))
         }
     }

@@ -12,6 +12,7 @@ use zk_wire::Stat;
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::interrupt;
 use crate::output::style::{Tone, has_colours, padded, width};
+use crate::output::wording::for_people;
 
 /// After this many bytes of one answer on a terminal, an interrupt ends the printing.
 const BURST_BYTES: usize = 16 << 10;
@@ -65,6 +66,12 @@ impl<'a> Printer<'a> {
             true => self.write(harmless(&String::from_utf8_lossy(bytes)).as_bytes()),
             false => self.write(bytes),
         }
+    }
+
+    /// Clears the terminal.
+    pub fn clear(&mut self) -> Result<()> {
+        self.write(b"\x1b[H\x1b[2J")?;
+        self.flush()
     }
 
     /// Text in a colour, if tables have colours.
@@ -135,7 +142,7 @@ impl<'a> Printer<'a> {
     }
 
     /// Records of the same fields.
-    pub fn rows(&mut self, columns: &[&str], rows: Vec<Vec<Value>>) -> Result<()> {
+    pub fn rows(&mut self, columns: &[&str], mut rows: Vec<Vec<Value>>) -> Result<()> {
         match self.output {
             Output::Json => {
                 let object = |row: Vec<Value>| -> Value {
@@ -147,7 +154,10 @@ impl<'a> Printer<'a> {
                 let line = |row: &Vec<Value>| row.iter().map(cell).collect::<Vec<_>>().join("\t");
                 self.text(&rows.iter().map(|row| line(row) + "\n").collect::<String>())
             }
-            Output::Table => self.write(aligned(columns, &rows, self.colours).as_bytes()),
+            Output::Table => {
+                let headings = for_people(columns, &mut rows);
+                self.write(aligned(&headings, &rows, self.colours).as_bytes())
+            }
         }
     }
 }

@@ -45,9 +45,9 @@ impl Tone {
     pub fn of_cell(column: &str, text: &str) -> Tone {
         match (column, text) {
             (_, "-") => Tone::Plain,
-            ("health", "well") | ("mode", "leader") => Tone::Good,
-            ("mode", "follower" | "observer" | "standalone") => Tone::Plain,
-            ("health" | "mode", _) => Tone::Bad,
+            ("health", "healthy" | "ok") | ("role", "leader") => Tone::Good,
+            ("role", "follower" | "observer" | "standalone") => Tone::Plain,
+            ("health" | "role", _) => Tone::Bad,
             ("remark", _) | ("kind", "ephemeral") => Tone::Notice,
             _ => Tone::Plain,
         }

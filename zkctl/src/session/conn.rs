@@ -215,6 +215,16 @@ impl Conn {
                 let what = format!("no server reached: {why}; {remedy}{port}");
                 return Err(Failure::new(exit::NOT_REACHED, what));
             }
+            // An election may be about to end, so only a person is told before the limit.
+            if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
+                let why = no_session::reasons(&hosts, limit);
+                if !client.state().is_connected() {
+                    crate::output::printer::remark(&format!(
+                        "{why}; trying for {} s",
+                        limit.as_secs()
+                    ));
+                }
+            }
             connected = client.wait_connected(target.call_timeout_ms);
         }
         match connected {

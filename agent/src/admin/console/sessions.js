@@ -6,6 +6,13 @@ import { count, duration, t, word } from './text.js';
 
 const PAGE_SIZE = 50;
 const PERIOD_MS = 2000;
+const OPERATIONS = {
+  ADDW: 'addWatch', CHEC: 'check', CHKW: 'checkWatches', CLOS: 'closeSession', CREA: 'create', DELE: 'delete',
+  EXIS: 'exists', GETA: 'getACL', GETACN: 'getAllChildrenNumber', GETC: 'getChildren', GETD: 'getData',
+  GETE: 'getEphemerals', HOMI: 'whoAmI', MLTR: 'multiRead', MULT: 'multi', PING: 'ping', RECO: 'reconfig',
+  REMW: 'removeWatches', SESS: 'createSession', SETA: 'setACL', SETD: 'setData', SETW: 'setWatches',
+  STW2: 'setWatches2', SYNC: 'sync',
+};
 
 function sessionTable(sessions, chosen, empty) {
   const columns = [[t('session')], [t('address'), 'tight.extra'], [t('ephemerals'), 'num'], [t('watches'), 'num'],
@@ -13,12 +20,12 @@ function sessionTable(sessions, chosen, empty) {
   return table(columns, sessions.map((session) => {
     // Only the server that has the connection knows these figures.
     const here = (value) => (session.address ? count(value) : '–');
-    const address = () => (session.address ? raw(session.address) : muted(t('elsewhere')));
+    const address = () => (session.address ? raw(session.address) : muted(`${t('elsewhere')} ${BigInt(session.id) >> 56n}`));
     return {
       current: session.id === chosen,
       cells: [[sessionLink(session.id), el('p.narrow', address())], address(),
         count(session.ephemerals), here(session.watches), here(session.requests), here(session.outstanding),
-        duration(session.timeout_ms), session.last_op ?? '–'],
+        duration(session.timeout_ms), OPERATIONS[session.last_op] ?? session.last_op ?? '–'],
     };
   }), empty);
 }

@@ -135,7 +135,7 @@ export const TEXTS = {
   timeout: ['Timeout', '超时'],
   requests: ['Requests', '请求数'],
   lastOp: ['Last request', '最近请求'],
-  elsewhere: ['not connected here', '未连接到本服务器'],
+  elsewhere: ['not connected here; opened on server', '未连接到本服务器；创建于服务器'],
   filterSessions: ['Filter by id or address', '按 ID 或地址筛选'],
   pickSession: ['Choose a session to see its ephemerals and watches.', '选择一个会话，查看其临时节点和监听。'],
   notShown: ['{0} more are not shown.', '另有 {0} 项未显示。'],

@@ -208,14 +208,30 @@ fn is_file(path: &Path) -> bool {
     path == Path::new("-") || (path.exists() && !path.is_dir())
 }
 
+/// A finding of `verify`. Scripts know the words that a pipe gets.
+fn line_of(verdict: Verdict, text: &str) -> String {
+    let (for_scripts, for_people) = match verdict {
+        Verdict::Good => ("good", "ok"),
+        Verdict::PassedOver => ("skip", "skipped"),
+        Verdict::Bad => ("BAD", "failed"),
+    };
+    match std::io::IsTerminal::is_terminal(&std::io::stdout()) && !cfg!(test) {
+        true => format!(
+            "{for_people:7} {}\n",
+            text.replace(": good, ", ": ").trim_end_matches(": good")
+        ),
+        false => format!("{for_scripts:4} {text}\n"),
+    }
+}
+
 fn verify_file(path: &Path, config: &Config, out: &mut dyn Write) -> Result<(), Failure> {
     match stored::of_file(path, config) {
         Ok(state) => {
             let (path, znodes, zxid) = (path.display(), state.tree.len(), state.tree.last_zxid());
-            put(out, &format!("good {path}: {znodes} znodes up to {zxid}\n"))
+            put(out, &line_of(Verdict::Good, &format!("{path}: {znodes} znodes up to {zxid}")))
         }
         Err(error @ DiskError::Replay { .. }) => {
-            put(out, &format!("BAD  {error}\n")).and(Err(Failure::Found))
+            put(out, &line_of(Verdict::Bad, &error.to_string())).and(Err(Failure::Found))
         }
         Err(error) => Err(error.into()),
     }
@@ -228,14 +244,8 @@ fn run_verify(
     say: &mut dyn FnMut(&str),
 ) -> Result<(), Failure> {
     let mut lines = Vec::new();
-    let mut tell = |finding: super::verify::Finding| {
-        let verdict = match finding.verdict {
-            Verdict::Good => "good",
-            Verdict::PassedOver => "skip",
-            Verdict::Bad => "BAD",
-        };
-        lines.push(format!("{verdict:4} {}\n", finding.line));
-    };
+    let mut tell =
+        |finding: super::verify::Finding| lines.push(line_of(finding.verdict, &finding.line));
     let good = verify(dir, log_dir, &mut tell, &mut progress(say))?;
     if lines.is_empty() {
         let remedy = "name a dataDir, a backup, or the settings with --config";

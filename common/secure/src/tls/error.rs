@@ -131,7 +131,10 @@ fn incompatible_text(reason: &PeerIncompatible) -> String {
 fn alert_text(alert: AlertDescription) -> String {
     use AlertDescription as Alert;
     let text = match alert {
-        Alert::BadCertificate | Alert::CertificateRequired => {
+        Alert::CertificateRequired => {
+            "it requires a certificate from this side; give one (zkctl: --cert; a server: its key store)"
+        }
+        Alert::BadCertificate => {
             "it requires a certificate that it can accept; check the key store here"
         }
         Alert::CertificateExpired => "the certificate of this side has expired; replace it",

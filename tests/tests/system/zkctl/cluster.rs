@@ -59,7 +59,7 @@ fn a_server_that_is_not_well_is_named() {
     let ran = zkctl(gone, &["health"]);
     assert_eq!(ran.exit, 7, "{ran:?}");
     assert!(ran.out.starts_with(&format!("{gone}\tsick\t-\t")), "{ran:?}");
-    assert!(ran.out.contains("not reached") && ran.error.contains("not well"), "{ran:?}");
+    assert!(ran.out.contains("not reached") && ran.error.contains("unhealthy"), "{ran:?}");
     // One of a list.
     let server = server(Kind::Ours);
     let ran = finish(spawn(&format!("{},{gone}", server.address()), &["health"]));
@@ -152,5 +152,8 @@ fn without_a_quorum(ensemble: &Ensemble) {
     let ran = zkctl(two.address(), &["cluster", "status", "--timeout", RUNS_OUT]);
     let row = format!("-\t-\t{}\t-\t-\tfalse\t", two.address());
     assert!(ran.exit == 12 && ran.out.starts_with(&row), "{ran:?}");
-    assert!(ran.error.contains("there is no quorum: 0 of 1"), "{ran:?}");
+    assert!(
+        ran.error.contains("there is no quorum: 1 of the 1 servers of -s run, and none serves"),
+        "{ran:?}"
+    );
 }

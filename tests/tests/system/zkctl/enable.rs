@@ -206,7 +206,8 @@ fn an_ensemble_gets_tls_and_nobody_notices() {
         assert_eq!(hosts.settings(ahead), text);
     }
     let (ran, restarted) = hosts.enable(&[], |_| Fault::Done);
-    assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{ran:?}");
+    assert_eq!((ran.exit, ran.error.lines().count()), (0, 1), "{ran:?}");
+    assert!(ran.error.contains("the plain port for clients is still open"), "{ran:?}");
     assert!(restarted.len() > 3 && ran.out.contains("TLS is on."), "{ran:?}");
     for at in 0..3 {
         assert!(!hosts.settings(at).contains(MARK), "{}", hosts.settings(at));

@@ -37,8 +37,11 @@ fn one_after_the_other(kind: Kind) {
     for at in [leader, followers[1]] {
         let ran = zkctl(ensemble.address(at), &words);
         assert_eq!(ran.exit, 10, "{ran:?}");
-        assert!(ran.error.contains("1 of 3 voters stay, which is no quorum"), "{ran:?}");
-        assert!(ran.error.contains(&format!("; {} not reached", followers[0] + 1)), "{ran:?}");
+        assert!(ran.error.contains("1 of 3 voters would be left, which is no quorum"), "{ran:?}");
+        assert!(
+            ran.error.contains(&format!("; server {} not reached", followers[0] + 1)),
+            "{ran:?}"
+        );
     }
     // It is waited for.
     let address = ensemble.address(leader).to_string();

@@ -34,7 +34,7 @@ fn a_terminal_gets_colours_and_no_other_control_sequences() {
     for text in [
         "\x1b[1;34m/parent\x1b[0m\r\n└── leaf\r\n",
         "\x1b[1mSERVER\x1b[0m",
-        "\x1b[32mwell\x1b[0m",
+        "\x1b[32mhealthy\x1b[0m",
         "\x1b[1;31mzkctl:\x1b[0m get /none",
         &version,
     ] {
@@ -43,7 +43,7 @@ fn a_terminal_gets_colours_and_no_other_control_sequences() {
     let data = terminal.expect("end\r\n");
     assert_eq!(data.matches(ESCAPED).count(), 5, "{data:?}");
     let plain = terminal.expect("end\r\n");
-    assert!(plain.contains("well") && !plain.contains('\x1b'), "{plain:?}");
+    assert!(plain.contains("healthy") && !plain.contains('\x1b'), "{plain:?}");
     assert!(good(&server, &["health"]).contains("-zk-agent-"), "scripts get the whole version");
 }
 

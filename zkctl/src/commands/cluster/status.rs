@@ -90,9 +90,22 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
                      with -s and --ca if they accept only TLS",
                 );
             }
+            let running = all.iter().filter(|seen| !is_silent(seen)).count();
+            let count = shortfall(running, all.len(), list.as_ref());
             Err(Failure::new(exit::NO_QUORUM, format!("cluster: there is no quorum: {count}")))
         }
         false => Err(Failure::new(exit::NO, format!("cluster: {count}"))),
+    }
+}
+
+fn shortfall(running: usize, all: usize, list: Option<&Ensemble>) -> String {
+    match list {
+        None => format!("{running} of the {all} servers of -s run, and none serves"),
+        Some(list) if list.hierarchical => format!("{running} of {all} members run"),
+        Some(list) => {
+            let needed = list.servers.values().filter(|it| !it.observer).count() / 2 + 1;
+            format!("{running} of {all} members run, and {needed} voters are needed")
+        }
     }
 }
 

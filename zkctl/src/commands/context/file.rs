@@ -295,7 +295,9 @@ fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
     };
     match text {
         Some(text) if !text.contains('\0') => Ok(text),
-        Some(_) => Err("the file has zero bytes, as UTF-16 without a BOM has; save it as UTF-8"),
+        Some(_) => {
+            Err("the file contains NUL bytes, as UTF-16 without a BOM has; save it as UTF-8")
+        }
         None => Err("the file is neither UTF-8 nor UTF-16; save it as UTF-8"),
     }
 }

@@ -37,14 +37,14 @@ pub fn wait(ctx: &mut Context<'_>, synced: bool) -> Result<()> {
     // After an upgrade the unit is newer than the running server, which may have no such socket.
     ctx.admin.take_if(|path| path == HEALTH_SOCKET && !Path::new(path).exists());
     if ctx.admin.is_some() && !synced {
-        return health::until_well(ctx, |ctx| Ok(first_unready(&Client::each(ctx, false)?)));
+        return health::until_healthy(ctx, |ctx| Ok(first_unready(&Client::each(ctx, false)?)));
     }
     let mut left = crate::ensemble::servers::servers(ctx, false)?;
     // The socket may appear during the wait.
-    health::until_well(ctx, |ctx| {
+    health::until_healthy(ctx, |ctx| {
         let (client, report) = match local_report(ctx) {
             Ok(Some(found)) => found,
-            Ok(None) => return Ok(health::first_sick(ctx, &mut left, synced)),
+            Ok(None) => return Ok(health::first_unhealthy(ctx, &mut left, synced)),
             Err(failure) if matches!(failure.exit, exit::USAGE | exit::NO_AUTH) => {
                 return Err(failure);
             }
@@ -54,7 +54,7 @@ pub fn wait(ctx: &mut Context<'_>, synced: bool) -> Result<()> {
         Ok(first_unready(&[client]).or_else(|| match &report.synced {
             _ if !synced || report.list.is_none() => None,
             Some(ids) => (!ids.contains(&report.id)).then_some(lags),
-            None if report.serves => health::first_sick(ctx, &mut left, synced),
+            None if report.serves => health::first_unhealthy(ctx, &mut left, synced),
             None => Some(lags),
         }))
     })

@@ -41,7 +41,7 @@ pub struct Health {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     /// It serves, in a quorum or standalone.
-    Well,
+    Healthy,
     /// It does not answer.
     Away,
     /// It runs and has no quorum: it does not serve, or only reads.
@@ -49,18 +49,18 @@ enum State {
     /// It serves, but lags behind the leader.
     Behind,
     /// It is overloaded, has a full disk or wrong data, or reports no mode or leader.
-    Sick,
+    Unhealthy,
 }
 
 impl State {
     /// The exit code for this state.
     fn exit(self) -> u8 {
         match self {
-            State::Well => 0,
+            State::Healthy => 0,
             State::Away => exit::NOT_REACHED,
             State::Apart => exit::NO_QUORUM,
             State::Behind => exit::BEHIND,
-            State::Sick => exit::NO,
+            State::Unhealthy => exit::NO,
         }
     }
 }
@@ -91,7 +91,7 @@ fn session(ctx: &Context<'_>, server: &str, work: impl FnOnce(&Conn) -> Result<(
 /// Checks a server; with `synced` also that it catches up with the leader.
 fn examine(ctx: &Context<'_>, server: &str, synced: bool) -> Finding {
     let mut finding = look(ctx, server);
-    if synced && finding.state == State::Well {
+    if synced && finding.state == State::Healthy {
         // The leader answers a sync after everything that it has sent before.
         if let Err(failure) = session(ctx, server, |conn| conn.sync("/")) {
             finding.state = State::Behind;
@@ -118,7 +118,7 @@ fn look(ctx: &Context<'_>, server: &str) -> Finding {
         Answer::Forbidden => {
             match session(ctx, server, |conn| conn.stat("/").map(|_| ())) {
                 Ok(()) => {
-                    finding.state = State::Well;
+                    finding.state = State::Healthy;
                     finding.remark = remedy("srvr");
                 }
                 Err(failure) => {
@@ -131,14 +131,14 @@ fn look(ctx: &Context<'_>, server: &str) -> Finding {
     }
     finding.mode = finding.said.get("Mode").cloned();
     let waiting = finding.said.get("Outstanding").and_then(|text| text.parse().ok()).unwrap_or(0);
-    finding.state = State::Well;
+    finding.state = State::Healthy;
     match finding.mode.as_deref() {
         _ if finding.said.contains_key("Trouble") => {
-            finding.state = State::Sick;
+            finding.state = State::Unhealthy;
             finding.remark = crate::output::printer::printable(&finding.said["Trouble"]);
         }
         None => {
-            finding.state = State::Sick;
+            finding.state = State::Unhealthy;
             finding.remark = "it does not say its mode".to_owned();
         }
         Some("read-only") => {
@@ -146,11 +146,11 @@ fn look(ctx: &Context<'_>, server: &str) -> Finding {
             finding.remark = "read-only: it has no quorum".to_owned();
         }
         Some(_) if disk_is_full(&finding.said) => {
-            finding.state = State::Sick;
+            finding.state = State::Unhealthy;
             finding.remark = DISK_IS_FULL.to_owned();
         }
         Some(_) if waiting > OUTSTANDING_MAX => {
-            finding.state = State::Sick;
+            finding.state = State::Unhealthy;
             finding.remark = format!("{waiting} requests wait");
         }
         // Still healthy: clients must reach it to delete znodes.
@@ -199,23 +199,23 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     let leaders = findings.iter().filter(|f| f.mode.as_deref() == Some("leader")).count();
     let followers = findings.iter().filter(|f| f.mode.as_deref() == Some("follower")).count();
     if args.all && leaders == 0 && followers > 0 {
-        let well = findings.iter_mut().filter(|finding| finding.state == State::Well);
-        well.for_each(|finding| finding.state = State::Sick);
+        let well = findings.iter_mut().filter(|finding| finding.state == State::Healthy);
+        well.for_each(|finding| finding.state = State::Unhealthy);
     }
     let is_leader = |finding: &&mut Finding| finding.mode.as_deref() == Some("leader");
     let epochs = findings.iter_mut().filter(is_leader).filter_map(|it| zxid(&it.said));
     // One leader may have been named twice.
     if BTreeSet::from_iter(epochs.map(|zxid| zxid >> 32)).len() > 1 {
         for finding in findings.iter_mut().filter(is_leader) {
-            finding.state = if args.all { State::Sick } else { finding.state };
+            finding.state = if args.all { State::Unhealthy } else { finding.state };
             finding.remark = "another one leads too, in another epoch; if these servers are one \
                               ensemble, stop the old members"
                 .to_owned();
         }
     }
-    let well = |state: State| state == State::Well || args.alive && state != State::Away;
+    let well = |state: State| state == State::Healthy || args.alive && state != State::Away;
     let sick: Vec<&Finding> = findings.iter().filter(|f| !well(f.state)).collect();
-    let verified = verified(&sick);
+    let verdict = verdict(&sick);
     let number = |finding: &Finding, label: &str| match finding.said.get(label) {
         Some(text) => text.parse::<u64>().map_or_else(|_| json!(text), |number| json!(number)),
         None => Value::Null,
@@ -233,7 +233,11 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
             number(finding, "Zxid"),
             number(finding, "Connections"),
             number(finding, "Outstanding"),
-            json!(latency.and_then(|text| text.parse::<f64>().ok())),
+            json!(latency.and_then(|text| text.parse::<f64>().ok()).map(|ms| if is_table {
+                (ms * 10.0).round() / 10.0
+            } else {
+                ms
+            })),
             number(finding, "Node count"),
             match finding.remark.is_empty() {
                 true => Value::Null,
@@ -242,7 +246,13 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
             json!(certificates(&finding.said).iter().map(|(_, days)| days).min()),
         ]
     });
-    let columns = [
+    print(ctx, rows.collect())?;
+    verdict
+}
+
+/// A table has shorter headings, and no column that is empty.
+fn print(ctx: &mut Context<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
+    let mut columns = vec![
         "server",
         "health",
         "mode",
@@ -255,8 +265,17 @@ pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
         "remark",
         "certificate_days",
     ];
-    ctx.printer.rows(&columns, rows.collect())?;
-    verified
+    if ctx.printer.output == Output::Table {
+        columns.splice(5..8, ["conns", "queued", "avg_ms"]);
+        columns[10] = "cert_days";
+        for at in (0..columns.len()).rev() {
+            if rows.iter().all(|row| row[at].is_null()) {
+                columns.remove(at);
+                rows.iter_mut().for_each(|row| drop(row.remove(at)));
+            }
+        }
+    }
+    ctx.printer.rows(&columns, rows)
 }
 
 /// The release in a server's version: zk-agent's own, or Apache's, without the commit.
@@ -266,32 +285,32 @@ pub fn short_version(version: &str) -> &str {
 }
 
 /// Fails with the exit code that all unhealthy servers share, or with 10 if they differ.
-fn verified(sick: &[&Finding]) -> Result<()> {
+fn verdict(sick: &[&Finding]) -> Result<()> {
     let Some(first) = sick.first() else { return Ok(()) };
     let same = sick.iter().all(|finding| finding.state == first.state);
     let code = if same { first.state.exit() } else { exit::NO };
     let names: Vec<&str> = sick.iter().map(|finding| finding.server.as_str()).collect();
-    Err(Failure::new(code, format!("health: not well: {}", names.join(", "))))
+    Err(Failure::new(code, format!("health: unhealthy: {}", names.join(", "))))
 }
 
 /// Removes the healthy servers from `left`. Returns the first other one, and what is wrong there.
-pub fn first_sick(
+pub fn first_unhealthy(
     ctx: &Context<'_>,
     left: &mut Vec<String>,
     synced: bool,
 ) -> Option<(String, String)> {
     let looked = left.drain(..).map(|server| examine(ctx, &server, synced));
-    let sick: Vec<Finding> = looked.filter(|finding| finding.state != State::Well).collect();
+    let sick: Vec<Finding> = looked.filter(|finding| finding.state != State::Healthy).collect();
     left.extend(sick.iter().map(|finding| finding.server.clone()));
     sick.into_iter().next().map(|first| (first.server, first.remark))
 }
 
-/// Polls until `first_sick` finds no server. It returns a server's address and what is wrong there.
-pub fn until_well(
+/// Polls until `first_unhealthy` finds no server. It returns a server's address and what is wrong there.
+pub fn until_healthy(
     ctx: &mut Context<'_>,
-    mut first_sick: impl FnMut(&mut Context<'_>) -> Result<Option<(String, String)>>,
+    mut first_unhealthy: impl FnMut(&mut Context<'_>) -> Result<Option<(String, String)>>,
 ) -> Result<()> {
-    while let Some((server, remark)) = first_sick(ctx)? {
+    while let Some((server, remark)) = first_unhealthy(ctx)? {
         ctx.go_on()?;
         if ctx.left().is_some_and(|left| left.is_zero()) {
             let ms = ctx.limit.unwrap_or_default().as_millis();

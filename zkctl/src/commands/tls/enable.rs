@@ -20,8 +20,12 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::confirmed;
 use crate::commands::safe_to_stop::{of_id, staying};
 use crate::ensemble::survey::Survey;
+use crate::output::printer::{Output, remark};
 use crate::session::context::Context;
 use crate::session::four_letter::host;
+
+/// The event of a server that has been restarted.
+const BACK: &str = "serves, and has what the others have";
 
 /// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -92,6 +96,9 @@ impl Enabling<'_, '_> {
             return self.ctx.printer.value(&line);
         }
         let line = match step {
+            Some(step) if self.ctx.printer.output == Output::Table => {
+                format!("step {} of 3, {name}: {}", step - 1, event.replace(BACK, "back in sync"))
+            }
             Some(step) => format!("row {step} of 4, server {id} ({name}): {event}"),
             None => format!("{name}: {event}"),
         };
@@ -150,7 +157,7 @@ impl Enabling<'_, '_> {
         let text = in_force(&conf.text);
         conf.write(&text)?;
         self.members[at].conf = conf;
-        self.tell(at, step, "serves, and has what the others have")
+        self.tell(at, step, BACK)
     }
 
     /// Copies certificate and CA beside the settings, if these name none yet.
@@ -253,6 +260,10 @@ impl Enabling<'_, '_> {
         if self.ctx.printer.json() {
             return self.ctx.printer.value(&json!({ "event": "done", "clients": open }));
         }
+        remark(
+            "the plain port for clients is still open; when they use TLS, remove clientPort and the ;PORT of \
+             each server's line from zoo.cfg, and restart one server at a time",
+        );
         let dir = self.args.dir.display();
         self.ctx.printer.line(&match open.is_empty() {
             true => "TLS is on.".to_owned(),

@@ -37,7 +37,7 @@ const COLUMNS: [&str; 11] = [
 /// The same columns for people: with units, and with their ranks on a narrow screen.
 pub const ON_SCREEN: [Column; 11] = [
     ("server", 0),
-    ("mode", 0),
+    ("role", 0),
     ("recv/s", 2),
     ("sent/s", 9),
     ("writes/s", 3),

@@ -11,6 +11,7 @@ use crate::commands::top::{self, Sample};
 use crate::ensemble::servers::parse_config;
 use crate::ensemble::survey::Survey;
 use crate::output::screen::{Board, Column, Found, Grid};
+use crate::output::wording::operation;
 use crate::session::conn::Conn;
 use crate::session::four_letter::{Answer, Connection, ask, connections, remedy};
 
@@ -29,13 +30,13 @@ const FIELDS: [(Column, &str); 6] = [
 ];
 
 /// The columns that the ensemble has after those of `top`.
-const MEMBER: [Column; 4] = [("id", 1), ("role", 9), ("zxid", 2), ("version", 5)];
+const MEMBER: [Column; 4] = [("id", 1), ("voter", 9), ("zxid", 2), ("version", 5)];
 
 /// A server.
 pub struct Member {
     address: String,
     /// `None` if the configuration is unknown.
-    id_and_role: Option<(i64, &'static str)>,
+    id_and_voter: Option<(i64, &'static str)>,
 }
 
 /// The members in the configuration; or else the servers of `-s`, which are `named`.
@@ -45,12 +46,12 @@ pub fn members(conn: Option<&Conn>, survey: &Survey, named: &[String]) -> Vec<Me
     let read = crate::base::interrupt::aside(|| client?.get_config(false).ok()?.0).ok().flatten();
     let config = read.and_then(|data| parse_config(&data).ok().flatten()).unwrap_or_default();
     let known = survey.members(&config).into_iter().filter_map(|seen| {
-        let role = if config.servers[&seen.id].observer { "observer" } else { "participant" };
-        Some(Member { address: seen.address?, id_and_role: Some((seen.id, role)) })
+        let voter = if config.servers[&seen.id].observer { "no" } else { "yes" };
+        Some(Member { address: seen.address?, id_and_voter: Some((seen.id, voter)) })
     });
     let known: Vec<Member> = known.collect();
     match known.is_empty() {
-        true => named.iter().map(|to| Member { address: to.clone(), id_and_role: None }).collect(),
+        true => named.iter().map(|to| Member { address: to.clone(), id_and_voter: None }).collect(),
         false => known,
     }
 }
@@ -60,11 +61,11 @@ pub fn ensemble(members: &[Member], limit: Duration) -> Result<Board> {
     let columns = [&top::ON_SCREEN[..], &MEMBER].concat();
     let mut board = Board::new(Grid::new(&columns, 0), ENSEMBLE_PAUSE);
     for member in members {
-        let (id, role) = member.id_and_role.unzip();
+        let (id, voter) = member.id_and_voter.unzip();
         let more = move |sample: Option<&Sample>| {
             let field = |label| sample.and_then(|sample| sample.field(label));
             let version = field("Zookeeper version").map(short_version);
-            vec![json!(id), json!(role), json!(field("Zxid")), json!(version)]
+            vec![json!(id), json!(voter), json!(field("Zxid")), json!(version)]
         };
         top::follow(&mut board, &member.address, limit, more)?;
     }
@@ -99,6 +100,7 @@ fn sessions_of(server: &str, limit: Duration) -> Found {
 /// `None` for a connection without a session.
 fn row(server: &str, connection: &Connection) -> Option<Vec<Value>> {
     let field = |name: &str| match connection.fields.get(name) {
+        Some(text) if name == "lop" => json!(operation(text)),
         Some(text) => text.parse::<i64>().map_or_else(|_| json!(text), |number| json!(number)),
         None => Value::Null,
     };
