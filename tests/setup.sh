@@ -89,6 +89,12 @@ jars() { # jars POM
     mv -f "$work/zk39.jsa" "$ZKPEER"
 }
 
+# An application with the dependencies that its release names.
+application() { # application POM
+    mvn --quiet --batch-mode --strict-checksums -f "$1" -DoutputDirectory="$PWD" \
+        org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies
+}
+
 # Apache's older servers, a folder for each. They run with the libraries of zk39/.
 older_jars() { # older_jars RELEASE..
     local release name names
@@ -182,10 +188,12 @@ everything() {
     local console=(chromium chromium-driver libnss3-tools fontconfig fonts-noto-cjk)
     packages "${clients[@]}" "${faults[@]}" "${packaging[@]}" "${hosts[@]}" "${console[@]}"
     folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.6
+    for name in kafka solr hbase; do folder $name application "$here/clients/applications/$name.xml"; done
     folder kazoo-venv venv "$here/clients/kazoo-requirements.txt"
     folder examples-venv venv "$here/../docs/examples/python/requirements.txt"
     folder root-bookworm host_root bookworm locales
     folder root-trixie host_root trixie locales
+    folder root-ssh host_root bookworm openssh-server,openssh-client
     folder root-rpm host_root bookworm rpm,dnf,python3-dnf
     # What Debian's zookeeper runs on, without the desktop that default-jre brings.
     folder root-java host_root bookworm adduser,lsb-base,ca-certificates-java,openjdk-17-jre-headless,libzookeeper-java

@@ -4,7 +4,7 @@
 #
 # User 1000 has to be able to read the files, and a server sees new ones when its container is restarted. Clients in
 # containers of the same network connect to zk1:2281,zk2:2281,zk3:2281 with ca.pem and client.pem of the folder.
-# Running servers get TLS without downtime by the four rows in docs/SECURITY.md, section 7.
+# Running servers get TLS without downtime by the four rows in docs/SECURITY.md, Between servers.
 x-tls: &tls
   ZOO_TLS_CLIENT_ENABLE: "yes"
   ZOO_TLS_PORT_NUMBER: "2281"

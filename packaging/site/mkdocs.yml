@@ -27,31 +27,24 @@ nav:
       - Examples: docs/examples/README.md
       - Glossary: docs/GLOSSARY.md
   - How to:
+      - Connect Kafka, Solr, HBase: docs/APPLICATIONS.md
       - Operate: docs/OPERATING.md
-      - Deploy: docs/DEPLOY.md
+      - Repair failures: docs/FAILURES.md
       - Secure: docs/SECURITY.md
       - Monitor: docs/MONITORING.md
-      - Repair failures: docs/FAILURES.md
+      - Deploy: docs/DEPLOY.md
       - Migrate from Apache: docs/MIGRATION.md
   - Reference:
       - zkctl: docs/ZKCTL.md
       - Settings: docs/SETTINGS.md
-      - Rust library: docs/RUST.md
-      - C and C++ library: docs/CAPI.md
-      - Drop-in C library: docs/DROPIN.md
       - Admin port: docs/ADMIN.md
       - systemd: docs/SYSTEMD.md
-      - Packages: docs/PACKAGES.md
+      - Libraries: docs/LIBRARIES.md
       - Compatibility: docs/COMPATIBILITY.md
-      - Versions and support: docs/VERSIONS.md
-  - Background:
       - Performance: docs/PERFORMANCE.md
-      - Architecture: docs/ARCHITECTURE.md
-      - The ensemble: docs/ZAB.md
-      - The disk: docs/DISK.md
-      - The client protocol: docs/WIRE.md
+      - Versions and support: docs/VERSIONS.md
   - For contributors:
       - Contributing: .github/CONTRIBUTING.md
+      - Architecture: docs/ARCHITECTURE.md
       - Conventions: docs/CONVENTIONS.md
-      - Releasing: docs/RELEASING.md
       - Reporting a vulnerability: .github/SECURITY.md

@@ -1,6 +1,6 @@
 //! The disk: the files of txns and snapshots, and how they are written and read back.
 //!
-//! `docs/DISK.md` describes the formats. Nothing is acknowledged before the sync that covers it; a
+//! `agent/src/disk/README.md` describes the formats. Nothing is acknowledged before the sync that covers it; a
 //! failed sync is fatal. Txns and pieces of snapshots are plain bytes here: only `apache` looks
 //! into them.
 //!

@@ -1,12 +1,17 @@
-//! The tables of keys in docs/SETTINGS.md are made from the server's table.
+//! The reference in the manual is made from the server's tables.
 //!
-//! `ZK_WRITE_MANUAL=1 cargo test -p zk-agent --test system manual` writes them.
+//! `ZK_WRITE_MANUAL=1 cargo test manual` writes it.
 
-use std::fs;
+use zk_agent::commands::line::HELP;
+use zk_agent::metrics::table::{Family, OWN};
+use zk_agent::settings::keys::{self, Key, Part, Preset, SECTIONS, Support, ValueType};
 
-use zk_agent::settings::keys::{self, Decides, Key, Part, Preset, SECTIONS, Support, ValueType};
+const HEAD: &str = "| key | default | what it does |\n|---|---|---|\n";
 
-const HEAD: &str = "| key | default | what it does | here |\n|---|---|---|---|\n";
+/// The keys that most operators set.
+const USUAL: &str = "dataDir dataLogDir clientPort clientPortAddress secureClientPort tickTime initLimit syncLimit \
+    maxClientCnxns maxSessionTimeout jute.maxbuffer 4lw.commands.whitelist autopurge.snapRetainCount \
+    admin.enableServer agent.logLevel";
 
 fn row(key: &Key, name: &str, about: &str) -> String {
     let default = match key.preset {
@@ -22,31 +27,21 @@ fn row(key: &Key, name: &str, about: &str) -> String {
         }
         _ => String::new(),
     };
-    let decides = key.decides.map(|what| match what {
-        Decides::Access => "access",
-        Decides::Members => "members",
-        Decides::Data => "data",
-    });
-    let marks = [
-        Some("honoured"),
-        key.is_ours.then_some("ours"),
-        key.reloads.then_some("reload"),
-        (key.value_type == ValueType::Secret).then_some("secret"),
-        decides,
-    ];
-    let marks: Vec<&str> = marks.into_iter().flatten().collect();
+    let marks = [key.reloads.then_some(" *reload*"), key.is_ours.then_some(" *own*")];
+    let marks: String = marks.into_iter().flatten().collect();
     let default = if default == ".*" { "`.*`" } else { default };
-    format!("| `{name}` | {default} | {about}{range} | {} |\n", marks.join(", "))
+    format!("| `{name}`{marks} | {default} | {about}{range} |\n")
 }
 
-fn tables() -> String {
+fn other_keys() -> String {
     let (mut text, mut last) = (String::new(), "");
     for (heading, part, rows) in SECTIONS {
         if std::mem::replace(&mut last, heading) != *heading {
             text += &format!("\n### {heading}\n\n{HEAD}");
         }
         let rows = rows.iter().map(|key| keys::find(key.name).unwrap());
-        for key in rows.filter(|key| key.support == Support::Honoured) {
+        let is_other = |key: &Key| !USUAL.split(' ').any(|name| name == key.name);
+        for key in rows.filter(|key| key.support == Support::Honoured && is_other(key)) {
             if matches!(part, Part::PeerStores | Part::MetricsStores) {
                 let family = key.name.replace("keyStore.location", "*");
                 text +=
@@ -56,35 +51,51 @@ fn tables() -> String {
             text += &row(&key, key.name, key.about);
         }
     }
-    let mut unused: Vec<(String, Vec<&str>)> = Vec::new();
+    let mut unused: Vec<(&str, Vec<&str>)> = Vec::new();
     for key in keys::all().filter(|key| key.part != Part::MetricsStores) {
-        let reason = match key.support {
-            Support::Honoured => continue,
-            Support::NoEffect(reason) => format!("no effect: {reason}"),
-            Support::Later(reason) => format!("later: {reason}"),
-        };
+        let (Support::NoEffect(reason) | Support::Later(reason)) = key.support else { continue };
         match unused.iter_mut().find(|(known, _)| *known == reason) {
             Some((_, names)) => names.push(key.name),
             None => unused.push((reason, vec![key.name])),
         }
     }
-    text += "\n### Keys without an effect\n\n| keys | here |\n|---|---|\n";
+    text += "\n### Keys without an effect\n\nThey get a warning, unless they are switches that are `false`.\n\n";
     for (reason, names) in unused {
-        text += &format!("| `{}` | {reason} |\n", names.join("`, `"));
+        text += &format!("- `{}`: {reason}\n", names.join("`, `"));
     }
     text
 }
 
-#[test]
-fn the_manual_follows_the_table_of_keys() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/SETTINGS.md");
-    let page = fs::read_to_string(path).unwrap();
-    let from = page.find("\n### Data\n").expect("the first table");
-    let to = from + page[from..].find("\n## ").expect("a section after the tables");
-    let wanted = format!("{}{}{}", &page[..from], tables(), &page[to..]);
-    if std::env::var_os("ZK_WRITE_MANUAL").is_some() {
-        return fs::write(path, wanted).unwrap();
+fn metrics() -> String {
+    let rows = OWN.iter().filter_map(|metric| {
+        let Family { name, labels, help, .. } = metric.family();
+        let labels =
+            if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
+        Some(format!("| `{}{labels}` | {help} |\n", name.strip_prefix("zk_agent_")?))
+    });
+    format!("| metric | meaning |\n|---|---|\n{}", rows.collect::<String>())
+}
+
+/// Compares the part of a page after `<!-- generated: NAME -->` with a text, or writes it.
+fn generate(page: &str, name: &str, text: &str) {
+    let path = format!("{}/../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
+    let (old, marker) =
+        (std::fs::read_to_string(&path).unwrap(), format!("<!-- generated: {name} -->\n"));
+    let (before, rest) = old.split_once(&marker).expect("the marker");
+    let (_, after) = rest.split_once("<!-- end -->").expect("its end");
+    let new = format!("{before}{marker}\n{}\n\n<!-- end -->{after}", text.trim());
+    match std::env::var_os("ZK_WRITE_MANUAL") {
+        Some(_) => std::fs::write(path, new).unwrap(),
+        None => assert!(old == new, "{page}, {name}: run ZK_WRITE_MANUAL=1 cargo test manual"),
     }
-    let differs = page.lines().zip(wanted.lines()).find(|(is, wanted)| is != wanted);
-    assert!(page == wanted, "run this test with ZK_WRITE_MANUAL=1: {differs:?}");
+}
+
+#[test]
+fn the_manual_follows_the_tables() {
+    let usual = USUAL.split(' ').map(|name| keys::find(name).expect("a known key"));
+    let usual: String = usual.map(|key| row(&key, key.name, key.about)).collect();
+    generate("SETTINGS", "usual keys", &format!("{HEAD}{usual}"));
+    generate("SETTINGS", "other keys", &other_keys());
+    generate("SETTINGS", "help", &format!("```text\n{}```", &HELP[HELP.find("usage:").unwrap()..]));
+    generate("MONITORING", "metrics", &metrics());
 }

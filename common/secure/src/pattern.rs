@@ -2,7 +2,7 @@
 //! certificates. They are translated for regex-lite, whose work is bounded by pattern times text.
 //!
 //! Syntax that regex-lite lacks or reads differently is refused, so a pattern never gives another
-//! result than in Java. `docs/SECURITY.md` lists it, and `tests/tests/interop/rules` compares the two.
+//! result than in Java. The crate's README lists it, and `tests/tests/interop/rules` compares the two.
 
 use regex_lite::{Captures, Regex, RegexBuilder};
 

@@ -1,7 +1,7 @@
 //! The messages between ZooKeeper clients and servers, as bytes.
 //!
 //! This crate encodes and decodes; it holds no state and knows no clock, socket or file. Every
-//! record borrows from the frame it was read from. Formats are drawn in `docs/WIRE.md`; the
+//! record borrows from the frame it was read from. Formats are drawn in `common/wire/README.md`; the
 //! authority is `zookeeper.jute` of Apache ZooKeeper.
 //!
 //! A module uses only those declared above it.

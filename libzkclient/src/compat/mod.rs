@@ -2,7 +2,7 @@
 //!
 //! Uses the same handles as the other APIs of this library. Everything that programs can observe is
 //! as in Apache's client: names, layouts, the order of callbacks, when outputs are written. Its
-//! crashes and hangs are not copied; `docs/DROPIN.md` lists every difference. This module trusts
+//! crashes and hangs are not copied; `libzkclient/dropin/README.md` lists every difference. This module trusts
 //! callers' pointers as far as the interface requires; panics never unwind into C.
 //!
 //! The library with threads and the one without are the same code; `libzkclient/dropin` selects one

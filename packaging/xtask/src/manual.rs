@@ -1,70 +1,32 @@
-//! Fills in the templates of manual pages, including the tables of `docs/SETTINGS.md` as roff.
+//! Fills in the templates of manual pages, with the table of keys as roff.
 
-use std::fmt::Write as _;
+use zk_wire::keys::{self, Key, Preset, Support};
 
 /// Replaces the placeholders for version, date and settings in a page.
-pub fn filled(page: &str, settings: &str, date: &str) -> Result<String, String> {
-    let mut page = page.replace("@VERSION@", env!("CARGO_PKG_VERSION")).replace("@DATE@", date);
-    if page.contains("@KEYS@") {
-        let rows = rows(settings)?;
-        let named = |kind: &str| -> Vec<String> {
-            let rows = rows.iter().filter(|row| row.here.starts_with(kind));
-            rows.map(|row| escaped(row.key)).collect()
-        };
-        page = page.replace("@VAIN@", &named("no effect").join(",\n"));
-        page = page.replace("@LATER@", &named("later").join(",\n"));
-        page = page.replace("@KEYS@", honoured(&rows).trim_end());
-    }
-    Ok(page)
+pub fn filled(page: &str, date: &str) -> String {
+    let (used, unused): (Vec<Key>, Vec<Key>) =
+        keys::all().partition(|key| key.support == Support::Honoured);
+    let unused: Vec<String> = unused.iter().map(|key| escaped(key.name)).collect();
+    page.replace("@VERSION@", env!("CARGO_PKG_VERSION"))
+        .replace("@DATE@", date)
+        .replace("@KEYS@", used.iter().map(paragraph).collect::<String>().trim_end())
+        .replace("@UNUSED@", &unused.join(",\n"))
 }
 
-struct Row<'a> {
-    key: &'a str,
-    default: &'a str,
-    does: &'a str,
-    here: &'a str,
+fn paragraph(key: &Key) -> String {
+    let default = match key.preset {
+        Preset::None => "none",
+        Preset::Value(text) | Preset::Derived(text) => text,
+    };
+    format!(
+        ".TP\n.B {}\n{} (default: {}).\n",
+        escaped(key.name),
+        escaped(key.about),
+        escaped(default)
+    )
 }
 
-/// The rows of the tables of keys: those with four columns, and those of keys without an effect.
-fn rows(settings: &str) -> Result<Vec<Row<'_>>, String> {
-    let mut rows = Vec::new();
-    for line in settings.lines() {
-        let Some(line) = line.strip_prefix("| `").and_then(|line| line.strip_suffix(" |")) else {
-            continue;
-        };
-        let columns: Vec<&str> = line.split(" | ").map(str::trim).collect();
-        let (key, default, does, here) = match columns[..] {
-            [key, default, does, here] => (key, default, does, here),
-            [keys, here] if here.starts_with("no effect") || here.starts_with("later") => {
-                (keys, "", "", here)
-            }
-            _ => continue,
-        };
-        rows.push(Row { key: key.trim_end_matches('`'), default, does, here });
-    }
-    let count = |kind: &str| rows.iter().filter(|row| row.here.starts_with(kind)).count();
-    // Fewer rows mean that the table's layout has changed, or that a section of the page is empty.
-    for (kind, least) in [("honoured", 10), ("no effect", 10), ("later", 1)] {
-        if count(kind) < least {
-            return Err(format!("docs/SETTINGS.md has {} keys that are {kind:?}", count(kind)));
-        }
-    }
-    Ok(rows)
-}
-
-fn honoured(rows: &[Row<'_>]) -> String {
-    let mut text = String::new();
-    for row in rows.iter().filter(|row| row.here.starts_with("honoured")) {
-        let _ = write!(text, ".TP\n.B {}\n{}", escaped(row.key), escaped(row.does));
-        if !row.default.is_empty() {
-            let _ = write!(text, " (default: {})", escaped(row.default));
-        }
-        text.push_str(".\n");
-    }
-    text
-}
-
-/// Converts a table cell from Markdown to escaped roff.
+/// Converts a text from Markdown to escaped roff.
 fn escaped(cell: &str) -> String {
     let mut text = String::new();
     let mut rest = cell;
@@ -89,22 +51,16 @@ mod tests {
 
     #[test]
     fn cells_lose_their_markdown() {
-        assert_eq!(escaped("as `-1` in [ZAB](ZAB.md), 5"), "as \\-1 in ZAB, 5");
+        assert_eq!(escaped("as `-1` in [TLS](SECURITY.md)"), "as \\-1 in TLS");
         assert_eq!(escaped(".x"), "\\&.x");
         assert_eq!(escaped("a [b"), "a [b");
     }
 
     #[test]
     fn keys_stand_where_they_belong() {
-        let mut table = String::new();
-        for i in 0..10 {
-            let _ = writeln!(table, "| `h{i}` | {i} | does {i} | honoured |");
-            let _ = writeln!(table, "| `v{i}` | no effect: {i} |");
-            let _ = writeln!(table, "| `l{i}` | later: {i} |");
-        }
-        let page = filled("@DATE@ @KEYS@ @VAIN@ @LATER@", &table, "2026").unwrap();
-        assert!(page.contains(".TP\n.B h3\ndoes 3 (default: 3).\n"), "{page}");
-        assert!(page.contains("v0,\nv1,") && page.contains("l8,\nl9"), "{page}");
-        assert!(filled("@KEYS@", "| `a` | b | c | honoured |", "").is_err());
+        let page = filled("@KEYS@\n.SH UNUSED\n@UNUSED@", "2026");
+        let (used, unused) = page.split_once(".SH UNUSED").unwrap();
+        assert!(used.contains(".B tickTime\n") && used.contains("(default: 3000).\n"), "{used}");
+        assert!(unused.contains("observerMasterPort,") && !unused.contains("tickTime"), "{unused}");
     }
 }

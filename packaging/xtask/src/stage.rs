@@ -160,7 +160,6 @@ impl Stage<'_> {
     }
 
     fn manuals(&self, zkctl: &Path) -> Result<(), String> {
-        let settings = host::read(&self.root.join("docs/SETTINGS.md"))?;
         let source = |name: &str| host::read(&self.root.join("packaging/man").join(name));
         for (file, text) in [
             ("man1/zkctl.1", host::output(Command::new(zkctl).env_clear().arg("man"))?),
@@ -168,7 +167,7 @@ impl Stage<'_> {
             ("man5/zk-agent.cfg.5", source("zk-agent.cfg.5.in")?),
             ("man8/zk-agent.8", source("zk-agent.8")?),
         ] {
-            let text = crate::manual::filled(&text, &settings, &self.layout.date)?;
+            let text = crate::manual::filled(&text, &self.layout.date);
             self.text(&text, &format!("usr/share/man/{file}"))?;
         }
         Ok(())
@@ -176,16 +175,17 @@ impl Stage<'_> {
 
     fn documents(&self) -> Result<(), String> {
         let docs = self.root.join("docs");
-        for name in ["COMPATIBILITY", "DISK", "FAILURES", "MIGRATION", "OPERATING", "SETTINGS"] {
-            let file = docs.join(format!("{name}.md"));
-            if file.is_file() {
-                self.put(&file, "usr/share/doc/zk-agent")?;
-            }
+        for name in "APPLICATIONS COMPATIBILITY FAILURES MIGRATION MONITORING OPERATING SECURITY SETTINGS SYSTEMD".split(' ') {
+            self.put(&docs.join(format!("{name}.md")), "usr/share/doc/zk-agent")?;
         }
+        let disk = host::read(&self.root.join("agent/src/disk/README.md"))?;
+        self.text(&disk, "usr/share/doc/zk-agent/DISK.md")?;
         self.put(&docs.join("ZKCTL.md"), "usr/share/doc/zkctl")?;
         let development = format!("usr/share/doc/{}", self.layout.development);
-        self.put(&docs.join("CAPI.md"), &development)?;
-        self.put(&docs.join("DROPIN.md"), "usr/share/doc/libzkclient-compat")?;
+        let page = |name| host::read(&self.root.join(format!("libzkclient/{name}/README.md")));
+        self.put(&docs.join("LIBRARIES.md"), &development)?;
+        self.text(&page("capi")?, &format!("{development}/CAPI.md"))?;
+        self.text(&page("dropin")?, "usr/share/doc/libzkclient-compat/DROPIN.md")?;
         let readme = host::read(&self.root.join("packaging/config/drop-in.README"))?;
         let readme = readme.replace("@LIBDIR@", &self.layout.libdir);
         self.text(&readme, &format!("usr/share/doc/libzkclient-compat/{}", self.layout.readme))?;

@@ -2,7 +2,7 @@
 # The portable service: what systemd says of the image, and a host that it is attached to.
 #
 # Goal: the same binaries give the same image, its units are those of the packages and as closed there as
-# anywhere, and the lines of docs/DEPLOY.md make a server of it on a host that has no package of ours: it
+# anywhere, and the lines of packaging/oci/README.md make a server of it on a host that has no package of ours: it
 # serves, is backed up, is replaced by the next image without refusing a connection, and leaves its data behind.
 # Method: packed twice; attached as a file through a loop device by portablectl in a container with systemd
 # as PID 1; the host's /etc/hosts names the address it listens on; a client connects all the time.
@@ -42,7 +42,7 @@ is_packed() {
     done
 }
 
-# The commands of docs/DEPLOY.md.
+# The commands of packaging/oci/README.md.
 is_attached() {
     HOSTS_OPTIONS=(--device /dev/loop-control --device-cgroup-rule 'b 7:* rwm' --add-host here:127.0.0.7)
     host_start h1

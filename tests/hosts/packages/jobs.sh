@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# jobs.sh - the commands of docs/OPERATING.md and docs/FAILURES.md, as they are written.
+# jobs.sh - the commands of OPERATING, FAILURES, SECURITY and MONITORING in docs/, as they are written.
 #
 # Goal: each job works with the packages' own settings and units, and leaves the data that its page promises.
 # Method: five hosts with systemd as PID 1. In a block of a page, "# on zk1, zk2" names the hosts of the lines below
-# it. A block with such a line that no step here runs fails the test.
+# it. A block that no step here runs fails the test, unless it names its language, as those with settings do.
 #   DEBS    folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
 # Needs root and tests/setup.sh.
 set -euo pipefail
@@ -12,7 +12,7 @@ top=$(cd "$(dirname "$0")/../../.." && pwd)
 . "$top/tests/lib/common.sh"
 debs=${DEBS:-${CARGO_TARGET_DIR:-$top/target}/deb}
 temp_dir
-export HOSTS_DIR=$work/docker
+export HOSTS_DIR=$work/docker HOSTS_ROOT=ssh
 # shellcheck source=/dev/null
 . "$top/tests/hosts/systemd/hosts.sh"
 at_exit hosts_down
@@ -33,15 +33,18 @@ on() { # on HOSTS LINE
 # Each block becomes the file "HEADING.N", with the lines "HOSTS|COMMAND".
 mkdir "$work/blocks" "$work/run"
 awk -v to="$work/blocks" '
-    /^```/ { inside = !inside; hosts = ""; count += inside; next }
+    /^```/ { inside = !inside; hosts = ""; count += inside }
+    /^```$/ && inside { printf "" > (to "/" heading "." count) }
+    /^```/ { next }
     !inside && /^#+ / { heading = $0; sub(/^#+ /, "", heading); count = 0 }
     inside && /^# on / { hosts = substr($0, 6); gsub(/,/, "", hosts); next }
     hosts != "" { print hosts "|" $0 > (to "/" heading "." count) }
-' "$top/docs/OPERATING.md" "$top/docs/FAILURES.md"
+' "$top"/docs/{OPERATING,FAILURES,SECURITY,MONITORING}.md
 
 job() { # job HEADING [N]
     local block=$1.${2:-1} hosts line
     say "$block"
+    [ -s "$work/blocks/$block" ] || fail "$block names no hosts"
     while IFS='|' read -r hosts line; do on "$hosts" "$line"; done < "$work/blocks/$block"
     touch "$work/run/$block"
 }
@@ -97,6 +100,20 @@ job 'Move a directory'
 job 'Move a directory' 2
 holds "$three" '1 2 3' a
 job 'When something fails'
+job Monitoring
+job 'Finding causes'
+
+on zk2 'systemd-run --unit holder zkctl lock /jobs/nightly -- sleep 600'
+on zk1 'zkctl --timeout 60 wait /jobs/nightly --children 1'
+holder=$(try zk1 'zkctl lock /jobs/nightly --who' | cut -f 2)
+sed -i "s/0x[0-9a-f]*/$holder/" "$work/blocks/Free a lock.1"
+job 'Free a lock'
+on zk1 'zkctl lock --try-once /jobs/nightly -- true && zkctl rm -R /jobs'
+on zk1 'zkctl set -p /app/key value'
+job 'Back up'
+on zk1 'zkctl rm -R /app'
+job 'Get a subtree from a backup'
+prints zk2 'zkctl sync / && zkctl get /app/key && zkctl rm -R /app' value
 
 on zk1 'zkctl create /b'
 job 'Back up'
@@ -129,11 +146,24 @@ on 'zk4 zk5' 'systemctl stop zk-agent'
 job 'Start over'
 holds "$three" '1 2 3' ''
 
-# The package's own check before a restart needs no login.
-on "$three" 'install -g zk-agent -m 640 <(echo alice:secret) /etc/zk-agent/users &&
-    printf "%s\n" sasl.users=/etc/zk-agent/users sessionRequireClientSASLAuth=true >> /etc/zk-agent/zoo.cfg'
+on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan zk2 zk3 > ~/.ssh/known_hosts"
+on 'zk2 zk3' "mkdir -p ~/.ssh && echo '$(try zk1 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
+job TLS
+job 'New certificates'
+on "$three" 'echo a > alice.pw && echo b > bob.pw && echo c > admin.pw'
+job Users
+job ACLs
+job 'The administrator'
+on zk1 '! zkctl --auth digest:bob:b get /private'
+job 'Require a login'
+on zk1 '! zkctl ls /'
+job 'Close the plain port'
+prints zk1 'ss -Hltn sport = 2181' ''
+prints zk1 'zkctl -s zk3:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem --user alice --password-file alice.pw get /private' secret
+
+# The package's own check before a restart needs neither a login nor the plain port.
 job 'Restart and upgrade'
-on zk1 '! zkctl ls / && apt install --reinstall ./*.deb && test ! -e /run/zk-agent-restart-required'
+on zk1 'apt install --reinstall ./*.deb && test ! -e /run/zk-agent-restart-required'
 job 'Add members' 2
 prints zk1 'zkctl members | cut -f 1' '1 2 3 4'
 

@@ -15,7 +15,7 @@
 #
 #   HOSTS_DIR       dockerd's folder, one for each script that runs at the same time
 #                   (CARGO_TARGET_DIR or target, then hosts/docker)
-#   HOSTS_ROOT      which root file system of tests/setup.sh: bookworm (the default), trixie, rpm or java
+#   HOSTS_ROOT      which root file system of tests/setup.sh: bookworm (the default), trixie, rpm, ssh or java
 #   HOSTS_OPTIONS   more options for docker run, an array
 #   HOSTS_IMAGE     an image to boot instead
 hosts_top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)

@@ -1,5 +1,5 @@
-//! `docs/COMPATIBILITY.md` is accurate: every row of the checklist names tests that exist, and the
-//! table of differences is the one that is tested.
+//! Every row of `tests/COMPATIBILITY.md` names tests that exist, and `docs/COMPATIBILITY.md` has the
+//! differences that are tested.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,7 +8,7 @@ use zk_tests::diff::known;
 use zk_tests::program::root;
 
 fn page() -> String {
-    std::fs::read_to_string(root().join("docs/COMPATIBILITY.md")).expect("the page")
+    std::fs::read_to_string(root().join("tests/COMPATIBILITY.md")).expect("the page")
 }
 
 /// The tests of the checklist and those beside them, as `module::name`.
@@ -66,7 +66,7 @@ fn every_row_is_shown_or_comes_later() {
 
 #[test]
 fn the_differences_are_those_that_are_tested() {
-    let page = page();
+    let page = std::fs::read_to_string(root().join("docs/COMPATIBILITY.md")).expect("the page");
     for known in known::TABLE {
         let row = format!("| {} | ", known.name);
         assert!(page.contains(&row), "{} is not in docs/COMPATIBILITY.md", known.name);

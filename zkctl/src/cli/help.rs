@@ -6,7 +6,7 @@ use clap::Command;
 const COLUMNS: usize = 80;
 
 /// The headings with their commands. All other commands are names of zkCli.sh.
-const GROUPS: [(&str, &str); 8] = [
+pub const GROUPS: [(&str, &str); 8] = [
     ("Znodes", "get set create edit rm stat acl quota multi"),
     ("Subtrees", "ls tree find du export import cp mv diff ephemerals"),
     ("Changes and coordination", "watch wait lock elect"),

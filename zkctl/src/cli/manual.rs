@@ -66,6 +66,21 @@ fn escape(text: &str) -> String {
     }
 }
 
+/// The positional arguments of a command, each after a blank.
+fn arguments(command: &clap::Command) -> String {
+    let mut usage = String::new();
+    for arg in command.get_positionals() {
+        let value = arg.get_value_names().and_then(|names| names.first());
+        let value = value.map_or_else(|| arg.get_id().to_string(), ToString::to_string);
+        let more = if arg.get_num_args().is_some_and(|n| n.max_values() > 1) { "..." } else { "" };
+        usage.push_str(&match arg.is_required_set() {
+            true => format!(" {value}{more}"),
+            false => format!(" [{value}{more}]"),
+        });
+    }
+    usage
+}
+
 fn section(out: &mut Vec<u8>, command: &clap::Command, above: &str) {
     let name = format!("{above}{}", command.get_name());
     if command.has_subcommands() && command.get_name() != "help" {
@@ -77,17 +92,7 @@ fn section(out: &mut Vec<u8>, command: &clap::Command, above: &str) {
     if command.get_name() == "help" {
         return;
     }
-    let mut usage = String::new();
-    for arg in command.get_positionals() {
-        let value = arg.get_value_names().and_then(|names| names.first());
-        let value = value.map_or_else(|| arg.get_id().to_string(), ToString::to_string);
-        let more = if arg.get_num_args().is_some_and(|n| n.max_values() > 1) { "..." } else { "" };
-        usage.push_str(&match arg.is_required_set() {
-            true => format!(" {value}{more}"),
-            false => format!(" [{value}{more}]"),
-        });
-    }
-    let mut text = format!(".SS {}{}\n", escape(&name), escape(&usage));
+    let mut text = format!(".SS {}{}\n", escape(&name), escape(&arguments(command)));
     if let Some(about) = command.get_about() {
         text.push_str(&format!("{}\n", escape(&about.to_string())));
     }
@@ -114,4 +119,52 @@ fn section(out: &mut Vec<u8>, command: &clap::Command, above: &str) {
         text.push_str(&format!(".TP\n\\fB{names}\\fR{value}\n{}\n", escape(&help)));
     }
     out.extend_from_slice(text.as_bytes());
+}
+
+/// The reference in `docs/ZKCTL.md`. `ZK_WRITE_MANUAL=1 cargo test manual` writes it.
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::help::GROUPS;
+
+    fn rows(command: &clap::Command, above: &str) -> String {
+        let name = format!("{above}{}", command.get_name());
+        if command.has_subcommands() {
+            let below = command.get_subcommands().filter(|sub| sub.get_name() != "help");
+            return below.map(|sub| rows(sub, &format!("{name} "))).collect();
+        }
+        let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+        format!("| `{name}{}` | {about} |\n", arguments(command))
+    }
+
+    /// Compares the part of a page after `<!-- generated: NAME -->` with a text, or writes it.
+    fn generate(page: &str, name: &str, text: &str) {
+        let path = format!("{}/../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
+        let (old, marker) =
+            (std::fs::read_to_string(&path).unwrap(), format!("<!-- generated: {name} -->\n"));
+        let (before, rest) = old.split_once(&marker).expect("the marker");
+        let (_, after) = rest.split_once("<!-- end -->").expect("its end");
+        let new = format!("{before}{marker}\n{}\n\n<!-- end -->{after}", text.trim());
+        match std::env::var_os("ZK_WRITE_MANUAL") {
+            Some(_) => std::fs::write(path, new).unwrap(),
+            None => assert!(old == new, "{page}, {name}: run ZK_WRITE_MANUAL=1 cargo test manual"),
+        }
+    }
+
+    #[test]
+    fn the_manual_follows_the_table_of_commands() {
+        let (mut table, mut text) = (Cli::command(), String::new());
+        table.build();
+        for (heading, names) in GROUPS {
+            text += &format!("\n| {heading} | |\n|---|---|\n");
+            text.extend(
+                names.split(' ').map(|name| rows(table.find_subcommand(name).unwrap(), "")),
+            );
+        }
+        generate("ZKCTL", "commands", &text);
+        let codes = EXIT_CODES.lines().filter_map(|line| line.strip_prefix("  ")?.split_once(' '));
+        let codes: String =
+            codes.map(|(code, text)| format!("| {code} | {} |\n", text.trim())).collect();
+        generate("ZKCTL", "exit codes", &format!("| exit code | meaning |\n|---|---|\n{codes}"));
+    }
 }

@@ -1,5 +1,5 @@
 //! What a server stores about its data, so that equal zxids are not taken for equal histories: who
-//! wrote the txns, which of them are committed, and which members decide. `docs/ZAB.md` has the rules.
+//! wrote the txns, which of them are committed, and which members decide. `agent/core/README.md` has the rules.
 
 mod lineage;
 

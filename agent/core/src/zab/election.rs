@@ -1,6 +1,6 @@
 //! Apache's fast leader election. Notifications and time come in; messages and a decision go out.
 //!
-//! Safety does not depend on it, but on discovery and synchronisation (`docs/ZAB.md`).
+//! Safety does not depend on it, but on discovery and synchronisation (`agent/core/README.md`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

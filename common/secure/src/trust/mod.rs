@@ -1,6 +1,6 @@
 //! Decides whether a chain of certificates is trusted, for every port and every client.
 //!
-//! The rules are those of Apache's server on Java 17; `docs/SECURITY.md` lists where they are stricter.
+//! The rules are those of Apache's server on Java 17; the crate's README lists where they are stricter.
 //! webpki has other rules, so only signatures are left to it. A chain is input: its length and the
 //! signatures that are checked for it are bounded.
 

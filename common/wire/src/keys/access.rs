@@ -21,7 +21,7 @@ pub const ACCESS: &[Key] = &[
     text("ensembleAuthName").decides(Access).does(
         "names that the ensemble scheme accepts; needs an authProvider line"),
     switch("audit.enable").usual().decides(Access).does(
-        "a log line for each change; see \"The audit log\""),
+        "a log line for each change ([SYSTEMD](SYSTEMD.md#the-journal))"),
     text("4lw.commands.whitelist").default("srvr").reloads().decides(Access).does(
         "comma list of four-letter words, `*` for all; srvr and self are always in"),
     text("authProvider.*").decides(Access).does(
@@ -31,7 +31,7 @@ pub const ACCESS: &[Key] = &[
 #[rustfmt::skip]
 pub const LOGINS: &[Key] = &[
     text("java.security.auth.login.config").reloads().decides(Access).does(
-        "the JAAS file with the users, or the keytab, of SASL; see \"SASL for clients\""),
+        "the JAAS file with the users, or the keytab, of SASL ([SECURITY](SECURITY.md#users))"),
     switch("fips-mode").decides(Access).does("`true` refuses a start with DIGEST-MD5"),
     text("java.security.krb5.conf").derived("`$KRB5_CONFIG`, or /etc/krb5.conf").decides(Access)
         .does("the settings of Kerberos"),
@@ -60,7 +60,7 @@ pub const SASL: &[Key] = &[
     switch("kerberos.removeRealmFromPrincipal").usual().reloads().decides(Access).does(
         "`bob@REALM` becomes `bob`"),
     text("security.auth_to_local").default("DEFAULT").reloads().decides(Access).does(
-        "rules that map principals to names, with [Java's patterns](SECURITY.md#patterns)"),
+        "rules that map principals to names, with [Java's patterns](../common/secure/README.md#patterns)"),
     text("superUser.*").decides(Access).does("further users of SASL that may do everything"),
 ];
 
@@ -68,7 +68,7 @@ pub const SASL: &[Key] = &[
 pub const PEER_SASL: &[Key] = &[
     flag("quorum.auth.enableSasl").usual().decides(Access).does(
         "SASL between servers: this server accepts it, and the JAAS file needs sections for it \
-         ([SECURITY](SECURITY.md), section 8)"),
+         ([SECURITY](SECURITY.md#between-servers))"),
     flag("quorum.auth.learnerRequireSasl").usual().decides(Access).does(
         "this server authenticates to the servers that it connects to; needs `enableSasl`"),
     flag("quorum.auth.serverRequireSasl").usual().decides(Access).does(
@@ -92,7 +92,7 @@ pub const CLIENT_TLS: &[Key] = &[
     text("ssl.authProvider").default("x509").decides(Access).does("any other scheme is refused"),
     text("ssl.x509.clientCertIdType").default("subject").decides(Access).does(
         "`SAN`: a client's id is an alternative name of its certificate, as in forks of \
-         ZooKeeper: [SECURITY](SECURITY.md), section 4"),
+         ZooKeeper: [SECURITY](SECURITY.md#acls)"),
     int("ssl.x509.clientCertIdSanMatchType", 0..=8).derived("required with `SAN`").decides(Access).does(
         "the type of that name: 1 e-mail, 2 DNS, 6 URI, 7 IP address"),
     text("ssl.x509.clientCertIdSanMatchRegex").default(".*").decides(Access).does(

@@ -36,7 +36,7 @@ pub const ADMIN: &[Key] = &[
         "addresses or networks, with commas between, whose `X-Forwarded-For` is believed"),
     text("admin.trustedUsers").usual().decides(Access).ours().does(
         "names or numbers of users, with commas between, who are [trusted on \
-         loopback](ADMIN.md#callers-on-this-host) as root is"),
+         loopback](ADMIN.md#who-may-do-what) as root is"),
     text("admin.console.enabled").default("local").usual().decides(Access).ours().does(
         "who may use the console and read the tree: `local` for trusted callers on this host, \
          `true` for all, `false` for none"),

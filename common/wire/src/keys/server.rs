@@ -51,13 +51,13 @@ pub const DATA: &[Key] = &[
 #[rustfmt::skip]
 pub const CLIENTS: &[Key] = &[
     int("tickTime", 1..=INT_MAX / 20).default("3000").usual().does(
-        "ms; sessions expire in steps of it"),
+        "the unit of all timeouts, in ms"),
     int("clientPort", PORTS).derived("required in a file; else 2181").decides(Access).does(
         "0 lets the kernel choose, and the chosen port is logged"),
     text("clientPortAddress").derived("all; without a file 127.0.0.1").decides(Access).strict()
         .does("address or name of this machine"),
     int("secureClientPort", PORTS).derived("none").decides(Access).does(
-        "a port for clients with TLS ([SECURITY](SECURITY.md))"),
+        "a port for clients with TLS ([SECURITY](SECURITY.md#tls))"),
     text("secureClientPortAddress").derived("all").decides(Access).does("its address"),
     int("maxClientCnxns", INTS).at_least(0).derived("60; without a file 0").reloads().does(
         "connections from one address; 0 or less for no limit"),
@@ -140,7 +140,7 @@ pub const ENSEMBLE: &[Key] = &[
         "false: one server line makes an ensemble, too"),
     flag("reconfigEnabled").usual().decides(Members).does(
         "true: the ensemble can be changed while it runs, and this file is rewritten for it \
-         ([ZAB](ZAB.md), section 5); a standalone server answers reconfig with UNIMPLEMENTED"),
+         ([OPERATING](OPERATING.md#add-members)); a standalone server answers reconfig with UNIMPLEMENTED"),
     text("peerType").default("participant").decides(Members).does(
         "the server list sets the role; a warning if they differ"),
     int("electionAlg", LONGS).default("3").does("anything else is refused"),
@@ -156,13 +156,12 @@ pub const ENSEMBLE: &[Key] = &[
     flag("multiAddress.enabled").does(
         "a reconfig may name several addresses of a server; in a file they are always accepted"),
     flag("localSessionsEnabled").usual().does(
-        "new sessions are known only to their server and end with it; see \"Local sessions\""),
+        "new sessions are known only to their server and end with it"),
     flag("localSessionsUpgradingEnabled").usual().does(
         "such a session becomes global with its first ephemeral; else that is refused"),
     text("oraclePath").decides(Members).does("refused in an ensemble: it gives up the quorum"),
     switch("readonlymode.enabled").usual().does(
-        "a server without a leader serves read-only clients; the word isro is answered; see \
-         \"Local sessions and read-only mode\""),
+        "a server without a leader serves read-only clients; the word isro is answered"),
     switch("db.autocreate").default("true").does(
         "when a member with an empty directory votes. true: once it has heard from every other \
          voter (Apache's votes at once); false: only after it has followed a leader. A file \
@@ -180,7 +179,7 @@ pub const ENSEMBLE: &[Key] = &[
     int("agent.epochTxnsMax", 1..=EPOCH_TXNS_MAX).default("4278190080").ours().does(
         "txns of an epoch above which a leader whose learners are all ours begins the next one, \
          without an election; smaller for tests"),
-    text("server.*").decides(Members).strict().does("a member: see [Ensembles](#ensembles)"),
+    text("server.*").decides(Members).strict().does("a member: `server.N=host:2888:3888;2181`"),
     text("group*").decides(Members).strict().does("`group.G=1:2:3` puts members into a group"),
     text("weight*").decides(Members).strict().does("`weight.N=1` is the weight of a member's vote"),
 ];

@@ -2,7 +2,7 @@
 //!
 //! The monitor sees what a server hands to its disk and to the network, what is durable, and what
 //! the replica shows; it trusts no server. Numbers follow the list of the protocol's invariants
-//! (`docs/ZAB.md`, section 6). 26 is the certificate at the end of a run, 27 the part of a run in
+//! (`tests/README.md`). 26 is the certificate at the end of a run, 27 the part of a run in
 //! which everything must recover, 29 what must hold from then on.
 
 mod history;

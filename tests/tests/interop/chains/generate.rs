@@ -76,7 +76,7 @@ pub struct Case {
     /// The private key of the chain's first certificate.
     pub key: Vec<u8>,
     pub lists: Vec<Revocations>,
-    /// Words of the refusals that SECURITY.md lists, as far as the case has their causes.
+    /// Words of the refusals that common/secure/README.md lists, as far as the case has their causes.
     pub stricter: Vec<&'static str>,
     /// Words of the faults that `openssl verify` may find although Java does not.
     pub openssl_alone: Vec<&'static str>,

@@ -120,7 +120,7 @@ fn class(case: &Case, ours: &Result<(), String>, theirs: &(String, bool)) -> Opt
 }
 
 /// Goal: we admit nothing that Apache's server refuses, and refuse what it admits only for the reasons
-/// that SECURITY.md lists. We admit nothing that openssl refuses either, but where Java's rules differ.
+/// that common/secure/README.md lists. We admit nothing that openssl refuses either, but where Java's rules differ.
 /// Method: `ZK_CHAINS` seeds (600) from `ZK_CHAINS_FIRST` on each make a trust store and a chain, and a third of
 /// them lists of revoked certificates.
 #[test]

@@ -6,7 +6,7 @@ use zk_tests::scratch::Scratch;
 
 use crate::beside::{Counts, java, seeds};
 
-/// Words of the refusals that SECURITY.md lists.
+/// Words of the refusals that common/secure/README.md lists.
 const LISTED: [&str; 11] = [
     "can be empty",
     "possessive",
@@ -105,7 +105,7 @@ fn case(seed: u64) -> Vec<String> {
     all
 }
 
-/// Goal: a rule gives the names that it gives in Apache's server, or is refused for a reason that SECURITY.md lists.
+/// Goal: a rule gives the names that it gives in Apache's server, or is refused for a reason that common/secure/README.md lists.
 /// Method: `ZK_RULES` seeds (2,000) from `ZK_RULES_FIRST` on each make rules and twelve principals.
 #[test]
 fn names_are_apaches_or_the_rule_is_refused() {

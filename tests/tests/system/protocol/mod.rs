@@ -1,6 +1,6 @@
 //! The checklist of the client protocol, row by row, on a real server through real sockets.
 //!
-//! The row numbers in the comments are those of `docs/COMPATIBILITY.md`. Each test runs against our
+//! The row numbers in the comments are those of `tests/COMPATIBILITY.md`. Each test runs against our
 //! binary, and with `ZK_TEST_TARGET=apache` against an Apache server, to test the test.
 
 mod handshake;

@@ -1,5 +1,5 @@
 //! What published advisories about ZooKeeper, etcd and other coordination servers teach, each as a test with its
-//! number. `docs/COMPATIBILITY.md` lists them all, with those that are tested elsewhere.
+//! number. `tests/COMPATIBILITY.md` lists them all, with those that are tested elsewhere.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -274,7 +274,7 @@ fn zookeeper_4933_tokens_do_not_overflow() {
 /// What is published is searched for the names of these tests, so the page names each of them.
 #[test]
 fn the_page_names_these_tests() {
-    let page = std::fs::read_to_string(program::root().join("docs/COMPATIBILITY.md")).unwrap();
+    let page = std::fs::read_to_string(program::root().join("tests/COMPATIBILITY.md")).unwrap();
     let text = include_str!("advisories.rs");
     for name in text.lines().filter_map(|line| line.strip_prefix("fn ")?.strip_suffix("() {")) {
         let is_one = ["cve_", "ghsa_", "zookeeper_"].iter().any(|start| name.starts_with(start));

@@ -83,7 +83,7 @@ fn check_kind(ctx: &Context<'_>, address: &str) -> Result<()> {
     let what = match ask(address, "srvr", limit(ctx)) {
         Answer::Text(text) => match fields(&text).get("Zookeeper version") {
             Some(version) if !version.contains("zk-agent") => {
-                "not a zk-agent; change this ensemble by hand, see docs/SECURITY.md, section 7"
+                "not a zk-agent; change this ensemble by hand, see docs/SECURITY.md, Between servers"
                     .to_owned()
             }
             _ => return Ok(()),
@@ -153,7 +153,7 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
     if voters < 3 {
         let what = format!(
             "tls enable: the ensemble has {voters} voters, and stops when one of them is restarted; add \
-             one with zkctl cluster join, or change it by hand, see docs/SECURITY.md, section 7"
+             one with zkctl cluster join, or change it by hand, see docs/SECURITY.md, Between servers"
         );
         return Err(Failure::new(exit::NO, what));
     }

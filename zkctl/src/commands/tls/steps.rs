@@ -1,6 +1,6 @@
 //! Edits the text of a `zoo.cfg` step by step from plain text to TLS. Pure.
 //!
-//! TLS between servers takes four steps of settings (docs/SECURITY.md, section 7). All servers get
+//! TLS between servers takes four steps of settings (docs/SECURITY.md, Between servers). All servers get
 //! one step before any gets the next; the TLS port for clients comes with the second step. All state
 //! is in `zoo.cfg`: a comment marks a file that is not yet in effect. Other lines stay unchanged.
 

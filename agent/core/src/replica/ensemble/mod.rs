@@ -1,4 +1,4 @@
-//! The ensemble: the election, leading and following. `docs/ZAB.md` describes the protocol.
+//! The ensemble: the election, leading and following. `agent/core/README.md` describes the protocol.
 //!
 //! [`Peers`] holds what lasts from one role to the next. A leader or a learner owns the state of its
 //! role, and borrows everything else as a [`Host`]. It ends its role by returning [`host::Leave`].
