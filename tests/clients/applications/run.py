@@ -1,0 +1,120 @@
+#!/usr/bin/env python3
+"""run.py [Kafka|Solr|HBase ..] - the applications of docs/APPLICATIONS.md, set up as that page says.
+
+Goal: each does its main job on our ensemble, also while the leader is killed, and loses neither data nor its session.
+Method: the page's blocks are the settings of the three servers and of the application, with zk1:2181 and the others
+replaced by ports on loopback. The application works in rounds; each creates something, writes to it and reads it.
+  ZK_AGENT_BIN, ZKCTL_BIN  our programs          ZKPEER  the folder that tests/setup.sh fills
+"""
+
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parents[1] / "lib"))
+import zk  # noqa: E402
+
+PAGE = HERE.parents[2] / "docs/APPLICATIONS.md"
+# A JVM's start on a busy machine.
+PATIENCE_S = 240
+# The packages that bin/hbase opens on Java 17.
+OPENS = [f"--add-opens=java.base/{name}=ALL-UNNAMED" for name in ("java.nio", "sun.nio.ch", "java.lang")]
+
+
+class Trial:
+    """An ensemble of three, and one application on it."""
+
+    def __init__(self, name: str, home: Path, stack: ExitStack) -> None:
+        self.name, self.home, self.stack = name, home, stack
+        self.ports = zk.free_ports(11)
+        self.servers: dict[int, subprocess.Popen[bytes]] = {}
+
+    def blocks(self, *languages: str) -> str:
+        section = PAGE.read_text().split(f"\n## {self.name}\n")[1].split("\n## ")[0]
+        text = "".join(body for kind, body in re.findall(r"```(\w*)\n(.*?)```", section, re.S) if kind in languages)
+        return re.sub(r"zk([123]):2181", lambda member: f"127.0.0.1:{self.ports[int(member[1]) - 1]}", text)
+
+    def spawn(self, log: str, *command: str) -> subprocess.Popen[bytes]:
+        output = self.stack.enter_context((self.home / f"{log}.log").open("ab"))
+        process = subprocess.Popen(command, cwd=self.home, stdin=subprocess.PIPE, stdout=output, stderr=output)
+        self.stack.callback(process.wait)
+        self.stack.callback(process.kill)
+        return process
+
+    def start_server(self, at: int) -> None:
+        ports = self.ports
+        members = [f"server.{n + 1}=127.0.0.1:{ports[3 + n]}:{ports[6 + n]};127.0.0.1:{ports[n]}" for n in range(3)]
+        data, settings = self.home / f"zk{at}", self.home / f"zk{at}.cfg"
+        data.mkdir(exist_ok=True)
+        (data / "myid").write_text(str(at + 1))
+        lines = [f"dataDir={data}", "tickTime=2000", "initLimit=10", "syncLimit=5", *members, self.blocks("cfg")]
+        settings.write_text("\n".join(lines))
+        self.servers[at] = self.spawn(f"zk{at}", os.environ["ZK_AGENT_BIN"], "--config", str(settings))
+
+    def leader(self) -> int:
+        zk.wait("all servers", lambda: all(map(zk.mode, self.ports[:3])))
+        return [zk.mode(port) for port in self.ports[:3]].index("leader")
+
+    def shell(self, script: str) -> str:
+        path = f"{Path(os.environ['ZKCTL_BIN']).parent}:{os.environ['PATH']}"
+        return subprocess.check_output(["bash", "-ec", script], env={"PATH": path}, text=True)
+
+    def owners(self) -> set[str]:
+        """The sessions that own ephemerals, by which the application's servers are registered."""
+        return set(re.findall(r"0x[0-9a-f]+", self.shell(f"zkctl -s 127.0.0.1:{self.ports[0]} ephemerals /")))
+
+    def start_application(self) -> subprocess.Popen[bytes]:
+        jars = f"{os.environ.get('ZKPEER', '/opt/zkpeer')}/{self.name.lower()}/*"
+        sources = [str(HERE / "Job.java"), str(HERE / f"{self.name}Job.java")]
+        subprocess.run(["javac", "-proc:none", "-nowarn", "-cp", jars, "-d", str(self.home), *sources], check=True)
+        self.shell(self.blocks("sh"))
+        java = ["java", "-Xmx1g", "-XX:TieredStopAtLevel=1", *OPENS, "-cp", f".:{jars}"]
+        return self.spawn("job", *java, f"{self.name}Job", self.blocks("properties", "xml"), str(self.ports[9]))
+
+    def said(self, pattern: str) -> list[str]:
+        return re.findall(pattern, (self.home / "job.log").read_text(errors="replace"))
+
+    def work(self, job: subprocess.Popen[bytes], rounds: int) -> None:
+        wanted = len(self.said(r"round \d+ is done")) + rounds
+        zk.wait(
+            f"{wanted} rounds",
+            lambda: job.poll() is not None or len(self.said(r"round \d+ is done")) >= wanted,
+            seconds=PATIENCE_S,
+        )
+        assert job.poll() is None, f"{self.name} has failed"
+
+    def run(self) -> None:
+        for at in range(3):
+            self.start_server(at)
+        self.leader()
+        job = self.start_application()
+        self.work(job, 2)
+        owners, leader = self.owners(), self.leader()
+        assert owners, f"{self.name} has not registered"
+        self.servers[leader].kill()
+        self.work(job, 3)
+        self.start_server(leader)
+        self.leader()
+        assert self.owners() == owners, "a session has ended"
+        job.communicate(b"end\n", timeout=PATIENCE_S)
+        assert job.returncode == 0, f"{self.name} has lost something"
+        print(f"applications: ok: {self.name}:", *self.said(r"all \d+ rounds are there"))
+
+
+def main() -> None:
+    for name in sys.argv[1:] or ["Kafka", "Solr", "HBase"]:
+        with tempfile.TemporaryDirectory() as home, ExitStack() as stack:
+            try:
+                Trial(name, Path(home), stack).run()
+            except Exception:
+                for log in sorted(Path(home).glob("*.log"), reverse=True):
+                    print(f"---- {log.name}", *log.read_text(errors="replace").splitlines()[-60:], sep="\n")
+                raise
+
+
+main()
