@@ -5,7 +5,6 @@ use std::fmt::Write;
 /// A value. Objects keep the order of their fields.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Json {
-    /// `null`.
     Null,
     /// `true` or `false`.
     Flag(bool),
@@ -17,7 +16,6 @@ pub enum Json {
     Text(String),
     /// An array.
     List(Vec<Json>),
-    /// An object.
     Object(Vec<(String, Json)>),
 }
 

@@ -47,7 +47,6 @@ pub enum Stimulus {
 /// A snapshot as it was handed out.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
-    /// Its zxid.
     pub zxid: Zxid,
     /// Its pieces, in order.
     pub pieces: Vec<Vec<u8>>,
@@ -58,7 +57,6 @@ pub struct Snapshot {
 /// A replica and what a shell would hold for it.
 #[derive(Debug)]
 pub struct Driver {
-    /// The replica.
     pub replica: Replica,
     /// What it was made with.
     pub config: Config,

@@ -62,7 +62,6 @@ impl Raw {
         self.send(&framed(body));
     }
 
-    /// Sends a request.
     pub fn send_request(&mut self, xid: i32, op: Op, record: &[u8]) {
         self.send_frame(&request(xid, op, record));
     }
@@ -178,9 +177,7 @@ pub fn new_session(timeout_ms: i32) -> ConnectRequest<'static> {
 /// A reply or a watch event, taken apart as far as every one of them goes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
-    /// The header.
     pub header: ReplyHeader,
-    /// The record.
     pub record: Vec<u8>,
 }
 

@@ -70,7 +70,6 @@ pub fn set_acl(path: &str, acl: &[Acl], version: i32) -> Vec<u8> {
     bytes(|out| wire::encode_set_acl(out, path, acl, version))
 }
 
-/// auth.
 pub fn auth(scheme: &str, auth: &[u8]) -> Vec<u8> {
     bytes(|out| wire::encode_auth(out, scheme, auth))
 }

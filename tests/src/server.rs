@@ -16,7 +16,6 @@ use crate::{four_letter, wait};
 pub enum Kind {
     /// Our binary.
     Ours,
-    /// An Apache one.
     Apache(Release),
 }
 

@@ -35,7 +35,6 @@ pub struct View<'a> {
     pub info: &'a mut Info,
     /// The loop's measurements.
     pub meters: &'a mut Meters,
-    /// The disk.
     pub disk: &'a Disk,
     /// The connections of other servers.
     pub peers: Option<&'a Peers>,

@@ -66,7 +66,6 @@ exit codes: 0 done or stopped; 1 unexpected error; 3 data directory not accessib
 pub enum Command {
     /// Serve.
     Run {
-        /// `--config`.
         config: Option<PathBuf>,
         /// `-D`.
         overrides: Vec<(String, String)>,
@@ -83,9 +82,7 @@ pub enum Command {
     Tool(Tool, Arguments),
     /// A command on the directories of these settings.
     Offline(Option<PathBuf>, Job),
-    /// `--help`.
     Help,
-    /// `--version`.
     Version,
 }
 

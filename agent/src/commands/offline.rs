@@ -15,9 +15,7 @@ use crate::sys::clock;
 pub enum Job {
     /// `backup`: the target, and how many backups to keep.
     Backup(PathBuf, Option<usize>),
-    /// `set-aside`.
     SetAside,
-    /// `recover`.
     Recover(recover::Options),
     /// `move-data`: the old `dataDir` and `dataLogDir`.
     Move(Option<PathBuf>, Option<PathBuf>),

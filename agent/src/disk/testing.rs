@@ -88,7 +88,6 @@ pub struct Log {
 }
 
 impl Log {
-    /// Starts it.
     pub fn start(recovery: Recovery) -> Log {
         Log::start_at(recovery.log)
     }

@@ -53,7 +53,6 @@ macro_rules! metrics {
         apache { $($type:ident, $has_key:literal: $($apache:ident)*;)* }
         own { $($own:ident: $kind:ident($($label:ident),*) $help:literal;)* }
     ) => {
-        /// A metric.
         #[allow(non_camel_case_types, reason = "a search for the name finds where it is counted")]
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Metric { $($($apache,)*)* $($own,)* }

@@ -13,7 +13,6 @@ use crate::settings::PortKind;
 /// A client that has connected.
 pub type Arrival = (TcpStream, SocketAddr, PortKind);
 
-/// The ports.
 #[derive(Debug)]
 pub struct Ports {
     /// The port that the operator sees first: the one without TLS, if there is one.

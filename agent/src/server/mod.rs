@@ -69,7 +69,6 @@ pub enum End {
     Stopped,
     /// A second signal stopped it without waiting.
     StoppedAtOnce,
-    /// The disk failed.
     DiskFailed(String),
 }
 
@@ -129,7 +128,6 @@ impl Server {
         }
     }
 
-    /// One turn.
     pub fn turn(&mut self, events: &mut Events) -> io::Result<()> {
         self.poll(events)?;
         self.take_disk_reports();

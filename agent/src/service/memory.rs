@@ -25,7 +25,6 @@ const BASE_BYTES: u64 = 32 << 20;
 /// A limit and the file that sets it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limit {
-    /// Bytes.
     pub bytes: u64,
     /// Which file.
     pub file: PathBuf,

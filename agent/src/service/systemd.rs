@@ -28,7 +28,6 @@ const STATUS_WHILE_WRONG_MS: i64 = 2000;
 const EXTEND_US: u32 = 30_000_000;
 
 impl Systemd {
-    /// From the environment.
     pub fn from_environment() -> Systemd {
         // Half of what is asked for, as sd_watchdog_enabled(3) advises.
         let watchdog_ms = sd_notify::watchdog_enabled()

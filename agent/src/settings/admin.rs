@@ -38,7 +38,6 @@ pub enum Naming {
     Old,
     /// 3.10: counters end in `_total`.
     New,
-    /// Both.
     Both,
 }
 

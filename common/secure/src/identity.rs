@@ -86,7 +86,6 @@ impl Alternative {
 /// Which part of a client's certificate is its x509 id.
 #[derive(Clone, Debug, Default)]
 pub enum ClientId {
-    /// The subject.
     #[default]
     Subject,
     /// An alternative name.

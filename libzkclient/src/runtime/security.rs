@@ -20,7 +20,6 @@ use crate::runtime::clock;
 /// from the content.
 #[derive(Clone)]
 pub enum Source {
-    /// A file.
     File(PathBuf),
     /// The content of such a file.
     Bytes(Vec<u8>),

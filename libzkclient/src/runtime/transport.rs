@@ -146,7 +146,6 @@ fn shake_hands(sealed: &mut TlsStream, socket: &mut (impl Read + Write)) -> io::
 /// of the socket.
 #[derive(Debug)]
 pub struct Stream {
-    /// The socket.
     pub socket: std::net::TcpStream,
     /// TLS on it.
     pub sealed: Option<Box<TlsStream>>,

@@ -19,7 +19,6 @@ pub const HOSTS_MAX: usize = 1000;
 pub struct HostPort {
     /// A name or an address, an IPv6 address without its brackets.
     pub host: String,
-    /// Its port.
     pub port: u16,
 }
 

@@ -145,7 +145,6 @@ impl WorkDir {
         Ok(WorkDir(folder))
     }
 
-    /// Its path.
     pub fn path(&self) -> &Path {
         &self.0
     }

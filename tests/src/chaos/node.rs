@@ -11,7 +11,6 @@ use super::tool::run;
 
 use crate::process::Process;
 
-/// The port of clients.
 const CLIENT_PORT: u16 = 2181;
 
 /// A server of ours in its namespace.
@@ -21,7 +20,6 @@ pub struct Node {
     home: PathBuf,
     /// Declared before `disk`, so that it ends before that is unmounted.
     process: Option<Process>,
-    /// Its disk.
     pub disk: Disk,
 }
 

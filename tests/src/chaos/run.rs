@@ -73,7 +73,6 @@ pub struct Options {
     pub seed: u64,
     /// How long things go wrong.
     pub duration: Duration,
-    /// Servers.
     pub servers: usize,
     /// The program.
     pub binary: PathBuf,

@@ -29,7 +29,6 @@ pub struct Known {
     probe: fn(&Server) -> String,
 }
 
-/// The table.
 pub const TABLE: &[Known] = &[
     Known {
         name: "deleteContainer from a client",

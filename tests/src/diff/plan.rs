@@ -7,10 +7,8 @@ use zk_wire::{Op, Reader, Writer};
 use crate::diff::value::{self, Seen};
 use crate::rng::Rng;
 
-/// One request.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// Its xid.
     pub xid: i32,
     /// Its operation.
     pub op: Op,
@@ -36,13 +34,11 @@ pub enum Password {
     Right,
     /// Sixteen other bytes.
     Wrong,
-    /// Null.
     Null,
     /// Too few bytes.
     Short,
 }
 
-/// A handshake.
 #[derive(Clone, Copy, Debug)]
 pub struct Handshake {
     /// Which session.

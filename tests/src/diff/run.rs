@@ -62,7 +62,6 @@ pub struct Outcome {
     pub coverage: BTreeMap<String, u64>,
 }
 
-/// Runs it.
 pub fn run(setup: &Setup) -> Outcome {
     let mut outcome = Outcome::default();
     let mut episode = 0;

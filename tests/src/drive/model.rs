@@ -15,7 +15,6 @@ const TTL_MARK: i64 = 0xff << 56;
 /// A znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// Its data.
     pub data: Option<Vec<u8>>,
     /// As it is stored.
     pub stat: StatPersisted,

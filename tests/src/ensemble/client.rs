@@ -48,7 +48,6 @@ enum Watch {
 /// The connection is over.
 struct Gone;
 
-/// A client.
 #[derive(Debug)]
 pub struct Client {
     shared: Arc<Shared>,

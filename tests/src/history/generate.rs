@@ -18,7 +18,6 @@ const PATHS: [&str; 7] = ["/a", "/b", "/a/x", "/a/y", "/b/x", "/a/x/z", "/c"];
 /// How large a history is.
 #[derive(Clone, Copy, Debug)]
 pub struct Size {
-    /// Servers.
     pub servers: usize,
     /// Clients at a time.
     pub clients: usize,

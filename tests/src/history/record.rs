@@ -24,7 +24,6 @@ pub enum Request {
     Children(String, bool),
     /// reconfig: lines of servers to add, and ids to remove, each separated by commas.
     Reconfig(String, String),
-    /// sync.
     Sync,
     /// closeSession.
     Close,
@@ -86,26 +85,18 @@ pub enum Touch {
 pub enum Event {
     /// A connection serves the session: a new one or the next one.
     Attached {
-        /// The session.
         session: i64,
         /// The timeout that was agreed on, in ms.
         timeout_ms: i64,
     },
     /// The connection is gone; what was asked for and not answered never will be.
-    Detached {
-        /// The session.
-        session: i64,
-    },
+    Detached { session: i64 },
     /// The client learned that its session has expired.
-    Expired {
-        /// The session.
-        session: i64,
-    },
+    Expired { session: i64 },
     /// A request goes out.
     Invoke {
         /// The number of the call, never used twice.
         call: u64,
-        /// The session.
         session: i64,
         /// The xid, unique among the writes of the session.
         cxid: i32,
@@ -123,7 +114,6 @@ pub enum Event {
     },
     /// A watch event has come.
     Watch {
-        /// The session.
         session: i64,
         /// The zxid of the event, when the server gives one.
         zxid: Option<i64>,
@@ -174,7 +164,6 @@ pub enum Kind {
 /// A txn from the logs of the members, which must agree about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
-    /// Its zxid.
     pub zxid: i64,
     /// The session; 0 for what the server did by itself.
     pub session: i64,
@@ -279,7 +268,6 @@ impl Found {
 /// A call with its answer.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'a> {
-    /// The session.
     pub session: i64,
     /// The xid.
     pub cxid: i32,

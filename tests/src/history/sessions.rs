@@ -11,7 +11,6 @@ use zk_wire::Code;
 enum Class {
     /// The znode itself.
     Data,
-    /// Its children.
     Children,
 }
 

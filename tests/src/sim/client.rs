@@ -86,10 +86,8 @@ struct Asked {
     request: Request,
 }
 
-/// A client.
 #[derive(Debug)]
 pub struct Client {
-    /// Its number.
     pub number: usize,
     /// The server that it is connected to, with the number of the connection.
     pub at: Option<(usize, u32)>,

@@ -33,9 +33,7 @@ pub enum Loss {
 /// A txn of the log.
 #[derive(Clone, Debug)]
 pub struct Logged {
-    /// Its zxid.
     pub zxid: Zxid,
-    /// The txn.
     pub txn: Rc<[u8]>,
     /// The newest durable zxid when it was written.
     watermark: Zxid,
@@ -44,9 +42,7 @@ pub struct Logged {
 /// A snapshot that is on disk.
 #[derive(Clone, Debug)]
 pub struct Saved {
-    /// Its zxid.
     pub zxid: Zxid,
-    /// Its pieces.
     pub pieces: Vec<Vec<u8>>,
     /// Records of the log before this place do not count for it.
     pub log_from: usize,
@@ -103,7 +99,6 @@ impl Done {
     }
 }
 
-/// A disk.
 #[derive(Debug)]
 pub struct Disk {
     /// The provenance and the list of members.
@@ -217,7 +212,6 @@ impl Disk {
         syncs && std::mem::take(&mut self.fails)
     }
 
-    /// Begins a snapshot.
     pub fn begin_snapshot(&mut self, zxid: Zxid, replaces: bool) {
         let log_from = if replaces { self.log.len() } else { self.log_start() };
         self.writing = Some((Saved { zxid, pieces: Vec::new(), log_from }, replaces));

@@ -189,9 +189,7 @@ impl Fault {
 /// What a run is made of.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Voters.
     pub voters: usize,
-    /// Observers.
     pub observers: usize,
     /// Servers that the first configuration does not name; they join by a reconfig, if at all.
     pub spares: usize,
@@ -205,7 +203,6 @@ pub struct Plan {
     pub in_slices: bool,
     /// Voters are grouped by threes, and a quorum is a majority of groups.
     pub groups: bool,
-    /// Clients.
     pub clients: usize,
     /// The last of them keeps a copy of the tree by watches.
     pub mirrors: bool,

@@ -28,7 +28,6 @@ pub struct Stage {
     config: Config,
     /// The server, while its process runs.
     pub replica: Option<Replica>,
-    /// Its disk.
     pub disk: Disk,
     now: Now,
     effects: Effects,

@@ -70,7 +70,6 @@ impl Link {
         Ok(Link { conn, next_xid: 1, batch: Vec::new(), asked: VecDeque::new(), zxid: 0 })
     }
 
-    /// The session.
     pub fn session(&self) -> &ConnectResponse {
         &self.conn.session
     }

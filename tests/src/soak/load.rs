@@ -112,7 +112,6 @@ pub fn run(shared: &Shared, places: &[SocketAddr], znodes: usize, mut rng: Rng) 
     }
 }
 
-/// One client.
 struct Client {
     folder: String,
     link: Option<Link>,

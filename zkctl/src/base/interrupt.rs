@@ -67,7 +67,6 @@ fn failed(error: std::io::Error) -> Failure {
     Failure::new(exit::FAILED, format!("signals: {error}"))
 }
 
-/// The flag.
 pub fn flag() -> Arc<AtomicBool> {
     Arc::clone(&STOP)
 }

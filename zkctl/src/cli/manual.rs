@@ -6,14 +6,12 @@ use crate::base::failure::{EXIT_CODES, Result};
 use crate::cli::args::{Cli, Completions};
 use crate::session::context::Context;
 
-/// completions
 pub fn completions(ctx: &mut Context<'_>, args: &Completions) -> Result<()> {
     let mut out = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "zkctl", &mut out);
     ctx.printer.bytes(&out)
 }
 
-/// man
 pub fn man(ctx: &mut Context<'_>) -> Result<()> {
     let page = page()?;
     ctx.printer.bytes(&page)

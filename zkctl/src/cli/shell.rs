@@ -34,7 +34,6 @@ struct Shell {
     first_failure: Option<Failure>,
 }
 
-/// shell
 pub fn shell(ctx: &mut Context<'_>, context: Option<String>) -> Result<()> {
     ctx.cwd = Some("/".to_owned());
     let mut shell = Shell {

@@ -58,7 +58,6 @@ pub struct AddAuth {
     pub auth: String,
 }
 
-/// acl
 pub fn run(ctx: &mut Context<'_>, command: &AclCommand) -> Result<()> {
     match command {
         AclCommand::Get(args) => get(ctx, args),

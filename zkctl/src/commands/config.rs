@@ -26,7 +26,6 @@ fn clients(config: &Option<Ensemble>) -> Vec<String> {
     config.servers.values().filter_map(plain).collect()
 }
 
-/// config
 pub fn config(ctx: &mut Context<'_>, args: &Config) -> Result<()> {
     let conn = ctx.conn()?;
     let (data, stat) = conn.get(CONFIG, false)?;

@@ -4,7 +4,6 @@ use crate::base::failure::Result;
 use crate::session::context::Context;
 use crate::tree::copy::{Copy, close_other, other, print_counts, survey, transfer};
 
-/// cp
 pub fn cp(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
     let from = ctx.conn()?;
     let to = other(ctx, args.to_servers.as_ref())?;

@@ -55,7 +55,6 @@ impl Create {
     }
 }
 
-/// create
 pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
     // The name of a sequential znode may be empty: /a/ gives /a/0000000000.
     let path = match args.path.strip_suffix('/') {

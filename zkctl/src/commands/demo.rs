@@ -385,7 +385,6 @@ fn down(args: &Down) -> Result<()> {
     Ok(())
 }
 
-/// demo
 pub fn run(ctx: &mut Context<'_>, command: &DemoCommand) -> Result<()> {
     match command {
         DemoCommand::Up(args) => up(ctx, args),

@@ -24,7 +24,6 @@ pub struct Diff {
     pub ephemerals: bool,
 }
 
-/// diff
 pub fn diff(ctx: &mut Context<'_>, args: &Diff) -> Result<()> {
     let (left, right) = (ctx.path(&args.left)?, ctx.path(&args.right)?);
     let one = ctx.conn()?;

@@ -18,7 +18,6 @@ pub struct Digest {
     pub password: Password,
 }
 
-/// digest
 pub fn digest(ctx: &mut Context<'_>, args: &Digest) -> Result<()> {
     let hash = Sha1::digest(format!("{}:{}", args.name, args.password.read()?));
     ctx.printer.list(vec![json!(format!("{}:{}", args.name, to_base64(&hash)))])

@@ -19,7 +19,6 @@ pub struct Du {
     pub limit: usize,
 }
 
-/// du
 pub fn du(ctx: &mut Context<'_>, args: &Du) -> Result<()> {
     let path = start(ctx, &args.path)?;
     let conn = ctx.conn()?;

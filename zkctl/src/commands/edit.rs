@@ -62,7 +62,6 @@ impl Drop for Draft {
     }
 }
 
-/// edit
 pub fn edit(ctx: &mut Context<'_>, args: &Edit) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let editor = editor()?;

@@ -27,7 +27,6 @@ pub struct Elect {
     pub command: Vec<String>,
 }
 
-/// elect
 pub fn elect(ctx: &mut Context<'_>, args: &Elect) -> Result<()> {
     let conn = ctx.conn()?;
     if args.who {

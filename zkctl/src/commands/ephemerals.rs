@@ -27,7 +27,6 @@ pub fn session_id(text: &str) -> Result<i64> {
     })
 }
 
-/// ephemerals
 pub fn ephemerals(ctx: &mut Context<'_>, args: &Ephemerals) -> Result<()> {
     let path = start(ctx, &args.path)?;
     let wanted = args.session.as_deref().map(session_id).transpose()?;

@@ -28,7 +28,6 @@ pub struct Export {
     pub ephemerals: bool,
 }
 
-/// export
 pub fn export(ctx: &mut Context<'_>, args: &Export) -> Result<()> {
     let root = ctx.path(&args.path)?;
     let conn = ctx.conn()?;

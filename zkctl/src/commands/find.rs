@@ -85,7 +85,6 @@ impl Find {
     }
 }
 
-/// find
 pub fn find(ctx: &mut Context<'_>, args: &Find) -> Result<()> {
     let path = start(ctx, &args.path)?;
     let conn = ctx.conn()?;

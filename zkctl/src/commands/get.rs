@@ -31,7 +31,6 @@ pub struct Get {
     pub watch: bool,
 }
 
-/// get
 pub fn get(ctx: &mut Context<'_>, args: &Get) -> Result<()> {
     let paths = args.paths.iter().map(|path| ctx.path(path)).collect::<Result<Vec<_>>>()?;
     let conn = ctx.conn()?;

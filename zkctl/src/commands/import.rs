@@ -74,7 +74,6 @@ fn each_node(
     })
 }
 
-/// import
 pub fn import(ctx: &mut Context<'_>, args: &Import) -> Result<()> {
     let from = format!("import from {}", file_name(&args.file));
     let unread = |error: std::io::Error| Failure::new(exit::FAILED, format!("{from}: {error}"));

@@ -33,7 +33,6 @@ pub struct Lock {
     pub command: Vec<String>,
 }
 
-/// lock
 pub fn lock(ctx: &mut Context<'_>, args: &Lock) -> Result<()> {
     let conn = ctx.conn()?;
     let root = place(ctx, &args.path)?;

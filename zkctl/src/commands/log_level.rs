@@ -12,7 +12,6 @@ pub struct LogLevel {
     pub level: Option<String>,
 }
 
-/// log-level
 pub fn log_level(ctx: &mut Context<'_>, args: &LogLevel) -> Result<()> {
     let (method, path, fields, columns): (_, _, &[&str], &[&str]) = match &args.level {
         None => ("GET", "/api/status".to_owned(), &["log_level"], &["server", "level"]),

@@ -27,7 +27,6 @@ pub struct Ls {
     pub stat: bool,
 }
 
-/// ls
 pub fn ls(ctx: &mut Context<'_>, args: &Ls) -> Result<()> {
     let path = start(ctx, &args.path)?;
     let conn = ctx.conn()?;

@@ -10,7 +10,6 @@ use crate::ensemble::survey::Status;
 use crate::output::printer::Output;
 use crate::session::context::Context;
 
-/// members
 pub fn members(ctx: &mut Context<'_>) -> Result<()> {
     let own = local_report(ctx)?;
     let survey = survey(ctx, own.as_ref())?;

@@ -182,7 +182,6 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Operation>> {
     Ok(list)
 }
 
-/// multi
 pub fn multi(ctx: &mut Context<'_>, args: &Multi) -> Result<()> {
     let name = file_name(&args.file);
     let mut list = parse(&read_file(&args.file)?).map_err(|failure| failure.within(name))?;

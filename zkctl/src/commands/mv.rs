@@ -35,7 +35,6 @@ fn overlaps((from, source): (&Conn, &str), (to, target): (&Conn, &str)) -> Resul
     Ok(birth(from)?.is_some_and(|own| birth(to).map_or(true, |other| other == Some(own))))
 }
 
-/// mv
 pub fn mv(ctx: &mut Context<'_>, args: &Copy) -> Result<()> {
     let source = ctx.path(&args.from)?;
     let target = ctx.path(&args.to)?;

@@ -158,7 +158,6 @@ pub struct DelQuota {
     pub path: String,
 }
 
-/// quota
 pub fn run(ctx: &mut Context<'_>, command: &QuotaCommand) -> Result<()> {
     match command {
         QuotaCommand::Set(args) => set(ctx, args),

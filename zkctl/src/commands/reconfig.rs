@@ -31,7 +31,6 @@ pub struct Reconfig {
     pub stat: bool,
 }
 
-/// reconfig
 pub fn reconfig(ctx: &mut Context<'_>, args: &Reconfig) -> Result<()> {
     let config_id = match &args.version {
         None => -1,

@@ -69,7 +69,6 @@ fn snapshot_in(dir: &Path) -> Result<PathBuf> {
     }
 }
 
-/// restore
 pub fn restore(ctx: &mut Context<'_>, args: &Restore) -> Result<()> {
     let Ok([client]) = <[Client; 1]>::try_from(clients(ctx)?) else {
         return Err(Failure::usage("restore: name exactly one server, with -s or --admin"));

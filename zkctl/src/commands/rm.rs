@@ -47,13 +47,11 @@ pub struct Delete {
     pub version: i32,
 }
 
-/// delete
 pub fn delete(ctx: &mut Context<'_>, args: &Delete) -> Result<()> {
     let path = ctx.path(&args.path)?;
     ctx.conn()?.delete(&path, args.version)
 }
 
-/// rm
 pub fn rm(ctx: &mut Context<'_>, args: &Rm) -> Result<()> {
     let roots = args.paths.iter().map(|path| ctx.path(path)).collect::<Result<Vec<_>>>()?;
     if roots.iter().any(|path| path == "/") {

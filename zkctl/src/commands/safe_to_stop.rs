@@ -262,7 +262,6 @@ fn for_people(verdict: &Verdict) -> String {
     text
 }
 
-/// safe-to-stop
 pub fn safe_to_stop(ctx: &mut Context<'_>, args: &SafeToStop) -> Result<()> {
     if !(0.0..=86_400.0).contains(&args.wait) {
         return Err(Failure::usage(format!("--wait {}: give seconds from 0 to 86400", args.wait)));

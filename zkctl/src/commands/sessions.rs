@@ -114,7 +114,6 @@ fn end(ctx: &mut Context<'_>, id: i64) -> Result<()> {
     ended
 }
 
-/// sessions
 pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
     if let Some(id) = &args.end {
         return end(ctx, session_id(id)?);

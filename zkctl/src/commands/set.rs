@@ -26,7 +26,6 @@ pub struct Set {
     pub stat: bool,
 }
 
-/// set
 pub fn set(ctx: &mut Context<'_>, args: &Set) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let Some(data) = args.data.read(ctx.cwd.is_some())? else {

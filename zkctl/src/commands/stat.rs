@@ -14,7 +14,6 @@ pub struct StatOf {
     pub path: String,
 }
 
-/// stat
 pub fn stat(ctx: &mut Context<'_>, args: &StatOf) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let stat = ctx.conn()?.stat(&path)?;

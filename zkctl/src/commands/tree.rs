@@ -28,7 +28,6 @@ pub struct Tree {
     pub data: bool,
 }
 
-/// tree
 pub fn tree(ctx: &mut Context<'_>, args: &Tree) -> Result<()> {
     let path = start(ctx, &args.path)?;
     let conn = ctx.conn()?;

@@ -216,7 +216,6 @@ fn change(confs: &[PathBuf], edit: impl Fn(&mut Files) -> Result<()>) -> Result<
     Ok(())
 }
 
-/// user
 pub fn run(ctx: &mut Context<'_>, command: &UserCommand) -> Result<()> {
     match command {
         UserCommand::Add(Add { user, is_super, password }) => {

@@ -56,7 +56,6 @@ impl Wait {
     }
 }
 
-/// wait
 pub fn wait(ctx: &mut Context<'_>, args: &Wait) -> Result<()> {
     let path = ctx.path(args.path.as_deref().unwrap_or_default())?;
     let conn = ctx.conn()?;

@@ -98,13 +98,11 @@ pub fn event_line(json: bool, event: &Event, data: Option<&[u8]>) -> String {
     }
 }
 
-/// Prints one event.
 pub fn print_event(ctx: &mut Context<'_>, event: &Event, data: Option<&[u8]>) -> Result<()> {
     let line = event_line(ctx.printer.json(), event, data);
     ctx.printer.line(&line)
 }
 
-/// watch
 pub fn watch(ctx: &mut Context<'_>, args: &Watch) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let conn = ctx.conn()?;

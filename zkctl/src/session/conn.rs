@@ -438,7 +438,6 @@ impl Conn {
         done.map_err(|error| self.failed(Request::on("watch", path), &error))
     }
 
-    /// Removes watches.
     pub fn remove_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
         let done = self.client.remove_watches(checked(path)?, kind);
         done.map_err(|error| Failure::of("removewatches", path, &error))

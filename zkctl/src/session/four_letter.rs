@@ -27,7 +27,6 @@ pub const WORDS: [&str; 19] = [
 /// The result of a four-letter word.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The text.
     Text(String),
     /// The server's whitelist forbids the word.
     Forbidden,

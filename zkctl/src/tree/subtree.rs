@@ -28,9 +28,7 @@ const READ_BATCH: usize = 64;
 pub struct Node {
     /// The path relative to the subtree's root; empty for the root.
     pub relative: String,
-    /// Its data.
     pub data: Option<Vec<u8>>,
-    /// Its ACL.
     pub acl: Vec<Acl>,
     /// The create mode. Sequential znodes are copied with their full names.
     pub mode: Mode,

@@ -27,11 +27,9 @@ struct Open {
 
 /// A visited znode.
 pub struct Visit {
-    /// Its path.
     pub path: String,
     /// The depth below the root of the walk, which has 0.
     pub depth: usize,
-    /// Its stat.
     pub stat: Stat,
     /// Names of its children, sorted.
     pub children: Vec<String>,
@@ -57,7 +55,6 @@ pub enum Step<'a> {
     Seen(&'a Visit),
     /// A znode of which only the name is known.
     Denied {
-        /// Its path.
         path: &'a str,
         /// As in [`Visit`].
         depth: usize,

@@ -136,7 +136,6 @@ impl Watches {
     }
 }
 
-/// A zkCli.
 pub struct Zkcli<'a> {
     target: Target,
     conn: Option<Conn>,

@@ -37,7 +37,6 @@ pub fn version() -> String {
 
 /// A four-letter word from a client, with what is needed to answer it.
 pub struct Asked<'a> {
-    /// The word.
     pub word: Word,
     /// The mask after `stmk`, if there is one.
     pub mask: Option<i64>,

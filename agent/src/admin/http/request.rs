@@ -22,7 +22,6 @@ pub enum Framing {
 /// A request without its body.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Request {
-    /// The method.
     pub method: String,
     /// The path, decoded.
     pub path: String,

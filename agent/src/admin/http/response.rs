@@ -27,10 +27,8 @@ pub enum Content {
     File(File, u64),
 }
 
-/// A response.
 #[derive(Debug)]
 pub struct Response {
-    /// Its status.
     pub status: u16,
     /// Its body.
     pub content: Content,

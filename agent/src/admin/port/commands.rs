@@ -99,7 +99,6 @@ fn success(name: &str, fields: Json) -> Response {
     respond(200, &if has_error { fields } else { fields.and(object! { "error": Json::Null }) })
 }
 
-/// Runs a command.
 pub fn run(
     shared: &Shared,
     caller: &Caller,

@@ -63,7 +63,6 @@ pub struct Prepared {
 /// The name and the addresses of this host.
 #[derive(Clone, Debug, Default)]
 pub struct Host {
-    /// Its name.
     pub name: String,
     /// Its addresses, without that of the loopback.
     pub addresses: Vec<std::net::IpAddr>,

@@ -47,7 +47,6 @@ pub struct Backup {
     pub path: PathBuf,
     /// The newest txn in it.
     pub zxid: Zxid,
-    /// Znodes.
     pub znodes: usize,
     /// Older backups that were removed.
     pub removed: Vec<PathBuf>,

@@ -100,7 +100,6 @@ fn newest(dir: &Path) -> Result<std::path::PathBuf> {
 /// How a state is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Show {
-    /// A summary.
     Summary,
     /// The paths, indented.
     Tree,
@@ -189,9 +188,7 @@ fn znode_json(tree: &DataTree, number: u32, data: Data) -> String {
 pub struct Exported {
     /// The newest txn in it.
     pub zxid: Zxid,
-    /// Znodes.
     pub znodes: usize,
-    /// Sessions.
     pub sessions: usize,
     /// The server id, if it was a member of an ensemble: its newest txns may not be committed.
     pub member: Option<i64>,

@@ -23,7 +23,6 @@ const RECORD_END: u8 = 0x42;
 /// Bytes of a TxnHeader, below which nothing is a txn.
 const TXN_BYTES_MIN: usize = 32;
 
-/// A record of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogRecord<'a> {
     /// Where it begins.
@@ -37,7 +36,6 @@ pub struct LogRecord<'a> {
 /// The result of reading at a record boundary.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Next<'a> {
-    /// A record.
     Record(LogRecord<'a>),
     /// The end of the file, or zeros.
     End,

@@ -14,7 +14,6 @@ use zk_wire::Zxid;
 pub enum Packing {
     /// Not at all.
     Plain,
-    /// gzip.
     Gzip,
     /// The stream format of snappy-java.
     Snappy,

@@ -42,7 +42,6 @@ pub struct Summary {
     pub sessions: u64,
     /// Lists in the ACL table.
     pub acls: u64,
-    /// Znodes.
     pub znodes: u64,
     /// The digest section: zxid and digest of the tree.
     pub digest: Option<(Zxid, i64)>,

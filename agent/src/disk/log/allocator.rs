@@ -37,7 +37,6 @@ pub struct EmptySegment {
     pub path: PathBuf,
     /// Open for the log.
     pub file: LogFile,
-    /// Its header.
     pub header: Header,
 }
 

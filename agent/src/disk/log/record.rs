@@ -28,7 +28,6 @@ const END_MARK: u64 = 0x646e_652e_6761_6b7a;
 /// What a record is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A txn.
     Txn,
     /// Proves only that everything before it was durable.
     Mark,

@@ -43,7 +43,6 @@ pub struct Part<'a> {
 pub struct SegmentFile {
     /// The file.
     pub source: MappedFile,
-    /// Its header.
     pub header: Header,
 }
 

@@ -126,7 +126,6 @@ pub struct SegmentInfo {
 /// same as before, the new records, and zeros up to the end of a block.
 #[derive(Debug)]
 pub struct Segment {
-    /// Its header.
     pub header: Header,
     /// Where it is.
     pub path: PathBuf,

@@ -10,11 +10,8 @@ const KEYS_MAX: usize = 256;
 /// A key and its requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hit<K> {
-    /// The key.
     pub key: K,
-    /// Its reads.
     pub reads: u64,
-    /// Its writes.
     pub writes: u64,
 }
 

@@ -51,7 +51,6 @@ pub struct Meters {
     pub phases: Phases,
     /// The latest slow requests.
     pub slow: SlowLog,
-    /// Snapshots.
     pub snapshots: Snapshots,
     /// How long the start took.
     pub started: Loaded,

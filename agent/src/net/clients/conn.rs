@@ -39,7 +39,6 @@ pub enum Entry {
 /// Who drives a socket. It is registered with that poll for both directions, edge-triggered.
 #[derive(Debug)]
 pub enum Place {
-    /// The loop.
     Loop(Stream),
     /// A network thread.
     Thread(HandedOff),

@@ -23,7 +23,6 @@ pub struct Counters {
     pub plain_local: u64,
     /// Those on other hosts.
     pub plain_remote: u64,
-    /// Bytes received.
     pub bytes_received: u64,
     /// Bytes handed to the kernel or queued for it.
     pub bytes_sent: u64,

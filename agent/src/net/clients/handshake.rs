@@ -32,7 +32,6 @@ const STEPS_MAX: usize = 32;
 /// A client whose handshake is complete.
 #[derive(Debug)]
 pub struct Opened {
-    /// Its slot.
     pub slot: u32,
     /// Its address.
     pub peer: IpAddr,

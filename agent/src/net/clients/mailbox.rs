@@ -13,9 +13,7 @@ const KEPT_BYTES_MAX: usize = 256 << 10;
 
 /// Items in order. The bytes of those that have some follow each other in `bytes`.
 pub struct Mail<T> {
-    /// The items.
     pub items: Vec<T>,
-    /// Their bytes.
     pub bytes: Vec<u8>,
 }
 

@@ -68,7 +68,6 @@ impl Proof {
 enum Seen {
     /// Incomplete.
     Part,
-    /// A packet.
     Packet(Packet),
     /// No SASL.
     Plain,

@@ -34,7 +34,6 @@ pub fn set_server_id(id: i64) {
     SERVER_ID.store(id, Ordering::Relaxed);
 }
 
-/// The journal.
 #[derive(Debug)]
 pub struct Journal {
     socket: UnixDatagram,

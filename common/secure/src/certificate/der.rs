@@ -19,7 +19,6 @@ pub const fn context(number: u8) -> u8 {
     0xa0 | number
 }
 
-/// One element.
 #[derive(Clone, Copy, Debug)]
 pub struct Element<'a> {
     pub tag: u8,

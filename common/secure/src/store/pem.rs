@@ -22,7 +22,6 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true),
 );
 
-/// One block.
 pub struct Block<'a> {
     /// What the begin line names: `CERTIFICATE`.
     pub kind: &'a str,

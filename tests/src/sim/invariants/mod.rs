@@ -23,7 +23,6 @@ use wire::Wire;
 /// An invariant that does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
-    /// Its name.
     pub name: &'static str,
     /// What was seen.
     pub text: String,
@@ -75,7 +74,6 @@ impl Known {
 /// A txn that was proposed.
 #[derive(Clone, Debug)]
 pub struct Proposed {
-    /// The txn.
     pub txn: Rc<[u8]>,
     /// When it was made.
     pub at_ms: i64,

@@ -33,7 +33,6 @@ pub fn clients(ctx: &mut Context<'_>) -> Result<Vec<Client>> {
     Ok(Client::each(ctx, false)?.into_iter().map(|client| client.with_limit(limit)).collect())
 }
 
-/// backup
 pub fn backup(ctx: &mut Context<'_>, args: &Backup) -> Result<()> {
     if args.file == Path::new("-") {
         if io::stdout().is_terminal() {

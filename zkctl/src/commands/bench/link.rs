@@ -29,7 +29,6 @@ pub const CHUNK: usize = 64 << 10;
 /// An outstanding request.
 #[derive(Clone, Copy, Debug)]
 pub struct Sent {
-    /// The xid.
     pub xid: i32,
     /// Which histogram.
     pub class: usize,

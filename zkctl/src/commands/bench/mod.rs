@@ -200,7 +200,6 @@ fn measure(
     Ok(sum.expect("there is a thread"))
 }
 
-/// bench
 pub fn bench(ctx: &mut Context<'_>, args: &Bench) -> Result<()> {
     let below = ctx.path(&args.below)?;
     let conn = ctx.conn()?;

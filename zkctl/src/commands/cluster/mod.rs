@@ -21,7 +21,6 @@ pub use args::ClusterCommand;
 use crate::base::failure::Result;
 use crate::session::context::Context;
 
-/// cluster
 pub fn run(ctx: &mut Context<'_>, command: &ClusterCommand) -> Result<()> {
     let (name, done) = match command {
         ClusterCommand::Init(args) => ("init", init::init(ctx, args)),

@@ -98,7 +98,6 @@ fn with_path(key: &str, value: &str, change: impl Fn(&str) -> String) -> String 
     }
 }
 
-/// context
 pub fn run(ctx: &mut Context<'_>, command: &ContextCommand) -> Result<()> {
     let file = File::load(true)?;
     match command {

@@ -46,7 +46,6 @@ struct Archive {
     sources: Vec<Source>,
 }
 
-/// debug
 pub fn debug(ctx: &mut Context<'_>, DebugCommand::Bundle(args): &DebugCommand) -> Result<()> {
     let time = Timestamp::now();
     let path = args.file.clone().unwrap_or_else(|| format!("{}.tar.gz", name(time)).into());

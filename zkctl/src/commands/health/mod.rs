@@ -187,7 +187,6 @@ fn remark_on(certificates: &[(&str, i64)]) -> String {
     }
 }
 
-/// health
 pub fn health(ctx: &mut Context<'_>, args: &Health) -> Result<()> {
     let (servers, lost) = located(ctx, args.all)?;
     let mut findings: Vec<Finding> =

@@ -86,7 +86,6 @@ struct Member {
     admission: Admission,
 }
 
-/// migrate in-place
 pub fn run(ctx: &Context<'_>, args: &InPlace) -> Result<()> {
     let member = check(ctx, args)
         .map_err(|failure| Failure::usage(format!("migrate: {failure}; nothing was changed")))?;

@@ -227,7 +227,6 @@ fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
     steps::finish(ctx, &source, ours, exported, &admission, before.as_ref())
 }
 
-/// migrate
 pub fn run(ctx: &mut Context<'_>, command: &MigrateCommand) -> Result<()> {
     match command {
         MigrateCommand::FromZookeeper(args) => from(ctx, args),

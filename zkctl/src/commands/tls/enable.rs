@@ -40,7 +40,6 @@ struct Enabling<'a, 'b> {
     survey: Survey,
 }
 
-/// tls enable
 pub fn run(ctx: &mut Context<'_>, args: &Enable) -> Result<()> {
     let found = members(ctx, args)?;
     let survey = Survey::new(ctx)?;

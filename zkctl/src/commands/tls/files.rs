@@ -18,7 +18,6 @@ pub struct Conf {
     pub remote: Remote,
     /// The absolute path, with links resolved.
     pub path: String,
-    /// Its text.
     pub text: Document,
 }
 

@@ -166,7 +166,6 @@ pub fn follow(
     })
 }
 
-/// top
 pub fn top(ctx: &mut Context<'_>, args: &Top) -> Result<()> {
     if let Some(view) = args.view {
         return top_view(ctx, args, view);

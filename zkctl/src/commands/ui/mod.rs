@@ -63,7 +63,6 @@ struct Pages {
     shows_help: bool,
 }
 
-/// ui
 pub fn ui(ctx: &mut Context<'_>, args: &Ui) -> Result<()> {
     if !is_screen(&std::io::stdout()) || !Screen::has_keys() {
         return Err(Failure::usage("ui needs a terminal; in scripts use tree, sessions or health"));

@@ -43,9 +43,7 @@ pub struct Listing {
 pub struct Detail {
     /// The znode.
     pub path: String,
-    /// Its stat.
     pub stat: Part<Stat>,
-    /// Its ACL.
     pub acl: Part<Vec<Acl>>,
     /// Its data; `None` is null.
     pub data: Part<Option<Vec<u8>>>,

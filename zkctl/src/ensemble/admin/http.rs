@@ -8,7 +8,6 @@ const HEAD_BYTES_MAX: u64 = 32 << 10;
 /// Longest body, in bytes. More is an error. The metrics of a server have less than 1 MiB.
 const BODY_BYTES_MAX: u64 = 16 << 20;
 
-/// A response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
     /// The status code.

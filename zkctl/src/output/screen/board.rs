@@ -17,7 +17,6 @@ use crate::output::style::Tone;
 /// What one question to a server has found.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
-    /// Its rows.
     pub rows: Vec<Vec<Value>>,
     /// A line for below the table.
     pub remark: Option<String>,

@@ -5,7 +5,6 @@ const SEQUENCE_BYTES_MAX: usize = 32;
 
 const ESCAPE: u8 = 0x1b;
 
-/// A key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Key {
     /// A printable character.
