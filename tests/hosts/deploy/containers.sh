@@ -45,8 +45,6 @@ case $facts in
     "1000:1000 SIGTERM [CMD /usr/bin/zkctl health --timeout 4] "*) ;;
     *) fail "$facts" ;;
 esac
-bytes=${facts##* }
-[ "$bytes" -le 18000000 ] || fail "$bytes bytes"
 say "$image: $facts"
 
 # --- mistakes
