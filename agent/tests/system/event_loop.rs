@@ -345,6 +345,22 @@ fn a_client_without_a_handshake_in_time_is_closed() {
 }
 
 #[test]
+fn the_deadline_of_the_handshake_does_not_cut_off_the_last_reply() {
+    // More than a socket takes at once.
+    const BYTES: usize = 8 << 20;
+    for running in both(&[]) {
+        let mut client = running.client();
+        running.visit(|server| {
+            let (view, later_ms) = (server.view(), i64::MAX / 2);
+            view.clients.send(0, &vec![0; BYTES]);
+            view.clients.close(0, later_ms);
+            view.clients.expire(later_ms);
+        });
+        assert_eq!(std::io::copy(&mut client, &mut std::io::sink()).unwrap(), BYTES as u64);
+    }
+}
+
+#[test]
 fn the_throttle_drops_handshakes() {
     let running = run(&[
         ("zookeeper.connection_throttle_tokens", "1"),

@@ -30,6 +30,7 @@ impl Clients {
         let is_sent = conn.queue.is_empty() && !conn.place.owes() && !conn.io.blocked;
         // Only its thread knows whether a handed-off socket is full.
         if !is_sent || conn.place.is_handed_off() {
+            conn.flush_until_ms = deadline;
             let generation = conn.generation;
             self.deadlines.push_back((deadline, slot, generation));
         }
@@ -90,7 +91,11 @@ impl Clients {
             }
             self.deadlines.pop_front();
             let Some(conn) = self.get(slot) else { continue };
-            let late = conn.closing || !conn.framing.is_greeted();
+            // The deadline of the handshake may come while the connection closes.
+            let late = match conn.closing {
+                true => deadline >= conn.flush_until_ms,
+                false => !conn.framing.is_greeted(),
+            };
             if conn.generation == generation && late {
                 if !conn.closing {
                     self.counters.handshake_late += 1;

@@ -143,6 +143,8 @@ pub struct Conn {
     pub choked: bool,
     /// Close when everything is sent.
     pub closing: bool,
+    /// Until then a closing connection may send what it has left, `Now::mono_ms`.
+    pub flush_until_ms: i64,
     /// `partial` may hold whole frames.
     pub backlog: bool,
     /// The connection is queued for the next step of its handshake.
@@ -187,6 +189,7 @@ impl Conn {
             paused: false,
             choked: false,
             closing: false,
+            flush_until_ms: i64::MIN,
             backlog: false,
             in_knocking: false,
             has_asked: false,
