@@ -161,6 +161,13 @@ groups:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
           description: Find the client that leaks connections in the console, or raise LimitNOFILE.
 
+      - alert: ZkAgentLongList
+        expr: increase(zk_agent_long_lists_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a znode whose list of children nears 1 MB"
+          description: The line long_list in its log has the path. Delete children before clients fail to list them.
+
       - alert: ZkAgentSnapshotFailed
         expr: increase(zk_agent_snapshot_failures_total[1h]) > 0
         labels: {severity: warning}

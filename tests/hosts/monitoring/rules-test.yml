@@ -218,6 +218,19 @@ tests:
           - {labels: '{alertname="ZkAgentMemoryNearLimit", severity="warning", job="a", instance="a1"}', value: 1}
           - {labels: '{alertname="ZkAgentFileDescriptors", severity="warning", job="a", instance="a1"}', value: 1}
 
+  - name: a list of children grows long
+    interval: 1m
+    input_series:
+      - {series: 'zk_agent_long_lists_total{job="a", instance="a1"}', values: 0 0 1x90}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="ZkAgentLongList", severity="warning", job="a", instance="a1"}', value: 1}
+      - expr: *firing
+        eval_time: 70m
+        exp_samples: []
+
   - name: a snapshot fails
     interval: 1m
     input_series:
