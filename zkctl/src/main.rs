@@ -83,6 +83,13 @@ fn call(cli: &Cli, out: &mut dyn Write) -> Result<()> {
         Command::Shell => cli::shell::shell(&mut ctx, cli.globals.context.clone()),
         command => cli::dispatch::run(&mut ctx, &command),
     };
+    if done.as_ref().is_err_and(|failure| failure.exit == base::failure::exit::NOT_REACHED)
+        && let Some(port) = ensemble::admin::Client::only_tls_port(&ctx)
+    {
+        output::printer::remark(&format!(
+            "this host's server serves only TLS; give -s HOST:{port}, --ca and --cert"
+        ));
+    }
     // The command's error takes precedence over an error in closing the session.
     let closed = ctx.close();
     done.and(closed)

@@ -105,6 +105,7 @@ job 'Finding causes'
 
 on zk2 'systemd-run --unit holder zkctl lock /jobs/nightly -- sleep 600'
 on zk1 'zkctl --timeout 60 wait /jobs/nightly --children 1'
+on zk2 'zkctl sessions --all | grep ^0x'
 holder=$(try zk1 'zkctl lock /jobs/nightly --who' | cut -f 2)
 sed -i "s/0x[0-9a-f]*/$holder/" "$work/blocks/Free a lock.1"
 job 'Free a lock'
@@ -159,6 +160,7 @@ job 'Require a login'
 on zk1 '! zkctl ls /'
 job 'Close the plain port'
 prints zk1 'ss -Hltn sport = 2181' ''
+on zk1 'zkctl health 2>&1 | grep "serves only TLS"'
 prints zk1 'zkctl -s zk3:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem --user alice --password-file alice.pw get /private' secret
 
 # The package's own check before a restart needs neither a login nor the plain port.

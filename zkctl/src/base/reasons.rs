@@ -111,7 +111,15 @@ pub fn not_permitted(guard: &str, acl: Option<&str>, users: &[String]) -> String
         Some(acl) => format!("not permitted by the ACL of {guard} ({acl})"),
         None => format!("not permitted by the ACL of {guard}"),
     };
+    let is_login = |user: &String| user.starts_with("sasl:");
     match users {
+        _ if users.iter().any(is_login) => format!(
+            "{by} for {}; see zkctl whoami, or use another --user or --auth",
+            users.join(", ")
+        ),
+        _ if acl.is_some_and(|acl| acl.contains("sasl:")) => {
+            format!("{by}; log in with --user NAME --password-file FILE")
+        }
         [] => format!("{by}; give an identity, such as --auth digest:USER:PASSWORD"),
         _ => format!(
             "{by} for {}; check the password, or use another --user or --auth",
@@ -139,10 +147,13 @@ pub fn of_acl(acl: &[Acl]) -> Option<String> {
         }
         _ => None,
     });
-    wrong.or_else(|| {
-        let what = "auth:: means the identities of this session, and it has none; add --auth";
-        acl.iter().any(|entry| entry.id.scheme() == "auth").then(|| what.to_owned())
-    })
+    let of_scheme = |scheme, what: &str| {
+        acl.iter().any(|entry| entry.id.scheme() == scheme).then(|| what.to_owned())
+    };
+    let of_auth = "auth:: means the identities of this session, and it has none; add --auth";
+    let of_sasl = "the server refuses this ACL; the scheme sasl needs users: run zkctl user add, and \
+                   restart it";
+    wrong.or_else(|| of_scheme("auth", of_auth)).or_else(|| of_scheme("sasl", of_sasl))
 }
 
 /// A server refused an identity. The scheme is shown, never the credentials.

@@ -4,6 +4,7 @@ use serde_json::{Map, Value, json};
 
 use crate::base::failure::{Failure, Result};
 use crate::output::acl_text;
+use crate::output::printer::remark;
 use crate::output::progress::Progress;
 use crate::session::context::Context;
 use crate::tree::walk;
@@ -128,6 +129,9 @@ pub fn set(ctx: &mut Context<'_>, args: &SetAcl) -> Result<()> {
 /// whoami
 pub fn who_am_i(ctx: &mut Context<'_>) -> Result<()> {
     let list = ctx.conn()?.who_am_i()?;
+    if ctx.target.sasl.is_some() && list.iter().all(|(scheme, _)| scheme != "sasl") {
+        remark("not logged in: the server has no users; run zkctl user add there, and restart it");
+    }
     let rows = list.into_iter().map(|(scheme, user)| vec![json!(scheme), json!(user)]);
     ctx.printer.rows(&["scheme", "user"], rows.collect())
 }

@@ -8,7 +8,7 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::commands::ephemerals::session_id;
 use crate::ensemble::admin::Client;
 use crate::ensemble::servers::{limit, servers};
-use crate::output::printer::{cell, complain, hex, printable};
+use crate::output::printer::{Output, cell, complain, hex, printable, remark};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, connections, ephemerals, remedy};
 
@@ -89,6 +89,13 @@ fn by_admin_port(client: &Client, server: &str) -> Result<Vec<Vec<Value>>> {
     Ok(rows.collect())
 }
 
+fn by_either(ctx: &Context<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
+    match Client::local_at(ctx, server) {
+        Some(client) => by_admin_port(&client, server),
+        None => by_words(ctx, server),
+    }
+}
+
 /// The address of each session, as far as this host's socket and the members tell it.
 pub fn addresses(ctx: &mut Context<'_>) -> BTreeMap<String, Value> {
     let mut lists =
@@ -121,8 +128,11 @@ pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
     let servers = servers(ctx, args.all)?;
     let answers = match Client::local(ctx)?.filter(|_| servers.len() == 1) {
         Some(client) => vec![by_admin_port(&client, &servers[0])],
-        None => servers.iter().map(|server| by_words(ctx, server)).collect(),
+        None => servers.iter().map(|server| by_either(ctx, server)).collect(),
     };
+    if servers.len() == 1 && !args.all && ctx.printer.output == Output::Table {
+        remark("these are the clients of one server; --all asks every member");
+    }
     let mut failures: Vec<Failure> =
         answers.iter().filter_map(|it| it.as_ref().err()).cloned().collect();
     let has_answer = failures.len() < answers.len();

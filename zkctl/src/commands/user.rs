@@ -78,6 +78,11 @@ fn name_in(line: &str) -> Option<&str> {
 impl Files {
     fn read(conf: &Path) -> Result<Files> {
         let conf = std::path::absolute(conf).map_err(|error| of_file(conf, &error))?;
+        if conf.try_exists().is_ok_and(|exists| !exists) {
+            let what =
+                format!("there is no {}; name the server's settings by --conf", conf.display());
+            return Err(Failure::new(exit::FAILED, what));
+        }
         let settings = zoo_cfg::read(&conf)?;
         // The instances of zk-agent@.service share a folder.
         let usual = match conf.ends_with("zoo.cfg") {

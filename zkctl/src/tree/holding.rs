@@ -110,7 +110,11 @@ fn run(
         let is_lost = won.holding() == Holding::Lost;
         if is_lost || heard_at.elapsed() >= timeout * 2 / 3 {
             job.end(if is_lost { GRACE } else { GRACE.min(timeout / 4) })?;
-            let what = format!("{root}: lost, the command was ended; see zkctl health");
+            let why = match is_lost {
+                true => "its session has ended, or its znode was deleted",
+                false => "no server answers, see zkctl health",
+            };
+            let what = format!("{root}: lost, the command was ended; {why}");
             return Err(Failure::new(exit::FAILED, what));
         }
         std::thread::sleep(LOOK);

@@ -56,6 +56,16 @@ fn users_log_in_and_an_administrator_passes_every_acl() {
 }
 
 #[test]
+fn a_server_without_users_is_named_as_the_cause() {
+    let (server, scratch) = (server(Kind::Ours), Scratch::new("no-users"));
+    let file = scratch.path().join("password");
+    std::fs::write(&file, "a").unwrap();
+    let words = ["--user", "ann", "--password-file", file.to_str().unwrap(), "whoami"];
+    assert!(zkctl(server.address(), &words).error.contains("the server has no users"));
+    assert!(bad(&server, 2, &["create", "/a", "--acl", "sasl:ann:r"]).contains("zkctl user add"));
+}
+
+#[test]
 fn instances_in_one_folder_get_a_file_each() {
     let (server, scratch) = (server(Kind::Ours), Scratch::new("instances"));
     let [a, b] = ["a", "b"].map(|name| {

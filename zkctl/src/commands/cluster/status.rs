@@ -104,7 +104,14 @@ fn shortfall(running: usize, all: usize, list: Option<&Ensemble>) -> String {
         Some(list) if list.hierarchical => format!("{running} of {all} members run"),
         Some(list) => {
             let needed = list.servers.values().filter(|it| !it.observer).count() / 2 + 1;
-            format!("{running} of {all} members run, and {needed} voters are needed")
+            let cause = match running < needed {
+                true => "",
+                false => {
+                    "; one without data votes only when all have answered, so start the others, or \
+                     see zkctl cluster recover"
+                }
+            };
+            format!("{running} of {all} members run, and {needed} voters are needed{cause}")
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::base::failure::{Result, exit};
 use crate::commands::top::views::View;
 use crate::ensemble::admin::Client;
 use crate::ensemble::servers::{limit, servers};
-use crate::output::printer::{Output, complain};
+use crate::output::printer::{Output, complain, remark};
 use crate::output::screen::{Board, Column, Found, Grid, Key, Line, Screen, Size};
 use crate::output::style::{Tone, is_screen};
 use crate::session::context::Context;
@@ -217,6 +217,9 @@ fn top_view(ctx: &mut Context<'_>, args: &Top, view: View) -> Result<()> {
         // With a count, the exit code is that of the last round, so each round is printed.
         if args.count.is_none() && is_full_screen(ctx) && !is_hopeless {
             return show(ctx, args, &mut board_of(view, clients, args)?);
+        }
+        if found.rows.is_empty() && clients.len() == 1 && output == Output::Table && !is_hopeless {
+            remark("a member counts only its own clients; run this on each");
         }
         let is_last = args.count.is_none_or(|count| round >= count);
         match found.print(ctx, view.columns(output)) {

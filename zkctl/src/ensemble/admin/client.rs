@@ -268,7 +268,7 @@ impl Client {
             }
             (ErrorKind::ConnectionRefused, _) => (
                 exit::NOT_REACHED,
-                "set admin.enableServer=true in zoo.cfg (for other hosts also \
+                "if the server runs, set admin.enableServer=true in zoo.cfg (for other hosts also \
                  admin.serverAddress), or name the port or socket with --admin",
             ),
             (_, Address::Port { tls: true, .. }) => {

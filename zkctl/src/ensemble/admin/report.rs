@@ -95,9 +95,23 @@ impl Client {
             return Ok(<[Client; 1]>::try_from(Client::each(ctx, false)?).ok().map(|[it]| it));
         }
         let named = addresses(&ctx.target.servers)?;
-        let ([server], Some(client)) = (&named[..], Client::of_host(ctx)) else { return Ok(None) };
-        let Ok(settings) = client.settings() else { return Ok(None) };
-        Ok((server == SERVERS || listens_at(&settings, server)).then_some(client))
+        let [server] = &named[..] else { return Ok(None) };
+        Ok(Client::local_at(ctx, server))
+    }
+
+    /// The local socket, if `server` is a client port of its server.
+    pub fn local_at(ctx: &Context<'_>, server: &str) -> Option<Client> {
+        let client = Client::of_host(ctx)?;
+        let settings = client.settings().ok()?;
+        (server == SERVERS || listens_at(&settings, server)).then_some(client)
+    }
+
+    /// The port of this host's server, if the command means its plain port and it has none.
+    pub fn only_tls_port(ctx: &Context<'_>) -> Option<String> {
+        let is_meant = ctx.target.servers == SERVERS && ctx.target.tls.is_none();
+        let mut settings = fields(&Client::of_host(ctx).filter(|_| is_meant)?.settings().ok()?);
+        let has_plain = settings.get("clientPort").is_some_and(|port| port.parse::<u16>().is_ok());
+        settings.remove("secureClientPort").filter(|_| !has_plain)
     }
 
     /// The server's effective settings, without passwords.
