@@ -101,7 +101,8 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
     for name in NOT_INHERITED {
         command.env_remove(name);
     }
-    command.stdin(Stdio::null());
+    // A new server warns of data in the default directory, which `cargo run` may have left there.
+    command.env("XDG_STATE_HOME", "/dev/null").stdin(Stdio::null());
     command
 }
 
