@@ -89,7 +89,7 @@ impl Metrics {
         self
     }
 
-    /// A counter or a gauge; 0 if there is none.
+    /// Returns the value of a counter or a gauge, or 0 if the metric is missing.
     pub fn int(&self, name: Metric) -> i64 {
         if let Some(Value::Int(number)) = self.values.get(&name) { *number } else { 0 }
     }

@@ -98,7 +98,7 @@ impl ClientSide {
         }
     }
 
-    /// Whether the network threads still read what has come during a stall.
+    /// Whether the network threads are still reading the bytes that arrived during a stall.
     pub(super) fn threads_catch_up(&self, now_ms: i64) -> bool {
         self.table.threads.as_ref().is_some_and(|threads| threads.are_catching_up(now_ms))
     }

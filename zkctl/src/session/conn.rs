@@ -215,7 +215,7 @@ impl Conn {
                 let what = format!("no server reached: {why}; {remedy}{port}");
                 return Err(Failure::new(exit::NOT_REACHED, what));
             }
-            // An election may be about to end, so only a person is told before the limit.
+            // An election may end soon, so zkctl keeps waiting. On a terminal it prints the reason now.
             if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
                 let why = no_session::reasons(&hosts, limit);
                 if !client.state().is_connected() {
