@@ -116,8 +116,8 @@ impl Peers {
             Port::Election => {
                 // The core sends the initial message.
                 link.is_known = true;
-                self.event.extend(proof.shown.take().map(|shown| PeerEvent::Proven(peer, shown)));
-                self.event.push_back(PeerEvent::Connected(peer));
+                self.events.extend(proof.shown.take().map(|shown| PeerEvent::Proven(peer, shown)));
+                self.events.push_back(PeerEvent::Connected(peer));
             }
         }
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
@@ -312,8 +312,8 @@ impl Peers {
         let Some(proof) = &mut link.proof else { return };
         link.early.extend_from_slice(proof.opening.as_deref().unwrap_or_default());
         link.is_known = true;
-        self.event.extend(proof.shown.take().map(|shown| PeerEvent::Proven(peer, shown)));
-        self.event.push_back(PeerEvent::Accepted(peer, link.port));
+        self.events.extend(proof.shown.take().map(|shown| PeerEvent::Proven(peer, shown)));
+        self.events.push_back(PeerEvent::Accepted(peer, link.port));
         self.make_ready(peer);
         self.give_time(peer, QUIET_MS);
     }

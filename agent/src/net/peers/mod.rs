@@ -91,7 +91,7 @@ pub struct Peers {
     keepalive: bool,
     /// [`OUTPUT_BYTES_MAX`], or less under a memory limit.
     output_bytes_max: usize,
-    event: VecDeque<PeerEvent<'static>>,
+    events: VecDeque<PeerEvent<'static>>,
     ready: VecDeque<PeerId>,
     dirty: Vec<PeerId>,
     drained: Vec<PeerId>,
@@ -151,7 +151,7 @@ impl Peers {
             connect_ms: settings.connect_timeout_ms,
             keepalive: settings.tcp_keepalive,
             output_bytes_max: OUTPUT_BYTES_MAX,
-            event: VecDeque::new(),
+            events: VecDeque::new(),
             ready: VecDeque::new(),
             dirty: Vec::new(),
             drained: Vec::new(),
@@ -234,7 +234,7 @@ impl Peers {
     /// Removes a connection, and reports that to the core.
     fn drop_link(&mut self, peer: PeerId) {
         self.forget(peer);
-        self.event.push_back(PeerEvent::Closed(peer));
+        self.events.push_back(PeerEvent::Closed(peer));
     }
 
     /// Queues bytes for a peer; they leave at [`Peers::flush`].
@@ -362,7 +362,7 @@ impl Peers {
 
     /// The next event for the core in this turn. While `held`, no connection is read.
     pub fn next(&mut self, held: bool) -> Option<PeerEvent<'_>> {
-        while let Some(event) = self.event.pop_front() {
+        while let Some(event) = self.events.pop_front() {
             // The core may have closed a dialed connection meanwhile.
             let is_known = |peer| self.links.get(peer).is_some_and(Link::is_known_to_core);
             if !matches!(&event, PeerEvent::Connected(peer) if !is_known(peer)) {
@@ -467,7 +467,7 @@ impl Peers {
 
     /// Whether there is something to do at once. While `held`, no connection is read.
     pub fn has_work(&self, now_ms: i64, held: bool) -> bool {
-        !self.event.is_empty()
+        !self.events.is_empty()
             || (!self.ready.is_empty() && !held)
             || !self.dirty.is_empty()
             || !self.drained.is_empty()

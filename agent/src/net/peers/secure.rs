@@ -203,8 +203,8 @@ impl Peers {
             link.due_ms = i64::MAX;
         }
         if !std::mem::take(&mut link.is_known) {
-            self.event.extend(shown.map(|shown| PeerEvent::Proven(peer, shown)));
-            self.event.push_back(match link.accepted {
+            self.events.extend(shown.map(|shown| PeerEvent::Proven(peer, shown)));
+            self.events.push_back(match link.accepted {
                 true => PeerEvent::Accepted(peer, link.port),
                 false => PeerEvent::Connected(peer),
             });
