@@ -38,7 +38,7 @@ fn an_active_session_does_not_expire() {
 /// B3, B4, B5: a silent client is expired not before its timeout (the core's tests have the exact
 /// time); the socket is closed without a reply, and all ephemerals go under one zxid.
 #[test]
-fn whoever_falls_silent_is_expired() {
+fn a_silent_session_expires() {
     let server = quick();
     let mut watcher = Conn::open(server.address());
     let mut silent = short(server.address());
