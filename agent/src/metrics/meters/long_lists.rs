@@ -3,6 +3,7 @@
 //! A reply has no limit in the server, but most clients drop the connection at one above their own
 //! `jute.maxbuffer`. The size is estimated from the first names, so a look takes constant time.
 
+use zk_core::config::APACHE_REQUEST_BYTES_MAX;
 use zk_core::measures::{MULTI_PATHS_MAX, shortened};
 use zk_core::tree::DataTree;
 use zk_wire::header::RequestHeader;
@@ -11,10 +12,8 @@ use zk_wire::{Op, Reader, path};
 
 use super::traffic::path_of;
 
-/// The default of `jute.maxbuffer`. Clients keep it when the server's is raised.
-const CLIENT_BYTES_MAX: usize = 0xf_ffff;
-/// A list counts as long from three quarters of that.
-const LONG_BYTES: usize = CLIENT_BYTES_MAX / 4 * 3;
+/// Three quarters of the default of `jute.maxbuffer`, which clients keep when the server's is raised.
+const LONG_BYTES: usize = APACHE_REQUEST_BYTES_MAX / 4 * 3;
 /// A znode with fewer children is passed over: their names would need 8 KB each.
 const CHILDREN_MIN: usize = 100;
 /// Names from which the mean length is taken.
