@@ -17,6 +17,9 @@ use nix::unistd::Pid;
 
 use crate::base::failure::{Failure, Result, exit};
 
+/// The user of the packages and their units.
+pub const USER: &str = "zk-agent";
+
 /// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -108,10 +111,9 @@ pub fn folder(path: &Path) -> Result<()> {
     std::fs::create_dir_all(path).map_err(|error| of_file(path, &error))
 }
 
-/// Gives paths to a user and its group. Does nothing if the user does not exist, as on a host
-/// without the packages.
-pub fn give_to(user: &str, paths: &[&Path]) -> Result<()> {
-    let Ok(Some(user)) = nix::unistd::User::from_name(user) else { return Ok(()) };
+/// Gives paths to the packages' user and its group. Does nothing on a host without that user.
+pub fn give_to_server(paths: &[&Path]) -> Result<()> {
+    let Ok(Some(user)) = nix::unistd::User::from_name(USER) else { return Ok(()) };
     for path in paths {
         nix::unistd::chown(*path, Some(user.uid), Some(user.gid))
             .map_err(|error| of_file(path, &error.into()))?;

@@ -5,6 +5,7 @@ pub mod failure;
 pub mod duration;
 pub mod interrupt;
 pub mod host;
+pub mod readable;
 pub mod zoo_cfg;
 pub mod quoting;
 pub mod suggest;

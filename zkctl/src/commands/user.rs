@@ -163,7 +163,7 @@ impl Files {
             Some(data) => {
                 Some(unistd::User::from_uid(data.uid().into())?.map_or(data.gid(), group))
             }
-            None if unistd::geteuid().is_root() => unistd::User::from_name("zk-agent")?.map(group),
+            None if unistd::geteuid().is_root() => unistd::User::from_name(host::USER)?.map(group),
             None => None,
         })
     }

@@ -20,9 +20,6 @@ use crate::base::zoo_cfg;
 use crate::output::printer::remark;
 use crate::session::context::Context;
 
-/// The user of the packages.
-const USER: &str = "zk-agent";
-
 pub const RECONFIG: &str = "reconfigEnabled";
 const SECURE_ADDRESS: &str = "secureClientPortAddress";
 const CLOSED: &str = "# zkctl cluster reset: until this server is a member again";
@@ -211,7 +208,7 @@ impl Change {
         if !local.data.exists() {
             host::folder(&local.data)?;
             if is_packaged {
-                host::give_to(USER, &[&local.data])?;
+                host::give_to_server(&[&local.data])?;
             }
         }
         self.change_data(ctx, local)?;
@@ -223,7 +220,7 @@ impl Change {
             host::write_like(conf, &self.settings.bytes(), conf)?;
         }
         if is_packaged && self.settings.is_on(RECONFIG) {
-            host::give_to(USER, &[host::parent(conf), conf])?;
+            host::give_to_server(&[host::parent(conf), conf])?;
         }
         start(ctx, &local.args.start)?;
         let next = Local::read(ctx, local.args)?;

@@ -1,130 +1,23 @@
 //! Checks that zk-agent's user can read the files that the settings name: key stores, their
 //! passwords, the JAAS file and its keytab.
-//!
-//! A process of that user tests each file, so that groups, ACLs and parent directories apply as
-//! they will for the server.
 
 use std::fs::File;
 use std::io::{Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
 
-use nix::unistd::{Group, Uid, User, chown, geteuid};
+use nix::unistd::chown;
 use zk_secure::sasl::jaas::{self, Mechanism, Section};
 use zk_wire::properties::{Document, is_secret};
 
 use super::found::{Found, JAAS, names_a_file, path_of};
 use super::plan::{Disposition, Plan, Row};
-use crate::base::failure::{Failure, Result, exit};
+use crate::base::failure::Result;
 use crate::base::host;
-
-/// The user of our unit.
-const USER: &str = "zk-agent";
-
-/// Folders that our unit hides from the server (`ProtectHome=`, `PrivateTmp=`).
-const HIDDEN: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
+use crate::base::readable::Reader;
 
 /// At most this much of a JAAS file is read.
 const JAAS_BYTES_MAX: u64 = 4 << 20;
-
-/// The user that zk-agent will run as.
-pub struct Reader {
-    user: User,
-    /// It is started by our unit, which hides some folders.
-    by_unit: bool,
-    /// The user of Apache's server: the owner of its data.
-    theirs: Option<u32>,
-}
-
-impl Reader {
-    /// The unit's user or, with `--start`, the owner of the data. `None` if that user has no name,
-    /// or this process may not switch to it.
-    pub fn find(data: &Path, by_unit: bool, their_data: &Path) -> Option<Reader> {
-        let owner = |path: &Path| std::fs::metadata(path).ok().map(|meta| meta.uid());
-        let of_unit = User::from_name(USER).ok().flatten().filter(|_| by_unit);
-        let user = match of_unit {
-            Some(user) => user,
-            // A folder that is not there yet will be made by this process.
-            None => User::from_uid(owner(data).map_or_else(geteuid, Uid::from_raw)).ok()??,
-        };
-        let may_try = geteuid().is_root() || geteuid() == user.uid;
-        may_try.then(|| Reader { user, by_unit, theirs: owner(their_data) })
-    }
-
-    /// Asks the kernel: `-r` for reading, `-x` for entering a folder.
-    fn may(&self, test: &str, path: &Path) -> Result<bool> {
-        let mut command = match self.user.uid == geteuid() {
-            true => Command::new("test"),
-            false => {
-                let mut command = Command::new("setpriv");
-                command.args([format!("--reuid={}", self.user.uid), "--init-groups".to_owned()]);
-                command.args([&format!("--regid={}", self.user.gid), "--", "test"]);
-                command
-            }
-        };
-        let ran = host::run(command.arg(test).arg(path))?;
-        match (ran.code, ran.error.is_empty()) {
-            (0, _) => Ok(true),
-            (1, true) => Ok(false),
-            _ => Err(Failure::new(exit::FAILED, format!("{}: {}", path.display(), ran.error))),
-        }
-    }
-
-    /// Why the server could not read a file, with the command that fixes it.
-    fn trouble(&self, path: &Path) -> Result<Option<String>> {
-        if !path.is_absolute() {
-            let why = "it is relative, and zk-agent starts in another folder; write the whole path";
-            return Ok(Some(why.to_owned()));
-        }
-        let real = match path.canonicalize() {
-            Ok(real) => real,
-            Err(error) => return Ok(Some(format!("{}: {error}; correct it", path.display()))),
-        };
-        let name = &self.user.name;
-        let hidden = HIDDEN.iter().find(|folder| self.by_unit && real.starts_with(folder));
-        if let Some(folder) = hidden {
-            return Ok(Some(format!(
-                "the unit of zk-agent hides {folder}; install -g {name} -m 640 {} /etc/zk-agent/, and \
-                 name that file",
-                quoted(path)
-            )));
-        }
-        if self.may("-r", path)? {
-            return Ok(None);
-        }
-        // Check the parents from the top, both of the path and of its link target.
-        let above = |path: &Path| -> Vec<PathBuf> {
-            let folders: Vec<PathBuf> = path.ancestors().skip(1).map(Path::to_owned).collect();
-            folders.into_iter().rev().collect()
-        };
-        for folder in above(path).into_iter().chain(above(&real)) {
-            if !self.may("-x", &folder)? {
-                let remedy = self.remedy(&folder, 'x', 0o010);
-                return Ok(Some(format!("{name} may not enter {}: {remedy}", folder.display())));
-            }
-        }
-        Ok(Some(format!("{name} may not read it: {}", self.remedy(&real, 'r', 0o040))))
-    }
-
-    /// The command that grants the user access.
-    fn remedy(&self, path: &Path, letter: char, bit: u32) -> String {
-        let (name, shown) = (&self.user.name, quoted(path));
-        let group = Group::from_gid(self.user.gid).ok().flatten();
-        let group = group.map_or_else(|| self.user.gid.to_string(), |group| group.name);
-        if let Ok(meta) = std::fs::metadata(path)
-            && meta.mode() & bit != 0
-            && meta.gid() != 0
-            && Some(meta.uid()) != self.theirs
-            && let Ok(Some(theirs)) = Group::from_gid(meta.gid().into())
-        {
-            // Apache's server may read it through this group, which it needs after a migration
-            // back.
-            return format!("usermod -aG {} {name}", theirs.name);
-        }
-        format!("chgrp {group} {shown} && chmod g+{letter} {shown}")
-    }
-}
 
 /// Writes the new settings. With a password in them only root and the server's group may read them.
 pub fn write_settings(to: &Path, file: &Document, reader: Option<&Reader>) -> Result<()> {
@@ -143,13 +36,6 @@ pub fn write_settings(to: &Path, file: &Document, reader: Option<&Reader>) -> Re
         std::fs::rename(&fresh, to)
     };
     write().map_err(|error| host::of_file(to, &error))
-}
-
-/// A path as a word of the shell.
-fn quoted(path: &Path) -> String {
-    let text = path.display().to_string();
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+@,".contains(c);
-    if text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }
 
 /// Marks each file of the plan that the server could not read.
@@ -196,7 +82,11 @@ fn section(file: &Document, found: &Found) -> Option<Section> {
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::os::unix::fs::PermissionsExt;
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
+    use std::path::PathBuf;
+    use std::process::Command;
+
+    use nix::unistd::{User, geteuid};
 
     use super::*;
 
@@ -280,19 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_are_whole_and_where_the_unit_sees_them() {
-        let place = TestDir::new();
-        let key = place.file("k.pem", "", 0o644);
-        let user = User::from_uid(geteuid()).unwrap().unwrap();
-        let mut reader = Reader { user, by_unit: false, theirs: None };
-        assert_eq!(reader.trouble(&key).unwrap(), None);
-        let why = reader.trouble(Path::new("none.pem")).unwrap().unwrap();
-        assert!(why.contains("write the whole path"), "{why}");
-        reader.by_unit = true;
-        let hidden = tempfile::NamedTempFile::new_in("/tmp").unwrap();
-        let why = reader.trouble(hidden.path()).unwrap().unwrap();
-        assert!(why.starts_with("the unit of zk-agent hides /tmp;"), "{why}");
+    fn a_jaas_file_may_be_named_by_its_url() {
         assert_eq!(path_of(JAAS, "=file:///a b"), Path::new("/a b"));
-        assert_eq!(quoted(Path::new("/a b'c")), "'/a b'\\''c'");
     }
 }

@@ -28,6 +28,7 @@ use zk_wire::properties::is_secret;
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::{self, agent};
+use crate::base::readable::Reader;
 use crate::session::context::Context;
 use admission::{Admission, Wanted};
 use args::{Back, Common, From};
@@ -64,7 +65,7 @@ fn planned(source: &Source, args: &From) -> Result<Plan> {
         let lost = steps::former_options(&ours.to).into_iter().filter(|key| !has.contains_key(key));
         plan.rows.extend(lost.map(|key| Row::new(&key, "", Disposition::Unknown, why)));
     }
-    match files::Reader::find(&ours.data_dir, ours.start.is_none(), &source.data) {
+    match Reader::find(&ours.data_dir, ours.start.is_none(), &source.data) {
         Some(reader) => files::check(&mut plan, &source.found, &reader)?,
         None => eprintln!("zkctl: run it as root to see whether zk-agent can read all files"),
     }

@@ -14,6 +14,7 @@ use super::plan::Plan;
 use super::source::{Source, Srvr};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::{self, agent, must, of_file, wait_for, with_suffix};
+use crate::base::readable::Reader;
 use crate::base::zoo_cfg;
 use crate::session::context::Context;
 use crate::session::four_letter::connect;
@@ -324,7 +325,7 @@ fn prepare(
     if let (Some(path), Some(members)) = (source.dynamic_to(to), &source.found.dynamic) {
         host::write_like(&path, &members.bytes(), &path)?;
     }
-    let reader = files::Reader::find(data, ours.start.is_none(), &source.data);
+    let reader = Reader::find(data, ours.start.is_none(), &source.data);
     files::write_settings(to, &plan.file, reader.as_ref())?;
     let conf = std::path::absolute(conf).map_err(|error| of_file(conf, &error))?;
     host::write(&origin_file(to), &format!("{}\n", conf.display())).map(|()| copied)
