@@ -34,6 +34,16 @@ pub fn may_pass(error: &io::Error) -> bool {
     !written.contains(&error.kind())
 }
 
+/// Why a file with keys or certificates cannot be read, with the remedy if it is a matter of rights.
+pub fn unread(error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => format!(
+            "{error}; let the server's user read it, with the packages by chgrp zk-agent and chmod g+r"
+        ),
+        _ => error.to_string(),
+    }
+}
+
 /// For whom it holds that a file cannot be read.
 pub fn scope(path: &Path, error: &io::Error) -> Scope {
     let is_hidden = error.kind() == io::ErrorKind::PermissionDenied;

@@ -199,7 +199,7 @@ impl Stores {
             let bytes = bytes.map_err(|error| Fault {
                 may_pass: files::may_pass(&error),
                 scope: files::scope(path, &error),
-                ..fault(error.to_string())
+                ..fault(files::unread(&error))
             })?;
             tls.revoked = store::revoked(&bytes).map_err(|error| fault(error.to_string()))?;
         }
@@ -217,7 +217,7 @@ impl Stores {
         let unread = |path: &Path, error: io::Error| Fault {
             may_pass: files::may_pass(&error),
             scope: files::scope(path, &error),
-            ..self.fault(&format!("{name}.location"), path, error.to_string())
+            ..self.fault(&format!("{name}.location"), path, files::unread(&error))
         };
         let password = match &file.password {
             Password::Text(text) => text.clone(),

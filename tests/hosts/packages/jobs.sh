@@ -151,6 +151,12 @@ on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan zk2 zk3 > ~/.ssh
 on 'zk2 zk3' "mkdir -p ~/.ssh && echo '$(try zk1 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
 job TLS
 job 'New certificates'
+own=$(try zk1 'sed -n s/^ssl.keyStore.location=//p /etc/zk-agent/zoo.cfg')
+on zk1 "cp $own /etc/zk-agent/closed.pem && chmod 600 /etc/zk-agent/closed.pem"
+on zk1 "sed 's|$own|/etc/zk-agent/closed.pem|' /etc/zk-agent/zoo.cfg > /etc/zk-agent/closed.cfg"
+on zk1 'zkctl tls check /etc/zk-agent/closed.cfg 2>&1 | grep "may not read it: chgrp zk-agent"'
+on zk1 'runuser -u zk-agent -- zk-agent check-config /etc/zk-agent/closed.cfg 2>&1 | grep "chgrp zk-agent"'
+on zk1 'rm /etc/zk-agent/closed.*'
 on "$three" 'echo a > alice.pw && echo b > bob.pw && echo c > admin.pw'
 job Users
 job ACLs

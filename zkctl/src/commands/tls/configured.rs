@@ -11,8 +11,10 @@ use super::probe::{self, Found, Store, verified};
 use super::refused;
 use super::steps::{State, Step};
 use crate::base::failure::{Failure, Result, exit};
-use crate::base::zoo_cfg;
+use crate::base::readable::Reader;
+use crate::base::{host, zoo_cfg};
 use crate::ensemble::stores;
+use crate::output::printer::remark;
 
 const CLIENTS: &str = "ssl.";
 const SERVERS: &str = "ssl.quorum.";
@@ -24,6 +26,7 @@ struct Configured(Document);
 pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
     let file = Configured(zoo_cfg::read(path)?);
     let state = State::of(&file.0);
+    file.warn_of_unreadable(path, &state)?;
     let mut found = Vec::new();
     if state.clients || state.shown.is_some() {
         found.push((format!("{CLIENTS}keyStore"), file.check_for_clients()));
@@ -102,6 +105,27 @@ impl Configured {
         Ok(Settings { names: Names::Unchecked, ..settings })
     }
 
+    /// Root reads files that the packaged server may not. It is only a warning, since a drop-in of
+    /// the unit may give the server other groups.
+    fn warn_of_unreadable(&self, conf: &Path, state: &State) -> Result<()> {
+        let folder = host::parent(Path::new(zoo_cfg::PACKAGED));
+        let is_packaged = conf.canonicalize().is_ok_and(|conf| conf.starts_with(folder));
+        let data = Path::new(state.data.as_deref().unwrap_or_default());
+        let Some(reader) = Reader::find(data, true, data).filter(|_| is_packaged) else {
+            return Ok(());
+        };
+        let is_file = |key: &str| {
+            [".location", ".passwordPath", ".crlFile"].iter().any(|end| key.ends_with(end))
+        };
+        let files = self.0.entries().filter(|(key, _)| key.contains(CLIENTS) && is_file(key));
+        for (key, path) in files.map(|(key, value)| (key, Path::new(value.trim()))) {
+            if let Some(why) = reader.trouble(path)?.filter(|_| path.exists()) {
+                remark(&format!("{key}: the server cannot use this file: {why}"));
+            }
+        }
+        Ok(())
+    }
+
     /// Clients have trust stores of their own, so the server's need not lead to its certificate. If it
     /// does, the certificate must also be for servers, and not revoked.
     fn check_for_clients(&self) -> Found {
@@ -157,7 +181,7 @@ impl Configured {
             |host: &&str| certificate::named(&info, host) || names.iter().any(|name| name == host);
         (!self.is(SERVERS, switch, "false") && !hosts.iter().any(fits)).then(|| {
             let (names, hosts) = (printable(&names.join(", ")), hosts.join(", "));
-            format!("it names {names}, and the server list has {hosts}; issue one with that name")
+            format!("it names {names}, and the server list has {hosts}; issue one with that name, unless this host has yet to join")
         })
     }
 }

@@ -16,6 +16,8 @@ const ERROR_BYTES_MAX: u64 = 4 << 10;
 /// The first line that each script prints. Earlier output, such as a greeting, is from the login
 /// shell.
 const BEGIN: &str = "zkctl-script-begins";
+/// The exit code of ssh when it cannot connect or log in.
+const SSH_FAILED: i32 = 255;
 
 /// A host.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,7 +89,11 @@ impl Remote {
         }
         let error = String::from_utf8_lossy(&error);
         let why = error.trim().trim_end_matches('.');
-        Err(failed(&if why.is_empty() { status.to_string() } else { why.replace('\n', "; ") }))
+        let mut why = if why.is_empty() { status.to_string() } else { why.replace('\n', "; ") };
+        if self.transport.is_some() && status.code() == Some(SSH_FAILED) {
+            why += "; allow root to log in there by an ssh key, or give --ssh 'ssh -l USER' --sudo";
+        }
+        Err(failed(&why))
     }
 }
 
@@ -123,6 +129,8 @@ mod tests {
         assert!(there.run("true", b"").unwrap_err().what.contains("runs no commands"));
         let greeting = Remote::new("zk1", Some("echo Welcome; shift; sh -c"), false).unwrap();
         assert_eq!(greeting.run("echo answer", b"").unwrap(), b"answer\n");
+        let closed = Remote::new("zk1", Some("exit 255; :"), false).unwrap();
+        assert!(closed.run("true", b"").unwrap_err().what.contains("by an ssh key"));
         for name in ["-oProxyCommand=x", "", "a b", "a;b"] {
             assert!(Remote::new(name, None, false).is_err(), "{name:?}");
         }
