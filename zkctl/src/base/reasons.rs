@@ -74,6 +74,9 @@ pub fn of_code(verb: &str, path: &str, code: Code) -> String {
 pub const AT_LIMIT: &str = "closes new connections at once: this host may have maxClientCnxns of \
     them, or the port needs TLS (--ca); the server's log has the reason";
 
+/// The znode of a `set` does not exist.
+pub const NOTHING_TO_SET: &str = "no such znode; set -p creates it, and its parents";
+
 /// A session has expired.
 pub const EXPIRED: &str = "the session has expired; its ephemeral znodes and watches are gone";
 

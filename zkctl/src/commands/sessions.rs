@@ -101,7 +101,7 @@ pub fn addresses(ctx: &mut Context<'_>) -> BTreeMap<String, Value> {
     let mut lists =
         Vec::from_iter(Client::local(ctx).ok().flatten().map(|it| by_admin_port(&it, "")));
     let servers = servers(ctx, true).unwrap_or_default();
-    lists.extend(servers.iter().map(|server| by_words(ctx, server)));
+    lists.extend(servers.iter().map(|server| by_either(ctx, server)));
     let rows = lists.into_iter().flatten().flatten();
     rows.map(|row| (cell(&row[0]), row[1].clone())).collect()
 }
@@ -126,7 +126,8 @@ pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
         return end(ctx, session_id(id)?);
     }
     let servers = servers(ctx, args.all)?;
-    let answers = match Client::local(ctx)?.filter(|_| servers.len() == 1) {
+    let local = if servers.len() == 1 { Client::local(ctx)? } else { None };
+    let answers = match local {
         Some(client) => vec![by_admin_port(&client, &servers[0])],
         None => servers.iter().map(|server| by_either(ctx, server)).collect(),
     };

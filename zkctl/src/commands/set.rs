@@ -33,17 +33,8 @@ pub fn set(ctx: &mut Context<'_>, args: &Set) -> Result<()> {
         return Err(Failure::usage(what));
     };
     let conn = ctx.conn()?;
-    // A missing chroot has a message of its own. The ACL of / may forbid the question.
-    let lacks_root = || matches!(conn.exists("/", false), Ok(None));
     let stat = match conn.set(&path, Some(&data), args.version) {
         Err(failure) if failure.is_no_node() && args.parents => create(&conn, &path, &data)?,
-        Err(failure) if failure.is_no_node() && !lacks_root() => {
-            return Err(failure.because(
-                "set",
-                &path,
-                "no such znode; set -p creates it, and its parents",
-            ));
-        }
         set => set?,
     };
     match args.stat || ctx.printer.json() {

@@ -57,6 +57,7 @@ pub fn explain(
         (Some(Code::NO_NODE), _) if !client.chroot().is_empty() && lacks_root() => {
             Some(reasons::no_chroot(servers, client.chroot()))
         }
+        (Some(Code::NO_NODE), _) if verb == "set" => Some(reasons::NOTHING_TO_SET.to_owned()),
         (Some(Code::NO_AUTH), _) => {
             let by_parent = matches!(verb, "create" | "delete");
             let guard = if by_parent { reasons::parent(path) } else { path };
