@@ -135,6 +135,7 @@ on zk1 'systemctl stop zk-agent'
 on zk2 'zkctl --timeout 60 create /lost'
 on 'zk2 zk4' 'systemctl stop zk-agent'
 on zk1 'systemctl start zk-agent'
+on zk1 '! zkctl cluster status > said 2>&1 && grep "1 of 3 members run, and 2 voters are needed$" said'
 reinstall zk4
 job 'Recover from a lost quorum'
 on 'zk2 zk3' 'systemctl start zk-agent'

@@ -88,6 +88,17 @@ pub fn too_large(bytes: usize) -> String {
     )
 }
 
+/// A warning if the names of a znode's children take three quarters of what most clients accept.
+pub fn long_list(path: &str, names: &[String]) -> Option<String> {
+    let bytes: usize = names.iter().map(|name| 4 + name.len()).sum();
+    (bytes >= REQUEST_BYTES_MAX / 4 * 3).then(|| {
+        format!(
+            "the names below {path} take {bytes} bytes, and most clients cannot list more than 1 MB; \
+             delete children, or raise jute.maxbuffer on the clients"
+        )
+    })
+}
+
 /// A create with a TTL that the server refused with `code`.
 pub fn of_ttl(ttl_ms: i64, code: Code) -> Option<String> {
     match code {

@@ -31,7 +31,7 @@ pub fn of_process(words: Vec<String>) -> Result<Parsed<Cli>> {
     let mut parse = |added: Vec<String>| {
         let matches = table.try_get_matches_from_mut([&program[..], &added, &words].concat());
         let parsed = matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
-        parsed.map_err(|error| explained(&table, &path, &error))
+        parsed.map_err(|error| explained(&table, &words, &path, &error))
     };
     let (mut cli, matches) = match parse(Vec::new()) {
         Ok(parsed) => parsed,
@@ -63,10 +63,10 @@ pub fn of_process(words: Vec<String>) -> Result<Parsed<Cli>> {
 pub fn of_shell(words: Vec<String>) -> Result<Parsed<Line>> {
     let mut table = help::grouped(Line::command(), "COMMAND [OPTIONS]");
     let (words, path) = hoisted(&table, double_dash(words));
-    let matches = table.try_get_matches_from_mut(words);
+    let matches = table.try_get_matches_from_mut(&words);
     match matches.and_then(|matches| Line::from_arg_matches(&matches)) {
         Ok(line) => Ok(Parsed::Run(line)),
-        Err(error) => explained(&table, &path, &error).map(Parsed::Text),
+        Err(error) => explained(&table, &words, &path, &error).map(Parsed::Text),
     }
 }
 
@@ -160,7 +160,12 @@ fn hoisted(table: &clap::Command, words: Vec<String>) -> (Vec<String>, Vec<Strin
 }
 
 /// The text of a help that was asked for, or the failure. `path` leads to the command.
-fn explained(table: &clap::Command, path: &[String], error: &clap::Error) -> Result<String> {
+fn explained(
+    table: &clap::Command,
+    words: &[String],
+    path: &[String],
+    error: &clap::Error,
+) -> Result<String> {
     let text = error.to_string();
     if !error.use_stderr() {
         return Ok(text);
@@ -176,6 +181,11 @@ fn explained(table: &clap::Command, path: &[String], error: &clap::Error) -> Res
     let help = [&help[..], path].concat().join(" ");
     let word = named(ContextKind::InvalidArg);
     let is_unknown = error.kind() == ErrorKind::UnknownArgument;
+    // In `ls / -s HOST` the command's own -s is a switch, which leaves the host over.
+    let own = words.iter().skip_while(|word| table.find_subcommand(word).is_none());
+    let is_host = own.clone().zip(own.skip(1)).any(|(flag, next)| flag == "-s" && next == word)
+        && !is_shell
+        && !word.starts_with('-');
     Err(Failure::usage(match error.kind() {
         ErrorKind::InvalidSubcommand => {
             let typed = named(ContextKind::InvalidSubcommand);
@@ -196,7 +206,9 @@ fn explained(table: &clap::Command, path: &[String], error: &clap::Error) -> Res
         _ if is_unknown && is_shell && option(&Cli::command(), word).is_some() => {
             format!("{word} is given when the shell starts; see also connect and addauth")
         }
-        _ if is_unknown && word == "-s" => "after the command, write --servers for -s".to_owned(),
+        _ if is_unknown && (word == "-s" || is_host) => {
+            "after the command, write --servers for -s".to_owned()
+        }
         // clap's tip makes a misspelt option the value of an argument.
         _ if is_unknown && word.trim_start_matches('-').starts_with(char::is_alphabetic) => {
             let lines = text.lines().filter(|line| !line.contains("tip: to pass"));

@@ -3,6 +3,8 @@
 use serde_json::json;
 
 use crate::base::failure::Result;
+use crate::base::reasons;
+use crate::output::printer::remark;
 use crate::session::context::{Context, child};
 use crate::tree::listing::{long, start};
 use crate::tree::walk::{self, Denied};
@@ -64,6 +66,11 @@ pub fn ls(ctx: &mut Context<'_>, args: &Ls) -> Result<()> {
             let columns = ["name", "kind", "bytes", "version", "children", "modified", "owner"];
             ctx.printer.rows(&columns, rows)?;
         }
+    }
+    if !args.recursive
+        && let Some(warning) = reasons::long_list(&path, &names)
+    {
+        remark(&warning);
     }
     if args.stat {
         let stat = conn.stat(&path)?;

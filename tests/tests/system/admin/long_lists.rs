@@ -23,4 +23,7 @@ fn a_growing_list_is_named_once_before_clients_fail() {
     fill("/queue", 10);
     server.wait_line(r#"server: long_list path="/queue" children=8000 bytes=800000"#);
     assert_eq!(server.output().matches("long_list").count(), 1, "{}", server.output());
+    let warning = |path| crate::zkctl::zkctl(server.address(), &["ls", path]).error;
+    assert_eq!(warning("/short"), "");
+    assert!(warning("/queue").contains("/queue take 1000000 bytes"));
 }

@@ -158,6 +158,8 @@ fn the_log_level_is_changed_by_an_administrator() {
 #[test]
 fn top_names_busy_paths_and_clients() {
     let Watched { server, port, scratch: _kept, .. } = Watched::start(Options::new(Kind::Ours));
+    let idle = zkctl(server.address(), &["--admin", &port, "top", "clients", "-o", "table"]);
+    assert!(idle.error.contains("a member counts only its own clients"), "{idle:?}");
     good(&server, &["create", "/hot"]);
     let top = |words: &[&str]| good(&server, &[&["--admin", &port, "top"], words].concat());
     wait::until("the hot path", || {

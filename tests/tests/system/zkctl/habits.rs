@@ -60,6 +60,7 @@ fn synonyms_and_options_after_the_command() {
     assert!(bad(&server, 2, &["quota", "lst"]).ends_with("did you mean list?\n"));
     assert!(!refused(run("stat -x /a"), 2, "'-x'").contains("-- -x"));
     refused(run("du -s"), 2, "write --servers");
+    refused(run("ls / -s localhost"), 2, "write --servers");
     assert!(good(&server, &["help", "put"]).contains("Set the data of a znode"));
 }
 

@@ -47,10 +47,10 @@ const RUNS_OUT: &str = "3";
 
 /// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Ran {
+pub struct Ran {
     exit: i32,
     out: String,
-    error: String,
+    pub error: String,
 }
 
 /// Removes the `ZKCTL_` variables that the command would inherit.
@@ -81,7 +81,7 @@ fn spawn(servers: &str, words: &[&str]) -> Child {
 }
 
 /// A call to its end.
-fn zkctl(address: SocketAddr, words: &[&str]) -> Ran {
+pub fn zkctl(address: SocketAddr, words: &[&str]) -> Ran {
     finish(spawn(&address.to_string(), words))
 }
 
