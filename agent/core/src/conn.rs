@@ -164,7 +164,7 @@ pub struct Conn {
     /// Requests with an xid above 0 that are not answered.
     pub outstanding: u32,
     /// The xid of the SASL token that the shell is checking.
-    pub proving: Option<i32>,
+    pub sasl_xid: Option<i32>,
     /// Its session has a newer connection to another server.
     pub has_moved: bool,
     /// Whether reading is paused.
@@ -198,7 +198,7 @@ impl Conn {
             write_bytes: 0,
             throttled: 0,
             outstanding: 0,
-            proving: None,
+            sasl_xid: None,
             has_moved: false,
             paused: false,
             stats,

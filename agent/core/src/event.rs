@@ -10,14 +10,14 @@ use crate::load::Recovered;
 use crate::members::Members;
 use crate::order::Order;
 
-/// How far a client has proven its identity by SASL.
+/// The result of one step of a client's SASL authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Proof<'a> {
+pub enum SaslStep<'a> {
     /// The client has to answer this token.
-    GoesOn(&'a [u8]),
-    /// The client is this user; the token, if there is one, proves the server to it.
+    Continue(&'a [u8]),
+    /// The client is this user; the token, if there is one, authenticates the server to it.
     Done(Option<&'a [u8]>, &'a str),
-    /// The client has proven nothing.
+    /// The client is not authenticated.
     Refused,
 }
 
@@ -45,7 +45,7 @@ pub enum Event<'a> {
         /// The client.
         conn: ConnId,
         /// The result.
-        proof: Proof<'a>,
+        step: SaslStep<'a>,
     },
     /// A whole frame of a client, without its length. The first one is the ConnectRequest.
     ClientRequest {
@@ -119,7 +119,7 @@ pub enum Event<'a> {
     Stopped,
     /// The shell has verified a peer's certificate. This comes BEFORE `PeerAccepted` or
     /// `PeerConnected`.
-    PeerProven {
+    PeerCertified {
         /// The connection.
         peer: PeerId,
         /// Its subject and the peer's address, for the log.

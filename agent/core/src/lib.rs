@@ -36,7 +36,7 @@ pub mod replica;
 
 pub use config::{Config, EmptyDisk, EnsembleConfig, LocalSessions, PeerNames, SaslConfig};
 pub use effect::{Effect, Effects};
-pub use event::{Event, Proof};
+pub use event::{Event, SaslStep};
 pub use history::LogPiece;
 pub use ids::{Cluster, ConnId, Epochs, PeerId, Port};
 pub use load::{Loader, Recovered};

@@ -25,7 +25,7 @@ pub struct LogLimit {
 }
 
 impl LogLimit {
-    /// Allows `lines_max` different lines a minute, so that strangers cannot fill the log.
+    /// Allows `lines_max` different lines a minute, so that other hosts cannot fill the log.
     pub fn new(lines_max: usize) -> LogLimit {
         LogLimit { recent: HashSet::new(), logged_ms: VecDeque::new(), lines_max }
     }
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_about_a_host_comes_once_a_minute_and_strangers_fill_no_log() {
+    fn a_line_about_a_host_comes_once_a_minute_and_many_hosts_fill_no_log() {
         let (mut lines, host) = (LogLimit::new(64), IpAddr::from([10, 0, 0, 1]));
         let due = [0, 59_999, 60_000].map(|now_ms| lines.is_due(host, "a", now_ms));
         assert_eq!(due, [true, false, true]);

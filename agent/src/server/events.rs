@@ -1,6 +1,6 @@
 //! Passes to the core what has happened: on the disk, at the other servers, at clients, and in time.
 
-use zk_core::event::Proof;
+use zk_core::event::SaslStep;
 use zk_core::refusal::Cause;
 use zk_core::replica::ConnStatus;
 use zk_core::{ConnId, Event};
@@ -76,9 +76,9 @@ impl Server {
         let held = self.peers_are_held();
         while let Some(peer_event) = self.peers.as_mut().and_then(|peers| peers.links.next(held)) {
             let event = match &peer_event {
-                PeerEvent::Proven(peer, shown) => {
+                PeerEvent::Certified(peer, shown) => {
                     let (subject, names) = (shown.subject.as_str(), &shown.names[..]);
-                    Event::PeerProven { peer: *peer, subject, names }
+                    Event::PeerCertified { peer: *peer, subject, names }
                 }
                 PeerEvent::Accepted(peer, port) => Event::PeerAccepted { peer: *peer, port: *port },
                 PeerEvent::Connected(peer) => Event::PeerConnected { peer: *peer },
@@ -269,19 +269,19 @@ impl Server {
     pub(super) fn authenticate_clients(&mut self) {
         while let Some((slot, step)) = self.clients.sasl.next_verified() {
             let id;
-            let proof = match &step {
-                Step::Continue(token) => Proof::GoesOn(token),
+            let step = match &step {
+                Step::Continue(token) => SaslStep::Continue(token),
                 Step::Done { token, id: user } => {
                     id = self.clients.sasl.id(user);
                     log::debug!("sasl: authenticated conn={slot} id={id:?}");
-                    Proof::Done(token.as_deref(), &id)
+                    SaslStep::Done(token.as_deref(), &id)
                 }
                 Step::Refused(reason) => {
                     self.clients.table.note_refusal(slot, Cause::Sasl, reason);
-                    Proof::Refused
+                    SaslStep::Refused
                 }
             };
-            self.step(Event::ClientAuthenticated { conn: ConnId(slot), proof });
+            self.step(Event::ClientAuthenticated { conn: ConnId(slot), step });
         }
     }
 

@@ -239,7 +239,7 @@ impl Ensemble {
             }
             if let Some(sid) = self.groups.keys().find(|sid| !self.weights.contains_key(sid)) {
                 return Err(
-                    Fault::Stranger.at(&format!("server {sid} of group {}", self.groups[sid]))
+                    Fault::NoVoter.at(&format!("server {sid} of group {}", self.groups[sid]))
                 );
             }
         }

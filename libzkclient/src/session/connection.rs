@@ -133,7 +133,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.state = State::Associating;
         self.heard_ms = now_ms;
         self.sent_ms = now_ms;
-        self.proving = None;
+        self.authenticating = None;
         let session_id = if self.has_global_id { self.identity.id } else { 0 };
         let at = frame::begin(&mut self.out);
         ConnectRequest {

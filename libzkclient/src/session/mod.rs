@@ -271,9 +271,9 @@ pub struct Session<T, W> {
     /// The deadline in ms and the number of each request that still waits for a reply.
     deadlines: BTreeSet<(u64, u64)>,
     /// While SASL is under way: whether the server is a read-only one.
-    proving: Option<bool>,
+    authenticating: Option<bool>,
     /// Whether SASL has succeeded on an earlier connection.
-    proven: bool,
+    was_authenticated: bool,
     next_xid: i32,
     next_seq: u64,
     closing: Option<Option<T>>,
@@ -315,8 +315,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             auth_pending: VecDeque::new(),
             watches: Watches::default(),
             deadlines: BTreeSet::new(),
-            proving: None,
-            proven: false,
+            authenticating: None,
+            was_authenticated: false,
             next_xid: config.first_xid.max(1),
             next_seq: 1,
             closing: None,

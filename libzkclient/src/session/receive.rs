@@ -28,7 +28,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if !bytes.is_empty() {
             self.heard_ms = now_ms;
         }
-        if self.state == State::Associating && self.proving.is_none() {
+        if self.state == State::Associating && self.authenticating.is_none() {
             let is_long = matches!(frame::cut(bytes, RESPONSE_BYTES_MAX), Cut::TooLong { .. });
             self.failures.foreign |= is_long;
         }
@@ -45,7 +45,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             let (begin, end) = (at + 4, at + 4 + length);
             let verified = match self.state.is_connected() {
                 true => self.on_frame(bytes, begin, end),
-                false if self.proving.is_some() => self.on_token(&bytes[begin..end]),
+                false if self.authenticating.is_some() => self.on_token(&bytes[begin..end]),
                 false => self.on_response(now_ms, &bytes[begin..end]),
             };
             at = end;
@@ -85,7 +85,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.timeout_ms = response.timeout_ms;
         self.has_global_id |= !read_only;
         match self.config.sasl {
-            true => self.prove(read_only),
+            true => self.authenticate(read_only),
             false => self.established(now_ms, read_only),
         }
         Ok(())

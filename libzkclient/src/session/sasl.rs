@@ -26,14 +26,15 @@ pub enum Proof {
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Begins with SASL. The state stays `Associating`, and its time limit covers the exchange.
-    pub(super) fn prove(&mut self, read_only: bool) {
-        self.proving = Some(read_only);
+    pub(super) fn authenticate(&mut self, read_only: bool) {
+        self.authenticating = Some(read_only);
         self.asks.push_back(Ask::Token(Some(Vec::new())));
     }
 
     /// The answer to [`Ask::Token`]. Ignored when the connection has ended since.
     pub fn on_proof(&mut self, now_ms: u64, proof: Proof) {
-        let Some(read_only) = self.proving.filter(|_| self.state == State::Associating) else {
+        let Some(read_only) = self.authenticating.filter(|_| self.state == State::Associating)
+        else {
             return;
         };
         match proof {
@@ -42,13 +43,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 self.send_internal(now_ms, xid, Op::SASL, |out| out.put_buffer(Some(&token)));
             }
             Proof::Done => {
-                self.proving = None;
-                self.proven = true;
+                self.authenticating = None;
+                self.was_authenticated = true;
                 self.established(now_ms, read_only);
             }
             // SASL has worked before, so the failure is probably temporary, such as an unreachable
             // KDC.
-            Proof::Failed if self.proven => {
+            Proof::Failed if self.was_authenticated => {
                 self.hang_up(now_ms, |maybe_executed| Error::ConnectionLoss { maybe_executed });
             }
             Proof::Failed => self.auth_failed(),
@@ -57,7 +58,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Whether the session ended because SASL failed.
     pub fn is_unproven(&self) -> bool {
-        self.state == State::AuthFailed && self.proving.is_some()
+        self.state == State::AuthFailed && self.authenticating.is_some()
     }
 
     pub(super) fn on_token(&mut self, frame: &[u8]) -> Result<()> {

@@ -494,7 +494,7 @@ fn token(xid: i32, code: Code, token: Option<&[u8]>) -> Vec<u8> {
 }
 
 /// A session whose handshake is over, with one request that waits.
-fn proving() -> Test {
+fn authenticating() -> Test {
     let mut session = opened(Config { sasl: true, ..Config::default() }, &[1]);
     get(&mut session, 0, "/a", 1);
     handshake(&mut session, 0, 5);
@@ -505,7 +505,7 @@ fn proving() -> Test {
 
 #[test]
 fn sasl_comes_before_requests_on_each_connection() {
-    let mut session = proving();
+    let mut session = authenticating();
     session.on_proof(1, Proof::Token(vec![]));
     assert_eq!(sent(&mut session), [(2, Op::SASL)]);
     session.on_bytes(2, &token(2, Code::OK, Some(b"challenge")));
@@ -536,7 +536,7 @@ fn sasl_comes_before_requests_on_each_connection() {
 #[test]
 fn a_refused_identity_ends_the_session() {
     for code in [Code::AUTH_FAILED, Code::SESSION_CLOSED_REQUIRE_SASL_AUTH] {
-        let mut session = proving();
+        let mut session = authenticating();
         session.on_proof(1, Proof::Token(vec![]));
         sent(&mut session);
         session.on_bytes(2, &token(2, code, None));
@@ -544,7 +544,7 @@ fn a_refused_identity_ends_the_session() {
         let failed = Outcome::Failed { done: 1, error: Error::AuthFailed };
         assert!(outcomes(&mut session).contains(&failed));
     }
-    let mut session = proving();
+    let mut session = authenticating();
     session.on_proof(1, Proof::Failed);
     assert!(session.is_unproven());
 }

@@ -44,7 +44,7 @@ impl World {
         let names = ["other".to_owned(), name];
         self.step(
             to.server,
-            Event::PeerProven { peer: to.peer, subject: "CN=test", names: &names },
+            Event::PeerCertified { peer: to.peer, subject: "CN=test", names: &names },
         );
     }
 

@@ -154,11 +154,11 @@ impl Globals {
 
 /// Parses `scheme:auth` or `scheme:@FILE`. Errors never repeat the text: it may be a password.
 fn identity(text: &str) -> Result<(String, Vec<u8>)> {
-    let Some((scheme, proof)) = text.split_once(':') else {
+    let Some((scheme, credential)) = text.split_once(':') else {
         return Err(Failure::usage("--auth: expected scheme:auth, such as digest:user:password"));
     };
-    let proof = match proof.strip_prefix('@') {
-        None => proof.as_bytes().to_vec(),
+    let credential = match credential.strip_prefix('@') {
+        None => credential.as_bytes().to_vec(),
         Some(file) => {
             let mut bytes = znode::read_file(file)?;
             while bytes.last().is_some_and(|byte| matches!(byte, b'\n' | b'\r')) {
@@ -167,7 +167,7 @@ fn identity(text: &str) -> Result<(String, Vec<u8>)> {
             bytes
         }
     };
-    Ok((scheme.to_owned(), proof))
+    Ok((scheme.to_owned(), credential))
 }
 
 /// The commands. Those of zkCli.sh keep its names and options, even where zkctl has its own form.

@@ -322,7 +322,7 @@ mod tests {
         assert!(!no.safe);
         assert_eq!(no.reason, "1 of 3 voters stay, which is no quorum; 3 not reached: refused");
         assert!(evaluated(9, &[], &[]).safe, "an observer");
-        assert!(evaluated(7, &[], &[]).safe, "a stranger");
+        assert!(evaluated(7, &[], &[]).safe, "no member");
     }
 
     #[test]

@@ -243,7 +243,7 @@ impl Conn {
         }
         let (client, servers) = (Interruptible(client), target.servers.clone());
         let conn = Conn { client, feed, servers, users: RefCell::default(), login: login(target) };
-        target.auth.iter().try_for_each(|(scheme, proof)| conn.auth(scheme, proof))?;
+        target.auth.iter().try_for_each(|(scheme, credential)| conn.auth(scheme, credential))?;
         Ok(conn)
     }
 
@@ -422,9 +422,9 @@ impl Conn {
     }
 
     /// Adds an identity.
-    pub fn auth(&self, scheme: &str, proof: &[u8]) -> Result<()> {
-        self.client.auth(scheme, proof).map_err(|error| refused(scheme, &error))?;
-        let user = match String::from_utf8_lossy(proof).split_once(':') {
+    pub fn auth(&self, scheme: &str, credential: &[u8]) -> Result<()> {
+        self.client.auth(scheme, credential).map_err(|error| refused(scheme, &error))?;
+        let user = match String::from_utf8_lossy(credential).split_once(':') {
             Some((user, _)) if scheme == "digest" => format!("digest:{user}"),
             _ => scheme.to_owned(),
         };

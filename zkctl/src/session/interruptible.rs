@@ -167,8 +167,8 @@ impl Interruptible {
         self.aside(move |client| client.remove_watches(&path, kind))
     }
 
-    pub fn auth(&self, scheme: &str, proof: &[u8]) -> Result<()> {
-        let (scheme, proof) = (scheme.to_owned(), proof.to_owned());
-        self.aside(move |client| client.auth(&scheme, &proof))
+    pub fn auth(&self, scheme: &str, credential: &[u8]) -> Result<()> {
+        let (scheme, credential) = (scheme.to_owned(), credential.to_owned());
+        self.aside(move |client| client.auth(&scheme, &credential))
     }
 }

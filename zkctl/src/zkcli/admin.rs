@@ -63,8 +63,8 @@ impl Zkcli<'_> {
     }
 
     pub(super) fn add_auth(&mut self, options: &Options) -> Done {
-        let proof = options.words.get(2).map_or(&b""[..], |text| text.as_bytes());
-        if self.conn().auth(&options.words[1], proof).is_err() {
+        let credential = options.words.get(2).map_or(&b""[..], |text| text.as_bytes());
+        if self.conn().auth(&options.words[1], credential).is_err() {
             let event = text::watched("AuthFailed", "None", None, -1);
             return self.tell(&event).or_else(|failure| stop(failure.what));
         }

@@ -74,8 +74,8 @@ impl Replica {
                 clients.on_opened(cx, conn, peer, certificate);
             }
             Event::ClientTrusted { conn } => clients.on_trusted(cx, conn),
-            Event::ClientAuthenticated { conn, proof } => {
-                clients.on_authenticated(cx, pipeline, conn, proof);
+            Event::ClientAuthenticated { conn, step } => {
+                clients.on_authenticated(cx, pipeline, conn, step);
             }
             Event::ClientOversized { conn, head } => clients.on_oversized(cx, pipeline, conn, head),
             Event::ClientUnread { conn } => clients.on_unread(pipeline, conn),

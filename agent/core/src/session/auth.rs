@@ -250,8 +250,9 @@ pub fn fix_up(
     for acl in unique {
         if acl.id.scheme.as_deref() == Some("auth") {
             let before = list.len();
-            let proven = |id: &&Id| matches!(id.scheme(), "digest" | "x509" | "sasl");
-            let own = ids.iter().filter(proven).filter(|id| is_provided(config, id.scheme()));
+            let authenticated = |id: &&Id| matches!(id.scheme(), "digest" | "x509" | "sasl");
+            let own =
+                ids.iter().filter(authenticated).filter(|id| is_provided(config, id.scheme()));
             list.extend(own.map(|id| Acl { perms: acl.perms, id: id.clone() }));
             if list.len() == before {
                 return Err(Code::INVALID_ACL);

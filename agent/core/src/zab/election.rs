@@ -14,7 +14,7 @@ pub const NOBODY: Sid = i64::MIN;
 /// First wait for notifications before the own vote is sent again, in ms.
 const RESEND_MS_MIN: i64 = 200;
 /// Non-voters whose last notification is remembered.
-const STRANGERS_MAX: usize = 64;
+const NON_VOTERS_MAX: usize = 64;
 /// The wait doubles up to this, in ms. Apache's servers go up to a minute.
 const RESEND_MS_MAX: i64 = 2_000;
 
@@ -71,7 +71,7 @@ impl Vote {
     }
 
     /// Whether the candidate is no voter here. This server could never follow it.
-    fn is_for_stranger(&self, electorate: &Electorate<'_>) -> bool {
+    fn is_for_non_voter(&self, electorate: &Electorate<'_>) -> bool {
         self.leader != NOBODY && !electorate.is_voter(self.leader)
     }
 }
@@ -149,7 +149,7 @@ pub struct Election {
     current: Vote,
     own: Vote,
     candidate: Option<Candidate>,
-    /// Each voter's best vote since this process began, but for votes for strangers.
+    /// Each voter's best vote since this process began, but for votes for non-voters.
     stood: BTreeMap<Sid, Vote>,
     proposal: Vote,
     received: BTreeMap<Sid, Cast>,
@@ -212,7 +212,7 @@ impl Election {
         self.state = State::Looking;
         self.candidate = candidate;
         self.trusted = false;
-        self.stood.retain(|_, vote| !vote.is_for_stranger(electorate));
+        self.stood.retain(|_, vote| !vote.is_for_non_voter(electorate));
         self.own = self.own_vote(electorate);
         self.proposal = Vote { round: self.round, ..self.own };
         self.received.clear();
@@ -383,7 +383,7 @@ impl Election {
         self.heard_since = true;
         // A server that repairs itself does not know what it had, so an empty one goes on waiting.
         let repairs = heard.vote.zxid == Zxid::NONE && heard.vote.epoch > 0;
-        if heard.state == State::Looking && !heard.vote.is_for_stranger(electorate) && !repairs {
+        if heard.state == State::Looking && !heard.vote.is_for_non_voter(electorate) && !repairs {
             self.note(&heard, electorate, out);
         }
         if heard.state == State::Looking && heard.vote.round < self.round {
@@ -427,7 +427,7 @@ impl Election {
         if self.state != State::Looking && heard.state == State::Looking {
             return true;
         }
-        if self.answered.len() >= STRANGERS_MAX {
+        if self.answered.len() >= NON_VOTERS_MAX {
             self.answered.clear();
         }
         let said = ((heard.state, heard.vote), (self.state, answer));

@@ -88,7 +88,7 @@ impl Caller {
         let is_near = origin.is_socket || is_near;
         let rights = match is_near && doubt.is_none() {
             true => Rights::new(shared, ids),
-            false => Rights::of_stranger(shared, ids),
+            false => Rights::of_untrusted(shared, ids),
         };
         let (login, has_proxys_address) =
             (login.map(str::to_owned), header.is_some() && doubt.is_some());
@@ -122,14 +122,14 @@ impl Caller {
             Some([]) => return Ok(Some((401, "Not authenticated".into()))),
             Some(ids) => ids,
         };
-        let proven = ids.iter().filter(|id| id.scheme() != "ip" || self.doubt.is_none());
-        let all = [Vec::new(), ids.to_vec(), proven.cloned().collect()];
+        let authenticated = ids.iter().filter(|id| id.scheme() != "ip" || self.doubt.is_none());
+        let all = [Vec::new(), ids.to_vec(), authenticated.cloned().collect()];
         let all = all.map(|ids| Rights::new(shared, ids));
         let is_trusted = all[1].is_super() || self.is_trusted() || shared.settings.trusts_open_root;
         let has_all = |tree: &DataTree, rights: Rights| {
             PERMISSIONS.iter().all(|wanted| rights.permit(tree, ROOT, *wanted))
         };
-        let [anybody, stated, proven] =
+        let [anybody, stated, authenticated] =
             shared.queries.ask(move |view| all.map(|rights| has_all(view.core.tree(), rights)))?;
         let doubt = self.doubt.as_deref().unwrap_or("the caller is not on the server's host");
         let reason = match () {
@@ -137,7 +137,7 @@ impl Caller {
             () if anybody && !is_trusted => {
                 format!("Not authorized: {OPEN_ROOT}, and {doubt}; {REMEDY}")
             }
-            () if !proven => format!("Not authorized by its address: {doubt}; {REMEDY}"),
+            () if !authenticated => format!("Not authorized by its address: {doubt}; {REMEDY}"),
             () => return Ok(None),
         };
         Ok(Some((403, reason)))
@@ -196,7 +196,7 @@ impl Caller {
         }
     }
 
-    /// Refuses a caller who may be a stranger behind a proxy, unless the console is for all.
+    /// Refuses a caller who may come from another host through a proxy, unless the console is for all.
     fn check_user(&self) -> Outcome<()> {
         let is_for_all = self.rights.shared().settings.console == Console::On;
         let is_known = is_for_all || self.origin.certificate.is_some();

@@ -1,6 +1,6 @@
 //! The other side of a connection, and whether its address says who it is.
 //!
-//! A proxy on this host gives every stranger this host's address, and need not add a header. So that
+//! A proxy on this host gives every caller this host's address, and need not add a header. So that
 //! address counts only for connections of users who may read the server's files anyway, or whom the
 //! settings name.
 

@@ -59,9 +59,9 @@ impl Rights {
         Rights::of(shared, ids, false)
     }
 
-    /// The same for a caller who may be a stranger. It sees no path unless it has the login that
+    /// The same for a caller who may come from another host. It sees no path unless it has the login that
     /// clients need.
-    pub fn of_stranger(shared: &Arc<Shared>, ids: Vec<Id>) -> Rights {
+    pub fn of_untrusted(shared: &Arc<Shared>, ids: Vec<Id>) -> Rights {
         let is_kept_out = missing_login(shared, &ids).is_some();
         Rights::of(shared, ids, is_kept_out)
     }

@@ -105,7 +105,7 @@ pub struct Secure {
 /// A line for the operator when something is missing or contradicts itself. It shows no password.
 pub fn from(variables: &Variables, conf: &Path) -> Result<Secure, String> {
     let mut secure = Secure::default();
-    if forbids_strangers(variables)? && !is_on(variables, SASL)? {
+    if forbids_anonymous(variables)? && !is_on(variables, SASL)? {
         let remedy = format!("set ${SASL}=yes with its users, or leave it out");
         return Err(refused(ANONYMOUS, "", "it is off, and no login is required", &remedy));
     }
@@ -126,13 +126,13 @@ pub fn from(variables: &Variables, conf: &Path) -> Result<Secure, String> {
     Ok(secure)
 }
 
-fn forbids_strangers(variables: &Variables) -> Result<bool, String> {
+fn forbids_anonymous(variables: &Variables) -> Result<bool, String> {
     Ok(value(variables, ANONYMOUS)?.is_some() && !is_on(variables, ANONYMOUS)?)
 }
 
 /// The variable that requires a login, and whether the settings may overrule it.
 pub fn requires_login(variables: &Variables) -> Result<Option<(&'static str, bool)>, String> {
-    let strict = forbids_strangers(variables)?.then_some((ANONYMOUS, false));
+    let strict = forbids_anonymous(variables)?.then_some((ANONYMOUS, false));
     Ok(strict.or(is_on(variables, SASL)?.then_some((SASL, true))))
 }
 

@@ -9,7 +9,7 @@ use zk_core::{Members, PeerId, Port};
 
 use super::exchange::{self, Action, Packet, Party, may_begin, opening_length};
 use super::hosts::Hosts;
-use super::link::{Link, Phase, Proof};
+use super::link::{Authentication, Link, Phase};
 use super::secure::why_no_tls;
 use super::{FIRST_BYTE_MS, PeerCertificate, PeerEvent, Peers, token_of};
 use crate::settings::QuorumSasl;
@@ -34,7 +34,7 @@ const NO_SASL: &str = "it connects without SASL; set quorum.auth.enableSasl=true
 
 /// The SASL settings and helpers of all connections.
 #[derive(Debug)]
-pub(super) struct Proofs {
+pub(super) struct Authenticator {
     /// Whether this server authenticates to the servers that it dials.
     pub dials: bool,
     insists: bool,
@@ -43,11 +43,11 @@ pub(super) struct Proofs {
     helpers: Pool<(PeerId, Party, Action)>,
 }
 
-impl Proofs {
+impl Authenticator {
     /// None where the settings have no SASL between servers.
-    pub fn new(sasl: Option<&QuorumSasl>, wake: &Wake) -> Option<Box<Proofs>> {
+    pub fn new(sasl: Option<&QuorumSasl>, wake: &Wake) -> Option<Box<Authenticator>> {
         let sasl = sasl?;
-        Some(Box::new(Proofs {
+        Some(Box::new(Authenticator {
             dials: sasl.dials,
             insists: sasl.insists,
             logins: sasl.logins.clone().expect("a server that starts has read its JAAS file"),
@@ -57,7 +57,7 @@ impl Proofs {
     }
 }
 
-impl Proof {
+impl Authentication {
     /// Whether the other side has not begun yet.
     fn is_undecided(&self) -> bool {
         self.party.is_none() && !self.is_helped
@@ -76,10 +76,10 @@ enum Seen {
 impl Peers {
     /// Records the members of a configuration that is proposed or in force.
     pub fn know_members(&mut self, members: &Members, in_force: bool) {
-        if let Some(proofs) = &mut self.proofs {
+        if let Some(sasl) = &mut self.sasl {
             match in_force {
-                true => proofs.hosts.activate(members),
-                false => proofs.hosts.propose(members),
+                true => sasl.hosts.activate(members),
+                false => sasl.hosts.propose(members),
             }
         }
     }
@@ -87,9 +87,9 @@ impl Peers {
     /// Takes users and passwords as they were read again, for exchanges that begin from now on. Returns what
     /// has changed.
     pub fn take_logins(&mut self, new: Option<QuorumSasl>) -> Option<String> {
-        let (proofs, new) = (self.proofs.as_mut()?, new?.logins?);
-        let same = proofs.logins.has_same_passwords(&new);
-        proofs.logins = new;
+        let (sasl, new) = (self.sasl.as_mut()?, new?.logins?);
+        let same = sasl.logins.has_same_passwords(&new);
+        sasl.logins = new;
         if !same {
             log::info!("settings: reloaded passwords between servers");
         }
@@ -97,31 +97,33 @@ impl Peers {
     }
 
     /// Whether one of the two servers has to authenticate on this connection.
-    pub(super) fn needs_proof(&self, peer: PeerId) -> bool {
+    pub(super) fn needs_authentication(&self, peer: PeerId) -> bool {
         let link = self.links.get(&peer);
-        self.proofs.as_ref().zip(link).is_some_and(|(proofs, link)| link.accepted || proofs.dials)
+        self.sasl.as_ref().zip(link).is_some_and(|(sasl, link)| link.accepted || sasl.dials)
     }
 
     /// Starts SASL on a connection that is established, with its TLS if it has any.
-    pub(super) fn begin_proof(&mut self, peer: PeerId, shown: Option<PeerCertificate>) {
-        let (Some(proofs), Some(link)) = (&self.proofs, self.links.get_mut(&peer)) else { return };
-        link.phase = Phase::Proving;
-        let proof = link.proof.insert(Box::new(Proof { shown, ..Proof::default() }));
+    pub(super) fn begin_authentication(&mut self, peer: PeerId, shown: Option<PeerCertificate>) {
+        let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else { return };
+        link.phase = Phase::Authenticating;
+        let auth =
+            link.auth.insert(Box::new(Authentication { shown, ..Authentication::default() }));
         if link.accepted {
             self.give_time(peer, SILENCE_MS);
             return self.go_on_proving(peer);
         }
         match link.port {
-            Port::Quorum => proof.opening = Some(Vec::new()),
+            Port::Quorum => auth.opening = Some(Vec::new()),
             Port::Election => {
                 // The core sends the initial message.
                 link.is_known = true;
-                self.events.extend(proof.shown.take().map(|shown| PeerEvent::Proven(peer, shown)));
+                self.events
+                    .extend(auth.shown.take().map(|shown| PeerEvent::Certified(peer, shown)));
                 self.events.push_back(PeerEvent::Connected(peer));
             }
         }
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
-        match Party::dialling(&proofs.logins, host) {
+        match Party::dialling(&sasl.logins, host) {
             Ok(party) => self.step(peer, party, None),
             Err(error) => self.give_up(peer, &format!("no random numbers: {error}")),
         }
@@ -137,7 +139,7 @@ impl Peers {
 
     /// Runs our side's first or next step; on a helper thread if it may be slow.
     fn step(&mut self, peer: PeerId, mut party: Party, packet: Option<Packet>) {
-        let (Some(proofs), Some(link)) = (&mut self.proofs, self.links.get_mut(&peer)) else {
+        let (Some(sasl), Some(link)) = (&mut self.sasl, self.links.get_mut(&peer)) else {
             return;
         };
         let step = move |party: &mut Party, hosts: &Hosts| match &packet {
@@ -145,24 +147,24 @@ impl Peers {
             None => party.begin(),
         };
         if !party.is_slow() {
-            let turn = step(&mut party, &proofs.hosts);
+            let turn = step(&mut party, &sasl.hosts);
             return self.take_action(peer, party, turn);
         }
-        link.proof.as_mut().expect("it is under way").is_helped = true;
-        let hosts = proofs.hosts.clone();
+        link.auth.as_mut().expect("it is under way").is_helped = true;
+        let hosts = sasl.hosts.clone();
         let work = move || {
             let turn = step(&mut party, &hosts);
             (peer, party, turn)
         };
-        match proofs.helpers.run(work) {
+        match sasl.helpers.run(work) {
             Ok(()) => self.give_time(peer, HELP_MS),
             Err(error) => self.give_up(peer, &format!("no thread for Kerberos: {error}")),
         }
     }
 
     /// Continues the exchanges whose helper is done.
-    pub(super) fn take_proofs(&mut self) {
-        while let Some(helped) = self.proofs.as_mut().and_then(|p| p.helpers.next_result()) {
+    pub(super) fn take_sasl_results(&mut self) {
+        while let Some(helped) = self.sasl.as_mut().and_then(|p| p.helpers.next_result()) {
             let (peer, party, turn) = helped;
             self.take_action(peer, party, turn);
         }
@@ -171,11 +173,11 @@ impl Peers {
     fn take_action(&mut self, peer: PeerId, party: Party, turn: Action) {
         // The connection may have timed out, or the core may have closed it.
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let Some(proof) = &mut link.proof else { return };
-        proof.is_helped = false;
+        let Some(auth) = &mut link.auth else { return };
+        auth.is_helped = false;
         match turn {
             Action::Sends(packet) => {
-                (proof.party, proof.packet) = (Some(party), packet);
+                (auth.party, auth.packet) = (Some(party), packet);
                 let time_ms = if link.accepted { SILENCE_MS } else { ANSWER_MS };
                 self.give_time(peer, time_ms);
                 self.send_packet(peer);
@@ -185,7 +187,7 @@ impl Peers {
                 if !packet.is_empty() {
                     link.output.push(&packet);
                 }
-                self.end_proof(peer);
+                self.end_authentication(peer);
             }
             Action::Refuses(packet, why) => self.refuse(peer, &packet, &why),
         }
@@ -204,16 +206,16 @@ impl Peers {
     /// Sends the pending packet, once our initial message is available to precede it.
     fn send_packet(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let Some(proof) = link.proof.as_mut().filter(|proof| !proof.packet.is_empty()) else {
+        let Some(auth) = link.auth.as_mut().filter(|auth| !auth.packet.is_empty()) else {
             return;
         };
         if !link.accepted {
-            let Some(opening) = proof.opening.as_mut() else { return };
+            let Some(opening) = auth.opening.as_mut() else { return };
             if !opening.is_empty() {
                 link.output.push(&std::mem::take(opening));
             }
         }
-        link.output.push(&std::mem::take(&mut proof.packet));
+        link.output.push(&std::mem::take(&mut auth.packet));
         // A failure shows when the answer is read.
         let _ = link.send(&self.registry, token_of(peer));
     }
@@ -221,16 +223,16 @@ impl Peers {
     /// Keeps what the core sends until the exchange is over. Its initial message goes before that.
     pub(super) fn hold(&mut self, peer: PeerId, mut bytes: &[u8]) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let Some(proof) = link.proof.as_mut().filter(|proof| !proof.closes) else { return };
-        if proof.opening.is_none() {
+        let Some(auth) = link.auth.as_mut().filter(|auth| !auth.closes) else { return };
+        if auth.opening.is_none() {
             let length = opening_length(bytes, link.port).ok().flatten();
             let length = length.expect("the core begins with a whole initial message");
             let (opening, rest) = bytes.split_at(length);
-            (proof.opening, bytes) = (Some(opening.to_vec()), rest);
+            (auth.opening, bytes) = (Some(opening.to_vec()), rest);
         }
         link.owes_drained = true;
         if !bytes.is_empty() {
-            proof.held.push(bytes);
+            auth.held.push(bytes);
         }
         self.send_packet(peer);
     }
@@ -241,10 +243,10 @@ impl Peers {
         // A failure shows when it is read.
         let _ = link.send(&self.registry, token_of(peer));
         loop {
-            let proves = |link: &&mut Link| link.phase == Phase::Proving;
-            let Some(link) = self.links.get_mut(&peer).filter(proves) else { return };
-            let proof = link.proof.as_mut().expect("it is under way");
-            if proof.is_helped {
+            let authenticates = |link: &&mut Link| link.phase == Phase::Authenticating;
+            let Some(link) = self.links.get_mut(&peer).filter(authenticates) else { return };
+            let auth = link.auth.as_mut().expect("it is under way");
+            if auth.is_helped {
                 return;
             }
             match self.look(peer) {
@@ -254,9 +256,9 @@ impl Peers {
                 Err((packet, why)) => return self.refuse(peer, &packet, &why),
             }
             let Some(link) = self.links.get_mut(&peer) else { return };
-            let (Some(stream), Some(proof)) = (&mut link.stream, &mut link.proof) else { return };
+            let (Some(stream), Some(auth)) = (&mut link.stream, &mut link.auth) else { return };
             match stream.read(&mut self.buffer, &mut link.io) {
-                Ok(Some(count @ 1..)) => proof.input.extend_from_slice(&self.buffer[..count]),
+                Ok(Some(count @ 1..)) => auth.input.extend_from_slice(&self.buffer[..count]),
                 Ok(None) => return,
                 _ => return self.on_end_while_proving(peer),
             }
@@ -264,9 +266,9 @@ impl Peers {
     }
 
     fn take_packet(&mut self, peer: PeerId, packet: Packet) {
-        let (Some(proofs), Some(link)) = (&self.proofs, self.links.get_mut(&peer)) else { return };
-        let known = link.proof.as_mut().and_then(|proof| proof.party.take());
-        match known.map_or_else(|| Party::accepting(&proofs.logins), Ok) {
+        let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else { return };
+        let known = link.auth.as_mut().and_then(|auth| auth.party.take());
+        match known.map_or_else(|| Party::accepting(&sasl.logins), Ok) {
             Ok(party) => self.step(peer, party, Some(packet)),
             Err(error) => self.give_up(peer, &format!("no random numbers: {error}")),
         }
@@ -274,33 +276,32 @@ impl Peers {
 
     /// Classifies the input. An error holds the last packet for the other side, and the reason.
     fn look(&mut self, peer: PeerId) -> Result<Seen, (Vec<u8>, String)> {
-        let (Some(proofs), Some(link)) = (&self.proofs, self.links.get_mut(&peer)) else {
+        let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else {
             return Ok(Seen::Part);
         };
-        let proof = link.proof.as_mut().expect("it is under way");
-        if proof.input.is_empty() {
+        let auth = link.auth.as_mut().expect("it is under way");
+        if auth.input.is_empty() {
             return Ok(Seen::Part);
         }
-        if link.accepted && proof.opening.is_none() {
-            if let Some(why) = why_no_tls(&link.stream, &proof.input) {
+        if link.accepted && auth.opening.is_none() {
+            if let Some(why) = why_no_tls(&link.stream, &auth.input) {
                 return Err((Vec::new(), why.to_owned()));
             }
-            let length =
-                opening_length(&proof.input, link.port).map_err(|why| (Vec::new(), why))?;
+            let length = opening_length(&auth.input, link.port).map_err(|why| (Vec::new(), why))?;
             let Some(length) = length else { return Ok(Seen::Part) };
-            proof.opening = Some(proof.input.drain(..length).collect());
-            if !proofs.insists && link.port == Port::Election && proof.input.is_empty() {
+            auth.opening = Some(auth.input.drain(..length).collect());
+            if !sasl.insists && link.port == Port::Election && auth.input.is_empty() {
                 self.introduce(peer);
                 return Ok(Seen::Part);
             }
         }
-        if link.accepted && proof.is_undecided() && !may_begin(&proof.input) {
-            return match proofs.insists {
+        if link.accepted && auth.is_undecided() && !may_begin(&auth.input) {
+            return match sasl.insists {
                 true => Err((Vec::new(), NO_SASL.to_owned())),
                 false => Ok(Seen::Plain),
             };
         }
-        let packet = Packet::take(&mut proof.input);
+        let packet = Packet::take(&mut auth.input);
         let last = |why| (if link.accepted { exchange::refusal() } else { Vec::new() }, why);
         Ok(packet.map_err(last)?.map_or(Seen::Part, Seen::Packet))
     }
@@ -309,10 +310,10 @@ impl Peers {
     /// nothing more.
     fn introduce(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let Some(proof) = &mut link.proof else { return };
-        link.early.extend_from_slice(proof.opening.as_deref().unwrap_or_default());
+        let Some(auth) = &mut link.auth else { return };
+        link.early.extend_from_slice(auth.opening.as_deref().unwrap_or_default());
         link.is_known = true;
-        self.events.extend(proof.shown.take().map(|shown| PeerEvent::Proven(peer, shown)));
+        self.events.extend(auth.shown.take().map(|shown| PeerEvent::Certified(peer, shown)));
         self.events.push_back(PeerEvent::Accepted(peer, link.port));
         self.make_ready(peer);
         self.give_time(peer, QUIET_MS);
@@ -328,14 +329,14 @@ impl Peers {
                 "peers: without_sasl address={address} (quorum.auth.serverRequireSasl=true would refuse it)"
             );
         }
-        self.end_proof(peer);
+        self.end_authentication(peer);
     }
 
     /// The exchange has succeeded, or was not needed: the core takes over.
-    fn end_proof(&mut self, peer: PeerId) {
+    fn end_authentication(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let Some(proof) = link.proof.take() else { return };
-        let Proof { opening, input, held, shown, closes, .. } = *proof;
+        let Some(auth) = link.auth.take() else { return };
+        let Authentication { opening, input, held, shown, closes, .. } = *auth;
         let was_known = link.is_known;
         if link.accepted && !was_known {
             link.early.extend(opening.unwrap_or_default());
@@ -355,13 +356,13 @@ impl Peers {
     }
 
     /// Defers a close until the exchange is over. False when the other side needs none of our output.
-    pub(super) fn close_after_proof(&mut self, peer: PeerId) -> bool {
+    pub(super) fn close_after_authentication(&mut self, peer: PeerId) -> bool {
         let Some(link) = self.links.get_mut(&peer).filter(|link| link.is_known) else {
             return false;
         };
-        let proof = link.proof.as_mut().filter(|proof| proof.opening.is_some());
-        proof.is_some_and(|proof| {
-            proof.closes = true;
+        let auth = link.auth.as_mut().filter(|auth| auth.opening.is_some());
+        auth.is_some_and(|auth| {
+            auth.closes = true;
             true
         })
     }
@@ -373,10 +374,10 @@ impl Peers {
             return self.go_on_plain(peer);
         }
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let (fault, proof) = (link.tls_fault(), link.proof.as_ref().expect("it is under way"));
+        let (fault, auth) = (link.tls_fault(), link.auth.as_ref().expect("it is under way"));
         let why = match fault {
             Some(fault) => fault,
-            None if link.accepted && proof.is_undecided() => return self.on_silence(peer),
+            None if link.accepted && auth.is_undecided() => return self.on_silence(peer),
             None if link.accepted => {
                 "it has ended the connection during SASL; its log has the reason".to_owned()
             }
@@ -392,8 +393,8 @@ impl Peers {
     /// Whether the core has the other side's initial message, and nothing came after it.
     fn is_plain_so_far(&self, peer: PeerId) -> bool {
         let link = self.links.get(&peer).filter(|link| link.accepted && link.is_known);
-        let proof = link.and_then(|link| link.proof.as_ref());
-        proof.is_some_and(|proof| proof.is_undecided() && proof.input.is_empty())
+        let auth = link.and_then(|link| link.auth.as_ref());
+        auth.is_some_and(|auth| auth.is_undecided() && auth.input.is_empty())
     }
 
     /// The other side has been silent for too long.
@@ -402,12 +403,12 @@ impl Peers {
             return self.go_on_plain(peer);
         }
         let Some(link) = self.links.get(&peer) else { return };
-        let proof = link.proof.as_ref().expect("it is under way");
-        if !link.accepted || !proof.is_undecided() {
+        let auth = link.auth.as_ref().expect("it is under way");
+        if !link.accepted || !auth.is_undecided() {
             return self.give_up(peer, "the SASL exchange took too long");
         }
-        let has_begun = proof.opening.as_ref().is_some_and(|opening| !opening.is_empty());
-        match has_begun || !proof.input.is_empty() {
+        let has_begun = auth.opening.as_ref().is_some_and(|opening| !opening.is_empty());
+        match has_begun || !auth.input.is_empty() {
             true => self.give_up(peer, NO_SASL),
             // A host that connects and sends nothing is not worth a line in the log.
             false => self.forget(peer),

@@ -146,7 +146,7 @@ impl Peers {
         link.address = Some(address);
         link.set_timeout(self.connect_ms);
         let by_tls = self.secure.as_ref().is_some_and(|secure| secure.dials);
-        if by_tls || self.proofs.as_ref().is_some_and(|proofs| proofs.dials) {
+        if by_tls || self.sasl.as_ref().is_some_and(|sasl| sasl.dials) {
             link.dialing.names = dialed.names;
         } else {
             self.unreachable.forget(&dialed.names);

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The dialing server begins; on the election port it sends its initial message first. This module
-//! only handles bytes; `prove` has the sockets and threads.
+//! only handles bytes; `authenticate` has the sockets and threads.
 
 use std::fmt;
 use std::io;
@@ -190,8 +190,8 @@ impl Party {
                 },
                 step => step,
             },
-            Side::HasPassword(client) => return proved(packet, |token| client.step(token)),
-            Side::HasTicket(client) => return proved(packet, |token| client.step(token)),
+            Side::HasPassword(client) => return as_client(packet, |token| client.step(token)),
+            Side::HasTicket(client) => return as_client(packet, |token| client.step(token)),
         };
         match verified {
             Step::Continue(token) => Action::Sends(Packet::bytes(GOES_ON, Some(&token))),
@@ -210,7 +210,7 @@ impl Party {
 }
 
 /// What the side that has dialled does after a packet.
-fn proved(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Action {
+fn as_client(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Action {
     let refuses = |why: &str| Action::Refuses(Vec::new(), why.to_owned());
     if packet.status != GOES_ON && packet.status != DONE {
         return refuses(

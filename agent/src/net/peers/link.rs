@@ -25,7 +25,7 @@ pub enum Phase {
     /// A helper thread computes for the handshake.
     Computing,
     /// The two sides authenticate by SASL.
-    Proving,
+    Authenticating,
     /// It is established.
     Open,
     /// The core has closed it: pending output is still sent, and input is discarded.
@@ -58,7 +58,7 @@ pub struct PeerCertificate {
 
 /// A running SASL exchange.
 #[derive(Debug, Default)]
-pub(super) struct Proof {
+pub(super) struct Authentication {
     /// None before the other side has begun, and while a helper has it.
     pub party: Option<Party>,
     pub is_helped: bool,
@@ -90,7 +90,7 @@ pub struct Link {
     /// Its stage.
     pub phase: Phase,
     /// The SASL exchange that is under way.
-    pub(super) proof: Option<Box<Proof>>,
+    pub(super) auth: Option<Box<Authentication>>,
     /// The core knows of it although it is not open yet.
     pub is_known: bool,
     /// Input for the core that arrived before it was open.
@@ -125,7 +125,7 @@ impl Link {
             port,
             accepted: false,
             phase: Phase::Dialing,
-            proof: None,
+            auth: None,
             is_known: false,
             early: Vec::new(),
             dialing: Dialing::default(),
@@ -195,7 +195,7 @@ impl Link {
 
     /// Bytes that the core has sent and the kernel has not taken.
     pub fn queued_bytes(&self) -> usize {
-        self.output.len() + self.proof.as_ref().map_or(0, |proof| proof.held.len())
+        self.output.len() + self.auth.as_ref().map_or(0, |auth| auth.held.len())
     }
 
     /// Moves early input into a buffer; `None` when there is none.

@@ -31,7 +31,7 @@ use crate::net::resolver::Resolver;
 use crate::net::stream::Stream;
 use crate::settings::PeerSettings;
 use crate::worker::Wake;
-use authenticate::Proofs;
+use authenticate::Authenticator;
 pub use authenticate::SILENCE_MS;
 pub use bind::bind;
 pub use link::PeerCertificate;
@@ -63,7 +63,7 @@ const READS_PER_TURN: usize = 8;
 #[derive(Debug, PartialEq, Eq)]
 pub enum PeerEvent<'a> {
     /// The other side has presented this certificate; `Accepted` or `Connected` follows.
-    Proven(PeerId, PeerCertificate),
+    Certified(PeerId, PeerCertificate),
     /// A connection to one of our ports was accepted.
     Accepted(PeerId, Port),
     /// A dialed connection is established.
@@ -106,7 +106,7 @@ pub struct Peers {
     /// TLS; none where all connections are plain.
     secure: Option<Box<Secure>>,
     /// SASL; `None` when servers do not authenticate.
-    proofs: Option<Box<Proofs>>,
+    sasl: Option<Box<Authenticator>>,
 }
 
 /// The purpose of a name lookup.
@@ -146,7 +146,7 @@ impl Peers {
             next_accepted: PeerId::ACCEPTED,
             full: false,
             secure: Secure::new(settings.tls.as_ref(), wake),
-            proofs: Proofs::new(settings.sasl.as_ref(), wake),
+            sasl: Authenticator::new(settings.sasl.as_ref(), wake),
             resolver: Resolver::new(wake),
             connect_ms: settings.connect_timeout_ms,
             keepalive: settings.tcp_keepalive,
@@ -193,7 +193,7 @@ impl Peers {
         if link.phase == Phase::Dialing {
             return self.look_if_connected(peer);
         }
-        if link.phase == Phase::Proving {
+        if link.phase == Phase::Authenticating {
             return self.go_on_proving(peer);
         }
         if link.is_arriving() {
@@ -249,7 +249,7 @@ impl Peers {
             log::warn!("peers: overflow peer={peer} address={address} queued={queued}");
             return self.drop_link(peer);
         }
-        if link.phase == Phase::Proving {
+        if link.phase == Phase::Authenticating {
             return self.hold(peer, bytes);
         }
         link.output.push(bytes);
@@ -270,7 +270,7 @@ impl Peers {
 
     /// Closes a connection once its output is sent, or after [`FLUSH_MS`].
     pub fn close(&mut self, peer: PeerId, now_ms: i64) {
-        if self.close_after_proof(peer) {
+        if self.close_after_authentication(peer) {
             return;
         }
         let Some(link) = self.links.get_mut(&peer) else { return };
@@ -300,7 +300,7 @@ impl Peers {
         if self.secure.is_some() {
             self.shake_hands(now_ms);
         }
-        self.take_proofs();
+        self.take_sasl_results();
         self.bind_moved(now_ms);
         for at in 0..self.listeners.len() {
             self.accept(at, now_ms);
@@ -381,7 +381,7 @@ impl Peers {
                 self.make_ready(peer);
                 return Some(PeerEvent::Bytes(peer, &self.buffer[..count]));
             }
-            if link.phase == Phase::Proving {
+            if link.phase == Phase::Authenticating {
                 continue;
             }
             let Some(count) = link.read(&mut self.buffer) else {

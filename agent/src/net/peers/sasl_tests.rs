@@ -123,15 +123,15 @@ fn a_knock_is_heard() {
 /// What a port answers to these bytes before it ends the connection.
 fn answer(there: &mut Side, port: Port, bytes: &[u8]) -> Vec<u8> {
     let place = there.port(port);
-    let mut stranger = TcpStream::connect((place.0.as_str(), place.1)).unwrap();
-    stranger.write_all(bytes).unwrap();
-    stranger.set_nonblocking(true).unwrap();
+    let mut outsider = TcpStream::connect((place.0.as_str(), place.1)).unwrap();
+    outsider.write_all(bytes).unwrap();
+    outsider.set_nonblocking(true).unwrap();
     let (mut answer, deadline) = (Vec::new(), Instant::now() + PATIENCE);
     loop {
         assert!(Instant::now() < deadline, "the connection stays");
         there.turn();
         let mut chunk = [0; 256];
-        match stranger.read(&mut chunk) {
+        match outsider.read(&mut chunk) {
             Ok(0) => return answer,
             Ok(count) => answer.extend_from_slice(&chunk[..count]),
             Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
@@ -141,7 +141,7 @@ fn answer(there: &mut Side, port: Port, bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn strangers_are_closed_and_hold_nobody_up() {
+fn outsiders_are_closed_and_hold_nobody_up() {
     let mut there = side(true, true, "secret");
     let silent = there.port(Port::Quorum);
     let _silent = TcpStream::connect((silent.0.as_str(), silent.1)).unwrap();

@@ -187,8 +187,8 @@ impl Peers {
 
     /// Continues after TLS, or without it: with SASL if that is needed.
     pub(super) fn let_in(&mut self, peer: PeerId, shown: Option<PeerCertificate>) {
-        match self.needs_proof(peer) {
-            true => self.begin_proof(peer, shown),
+        match self.needs_authentication(peer) {
+            true => self.begin_authentication(peer, shown),
             false => self.open(peer, shown),
         }
     }
@@ -203,7 +203,7 @@ impl Peers {
             link.due_ms = i64::MAX;
         }
         if !std::mem::take(&mut link.is_known) {
-            self.events.extend(shown.map(|shown| PeerEvent::Proven(peer, shown)));
+            self.events.extend(shown.map(|shown| PeerEvent::Certified(peer, shown)));
             self.events.push_back(match link.accepted {
                 true => PeerEvent::Accepted(peer, link.port),
                 false => PeerEvent::Connected(peer),
@@ -235,7 +235,7 @@ impl Peers {
             // A host that connects and sends nothing is not worth a line in the log.
             Phase::Undecided => self.forget(peer),
             Phase::Dialing => self.give_up(peer, "timeout"),
-            Phase::Proving => self.on_silence(peer),
+            Phase::Authenticating => self.on_silence(peer),
             _ => self.give_up(peer, "the TLS handshake took too long"),
         }
     }

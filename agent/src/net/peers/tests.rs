@@ -78,7 +78,7 @@ impl Side {
         self.peers.begin_turn(self.now_ms);
         while let Some(event) = self.peers.next(self.held) {
             let seen = match event {
-                PeerEvent::Proven(..) => panic!("these settings have no TLS"),
+                PeerEvent::Certified(..) => panic!("these settings have no TLS"),
                 PeerEvent::Accepted(peer, port) => Seen::Accepted(peer, port),
                 PeerEvent::Connected(peer) => Seen::Connected(peer),
                 PeerEvent::Closed(peer) => Seen::Closed(peer),
@@ -287,9 +287,9 @@ fn a_close_does_not_wait_for_ever() {
 fn the_other_sides_end_is_told_behind_its_last_bytes() {
     let mut here = Side::new();
     let place = here.port(Port::Quorum);
-    let mut stranger = Plain::connect((place.0.as_str(), place.1)).unwrap();
-    stranger.write_all(b"last words").unwrap();
-    drop(stranger);
+    let mut outsider = Plain::connect((place.0.as_str(), place.1)).unwrap();
+    outsider.write_all(b"last words").unwrap();
+    drop(outsider);
     let peer = PeerId(PeerId::ACCEPTED);
     here.until("the end", |side| side.saw(&Seen::Closed(peer)));
     let accepted = Seen::Accepted(peer, Port::Quorum);
@@ -298,13 +298,13 @@ fn the_other_sides_end_is_told_behind_its_last_bytes() {
 }
 
 #[test]
-fn too_many_strangers_are_reset_and_there_is_room_again() {
+fn too_many_outsiders_are_reset_and_there_is_room_again() {
     let mut here = Side::new();
     let place = here.port(ELECTION);
     let connect = || Plain::connect((place.0.as_str(), place.1)).unwrap();
-    let mut strangers = Vec::new();
+    let mut outsiders = Vec::new();
     for _ in 0..ACCEPTED_MAX {
-        strangers.push(connect());
+        outsiders.push(connect());
         here.turn();
     }
     here.until("accepting", |side| side.peers.count() == ACCEPTED_MAX);
@@ -312,9 +312,9 @@ fn too_many_strangers_are_reset_and_there_is_room_again() {
     refused.set_read_timeout(Some(PATIENCE)).unwrap();
     here.turn();
     assert!(matches!(refused.read(&mut [0; 8]), Err(e) if e.kind() == ErrorKind::ConnectionReset));
-    strangers.pop();
+    outsiders.pop();
     here.until("the end of one", |side| side.peers.count() < ACCEPTED_MAX);
-    strangers.push(connect());
+    outsiders.push(connect());
     here.until("another one", |side| side.peers.count() == ACCEPTED_MAX);
 }
 

@@ -126,7 +126,7 @@ impl<'a> Search<'a> {
             let verdict = self.check_issuer(path, root, true).and_then(|()| {
                 if is_in_order || path.len() == 1 { Ok(()) } else { self.check_dates(&whole) }?;
                 self.check_lists(&whole, None)?;
-                // Only now, because a stranger's constraints could take long.
+                // Only now, because the constraints of an untrusted certificate could take long.
                 (1..whole.len()).try_for_each(|at| check_names(&whole[..at], whole[at]))?;
                 check_policies(path)
             });

@@ -39,7 +39,7 @@ pub enum Fault {
     /// A voter is in no group.
     NoGroup,
     /// A group names a server that has no weight, because it is not a voter.
-    Stranger,
+    NoVoter,
     /// A weight is not a number, or out of range.
     Weight,
     /// The version is not a hexadecimal number, or negative.
@@ -53,7 +53,7 @@ impl Fault {
     /// servers until it is restarted. It only logs the other faults.
     pub fn stops_elections(self) -> bool {
         use Fault::*;
-        matches!(self, Escape | Sid | PortRange | Group | Stranger | Weight | Version | Voters)
+        matches!(self, Escape | Sid | PortRange | Group | NoVoter | Weight | Version | Voters)
     }
 
     /// With the key that it was found at.
@@ -84,7 +84,7 @@ impl fmt::Display for Fault {
             Fault::Group => "is not a list of server ids such as 1:2:3",
             Fault::TwoGroups => "names a server that is in another group",
             Fault::NoGroup => "votes and is in no group",
-            Fault::Stranger => "is not a voter and has no weight",
+            Fault::NoVoter => "is not a voter and has no weight",
             Fault::Weight => "has a weight that is not a number from 0 to 4294967295",
             Fault::Version => "is not a hexadecimal number from 0",
             Fault::Voters => "has too few voters for standaloneEnabled as it is set",

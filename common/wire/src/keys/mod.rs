@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn typos_are_told_from_strangers() {
+    fn typos_are_told_from_unknown_keys() {
         let cases = [
             ("datadir", Some("dataDir")),
             ("tickTme", Some("tickTime")),

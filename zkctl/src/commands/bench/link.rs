@@ -133,11 +133,11 @@ impl Link {
         if let Some(exchange) = security.exchange(host(address)) {
             authenticate(&mut stream, exchange)?;
         }
-        for (scheme, proof) in &target.auth {
+        for (scheme, credential) in &target.auth {
             out.clear();
             let at = frame::begin(&mut out);
             RequestHeader { xid: xid::AUTH, op: Op::AUTH }.encode(&mut out);
-            encode_auth(&mut out, scheme, proof);
+            encode_auth(&mut out, scheme, credential);
             frame::end(&mut out, at);
             stream.write_all(&out)?;
             exactly(&mut stream, &mut body)?;

@@ -24,13 +24,13 @@ pub struct Other {
     /// `None` for Apache's server, an older zk-agent, or a client port that is closed to this host.
     pub info: Option<Info>,
     /// What the server at its address reports, if that one is standalone or has another id.
-    pub stranger: Option<Info>,
+    pub foreign: Option<Info>,
 }
 
 impl Other {
     /// What the server at its address reports, whatever its id is.
     pub fn found(&self) -> Option<&Info> {
-        self.info.as_ref().or(self.stranger.as_ref())
+        self.info.as_ref().or(self.foreign.as_ref())
     }
 
     /// Whether it serves the data of an ensemble or of a recovery as a standalone server.
@@ -65,14 +65,14 @@ pub fn running(
     let found = in_parallel(&seen, |seen| {
         let server = &list.servers[&seen.id];
         let (address, client) = (&server.addresses[0], survey.address_of(server));
-        let is_stranger = seen.address.is_none() && own.as_ref() != Some(&client);
+        let is_foreign = seen.address.is_none() && own.as_ref() != Some(&client);
         let other = Other {
             host: address.host.clone(),
             election: joined(&address.host, &address.election_port.to_string()),
             serves: seen.status.mode().is_some(),
             is_silent: seen.address.is_some() && matches!(seen.status, Status::Silent(_)),
             info: seen.info.clone(),
-            stranger: is_stranger.then(|| survey.ask(&client).info).flatten(),
+            foreign: is_foreign.then(|| survey.ask(&client).info).flatten(),
         };
         // Every member listens for votes.
         let answers = other.serves || other.info.is_some() || other.serves_alone();

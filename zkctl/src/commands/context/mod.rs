@@ -90,8 +90,10 @@ pub fn word(key: &str, value: &str) -> Option<String> {
 /// A value with `change` applied to the path in it, if it has one.
 fn with_path(key: &str, value: &str, change: impl Fn(&str) -> String) -> String {
     match (key, value.split_once(':')) {
-        ("auth", Some((scheme, proof))) if proof.starts_with('@') && proof != "@-" => {
-            format!("{scheme}:@{}", change(&proof[1..]))
+        ("auth", Some((scheme, credential)))
+            if credential.starts_with('@') && credential != "@-" =>
+        {
+            format!("{scheme}:@{}", change(&credential[1..]))
         }
         _ if file::kind_of(key) == Ok(Kind::Path) => change(value),
         _ => value.to_owned(),

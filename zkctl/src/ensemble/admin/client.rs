@@ -67,7 +67,7 @@ impl Client {
             None => Address::usual(&servers(ctx, all)?, Path::new(SERVICE_SOCKET), tls),
         };
         let digest = ctx.target.auth.iter().find(|(scheme, _)| scheme == "digest");
-        let digest = digest.map(|(_, proof)| proof.clone());
+        let digest = digest.map(|(_, credential)| credential.clone());
         if digest.iter().flatten().any(u8::is_ascii_control) {
             return Err(Failure::usage("--auth: HTTP cannot carry control characters"));
         }

@@ -11,7 +11,7 @@ use zk_wire::{Code, Op, Writer, Zxid};
 use super::Clients;
 use crate::conn::{ID_BYTES_MAX, IDS_MAX, Phase};
 use crate::effect::Effect;
-use crate::event::Proof;
+use crate::event::SaslStep;
 use crate::ids::ConnId;
 use crate::refusal::Cause;
 use crate::replica::cx::Cx;
@@ -81,7 +81,7 @@ impl Clients {
         }
         let token = cx.encode(|out| out.extend_from_slice(token.unwrap_or_default()));
         let conn = &mut self.conns[id];
-        conn.proving = Some(xid);
+        conn.sasl_xid = Some(xid);
         if !std::mem::replace(&mut conn.paused, true) {
             cx.push(Effect::Pause { conn: id });
         }
@@ -103,25 +103,25 @@ impl Clients {
         cx: &mut Cx,
         pipeline: &Pipeline,
         id: ConnId,
-        proof: Proof<'_>,
+        step: SaslStep<'_>,
     ) {
         let Some(conn) = self.conns.get_mut(id) else { return };
-        let Some(xid) = conn.proving.take().filter(|_| conn.phase != Phase::Closing) else {
+        let Some(xid) = conn.sasl_xid.take().filter(|_| conn.phase != Phase::Closing) else {
             return;
         };
         let admits_failed = cx.config.sasl.as_ref().is_some_and(|sasl| sasl.admits_failed);
         let enforced = cx.config.enforced_schemes.iter().any(|scheme| scheme == "sasl");
-        let token = match proof {
-            Proof::GoesOn(token) => Some(token),
-            Proof::Done(token, user) => {
+        let token = match step {
+            SaslStep::Continue(token) => Some(token),
+            SaslStep::Done(token, user) => {
                 of_user(cx.config, user).into_iter().for_each(|identity| conn.add_id(identity));
                 if conn.has_too_many_ids() {
                     return self.refuse_identity(cx, id, RequestHeader { xid, op: Op::SASL });
                 }
                 token
             }
-            Proof::Refused if admits_failed && !enforced => None,
-            Proof::Refused => {
+            SaslStep::Refused if admits_failed && !enforced => None,
+            SaslStep::Refused => {
                 self.stats.auth_failed += 1;
                 let code = if enforced {
                     Code::SESSION_CLOSED_REQUIRE_SASL_AUTH

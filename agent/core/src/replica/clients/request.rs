@@ -115,7 +115,7 @@ impl Clients {
         let Some(conn) = self.conns.get_mut(id).filter(|conn| conn.phase != Phase::Closing) else {
             return;
         };
-        if conn.proving.is_some() {
+        if conn.sasl_xid.is_some() {
             return self.reject(cx, id, Cause::Malformed, "it does not wait for its SASL token");
         }
         conn.stats.received += 1;
@@ -447,7 +447,7 @@ impl Clients {
 
     pub(super) fn resume_if_possible(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
         let conn = &self.conns[id];
-        if conn.paused && conn.proving.is_none() && !self.is_overloaded(cx, pipeline, id) {
+        if conn.paused && conn.sasl_xid.is_none() && !self.is_overloaded(cx, pipeline, id) {
             self.conns[id].paused = false;
             cx.push(Effect::Resume { conn: id });
         }

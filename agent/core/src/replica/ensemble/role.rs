@@ -57,7 +57,7 @@ impl Role {
             }
             Event::PeerConnected { peer } => self.on_connected(host, peer),
             Event::PeerClosed { peer } => self.on_closed(host, peer),
-            Event::PeerProven { peer, subject, names } => {
+            Event::PeerCertified { peer, subject, names } => {
                 host.peers.certificates.add(&host.cx, peer, subject, names);
                 Ok(())
             }

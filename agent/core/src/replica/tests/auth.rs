@@ -4,7 +4,7 @@ use zk_wire::{Code, Op};
 
 use super::standalone::Driver;
 use crate::config::{Config, SaslConfig};
-use crate::event::{Event, Proof};
+use crate::event::{Event, SaslStep};
 use crate::ids::ConnId;
 
 const CLIENT: ConnId = ConnId(0);
@@ -19,11 +19,11 @@ fn connected(admits_failed: bool, enforced: &[&str]) -> Driver {
 }
 
 impl Driver {
-    fn token(&mut self, xid: i32, proof: Proof<'_>) {
+    fn token(&mut self, xid: i32, step: SaslStep<'_>) {
         self.request(0, xid, Op::SASL, |out| out.extend_from_slice(&[0, 0, 0, 1, 7]));
         assert_eq!(self.tokens.pop(), Some(vec![7]));
         assert!(self.sent.is_empty(), "the shell has not verified it");
-        self.step(Event::ClientAuthenticated { conn: CLIENT, proof });
+        self.step(Event::ClientAuthenticated { conn: CLIENT, step });
     }
 
     fn user(&mut self) -> Vec<u8> {
@@ -33,12 +33,12 @@ impl Driver {
 }
 
 #[test]
-fn a_client_becomes_the_user_that_it_has_proven() {
+fn a_client_becomes_the_user_that_it_logged_in_as() {
     let mut driver = connected(false, &[]);
-    driver.token(1, Proof::GoesOn(b"more"));
+    driver.token(1, SaslStep::Continue(b"more"));
     assert_eq!(driver.sent[0].1[16..], *b"\0\0\0\x04more");
     assert_eq!(driver.headers(), [(0, 1, 0, Code::OK)]);
-    driver.token(2, Proof::Done(None, "ann"));
+    driver.token(2, SaslStep::Done(None, "ann"));
     assert_eq!(driver.headers(), [(0, 2, 0, Code::OK)]);
     assert!(driver.user().windows(3).any(|part| part == b"ann"));
 }
@@ -51,7 +51,7 @@ fn a_client_that_has_failed_is_closed_unless_the_settings_admit_it() {
         (true, &["sasl"], Code::SESSION_CLOSED_REQUIRE_SASL_AUTH),
     ] {
         let mut driver = connected(admits, enforced);
-        driver.token(1, Proof::Refused);
+        driver.token(1, SaslStep::Refused);
         assert_eq!(driver.headers(), [(0, 1, 0, code)]);
         assert_eq!(driver.closed.is_empty(), code == Code::OK);
     }
@@ -63,7 +63,7 @@ fn a_client_that_does_not_wait_for_its_token_is_closed() {
     driver.request(0, 1, Op::SASL, |out| out.extend_from_slice(&[0, 0, 0, 0]));
     driver.request(0, 2, Op::PING, |_| {});
     assert_eq!(driver.closed, [CLIENT]);
-    driver.step(Event::ClientAuthenticated { conn: CLIENT, proof: Proof::Done(None, "ann") });
+    driver.step(Event::ClientAuthenticated { conn: CLIENT, step: SaslStep::Done(None, "ann") });
     assert!(driver.sent.is_empty(), "its connection is closing");
 }
 

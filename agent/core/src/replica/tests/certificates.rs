@@ -10,12 +10,12 @@ use crate::members::Sid;
 
 impl Testbed {
     /// Shows a server the certificate of the other side, when that has one.
-    pub(super) fn prove(&mut self, sid: Sid, peer: PeerId) {
+    pub(super) fn show_certificate(&mut self, sid: Sid, peer: PeerId) {
         let other = self.links.get(&(sid, peer)).map(|(other, _)| *other);
         let Some(names) = other.and_then(|other| self.certificates.get(&other).cloned()) else {
             return;
         };
-        self.step(sid, Event::PeerProven { peer, subject: "CN=test", names: &names });
+        self.step(sid, Event::PeerCertified { peer, subject: "CN=test", names: &names });
     }
 
     fn certify(&mut self, sid: Sid, name: &str) {
@@ -38,18 +38,18 @@ impl Testbed {
         us.voting.links.has(peer) || us.inbox.contains_key(&peer)
     }
 
-    /// A stranger connects with a certificate for this name.
+    /// A host that is no member connects with a certificate for this name.
     fn knock(&mut self, sid: Sid, number: u64, port: Port, name: &str) -> PeerId {
         let peer = PeerId(PeerId::ACCEPTED + 1_000_000 + number);
         let names = [name.to_owned()];
-        self.step(sid, Event::PeerProven { peer, subject: "CN=alice\n", names: &names });
+        self.step(sid, Event::PeerCertified { peer, subject: "CN=alice\n", names: &names });
         self.step(sid, Event::PeerAccepted { peer, port });
         peer
     }
 }
 
 /// Three servers, each with a certificate for its own host, connected anew.
-fn proven(names: PeerNames) -> Testbed {
+fn certified(names: PeerNames) -> Testbed {
     let mut bed = Testbed::with(&[1, 2, 3], move |config| config.peer_names = names);
     for sid in 1..=3 {
         bed.certify(sid, &format!("H{sid}"));
@@ -65,7 +65,7 @@ fn proven(names: PeerNames) -> Testbed {
 #[test]
 fn the_certificate_of_another_member_is_refused() {
     for sid in [1, 3] {
-        let mut bed = proven(PeerNames::Required);
+        let mut bed = certified(PeerNames::Required);
         bed.certify(sid, "h2");
         bed.restart(sid);
         bed.pass(20_000);
@@ -83,7 +83,7 @@ fn the_certificate_of_another_member_is_refused() {
 #[test]
 fn the_rule_can_be_a_warning_or_off() {
     for (names, warns) in [(PeerNames::Warned, true), (PeerNames::Ignored, false)] {
-        let mut bed = proven(names);
+        let mut bed = certified(names);
         bed.certify(1, "h2");
         bed.restart(1);
         assert!(bed.nodes[&1].serves, "{}", bed.story());
@@ -95,7 +95,7 @@ fn the_rule_can_be_a_warning_or_off() {
 /// Goal: the certificate of a client opens neither port.
 #[test]
 fn the_certificate_of_a_client_is_refused_at_once() {
-    let mut bed = proven(PeerNames::Required);
+    let mut bed = certified(PeerNames::Required);
     for (number, port) in [(1, Port::Election), (2, Port::Quorum)] {
         let peer = bed.knock(3, number, port, "alice");
         assert!(!bed.is_linked(3, peer), "{}", bed.story());
@@ -109,7 +109,7 @@ fn the_certificate_of_a_client_is_refused_at_once() {
 /// connection, however its message is split.
 #[test]
 fn a_claimed_id_has_to_fit_the_certificate() {
-    let mut bed = proven(PeerNames::Required);
+    let mut bed = certified(PeerNames::Required);
     let mut hello = Vec::new();
     hello.put_long(-65536);
     hello.put_long(3);
@@ -131,7 +131,7 @@ fn a_claimed_id_has_to_fit_the_certificate() {
 /// Goal: a server joins when a reconfig has named it, and not before.
 #[test]
 fn a_joiner_is_taken_once_it_is_in_a_list() {
-    let mut bed = proven(PeerNames::Required);
+    let mut bed = certified(PeerNames::Required);
     bed.certify(4, "h4");
     bed.enter(4, voters(&[1, 2, 3, 4]));
     bed.pass(3_000);

@@ -85,32 +85,32 @@ fn a_server_that_follows_takes_the_id_of_its_leader() {
 /// sides log why. With an empty directory it is accepted.
 #[test]
 fn data_of_another_ensemble_is_refused() {
-    for stranger in [1, 3] {
+    for foreign in [1, 3] {
         let mut bed = Testbed::of(&[1, 2, 3]);
         bed.pass(1_000);
-        let others: Vec<Sid> = (1..=3).filter(|sid| *sid != stranger).collect();
-        set_id(&mut bed, stranger, 0xdead);
-        bed.nodes.get_mut(&stranger).unwrap().epochs.current += 4;
-        bed.nodes.get_mut(&stranger).unwrap().epochs.accepted += 4;
+        let others: Vec<Sid> = (1..=3).filter(|sid| *sid != foreign).collect();
+        set_id(&mut bed, foreign, 0xdead);
+        bed.nodes.get_mut(&foreign).unwrap().epochs.current += 4;
+        bed.nodes.get_mut(&foreign).unwrap().epochs.accepted += 4;
         restart(&mut bed, &[1, 2, 3]);
         bed.pass(12_000);
-        assert!(!bed.nodes[&stranger].serves, "{}", bed.story());
+        assert!(!bed.nodes[&foreign].serves, "{}", bed.story());
         assert!(others.iter().all(|sid| bed.nodes[sid].serves), "{}", bed.story());
         let xid = bed.create(others[0], "/a");
         assert_eq!(bed.answer(others[0], xid), Some(Code::OK));
         let text = format!("{:032x}", 0xdead);
         let both = [others[0], others[1]].iter().any(|sid| said(&bed, *sid, &text));
-        assert!(both && said(&bed, stranger, &text), "{}", bed.story());
-        assert!(said(&bed, stranger, "dataDir"));
-        bed.crash(stranger);
-        set_id(&mut bed, stranger, 0);
-        let node = bed.nodes.get_mut(&stranger).unwrap();
+        assert!(both && said(&bed, foreign, &text), "{}", bed.story());
+        assert!(said(&bed, foreign, "dataDir"));
+        bed.crash(foreign);
+        set_id(&mut bed, foreign, 0);
+        let node = bed.nodes.get_mut(&foreign).unwrap();
         (node.epochs, node.base) = (Default::default(), None);
         node.log.clear();
-        bed.start(stranger);
+        bed.start(foreign);
         bed.pass(20_000);
-        assert!(bed.nodes[&stranger].serves && bed.has(stranger, "/a"), "{}", bed.story());
-        assert_eq!(id(&bed, stranger), 103);
+        assert!(bed.nodes[&foreign].serves && bed.has(foreign, "/a"), "{}", bed.story());
+        assert_eq!(id(&bed, foreign), 103);
     }
 }
 

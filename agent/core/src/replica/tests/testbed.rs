@@ -438,7 +438,7 @@ impl Testbed {
                 continue;
             }
             if let Mail::Accepted(peer, _) | Mail::Connected(peer) = mail {
-                self.prove(sid, peer);
+                self.show_certificate(sid, peer);
             }
             match mail {
                 Mail::Accepted(peer, port) => self.step(sid, Event::PeerAccepted { peer, port }),
