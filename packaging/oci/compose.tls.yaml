@@ -1,10 +1,8 @@
-# TLS for the three servers of compose.yaml, between them and on port 2281 for clients:
-#   zkctl tls init --dir packaging/oci/zk-tls zk1 zk2 zk3
-#   docker compose -f packaging/oci/compose.yaml -f packaging/oci/compose.tls.yaml up -d --wait
+# TLS for the three servers of compose.yaml, between them and on port 2281 for clients. README.md has the commands.
 #
-# User 1000 has to be able to read the files, and a server sees new ones when its container is restarted. Clients in
-# containers of the same network connect to zk1:2281,zk2:2281,zk3:2281 with ca.pem and client.pem of the folder.
-# Running servers get TLS without downtime by the four rows in docs/SECURITY.md, Between servers.
+# A server sees new files when its container is restarted. Clients in containers of the same network connect to
+# zk1:2281,zk2:2281,zk3:2281 with ca.pem and client.pem of the folder. Running servers get TLS without downtime by the
+# steps of docs/SECURITY.md.
 x-tls: &tls
   ZOO_TLS_CLIENT_ENABLE: "yes"
   ZOO_TLS_PORT_NUMBER: "2281"

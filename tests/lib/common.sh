@@ -40,6 +40,16 @@ wait_for() {
     done
 }
 
+# shown PAGE BEGINNING [LINES]: prints the first command of a page that begins so, as it is written, and what follows
+# it up to LINES lines in all. PAGE is a path from the top of the repository.
+shown() {
+    sed -e ':more' -e '/\\$/ { N; s/\\\n//; b more; }' "$(dirname "${BASH_SOURCE[0]}")/../../$1" |
+        awk -v beginning="$2" -v lines="${3:-1}" '
+            /^```/ { fenced = !fenced }
+            (fenced || sub(/^    /, "")) && (printed || index($0, beginning) == 1) && printed++ < lines
+            END { if (!printed) print "echo the page has no such command >&2; false" }'
+}
+
 # Sets `work` to a new folder, which is removed when the script ends.
 temp_dir() {
     work=$(mktemp -d)

@@ -26,7 +26,9 @@ agent=$(basename "$agent") ctl=$(basename "$ctl")
 hosts_three "zk_agent_debs: ['{{ inventory_dir }}/debs/$agent', '{{ inventory_dir }}/debs/$ctl']"
 
 began=$SECONDS
-play make site.yml || fail "it was not made"
+ln -s "$top/packaging" "$work/packaging"
+(cd "$work" && timeout 900 sh -c "$(shown docs/DEPLOY.md ANSIBLE_CONFIG=)") > "$work/make.log" 2>&1 ||
+    fail "it was not made: $(tail -n 40 "$work/make.log")"
 "$zkctl" -s "$servers" --timeout "$DEADLINE_S" health > "$work/health" || fail "$(cat "$work/health")"
 same_settings
 say "three bare hosts are an ensemble after $((SECONDS - began)) s"

@@ -21,8 +21,12 @@ cd "$top"
 on_failure() {
     for name in zk1 zk2 zk3; do docker logs --tail 15 $name >&2 || true; done
 }
-overlay=()
-compose() { docker-compose -f "$top/packaging/oci/compose.yaml" "${overlay[@]}" -p zk "$@"; }
+compose() { docker-compose -f "$top/packaging/oci/compose.yaml" -p zk "$@"; }
+as_written() { # as_written PAGE BEGINNING [LINES]: as root on Debian 12, in $work unless FROM names a folder
+    local command
+    command=$(shown "$@" | sed "s/^docker compose/docker-compose/; s/^sudo //; s| target/| $target/|")
+    (cd "${FROM:-$work}" && PATH=$binaries:$PATH sh -ec "$command") > "$work/told" 2>&1 || fail "$(cat "$work/told")"
+}
 cleanup() {
     compose down -v -t 1 > /dev/null 2>&1 || true
     hosts_down || true
@@ -39,7 +43,6 @@ for i in 1 2; do
 done
 cmp "$work/1/zk-agent.tar" "$work/2/zk-agent.tar" || fail "two images of the same binaries differ"
 image=$(docker load -q -i "$work/1/zk-agent.tar" | sed -n 's/^Loaded image: //p')
-export ZK_IMAGE=$image
 facts=$(docker image inspect -f '{{.Config.User}} {{.Config.StopSignal}} {{.Config.Healthcheck.Test}} {{.Size}}' "$image")
 case $facts in
     "1000:1000 SIGTERM [CMD /usr/bin/zkctl health --timeout 4] "*) ;;
@@ -65,10 +68,12 @@ told=$(docker run --rm --network none --read-only --tmpfs /data:uid=0,mode=700 "
 [[ $told == *'$ZOO_DATA_DIR: /data/conf: '*'mount a volume'* ]] || fail "$told"
 say "mistakes name their variable"
 
-# --- three of them
+# --- three of them, by the commands of the manual
+export ZK1_PORT=0 ZK2_PORT=0 ZK3_PORT=0 COMPOSE_PROJECT_NAME=zk
+docker rmi "$image" > /dev/null
+FROM=$top as_written docs/DEPLOY.md 'cargo xtask oci' 2
 began=$(date +%s%N)
-export ZK1_PORT=0 ZK2_PORT=0 ZK3_PORT=0
-compose up -d > "$work/compose.log" 2>&1 || fail "$(cat "$work/compose.log")"
+FROM=$top as_written docs/DEPLOY.md 'docker compose'
 on() { docker exec "zk$1" zkctl "${@:2}"; }
 mode() { on "$1" srvr 2> /dev/null | sed -n 's/^Mode: //p'; }
 leader() {
@@ -88,6 +93,8 @@ for n in 1 2 3; do
 done
 [ -n "$(docker port zk1 2181)" ] || fail "no port is published"
 on 1 create /count 0 > /dev/null
+as_written packaging/oci/README.md 'docker exec zk1 zkctl top' 2
+tar -tzf "$work/zk1.tar.gz" > /dev/null
 
 # --- the leader dies
 dead=$(leader)
@@ -142,13 +149,12 @@ say "from three servers to one only by cluster remove, and back with the old vol
 
 # --- the same with TLS
 compose down -t 60 > /dev/null 2>&1
-export ZK_TLS=$work/tls
-"$binaries/zkctl" tls init --dir "$ZK_TLS" zk1 zk2 zk3 > /dev/null
-chown -R 1000:1000 "$ZK_TLS"
-overlay=(-f "$top/packaging/oci/compose.tls.yaml")
-compose up -d > "$work/compose.log" 2>&1 || fail "$(cat "$work/compose.log")"
+mkdir -p "$work/packaging/oci"
+cp "$top"/packaging/oci/compose*.yaml "$work/packaging/oci"
+ZK_TLS=$work/packaging/oci/zk-tls
+as_written packaging/oci/README.md 'zkctl tls init' 3
 wait_for on 2 health || fail "nothing comes up with TLS"
-docker run --rm --network zk_default -v "$ZK_TLS:/tls:ro" --entrypoint /usr/bin/zkctl "$image" \
+docker run --rm --user 0 --network zk_default -v "$ZK_TLS:/tls:ro" --entrypoint /usr/bin/zkctl "$image" \
     -s zk1:2281,zk2:2281,zk3:2281 --ca /tls/ca.pem --cert /tls/client.pem --timeout 60 get /count > "$work/told" 2>&1 ||
     fail "$(cat "$work/told")"
 [ "$(cat "$work/told")" = $count ] || fail "with TLS a write is missing: $(cat "$work/told")"

@@ -35,10 +35,7 @@ hosts_up
 need "$ZKPEER/zk38-debs"
 host_start old
 on() { host_exec old "$@"; }
-# shown N: runs the Nth command of the manual's section on the packages, as it is written.
-shown() {
-    on sh -c "$(sed -n '/^## With the packages/,/^## In place/p' "$top/docs/MIGRATION.md" | grep '^zkctl ' | sed -n "$1p")"
-}
+migrate() { on sh -c "$(shown docs/MIGRATION.md "zkctl migrate $*")"; }
 host_copy "$ZKPEER"/zk38-debs/*.deb "$agent" "$ctl" old:/srv
 # Settings of JAVA_OPTS, of which one must not be lost, and a limit that is not the default.
 on sh -c 'dpkg -i --force-depends /srv/zookeeper_*.deb /srv/zookeeperd_*.deb > /dev/null 2>&1; true'
@@ -58,7 +55,7 @@ nodes() { on zkctl -o json srvr | sed 's/.*"Node count":"\([0-9]*\)".*/\1/'; }
 before=$(nodes)
 
 # --- a dry run changes nothing
-shown 1 > "$work/dry" 2> "$work/remarks" || fail "$(cat "$work/dry" "$work/remarks")"
+migrate from-zookeeper --dry-run > "$work/dry" 2> "$work/remarks" || fail "$(cat "$work/dry" "$work/remarks")"
 for row in $'maxClientCnxns\t77\tkept' $'dataDir\t/tmp/zookeeper\trenamed\t/var/lib/zk-agent' \
     $'-Djute.maxbuffer\t2000000\trenamed' $'-Xmx256m\t-\tignored'; do
     grep -qF -- "$row" "$work/dry" || fail "no row $row in: $(cat "$work/dry")"
@@ -68,7 +65,7 @@ on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "a dry run ha
 
 # --- a step that fails is undone
 on sh -c 'mv /usr/bin/zk-agent /usr/bin/zk-agent.good; printf "#!/bin/sh\n[ \$1 != verify ] && exec /usr/bin/zk-agent.good \"\$@\"\necho broken >&2; exit 1\n" > /usr/bin/zk-agent; chmod +x /usr/bin/zk-agent'
-! shown 2 > "$work/failed" 2>&1 || fail "a copy that is no good was taken"
+! migrate from-zookeeper --yes > "$work/failed" 2>&1 || fail "a copy that is no good was taken"
 grep -q 'everything is as it was before' "$work/failed" || fail "$(cat "$work/failed")"
 on mv /usr/bin/zk-agent.good /usr/bin/zk-agent
 wait_for on zkctl health || fail "Debian's server did not come back"
@@ -77,7 +74,7 @@ say "a failed step was undone"
 
 # --- forth
 began=$(date +%s%N)
-shown 2 > "$work/forth" 2>&1 || fail "$(cat "$work/forth")"
+migrate from-zookeeper --yes > "$work/forth" 2>&1 || fail "$(cat "$work/forth")"
 say "forth after $((($(date +%s%N) - began) / 1000000)) ms"
 on zkctl srvr | grep 'zk-agent' > /dev/null || fail "$(on zkctl srvr)"
 [ "$(nodes)" = "$before" ] || fail "$(nodes) znodes of $before"
@@ -91,7 +88,7 @@ on systemctl is-enabled zk-agent > /dev/null || fail "zk-agent is not enabled"
 
 # --- back
 began=$(date +%s%N)
-shown 3 > "$work/back" 2>&1 || fail "$(cat "$work/back")"
+migrate back-to-zookeeper > "$work/back" 2>&1 || fail "$(cat "$work/back")"
 say "back after $((($(date +%s%N) - began) / 1000000)) ms"
 on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "$(on zkctl srvr)"
 [ "$(on zkctl get /before)$(on zkctl get /since)" = xz ] || fail "a znode is missing"
@@ -99,6 +96,6 @@ on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "$(on zkctl s
 [ "$(on systemctl is-active zk-agent)" = inactive ] || fail "zk-agent runs still"
 
 # --- and forth again, over what the first time has left
-shown 2 > "$work/again" 2>&1 || fail "$(cat "$work/again")"
+migrate from-zookeeper --yes > "$work/again" 2>&1 || fail "$(cat "$work/again")"
 [ "$(on zkctl get /since)" = z ] || fail "a znode is missing the second time"
 say "both ways, and forth again: nothing is missing"

@@ -22,6 +22,7 @@ at_exit finish
 
 on() { host_exec h1 "$@"; }
 sh_on() { host_exec h1 sh -c "$1"; }
+as_written() { on sh -ec "cd /srv; $(shown packaging/oci/README.md "$@")"; }
 property() { on systemctl show -P "$1" "${2:-zk-agent}"; }
 # The image holds zkctl, and the host has it from there.
 serves() { on zkctl -s here:2181 --timeout "$DEADLINE_S" ls /; }
@@ -42,22 +43,16 @@ is_packed() {
     done
 }
 
-# The commands of packaging/oci/README.md.
 is_attached() {
     HOSTS_OPTIONS=(--device /dev/loop-control --device-cgroup-rule 'b 7:* rwm' --add-host here:127.0.0.7)
     host_start h1
     # udev does this on a real host.
     sh_on 'for i in $(seq 0 63); do [ -e /dev/loop$i ] || mknod -m 600 /dev/loop$i b 7 $i; done'
     host_copy "$image" "$top/tests/hosts/systemd/connects.py" h1:/srv
-    check "the user is made" sh_on 'systemd-dissect --copy-from /srv/zk-agent_0.1.0.raw \
-        /usr/lib/sysusers.d/zk-agent.conf - | systemd-sysusers - && getent passwd zk-agent'
-    check "settings and zkctl are copied out" sh_on 'mkdir -p /etc/zk-agent
-        systemd-dissect --copy-from /srv/zk-agent_0.1.0.raw /usr/share/zk-agent/zoo.cfg /etc/zk-agent/zoo.cfg &&
-        systemd-dissect --copy-from /srv/zk-agent_0.1.0.raw /usr/bin/zkctl /usr/local/bin/zkctl'
+    check "user, settings and zkctl are copied out" as_written systemd-dissect 4
     sh_on 'sed -i "s/^clientPortAddress=.*/clientPortAddress=here/" /etc/zk-agent/zoo.cfg
         echo ZKCTL_SERVERS=here:2181 > /etc/zk-agent/zoo.env'
-    check "portablectl attach" on portablectl attach --profile=trusted /srv/zk-agent_0.1.0.raw
-    check "systemctl enable --now" on systemctl enable --now zk-agent
+    check "portablectl attach, and systemctl enable --now" as_written 'portablectl attach' 2
     check "it serves where the host's /etc/hosts says" wait_for serves
     check "out of the image" is /srv/zk-agent_0.1.0.raw property RootImage
     refuses "the host has no zk-agent" sh_on 'command -v zk-agent'

@@ -22,6 +22,7 @@ at_exit finish
 
 on() { host_exec h1 "$@"; }
 sh_on() { host_exec h1 sh -c "$1"; }
+as_written() { on sh -ec "cd /srv; $(shown packaging/oci/README.md "$@")"; }
 property() { on systemctl show -P "$1" "${2:-zk-agent}"; }
 journal() { on journalctl -u zk-agent --no-pager -o cat; }
 zkctl() { on podman exec systemd-zk-agent zkctl --timeout "$DEADLINE_S" "$@"; }
@@ -32,8 +33,8 @@ serves_as_another() { [ "$(on pidof zk-agent)" != "$1" ] && zkctl ls /; } # serv
 
 is_understood() {
     local word
-    host_copy "$top/packaging/oci/zk-agent.container" h1:/srv
-    sh_on "mkdir -p ${unit%/*} && install -m 644 /srv/zk-agent.container $unit"
+    host_copy "$top/packaging/oci/zk-agent.container" h1:/srv/packaging/oci
+    as_written 'install -m'
     check "quadlet makes a unit of it" dry_run "${unit%/*}"
     cp "$packages_said" "$work/unit"
     refuses "... without a word of warning" \
@@ -56,13 +57,12 @@ is_loaded() {
         return 1
     }
     host_copy "$work/zk-agent.tar" h1:/srv
-    check "podman takes the image" sh_on \
-        'podman load -i /srv/zk-agent.tar && podman tag zk-agent:0.1.0 localhost/zk-agent:0.1.0'
+    check "podman takes the image" as_written 'podman load'
 }
 
 is_run() {
     local pid
-    check "systemctl start" on systemctl start zk-agent
+    check "systemctl start, and zkctl health" as_written 'systemctl daemon-reload' 2
     check "... and it serves" wait_for zkctl ls /
     check "systemd is told the status" says 'Standalone, zxid' property StatusText
     check "podman finds it healthy" wait_for is healthy health

@@ -49,6 +49,21 @@ programs_are_built() {
     check "... runs" says '^done$' in_root /srv/lock-static "$address"
 }
 
+# On this machine, with /usr/local and /etc as copies that only these commands see.
+is_installed_from_a_clone() {
+    mkdir -p "$work"/clone/{upper,work}/{usr/local,etc}
+    cp "$packages_top/docs/examples/c/lock.c" "$work/clone/program.c"
+    check "the manual's commands for a clone" says '^done$' unshare --mount sh -ec "
+        for folder in /usr/local /etc; do
+            mount -t overlay -o lowerdir=\$folder,upperdir=$work/clone/upper\$folder,workdir=$work/clone/work\$folder none \$folder
+        done
+        cd '$packages_top'
+        $(shown docs/LIBRARIES.md 'cargo xtask capi')
+        cd '$work/clone'
+        $(shown docs/LIBRARIES.md cc)
+        ./a.out $address"
+}
+
 the_drop_in_drops_in() {
     local folder
     folder=$(in_root sh -c 'dirname $(dpkg -L libzkclient-compat | grep libzookeeper_mt.so.2$)')
@@ -66,6 +81,7 @@ root_of_hosts "$root"
 is_installed
 serve
 programs_are_built
+is_installed_from_a_clone
 the_drop_in_drops_in
 echo "dev: $((SECONDS - began)) s, $failures failures"
 [ "$failures" = 0 ]

@@ -7,14 +7,18 @@ has_noted_writes() {
     for n in $(members); do [ "$(lacks "$n" "$work/before")" = 0 ] || fault "zk-$n lacks restored znodes"; done
 }
 
-# By the CronJob and its claim.
-backup_() {
+make_backup_claim() {
     k create -f - << END
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: zk-backups}
 spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 END
+}
+
+# By the CronJob and its claim.
+backup_() {
+    make_backup_claim
     install --set log.enabled=true,backup.schedule=@yearly,backup.claim=zk-backups && write
     note_writes
     k create job now --from=cronjob/zk-backup

@@ -19,7 +19,7 @@ install_() {
 manifests_() {
     # They are made for this namespace only.
     space=default
-    k apply -f "$top/packaging/kubernetes/zk-agent.yaml" || broken "kubectl apply"
+    as_written "$chart_page" 'kubectl apply'
     settles "ready after" && write && judge
 }
 

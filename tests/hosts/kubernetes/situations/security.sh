@@ -6,7 +6,7 @@ serial() { # serial HOST CERTIFICATE
 }
 by_tls() { echo "{\"use_ssl\": true, \"ca\": \"$1\", \"certfile\": \"$2\", \"keyfile\": \"$2\"}"; }
 
-# The commands of the chart's README, with a certificate for each pod; then new certificates, and one more server.
+# A certificate for each pod; then new certificates, and one more server.
 tls_() {
     local dir=$work/tls domain=zk-headless.$space.svc.cluster.local files n server
     "$zkctl" tls init --dir "$dir" --also "zk.$space.svc.cluster.local" zk-{0..3}."$domain" || broken "zkctl tls init"
