@@ -107,7 +107,9 @@ pub fn addresses(ctx: &mut Context<'_>) -> BTreeMap<String, Value> {
 }
 
 fn end(ctx: &mut Context<'_>, id: i64) -> Result<()> {
-    let clients = match Client::local(ctx)? {
+    // Any member can do it, and by default only this host's has an admin port or socket that we reach.
+    let named = if ctx.admin.is_none() { servers(ctx, false)? } else { Vec::new() };
+    let clients = match named.iter().find_map(|server| Client::local_at(ctx, server)) {
         Some(client) => vec![client],
         None => Client::each(ctx, false)?,
     };
@@ -132,7 +134,9 @@ pub fn sessions(ctx: &mut Context<'_>, args: &Sessions) -> Result<()> {
         None => servers.iter().map(|server| by_either(ctx, server)).collect(),
     };
     if servers.len() == 1 && !args.all && ctx.printer.output == Output::Table {
-        remark("these are the clients of one server; --all asks every member");
+        remark(
+            "these are the clients of one server; run this on each member, or give --all if they allow the word cons",
+        );
     }
     let mut failures: Vec<Failure> =
         answers.iter().filter_map(|it| it.as_ref().err()).cloned().collect();

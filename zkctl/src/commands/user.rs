@@ -214,9 +214,11 @@ fn change(confs: &[PathBuf], edit: impl Fn(&mut Files) -> Result<()>) -> Result<
     }
     remark(match needs_restart {
         true => {
-            "this takes effect at the server's next start; do the same on each other member, and restart one at a time"
+            "this takes effect at the server's next start; members on other hosts need the same command; restart one at a time"
         }
-        false => "the server takes this within ten seconds; do the same on each other member",
+        false => {
+            "the server takes this within ten seconds; members on other hosts need the same command"
+        }
     });
     Ok(())
 }

@@ -236,16 +236,18 @@ impl Change {
     }
 
     fn change_data(&self, ctx: &Context<'_>, local: &Local<'_>) -> Result<()> {
-        let (tool, options) = match &self.data {
+        let (tool, options, kept) = match &self.data {
             Data::Keep => return Ok(()),
-            Data::SetAside => ("set-aside", &[][..]),
-            Data::Recover(options) => ("recover", &options[..]),
+            Data::SetAside => ("set-aside", &[][..], "the old data is set aside"),
+            Data::Recover(options) => {
+                ("recover", &options[..], "recovered; the files as they were before are kept")
+            }
         };
         stop_command(local).map_or(Ok(()), shell)?;
         let out = local.tool(tool, options).map_err(|it| it.within("after the stop"))?;
         if let Some((_, folder)) = out.split_once("aside=") {
             let folder = folder.lines().next().unwrap_or_default();
-            tell(ctx, &format!("the old data is set aside in {folder}"));
+            tell(ctx, &format!("{kept} in {folder}"));
         }
         Ok(())
     }

@@ -26,7 +26,7 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     let local = Local::read(ctx, &args.local)?;
     let (list, id) = args.ports.list(&args.hosts, args.id, local.is_plain())?;
     // The others come first: data that this server fetches meanwhile must not look old.
-    let others = others::running(ctx, &local, &list, Some(id))?;
+    let others = others::running(ctx, &local, &list, Some(id), true)?;
     compare_lists(ctx, &list, &others)?;
     if !local.serves_as_member() {
         check_against(&local, &others)?.iter().for_each(|warning| tell(ctx, warning));

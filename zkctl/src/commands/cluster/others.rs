@@ -44,22 +44,25 @@ pub fn is_just_recovered(last_txn: i64) -> bool {
     last_txn >> 32 >= EPOCH_LEAP && last_txn as u32 == 0
 }
 
-/// Those of a list that run, without the server `me`.
+/// Those of a list that run, without the server `me`. `is_typed` if the list is from the command line.
 pub fn running(
     ctx: &Context<'_>,
     local: &Local<'_>,
     list: &Ensemble,
     me: Option<i64>,
+    is_typed: bool,
 ) -> Result<Vec<Other>> {
     let survey = local.survey(ctx, list)?;
     let mut seen = survey.members(list);
     seen.retain(|seen| Some(seen.id) != me);
     let faults = seen.iter().filter_map(|seen| seen.status.fault()?.split_once(UNKNOWN_HOST));
     for (_, host) in faults {
-        tell(
-            ctx,
-            &format!("{host} has no address here; if that is a typing error, repeat the command"),
-        );
+        let hint = if is_typed {
+            "; if that is a typing error, repeat the command"
+        } else {
+            ", and counts as off"
+        };
+        tell(ctx, &format!("{host} has no address here{hint}"));
     }
     let own = me.and_then(|id| list.servers.get(&id)).map(|server| survey.address_of(server));
     let found = in_parallel(&seen, |seen| {

@@ -106,12 +106,13 @@ fn check(
     // The file may lack members that have joined since it was written.
     let last_in_force = local.id.and(stored.members.clone());
     let own = [last_in_force, local.in_force(), local.list.clone()];
-    let own = own.into_iter().flatten().map(|it| (it, local.id));
+    let own = own.into_iter().flatten().map(|it| (it, local.id, false));
     let (mut asked, mut epoch) = (Vec::new(), 0);
-    for (mut list, me) in own.chain(new.map(|(list, id)| (list.clone(), Some(*id)))) {
+    for (mut list, me, is_typed) in own.chain(new.map(|(list, id)| (list.clone(), Some(*id), true)))
+    {
         list.servers.retain(|_, server| !asked.contains(&server.addresses));
         asked.extend(list.servers.values().map(|server| server.addresses.clone()));
-        for other in others::running(ctx, local, &list, me)? {
+        for other in others::running(ctx, local, &list, me, is_typed)? {
             let stop = "run systemctl stop zk-agent on all other members first";
             let (is_alone, Other { host, serves, info, .. }) = (other.serves_alone(), other);
             match info {

@@ -91,7 +91,11 @@ impl Remote {
         let why = error.trim().trim_end_matches('.');
         let mut why = if why.is_empty() { status.to_string() } else { why.replace('\n', "; ") };
         if self.transport.is_some() && status.code() == Some(SSH_FAILED) {
-            why += "; allow root to log in there by an ssh key, or give --ssh 'ssh -l USER' --sudo";
+            why += &format!(
+                "; run ssh {} once to accept its host key, and let root log in there by an ssh key, or \
+                 give --ssh 'ssh -l USER' --sudo",
+                self.name
+            );
         }
         Err(failed(&why))
     }

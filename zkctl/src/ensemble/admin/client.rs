@@ -266,6 +266,11 @@ impl Client {
             (_, Address::Socket(_)) => {
                 (exit::NOT_REACHED, "check that the server runs, and its agent.adminSocket")
             }
+            (ErrorKind::ConnectionRefused, _) if Path::new(SERVICE_SOCKET).exists() => (
+                exit::NOT_REACHED,
+                "for this host's server give --admin /run/zk-agent/admin.sock; for another, set \
+                 admin.enableServer=true in its zoo.cfg, and admin.serverAddress",
+            ),
             (ErrorKind::ConnectionRefused, _) => (
                 exit::NOT_REACHED,
                 "if the server runs, set admin.enableServer=true in zoo.cfg (for other hosts also \
