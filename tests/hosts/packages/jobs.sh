@@ -103,11 +103,14 @@ job 'When something fails'
 job Monitoring
 job 'Finding causes'
 
-on zk2 'systemd-run --unit holder zkctl lock /jobs/nightly -- sleep 600'
-on zk1 'zkctl --timeout 60 wait /jobs/nightly --children 1'
+hold_lock() { # hold_lock HOST: and put the holder's session into the block that frees the lock
+    on "$1" 'systemd-run --setenv HOME=/root zkctl lock /jobs/nightly -- sleep 600'
+    on zk1 'zkctl --timeout 60 wait /jobs/nightly --children 1'
+    holder=$(try zk1 'zkctl lock /jobs/nightly --who' | cut -f 2)
+    sed -i "s/0x[0-9a-f]*/$holder/" "$work/blocks/Free a lock.1"
+}
+hold_lock zk2
 on zk2 'zkctl sessions --all | grep ^0x'
-holder=$(try zk1 'zkctl lock /jobs/nightly --who' | cut -f 2)
-sed -i "s/0x[0-9a-f]*/$holder/" "$work/blocks/Free a lock.1"
 job 'Free a lock'
 on zk1 'zkctl lock --try-once /jobs/nightly -- true && zkctl rm -R /jobs'
 on zk1 'zkctl set -p /app/key value'
@@ -148,8 +151,8 @@ on 'zk4 zk5' 'systemctl stop zk-agent'
 job 'Start over'
 holds "$three" '1 2 3' ''
 
-on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan zk2 zk3 > ~/.ssh/known_hosts"
-on 'zk2 zk3' "mkdir -p ~/.ssh && echo '$(try zk1 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
+on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan zk2 zk3 zk4 > ~/.ssh/known_hosts"
+on 'zk2 zk3 zk4' "mkdir -p ~/.ssh && echo '$(try zk1 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
 job TLS
 job 'New certificates'
 own=$(try zk1 'sed -n s/^ssl.keyStore.location=//p /etc/zk-agent/zoo.cfg')
@@ -173,8 +176,23 @@ prints zk1 'zkctl -s zk3:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem --user
 # The package's own check before a restart needs neither a login nor the plain port.
 job 'Restart and upgrade'
 on zk1 'apt install --reinstall ./*.deb && test ! -e /run/zk-agent-restart-required'
-job 'Add members' 2
-prints zk1 'zkctl members | cut -f 1' '1 2 3 4'
+
+job 'Close the plain port' 2
+job 'When something fails'
+job 'Finding causes'
+hold_lock zk1
+job 'Free a lock'
+# A context of several servers names no socket.
+on zk1 'zkctl context set all --servers zk2:2281,zk1:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem'
+hold_lock zk1
+on zk1 "zkctl --context all sessions --end $holder"
+on zk1 'zkctl --context all top hosts 2>&1 | grep -e "give --admin /run/zk-agent/admin.sock"'
+
+reinstall zk4
+job 'Add a member with TLS and users'
+on zk4 'zkctl cluster status'
+prints zk4 'zkctl members | grep -c participant' 4
+for host in $three zk4; do prints "$host" "grep -c '^server[.]' /etc/zk-agent/zoo.cfg" 4; done
 
 diff <(ls "$work/blocks") <(ls "$work/run") || fail "the pages have blocks that were not run"
 say "all jobs are done after $SECONDS s"
