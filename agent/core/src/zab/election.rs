@@ -208,7 +208,8 @@ impl Election {
         electorate: &Electorate<'_>,
         out: &mut Vec<ElectionAction>,
     ) {
-        self.round += 1;
+        // A peer can name any round. Apache's counter wraps too.
+        self.round = self.round.wrapping_add(1);
         self.state = State::Looking;
         self.candidate = candidate;
         self.trusted = false;

@@ -302,3 +302,24 @@ fn the_wait_ends_when_no_better_vote_can_come() {
         assert_eq!(election.deadline_ms(), expected_ms, "{votes:?}, {down:?} down");
     }
 }
+
+/// Goal: a vote with the highest round, which all members adopt, does not prevent later elections.
+#[test]
+fn elections_go_on_after_the_highest_round() {
+    let mut room = Room::new(members(3, 0));
+    room.join(0, 1, own(1, 1));
+    room.join(0, 2, own(1, 1));
+    let vote = Vote { leader: 2, zxid: Zxid::new(1, 1), round: i64::MAX, epoch: 1 };
+    room.queue.push_back((1, Heard { from: 3, state: State::Looking, vote, version: 2 }));
+    room.talk(0);
+    assert!(room.all.values().all(|election| election.round == i64::MAX));
+    for sid in [1, 2] {
+        let mut says = Vec::new();
+        let election = room.all.get_mut(&sid).unwrap();
+        election.start(0, own(1, 1), &room.members.electorate(), &mut says);
+        room.spread(sid, says);
+    }
+    room.talk(0);
+    room.pass(SETTLE_MS);
+    assert_eq!(room.settled, BTreeMap::from([(1, 2), (2, 2)]));
+}
