@@ -5,7 +5,7 @@
 //!  0  u32  crc32c of salt, offset of the record in the segment, and all that follows
 //!  4  u32  n: length of the txn in bytes
 //!  8  u32  tag: low half of the segment's salt
-//! 12  u32  kind: 1 txn, 2 mark (no txn; written at a clean stop)
+//! 12  u32  kind: 1 txn, 2 mark (no txn; written at a clean stop, and when the log is idle)
 //! 16  u64  zxid; of a mark: the last one before it
 //! 24  u64  watermark: the zxid that was known to be durable when this record was written
 //! 32  n bytes of txn, then zeros up to a multiple of 8

@@ -240,6 +240,8 @@ fn install(dir: &mut DataDir, rewrite: Rewrite, zxid: Zxid) -> Result<LogPositio
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::disk::log::scan::scan_log;
+    use crate::disk::log::writer::IDLE;
     use crate::disk::snapshots::snapshot::SnapshotFile;
     use crate::disk::testing::{Collect, Log, assert_txns, recover_all};
 
@@ -294,6 +296,16 @@ mod tests {
         std::os::unix::fs::FileExt::write_all_at(&file, bytes, at).unwrap();
     }
 
+    fn offset_of(segment: &Path, wanted: Zxid) -> u64 {
+        let (segment, mut found) = (SegmentFile::open(segment).unwrap().unwrap(), None);
+        scan_log(&[segment.part()], None, &mut |_, offset, zxid, _| {
+            found = found.or((zxid == wanted).then_some(offset));
+            Ok(())
+        })
+        .unwrap();
+        found.unwrap()
+    }
+
     /// Goal: damage below a cut is refused as in any other start, and nothing is removed.
     /// Method: damage in each record up to the cut; a snapshot above the cut holds those txns too.
     #[test]
@@ -332,6 +344,8 @@ mod tests {
             let (dir, recovery, _) = recover_all(test.path()).unwrap();
             let mut log = Log::start(recovery);
             log.write(1..=8, 5_000);
+            // An idle log gets a mark, which stays and moves the first record to be removed.
+            std::thread::sleep(IDLE * 2 * (step as u32 % 2));
             for first in (0..400).step_by(100) {
                 log.write(epoch + first..=epoch + first + 99, 5_000);
             }
@@ -341,11 +355,12 @@ mod tests {
             let mut segments = list_segments(dir.logs()).unwrap();
             assert!(segments.len() > 2, "{}", segments.len());
             let (_, first) = segments.remove(0);
+            let record = offset_of(&first, Zxid(epoch));
             let gone = [0, 1, segments.len(), segments.len(), segments.len()][step];
             for (serial, path) in segments.iter().rev().take(gone) {
                 fs::rename(path, spare_path(dir.logs(), *serial)).unwrap();
             }
-            let (record, end) = (4096 + 8 * 5_040, fs::metadata(&first).unwrap().len());
+            let end = fs::metadata(&first).unwrap().len();
             match step {
                 // Pages after the first record to be removed, in any order.
                 3 => change(&first, record + 3 * 5_040, &[0; 20_000]),
@@ -361,11 +376,7 @@ mod tests {
             if step == 0 {
                 let tail =
                     SegmentFile::open(&dir.logs().join("tail-0000000200000001")).unwrap().unwrap();
-                let saved = crate::disk::log::scan::scan_log(
-                    &[tail.part()],
-                    None,
-                    &mut |_, _, _, _| Ok(()),
-                );
+                let saved = scan_log(&[tail.part()], None, &mut |_, _, _, _| Ok(()));
                 assert_eq!(saved.unwrap().txns, 400);
             }
             assert_txns(&state, 1..=8, 5_000);
