@@ -185,7 +185,7 @@ fn explained(
     let own = words.iter().skip_while(|word| table.find_subcommand(word).is_none());
     let is_host = own.clone().zip(own.skip(1)).any(|(flag, next)| flag == "-s" && next == word)
         && !is_shell
-        && !word.starts_with('-');
+        && !word.starts_with(['-', '/']);
     Err(Failure::usage(match error.kind() {
         ErrorKind::InvalidSubcommand => {
             let typed = named(ContextKind::InvalidSubcommand);

@@ -107,12 +107,14 @@ pub fn addresses(ctx: &mut Context<'_>) -> BTreeMap<String, Value> {
 }
 
 fn end(ctx: &mut Context<'_>, id: i64) -> Result<()> {
-    // Any member can do it, and by default only this host's has an admin port or socket that we reach.
-    let named = if ctx.admin.is_none() { servers(ctx, false)? } else { Vec::new() };
-    let clients = match named.iter().find_map(|server| Client::local_at(ctx, server)) {
+    let mut clients = match Client::local(ctx)? {
         Some(client) => vec![client],
         None => Client::each(ctx, false)?,
     };
+    // Any member can do it, and the admin ports of several servers are closed by default.
+    if ctx.admin.is_none() && clients.len() > 1 {
+        clients.extend(servers(ctx, false)?.iter().find_map(|it| Client::local_at(ctx, it)));
+    }
     let mut ended = Ok(());
     for client in clients {
         ended = client.json("POST", &format!("/api/session/end?id={}", hex(id))).map(drop);

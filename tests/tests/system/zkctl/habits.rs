@@ -59,6 +59,7 @@ fn synonyms_and_options_after_the_command() {
     assert_eq!(bad(&server, 2, &["gte"]), "zkctl: unknown command 'gte'; did you mean get?\n");
     assert!(bad(&server, 2, &["quota", "lst"]).ends_with("did you mean list?\n"));
     assert!(!refused(run("stat -x /a"), 2, "'-x'").contains("-- -x"));
+    refused(run("ls /a -s /b"), 2, "'/b'");
     refused(run("du -s"), 2, "write --servers");
     refused(run("ls / -s localhost"), 2, "write --servers");
     assert!(good(&server, &["help", "put"]).contains("Set the data of a znode"));

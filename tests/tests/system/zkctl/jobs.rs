@@ -145,7 +145,7 @@ fn an_election_without_writes_is_no_newer_data() {
     }
     (1..=2).for_each(|n| hosts.stop(n));
     hosts.until(3, "zkctl health --admin ./admin.sock | grep quorum.sick", 0);
-    hosts.job(1, "recover --yes", 0);
+    has(hosts.job(1, "recover --yes", 0), "the files as they were before are kept in");
     assert_eq!(hosts.znodes(1), "a");
 }
 

@@ -26,7 +26,7 @@ struct Configured(Document);
 pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
     let file = Configured(zoo_cfg::read(path)?);
     let state = State::of(&file.0);
-    file.warn_of_unreadable(path, &state)?;
+    file.warn_of_unreadable(path, &state);
     let mut found = Vec::new();
     if state.clients || state.shown.is_some() {
         found.push((format!("{CLIENTS}keyStore"), file.check_for_clients()));
@@ -106,24 +106,25 @@ impl Configured {
     }
 
     /// Root reads files that the packaged server may not. It is only a warning, since a drop-in of
-    /// the unit may give the server other groups.
-    fn warn_of_unreadable(&self, conf: &Path, state: &State) -> Result<()> {
+    /// the unit may give the server other groups; so a probe that cannot run is passed over too.
+    fn warn_of_unreadable(&self, conf: &Path, state: &State) {
         let folder = host::parent(Path::new(zoo_cfg::PACKAGED));
         let is_packaged = conf.canonicalize().is_ok_and(|conf| conf.starts_with(folder));
         let data = Path::new(state.data.as_deref().unwrap_or_default());
         let Some(reader) = Reader::find(data, true, data).filter(|_| is_packaged) else {
-            return Ok(());
+            return;
         };
         let is_file = |key: &str| {
             [".location", ".passwordPath", ".crlFile"].iter().any(|end| key.ends_with(end))
         };
         let files = self.0.entries().filter(|(key, _)| key.contains(CLIENTS) && is_file(key));
         for (key, path) in files.map(|(key, value)| (key, Path::new(value.trim()))) {
-            if let Some(why) = reader.trouble(path)?.filter(|_| path.exists()) {
+            if path.exists()
+                && let Ok(Some(why)) = reader.trouble(path)
+            {
                 remark(&format!("{key}: the server cannot use this file: {why}"));
             }
         }
-        Ok(())
     }
 
     /// Clients have trust stores of their own, so the server's need not lead to its certificate. If it
