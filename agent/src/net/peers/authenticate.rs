@@ -110,7 +110,7 @@ impl Peers {
             link.auth.insert(Box::new(Authentication { shown, ..Authentication::default() }));
         if link.accepted {
             self.give_time(peer, SILENCE_MS);
-            return self.go_on_proving(peer);
+            return self.go_on_authenticating(peer);
         }
         match link.port {
             Port::Quorum => auth.opening = Some(Vec::new()),
@@ -181,7 +181,7 @@ impl Peers {
                 let time_ms = if link.accepted { SILENCE_MS } else { ANSWER_MS };
                 self.give_time(peer, time_ms);
                 self.send_packet(peer);
-                self.go_on_proving(peer);
+                self.go_on_authenticating(peer);
             }
             Action::Agrees(packet) => {
                 if !packet.is_empty() {
@@ -238,7 +238,7 @@ impl Peers {
     }
 
     /// The socket has become readable or writable during the exchange.
-    pub(super) fn go_on_proving(&mut self, peer: PeerId) {
+    pub(super) fn go_on_authenticating(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         // A failure shows when it is read.
         let _ = link.send(&self.registry, token_of(peer));
@@ -260,7 +260,7 @@ impl Peers {
             match stream.read(&mut self.buffer, &mut link.io) {
                 Ok(Some(count @ 1..)) => auth.input.extend_from_slice(&self.buffer[..count]),
                 Ok(None) => return,
-                _ => return self.on_end_while_proving(peer),
+                _ => return self.on_end_while_authenticating(peer),
             }
         }
     }
@@ -368,7 +368,7 @@ impl Peers {
     }
 
     /// The other side has ended the connection.
-    fn on_end_while_proving(&mut self, peer: PeerId) {
+    fn on_end_while_authenticating(&mut self, peer: PeerId) {
         if self.is_plain_so_far(peer) {
             // The end shows once more when it is read.
             return self.go_on_plain(peer);

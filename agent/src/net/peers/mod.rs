@@ -194,7 +194,7 @@ impl Peers {
             return self.look_if_connected(peer);
         }
         if link.phase == Phase::Authenticating {
-            return self.go_on_proving(peer);
+            return self.go_on_authenticating(peer);
         }
         if link.is_arriving() {
             return self.go_on(peer);
