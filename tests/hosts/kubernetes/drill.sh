@@ -101,8 +101,8 @@ loaded=$(ctr images list -q | grep -E '/library/zk-agent:[0-9]' | head -1)
 ctr images tag --force "$loaded" "${loaded%:*}:next" > /dev/null
 
 for name in "${names[@]}"; do
-    # A drain takes the pods of all namespaces.
-    if [ "$name" = eviction ]; then
+    # A drain takes the pods of all namespaces, and two situations need the namespace default.
+    if [ "$name" = eviction ] || [ "$name" = manual_security ]; then
         wait
         report "$name"
     else
