@@ -8,6 +8,7 @@ use zk_tests::ports::free_address;
 use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::Release;
+use zk_tests::wait;
 use zk_wire::Code;
 use zkclient::calls::Mode;
 use zkclient::{Client, Error, Settings, Source, State, Tls};
@@ -88,11 +89,18 @@ fn certificates_come_from_files_or_bytes() {
     }
 }
 
-/// The error of a client that cannot get a session within two seconds.
+/// The error of a client whose TLS is refused. It is a plain timeout while the server has not
+/// answered the handshake, as a JVM on a busy machine may not.
 fn refused(settings: Settings) -> String {
-    let error = Client::connect(Settings { call_timeout_ms: 3000, ..settings }).unwrap_err();
-    assert!(matches!(error, Error::NoSession { code: Code::OPERATION_TIMEOUT, .. }), "{error}");
-    error.to_string()
+    let mut text = String::new();
+    wait::until("the server refuses", || {
+        let error =
+            Client::connect(Settings { call_timeout_ms: 3000, ..settings.clone() }).unwrap_err();
+        assert_eq!(error.code(), Code::OPERATION_TIMEOUT, "{error}");
+        text = error.to_string();
+        matches!(error, Error::NoSession { .. })
+    });
+    text
 }
 
 /// Goal: the client learns that a server is down, and does not wait for its handshake.
