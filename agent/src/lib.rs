@@ -13,6 +13,7 @@ pub mod settings;
 pub mod json;
 pub mod net;
 pub mod service;
+pub mod handover;
 pub mod disk;
 pub mod dynamic;
 pub mod metrics;

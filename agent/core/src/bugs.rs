@@ -64,6 +64,16 @@ pub enum Bug {
     ReturnOvertakes,
     DeposedAdmits,
     EndingForgotten,
+    ReleasedUnsynced,
+    ReleasedUnapplied,
+    ResumeUnlogged,
+    EpochUnchecked,
+    HeldAnswered,
+    HeldFromLoss,
+    HeldUntouched,
+    ClosedSentAgain,
+    AdoptedAbove,
+    WatchNotKept,
     /// A request may expand to a txn of any size. Not in the table: the simulator's requests are small.
     TxnUnbounded,
 }
@@ -129,6 +139,24 @@ pub const ALL: &[(Bug, &str, &str)] = &[
         "ending-forgotten",
         "a new leader resumes a session that has begun to end",
     ),
+    (Bug::ReleasedUnsynced, "released-unsynced", "held writes are sent again without a sync"),
+    (
+        Bug::ReleasedUnapplied,
+        "released-unapplied",
+        "held writes are sent again before commits are applied",
+    ),
+    (
+        Bug::ResumeUnlogged,
+        "resume-unlogged",
+        "a held connection does not learn that its client has moved",
+    ),
+    (Bug::EpochUnchecked, "epoch-unchecked", "a hold goes on although a leader was missed"),
+    (Bug::HeldAnswered, "held-answered", "held clients get replies and events"),
+    (Bug::HeldFromLoss, "held-from-loss", "a hold is counted from the loss of the leader"),
+    (Bug::HeldUntouched, "held-untouched", "held sessions are not reported to the leader"),
+    (Bug::ClosedSentAgain, "closed-sent-again", "the writes of a closed connection are sent again"),
+    (Bug::AdoptedAbove, "adopted-above", "connections are adopted although later txns were loaded"),
+    (Bug::WatchNotKept, "watch-not-kept", "a restart keeps only one watch of a connection"),
 ];
 
 /// The bug of that name.

@@ -100,6 +100,9 @@ pub struct Config {
     pub epoch_txns_max: u32,
     /// Whether a member with damaged files or a wrong tree fetches the data again (`agent.repair`).
     pub repair: bool,
+    /// The longest time for which clients are held through an election or a restart, in ms; 0 for never
+    /// (`agent.holdMs`).
+    pub hold_ms: i64,
     /// Whether all of Apache's members apply a create2 in a multi (`agent.create2InMulti`).
     pub create2_in_multi: bool,
     /// The ensemble; `None` for a standalone server.
@@ -170,6 +173,7 @@ impl Default for Config {
             pending_bytes_max: usize::MAX,
             log_sync_permille: Some(330),
             repair: true,
+            hold_ms: 3000,
             create2_in_multi: false,
             ensemble: None,
             peer_names: PeerNames::Required,

@@ -86,6 +86,19 @@ pub enum Event<'a> {
         /// The new `Config::tree_bytes_max`.
         bytes_max: u64,
     },
+    /// The settings were read again.
+    HoldLimit {
+        /// The new `Config::hold_ms`.
+        ms: i64,
+    },
+    /// The last process has handed over these connections. It is the first event, or does not come.
+    Adopted {
+        /// From [`Replica::hand_over`](crate::Replica::hand_over).
+        head: &'a [u8],
+        /// Their new numbers, each with its bytes from
+        /// [`Replica::hand_over_conn`](crate::Replica::hand_over_conn).
+        conns: &'a [(ConnId, &'a [u8])],
+    },
     /// The shell can take more of the running snapshot.
     SnapshotSlice {
         /// About how many bytes to give at most.
@@ -117,6 +130,9 @@ pub enum Event<'a> {
     Stopping,
     /// It stops now. It disconnects its learners, so that they elect another leader at once.
     Stopped,
+    /// The same, but it holds its clients for the next process. The shell first waits for
+    /// [`Replica::is_settled`](crate::Replica::is_settled).
+    HandingOver,
     /// The shell has verified a peer's certificate. This comes BEFORE `PeerAccepted` or
     /// `PeerConnected`.
     PeerCertified {

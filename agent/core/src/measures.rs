@@ -47,6 +47,12 @@ pub struct Counts {
     pub throttled_refused: u64,
     /// Those that were dropped because they had waited longer than their session's timeout.
     pub throttled_dropped: u64,
+    /// Held connections that were served again.
+    pub held_released: u64,
+    /// Those that were closed.
+    pub held_closed: u64,
+    /// Writes of held connections that went to the next leader.
+    pub writes_sent_again: u64,
     /// Bytes of watch events.
     pub watch_bytes: u64,
     /// TTL znodes that were created.
@@ -188,6 +194,8 @@ pub struct Measures {
     pub write_ms: Histogram,
     /// From the time in a txn to its application here, in ms of the wall clocks.
     pub propagation_ms: Histogram,
+    /// How long clients were held, in µs.
+    pub hold_us: Histogram,
     /// From a proposal to its acknowledgement, by follower, in ms. One proposal at a time is timed.
     pub ack_ms: BTreeMap<Sid, Histogram>,
     /// On a leader: the queue of each learner.

@@ -15,6 +15,10 @@ use zk_wire::jute::{DecodeError, Reader, Result};
 use zk_wire::request::AclList;
 use zk_wire::{Code, Op, Writer, Zxid};
 
+/// The xid of the error txn by which a leader logs that a client has returned to its session. Clients use
+/// only small negative xids.
+pub const RESUME_XID: i32 = -1000;
+
 /// Version of the digest that we write and compare.
 pub const DIGEST_VERSION: i32 = 2;
 
@@ -128,6 +132,11 @@ pub struct Txn<'a> {
 }
 
 impl<'a> Txn<'a> {
+    /// Whether it records that a client has returned to its session. It changes nothing.
+    pub fn is_resume(&self) -> bool {
+        self.header.cxid == RESUME_XID && matches!(self.body, Body::Error(Code::SESSION_MOVED))
+    }
+
     /// Reads a txn. Other bytes than a digest after the body are ignored, as by Apache's server.
     pub fn decode(bytes: &'a [u8]) -> Result<Txn<'a>> {
         let mut reader = Reader::new(bytes);

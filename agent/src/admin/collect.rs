@@ -253,6 +253,10 @@ fn own_numbers(view: &mut View<'_>) -> Values {
     ]);
     let refusals = view.clients.refusals.counts().map(|(cause, n)| (cause.to_owned(), n as i64));
     all.push((Metric::zk_agent_client_refusals_total, Value::Keyed(refusals.collect())));
+    let counts = view.core.measures().counts;
+    let held = [("released", counts.held_released), ("closed", counts.held_closed)];
+    let held = held.map(|(result, count)| (result.to_owned(), count as i64));
+    all.push((Metric::zk_agent_held_connections_total, Value::Keyed(held.into())));
     all.push((Metric::zk_agent_memory_bytes, Value::Keyed(memory.collect())));
     all
 }
@@ -281,6 +285,7 @@ fn summaries(view: &mut View<'_>) -> Values {
         (Metric::startup_txns_loaded, once(started.txns as i64)),
         (Metric::unavailable_time, Value::of(&phases.unavailable_ms)),
         (Metric::zk_agent_loop_turn_seconds, Value::of_us(&meters.turn_us)),
+        (Metric::zk_agent_hold_seconds, Value::of_us(&measures.hold_us)),
         (Metric::zk_agent_admin_loop_seconds, Value::of_us(&meters.admin_us)),
     ]
 }

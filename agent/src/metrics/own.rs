@@ -48,6 +48,7 @@ pub fn write(out: &mut Exposition, metrics: &Metrics) {
         Metric::zk_agent_memory_bytes,
         Metric::zk_agent_requests_total,
         Metric::zk_agent_client_refusals_total,
+        Metric::zk_agent_held_connections_total,
     ] {
         out.begin(metric);
         if let Some(Value::Keyed(all)) = metrics.values.get(&metric) {
@@ -82,6 +83,7 @@ fn write_times(out: &mut Exposition, metrics: &Metrics) {
         (Metric::zk_agent_read_seconds, Some(Metric::readlatency)),
         (Metric::zk_agent_log_sync_seconds, Some(Metric::fsynctime)),
         (Metric::zk_agent_admin_loop_seconds, None),
+        (Metric::zk_agent_hold_seconds, None),
     ] {
         histogram(out.begin(metric), &[], source.unwrap_or(metric), "");
     }

@@ -5,10 +5,9 @@
 //! | `client`, `secure` | socket units | where clients connect, without TLS and with it, whatever the settings say |
 //! | `quorum`, `election` | socket units | where other servers connect, likewise |
 //! | `kept-client`, `kept-quorum`, `kept-election` | this program's last start | what it listened on |
-//! | `connection`, `state` | a later version | live connections and what belongs to them |
+//! | `connection`, `state` | this program's last stop | the connections of its clients; see `handover` |
 //!
 //! A kept socket is reused only if the settings give the same address; all others are closed.
-//! Descriptors of a later version are closed unread, so that a downgrade works.
 
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -25,8 +24,10 @@ pub const CLIENT: &str = "client";
 const SECURE: &str = "secure";
 /// The prefix of the names under which the service manager keeps our sockets.
 pub const KEPT: &str = "kept-";
-/// Names that a later version will use for the descriptors that it stores.
-const LATER: [&str; 2] = ["connection", "state"];
+/// The name under which it keeps the connections of clients.
+pub const CONNECTION: &str = "connection";
+/// The name under which it keeps their state.
+pub const STATE: &str = "state";
 
 /// The name for a port of other servers.
 pub fn name_of(port: Port) -> &'static str {
@@ -42,6 +43,8 @@ pub struct PassedSockets {
     sockets: Vec<(String, OwnedFd)>,
     /// Names of sockets that were kept, used or not.
     kept: Vec<String>,
+    /// The descriptors named [`CONNECTION`] and [`STATE`].
+    pub handed_over: Vec<(String, OwnedFd)>,
 }
 
 impl PassedSockets {
@@ -61,9 +64,9 @@ impl PassedSockets {
         for (name, fd) in all {
             let kept = name.strip_prefix(KEPT);
             let base = kept.unwrap_or(&name);
-            if LATER.contains(&base) {
-                log::warn!("sockets: left_behind name={name}");
-                passed.kept.push(name);
+            if [CONNECTION, STATE].contains(&base) {
+                passed.kept.push(name.clone());
+                passed.handed_over.push((name, fd));
                 continue;
             }
             if ![CLIENT, SECURE, "quorum", "election"].contains(&base) {
@@ -287,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_later_version_left_is_given_back() {
+    fn a_state_is_given_back_so_that_it_is_used_once() {
         let file: OwnedFd = std::fs::File::open("/dev/null").unwrap().into();
         let passed = PassedSockets::new(vec![("state".to_owned(), file)]).unwrap();
         assert_eq!(passed.kept(), ["state"]);

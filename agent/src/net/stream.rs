@@ -95,6 +95,11 @@ impl Stream {
         &mut self.socket
     }
 
+    /// The socket, without its TLS.
+    pub fn into_socket(self) -> TcpStream {
+        self.socket
+    }
+
     /// Puts TLS on the connection.
     pub fn seal(&mut self, sealed: Box<TlsStream>) {
         self.sealed = Some(sealed);

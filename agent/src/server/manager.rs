@@ -1,5 +1,5 @@
 //! The loop's side of the service manager: signals, readiness, the line of `systemctl status`, and
-//! the time that a stop may take.
+//! whether the server stops.
 
 use std::io;
 use std::os::fd::AsRawFd;
@@ -9,7 +9,7 @@ use mio::{Interest, Registry};
 use zk_core::Port;
 use zk_core::replica::{ServerRole, Trouble};
 
-use super::{NEVER, SIGNALS};
+use super::SIGNALS;
 use crate::admin::ensemble::role_line;
 use crate::admin::view::View;
 use crate::net::socket_activation::{self, KEPT};
@@ -19,22 +19,19 @@ use crate::service::memory::tree_warning;
 use crate::service::systemd::Systemd;
 use crate::sys::signal::{Request, Signals};
 
-/// How long a stopping server waits for pending writes and replies, in ms.
-const STOP_MS: i64 = 4000;
-
 /// The server's life as a service.
 pub struct Manager {
     pub(super) systemd: Systemd,
     pub(super) audit: AuditLog,
     signals: Signals,
-    /// When stopping ends at the latest.
-    stop_by_ms: Option<i64>,
+    /// When the signal to stop came.
+    stopping_ms: Option<i64>,
 }
 
 impl Manager {
     /// The `signals` are blocked since before the first thread.
     pub fn new(systemd: Systemd, audit: AuditLog, signals: Signals) -> Manager {
-        Manager { systemd, audit, signals, stop_by_ms: None }
+        Manager { systemd, audit, signals, stopping_ms: None }
     }
 
     pub(super) fn register(&self, registry: &Registry) -> io::Result<()> {
@@ -42,7 +39,7 @@ impl Manager {
     }
 
     pub(super) fn deadline_ms(&self) -> i64 {
-        self.systemd.deadline_ms().min(self.stop_by_ms.unwrap_or(NEVER))
+        self.systemd.deadline_ms()
     }
 
     pub(super) fn next_request(&mut self) -> Option<Request> {
@@ -62,15 +59,16 @@ impl Manager {
     pub(super) fn on_stopping(&mut self, now_ms: i64) {
         self.systemd.stopping();
         self.audit.stopping();
-        self.stop_by_ms = Some(now_ms + STOP_MS);
+        self.stopping_ms = Some(now_ms);
     }
 
     pub(super) fn is_stopping(&self) -> bool {
-        self.stop_by_ms.is_some()
+        self.stopping_ms.is_some()
     }
 
-    pub(super) fn must_stop(&self, now_ms: i64) -> bool {
-        self.stop_by_ms.is_some_and(|stop_by_ms| now_ms >= stop_by_ms)
+    /// Since when the server stops.
+    pub(super) fn stopping_ms(&self) -> Option<i64> {
+        self.stopping_ms
     }
 
     /// From here on the next SIGTERM ends the process, however long the disk takes.

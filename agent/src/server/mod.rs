@@ -19,6 +19,7 @@ mod operators;
 mod effects;
 mod events;
 mod operations;
+mod restart;
 
 use std::io;
 use std::time::Duration;
@@ -54,6 +55,12 @@ const NEVER: i64 = i64::MAX;
 const POLL_MS_MAX: i64 = 1000;
 /// A turn that begins this much later than planned counts as a stall of this process, in ms.
 const STALL_MS: i64 = 500;
+/// How long a stopping server waits for pending writes and replies, in ms.
+const STOP_MS: i64 = 4000;
+/// How long it waits for the commits of other servers' writes, if it hands its clients over.
+const SETTLE_MS: i64 = 1000;
+/// How long it then waits for clients to take their replies. The next process sends the rest.
+const FLUSH_MS: i64 = 250;
 /// Up to this many clients are flushed before the other servers.
 const REPLIES_FIRST_MAX: usize = 4;
 /// Bytes handed to the log and not yet on disk above which clients are not read.
@@ -227,6 +234,10 @@ impl Server {
             .min(self.core.deadline_ms())
             .min(self.peers.as_ref().map_or(NEVER, |peers| peers.deadline_ms(now_ms, held)))
             .min(self.manager.deadline_ms())
+            .min(self.manager.stopping_ms().map_or(NEVER, |since_ms| {
+                let ends = [FLUSH_MS, SETTLE_MS, STOP_MS].map(|ms| since_ms + ms);
+                ends.into_iter().find(|at_ms| *at_ms > now_ms).unwrap_or(AT_ONCE)
+            }))
             .min(self.operators.deadline_ms());
         due_ms.clamp(now_ms, now_ms + POLL_MS_MAX) - now_ms
     }
@@ -271,30 +282,34 @@ impl Server {
     }
 
     /// Whether everything appended is durable, every reply is sent, and the followers can elect
-    /// another leader.
+    /// another leader; or whether the time for that is over.
     fn is_finished(&self) -> bool {
-        self.disk.queued_bytes() == 0
-            && !self.clients.table.has_output()
-            && self.core.replica.is_idle()
+        let for_ms = self.manager.stopping_ms().map_or(0, |since_ms| self.now.mono_ms - since_ms);
+        let (replica, hands_over) = (&self.core.replica, self.hands_over());
+        let is_sent = !self.clients.table.has_output() || (hands_over && for_ms >= FLUSH_MS);
+        let is_settled = !hands_over || replica.is_settled() || for_ms >= SETTLE_MS;
+        (self.disk.queued_bytes() == 0 && is_sent && is_settled && replica.is_idle())
+            || for_ms >= STOP_MS
     }
 
     /// Ends a stopping server when it is finished, or its time is over.
     fn end_if_stopped(&mut self) {
-        if !self.manager.is_stopping() {
-            return;
-        }
+        let Some(stopping_ms) = self.manager.stopping_ms() else { return };
         if self.disk.queued_bytes() == 0 {
             // The last report may have arrived after this turn's reports were taken.
             self.take_disk_reports();
             self.clients.table.flush_dirty();
         }
-        if self.end.is_none() && (self.is_finished() || self.manager.must_stop(self.now.mono_ms)) {
-            self.step(Event::Stopped);
+        if self.end.is_none() && self.is_finished() {
+            let hands_over = self.hands_over();
+            self.step(if hands_over { Event::HandingOver } else { Event::Stopped });
             self.flush_peers();
-            while self.clients.table.dirty_count() > 0 {
-                self.clients.table.flush_dirty();
-            }
+            self.clients.table.flush_all();
             self.peers.iter_mut().for_each(PeerSide::close);
+            if hands_over {
+                self.hand_over(stopping_ms);
+                self.clients.table.flush_all();
+            }
             self.end = Some(End::Stopped);
         }
     }

@@ -75,6 +75,7 @@ impl Server {
             self.step(Event::FileRead { members: &ensemble.members });
             self.on_list_read();
         }
+        self.step(Event::HoldLimit { ms: new.core.hold_ms });
         self.memory.tree_percent = new.tree_memory_percent;
         self.operators.reload(&new, &mut changes);
         self.clients.reload(&new, &mut changes);
@@ -182,6 +183,7 @@ impl Server {
                 let Some(slot) = self.clients.admit(arrival, self.poll.registry(), self.now) else {
                     return;
                 };
+                self.clients.table.set_internal(slot);
                 let (conn, certificate) = (ConnId(slot), certificate.as_deref());
                 self.step(Event::ClientOpened { conn, peer: peer.ip(), certificate });
                 if is_super {

@@ -4,7 +4,7 @@
 //! threads check its tokens, one at a time for a connection: the core pauses the connection until
 //! it has the answer. A connection has an entry here from its first token to its end.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use zk_secure::sasl::digest::{self, Users};
@@ -12,6 +12,7 @@ use zk_secure::sasl::{Step, gssapi};
 
 use crate::metrics::tls::count_sasl;
 use crate::settings::SaslSettings;
+use crate::settings::admission::users_of;
 use crate::settings::sasl::Verifier;
 use crate::sys::file::random_bytes;
 use crate::worker::{Pool, Wake};
@@ -35,6 +36,8 @@ pub struct Sasl {
     /// Bytes of the tokens that the helpers have.
     waiting_bytes: usize,
     verified: Vec<Verified>,
+    /// The hashes of all users that a reload has brought.
+    users_ever: BTreeSet<u64>,
 }
 
 #[derive(Debug)]
@@ -80,6 +83,7 @@ impl Sasl {
             helpers: Pool::new("sasl", THREADS, wake),
             waiting_bytes: 0,
             verified: Vec::new(),
+            users_ever: BTreeSet::new(),
         }
     }
 
@@ -97,11 +101,21 @@ impl Sasl {
             (Verifier::DigestMd5(old), Verifier::DigestMd5(new)) => old != new,
             _ => false,
         };
+        self.users_ever.extend(users_of(Some(&new)));
         *settings = new;
         if changed {
             log::info!("settings: reloaded users of SASL");
         }
         changed.then(|| "users of SASL".to_owned())
+    }
+
+    pub fn users_ever(&self) -> &BTreeSet<u64> {
+        &self.users_ever
+    }
+
+    /// Whether a client owes the next token of its exchange.
+    pub fn is_in_exchange(&self, slot: u32) -> bool {
+        self.exchanges.get(&slot).is_some_and(|exchange| !matches!(exchange.side, Side::None))
     }
 
     /// Checks a client's next token; [`Sasl::next_verified`] has the result, perhaps later.

@@ -42,6 +42,11 @@ impl Systemd {
         Systemd { listens: false, watchdog_ms: None, next_ms: 0, status_ms: 0, withheld: false }
     }
 
+    /// Whether there is a service manager.
+    pub fn listens(&self) -> bool {
+        self.listens
+    }
+
     /// The server serves.
     pub fn ready(&self) {
         self.notify(&[NotifyState::Ready]);
@@ -87,10 +92,10 @@ impl Systemd {
         }
     }
 
-    /// Has the service manager keep sockets under a name, so that the next start gets them.
+    /// Has the service manager keep descriptors under a name, so that the next start gets them.
     pub fn keep(&self, name: &str, fds: &[BorrowedFd<'_>]) {
         if self.listens && !fds.is_empty() {
-            // A socket that listens never hangs up: there is nothing to poll it for.
+            // The manager would drop a descriptor that hangs up, as the end of a pair does.
             let states =
                 [NotifyState::FdStore, NotifyState::FdName(name), NotifyState::Custom("FDPOLL=0")];
             let _ = sd_notify::notify_with_fds(&states, fds);

@@ -23,6 +23,7 @@ struct Line {
     name: String,
     key: Key,
     value: Value,
+    is_set: bool,
     is_printed: bool,
 }
 
@@ -63,7 +64,7 @@ impl Effective {
                     Some(text) => Value::Text(escaped(&text)),
                 };
                 let is_printed = is_set || (key.is_usual && parts.contains(&key.part));
-                lines.push(Line { name: escaped(name), key, value, is_printed });
+                lines.push(Line { name: escaped(name), key, value, is_set, is_printed });
             }
         }
         Effective { lines, parts }
@@ -71,6 +72,16 @@ impl Effective {
 
     pub fn has(&self, part: Part) -> bool {
         self.parts.contains(&part)
+    }
+
+    /// The names of the `wanted` keys that are set, each with a hash of its value.
+    pub fn hashes(&self, wanted: fn(&Key) -> bool) -> impl Iterator<Item = (String, u64)> {
+        let lines = self.lines.iter().filter(move |line| line.is_set && wanted(&line.key));
+        lines.filter_map(|Line { name, value, .. }| match value {
+            Value::Unset => None,
+            Value::Text(text) => Some((name.clone(), zk_core::hash::hash(0, text.as_bytes()))),
+            Value::Secret(hash) => Some((name.clone(), *hash)),
+        })
     }
 
     /// Whether a reload would change no key of these parts.

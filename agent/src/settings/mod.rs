@@ -24,6 +24,7 @@ pub mod ids;
 pub mod secure;
 pub mod quorum;
 pub mod sasl;
+pub mod admission;
 pub mod quorum_sasl;
 pub mod admin;
 pub mod io_threads;

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use crate::admin::{self, Info};
 use crate::dynamic::DynamicFiles;
+use crate::handover::Arrived;
 use crate::metrics::meters::Meters;
 use crate::net::clients::Threads;
 use crate::net::resolver::Resolver;
@@ -27,6 +28,7 @@ use crate::server::{
 use crate::service::audit::AuditLog;
 use crate::service::systemd::{self, Systemd};
 use crate::service::{journal, logging, memory};
+use crate::settings::admission::Admission;
 use crate::settings::{self, Refusal, Settings, Source};
 use crate::sys::signal::{Request, Signals};
 use crate::sys::{clock, limits};
@@ -188,6 +190,7 @@ pub fn assemble(
     let poll = Poll::new().map_err(system("poll"))?;
     let wake = &wake_of(Waker::new(poll.registry(), DISK).map_err(system("make a waker"))?);
     let mut passed = PassedSockets::take().map_err(Failure::Sockets)?;
+    let arrived = Arrived::take(std::mem::take(&mut passed.handed_over), &Admission::of(&settings));
     // Before recovery, which may take long, so that a port in use is reported at once.
     let ports = open_ports(&settings, &mut passed)?;
     let (address, secure_address) = (ports.main.address(), ports.secure_address());
@@ -204,6 +207,7 @@ pub fn assemble(
     directories::warn_of_data_left_behind(&settings, source.state_dir.as_deref());
     let members = membership(&settings, wake)?;
     let (core, disk, loaded, epoch) = data::recover(&settings, wake)?;
+    let adopted = arrived.and_then(|arrived| arrived.on_loaded(disk.dir().identity().cluster));
     warn_of_ttls(&core);
     let mut clients = Clients::new(settings.limits.clone(), descriptors as usize);
     clients.start_threads(poll.registry(), wake).map_err(system("start the network threads"))?;
@@ -226,6 +230,7 @@ pub fn assemble(
         clock::now().mono_ms - started.mono_ms,
         env!("CARGO_PKG_VERSION")
     );
+    adopted.into_iter().for_each(|adopted| server.adopt(adopted));
     server.announce();
     Ok(server)
 }

@@ -12,4 +12,5 @@ pub mod limits;
 pub mod process;
 pub mod signal;
 pub mod listen_fds;
+pub mod pass_fds;
 pub mod socket_owner;

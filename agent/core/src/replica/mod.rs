@@ -12,6 +12,7 @@ mod clients;
 mod ensemble;
 mod status;
 mod export;
+mod restart;
 mod warm;
 #[cfg(test)]
 mod tests;
@@ -25,7 +26,8 @@ use crate::load::Recovered;
 use crate::measures::Measures;
 use crate::time::Now;
 
-use clients::{Clients, Upstream};
+use clients::forwarded::Forwarded;
+use clients::{Clients, Contact, Upstream};
 pub use clients::{ConnStatus, ServerStats, is_write};
 use cx::Cx;
 use ensemble::Ensemble;
@@ -63,6 +65,7 @@ impl Replica {
     #[inline(never)] // `tests/bench/instructions` counts by this symbol.
     pub fn step(&mut self, now: Now, event: Event<'_>, effects: &mut Effects) {
         let Replica { config, pipeline, clients, ensemble, measures } = self;
+        let first_effect = effects.list.len();
         let cx = &mut Cx { now, config, effects, measures };
         pipeline.sessions_mut().advance(now);
         clients.advance(now);
@@ -84,6 +87,12 @@ impl Replica {
             }
             Event::DiskSpace { available } => pipeline.on_disk_space(cx, available),
             Event::TreeLimit { bytes_max } => config.tree_bytes_max = bytes_max,
+            Event::HoldLimit { ms } => config.hold_ms = ms,
+            Event::Adopted { head, conns } => self.on_adopted(now, (head, conns), effects),
+            Event::HandingOver if ensemble.is_none() => {
+                let contact = Contact { epoch: 0, confirmed_ms: now.mono_ms };
+                clients.on_role_ended(cx, pipeline, Some(contact), Forwarded::default());
+            }
             Event::SnapshotSlice { bytes_max } => pipeline.on_snapshot_slice(cx, bytes_max),
             Event::SnapshotWanted if clients.are_served() => pipeline.begin_snapshot_if_idle(cx),
             Event::SnapshotWanted => {}
@@ -109,8 +118,18 @@ impl Replica {
                 ensemble.with_role(|up| clients.release_throttled(cx, pipeline, up));
             }
         }
+        if self.clients.has_hold() {
+            self.continue_hold(now, first_effect, effects);
+        }
         self.pipeline.check();
         self.clients.check(&self.pipeline);
+    }
+
+    #[cold]
+    fn continue_hold(&mut self, now: Now, first_effect: usize, effects: &mut Effects) {
+        let Replica { config, pipeline, clients, ensemble, measures } = self;
+        let cx = &mut Cx { now, config, effects, measures };
+        with_role(ensemble, |up| clients.continue_hold(cx, pipeline, up, first_effect));
     }
 
     fn on_durable(&mut self, now: Now, zxid: Zxid, effects: &mut Effects) {

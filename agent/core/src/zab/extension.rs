@@ -26,6 +26,11 @@ pub const PROVENANCE: u32 = 32;
 pub const MOVES: u32 = 64;
 /// The server knows restoreZnode, and sessions that end in several txns.
 pub const OPERATIONS: u32 = 128;
+/// The learner may hold its clients, and understands
+/// [`Message::Confirmed`](super::message::Message::Confirmed).
+pub const HOLDS: u32 = 256;
+/// The leader logs each resume of a session, so its learners may hold their clients.
+pub const RESUMES: u32 = 512;
 /// Pause between two pings of a leader to a learner of ours, in ms.
 pub const PING_MS: i64 = 200;
 /// A leader of ours that is silent this long is considered hung, in ms.
@@ -35,14 +40,20 @@ pub const LATE_MS: i64 = 300;
 
 const MAGIC: &[u8; 4] = b"zkag";
 /// The extensions of this version.
-const SUPPORTED: u32 = PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE | MOVES | OPERATIONS;
+const SUPPORTED: u32 =
+    PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE | MOVES | OPERATIONS | HOLDS;
 /// Bytes of a mark with an id.
 const MARK_BYTES: usize = 25;
 
 /// Adds the mark of this version.
 pub fn put(cluster: Cluster, out: &mut Vec<u8>) {
+    put_with(0, cluster, out);
+}
+
+/// The same, with further bits.
+pub fn put_with(bits: u32, cluster: Cluster, out: &mut Vec<u8>) {
     out.extend_from_slice(MAGIC);
-    out.extend_from_slice(&SUPPORTED.to_be_bytes());
+    out.extend_from_slice(&(SUPPORTED | bits).to_be_bytes());
     put_cluster(cluster, out);
 }
 

@@ -119,6 +119,11 @@ pub enum Message {
     HandOver(Sid, bool),
     /// To a learner: the client of this session has connected to another server.
     Moved(i64),
+    /// To a learner: at this time on its clock the leader had a quorum, and knew its active sessions. It
+    /// answers with [`Message::Active`].
+    Confirmed(i64),
+    /// To the leader: the time on the learner's clock, and the active sessions with their timeouts.
+    Active(i64, Vec<(i64, i32)>),
 }
 
 impl Message {
@@ -138,6 +143,11 @@ impl Message {
             Message::Repair => (8, false, "", vec![]),
             Message::HandOver(sid, is_right) => (9, *is_right, "", vec![*sid]),
             Message::Moved(session) => (10, false, "", vec![*session]),
+            Message::Confirmed(at_ms) => (11, false, "", vec![*at_ms]),
+            Message::Active(at_ms, sessions) => {
+                let pairs = sessions.iter().flat_map(|(id, ms)| [*id, i64::from(*ms)]);
+                (12, false, "", [*at_ms].into_iter().chain(pairs).collect())
+            }
         };
         let mut out = Vec::new();
         out.put_int(kind);
@@ -170,6 +180,10 @@ impl Message {
             (8, _) => Message::Repair,
             (9, &[sid]) => Message::HandOver(sid, flag),
             (10, &[session]) => Message::Moved(session),
+            (11, &[at_ms]) => Message::Confirmed(at_ms),
+            (12, [at_ms, pairs @ ..]) if pairs.len() % 2 == 0 => {
+                Message::Active(*at_ms, pairs.chunks(2).map(|it| (it[0], it[1] as i32)).collect())
+            }
             _ => return Err(invalid("Message.kind", kind)),
         })
     }

@@ -27,6 +27,9 @@ pub struct Framing {
 }
 
 impl Framing {
+    /// Between two frames of an open session.
+    pub const GREETED: Framing = Framing { greeted: true, skip: 0 };
+
     /// Whether the next byte begins a frame of an open session.
     #[inline]
     pub fn is_at_frame(&self) -> bool {

@@ -157,6 +157,8 @@ pub struct Conn {
     pub in_held: bool,
     /// Since the last look the client has sent something, or taken some of its output.
     pub is_heard: bool,
+    /// Its other end is a thread of the admin port.
+    pub is_internal: bool,
     /// It has sent a request that was too large.
     pub was_oversized: bool,
     /// The number of checks, 100 ms apart, until the loop reads this client again.
@@ -196,6 +198,7 @@ impl Conn {
             in_later: false,
             in_held: false,
             is_heard: false,
+            is_internal: false,
             was_oversized: false,
             paused_checks: 0,
             largest_bytes: 0,

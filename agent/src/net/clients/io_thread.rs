@@ -51,12 +51,15 @@ pub enum Order {
     CatchUp,
     /// The server stops: wake the loop whenever output has left.
     Stopping,
-    /// End the thread.
+    /// End the thread, which returns its sockets.
     End,
 }
 
 /// A connection's slot in the loop's table, and its generation there.
 pub type ClientId = (u32, u32);
+
+/// The sockets of a thread that has ended, with their unsent output.
+pub type Returned = Vec<(ClientId, Stream, Queue)>;
 
 /// What a thread has done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,7 +135,10 @@ impl IoThread {
     ///
     /// # Errors
     /// When the system refuses a descriptor or the thread.
-    pub fn start(name: String, loop_bell: Arc<Bell>) -> io::Result<(Arc<Post>, JoinHandle<()>)> {
+    pub fn start(
+        name: String,
+        loop_bell: Arc<Bell>,
+    ) -> io::Result<(Arc<Post>, JoinHandle<Returned>)> {
         let poll = Poll::new()?;
         let post = Arc::new(Post {
             orders: Mailbox::default(),
@@ -158,7 +164,7 @@ impl IoThread {
         Ok((post, builder.spawn(move || state.run())?))
     }
 
-    fn run(mut self) {
+    fn run(mut self) -> Returned {
         let (mut events, mut orders) = (Events::with_capacity(EVENTS_MAX), Mail::default());
         while !self.has_ended {
             self.wait(&mut events);
@@ -167,6 +173,7 @@ impl IoThread {
             self.read_clients();
             self.report();
         }
+        self.seats.into_iter().flatten().map(|it| (it.client, it.stream, it.queue)).collect()
     }
 
     fn may_read(&self) -> bool {

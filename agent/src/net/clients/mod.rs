@@ -19,6 +19,7 @@ mod handshake;
 mod held;
 mod close;
 mod output;
+mod restart;
 
 use std::collections::{HashMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};

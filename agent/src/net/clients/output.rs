@@ -106,6 +106,13 @@ impl Clients {
         }
     }
 
+    /// Flushes all clients that wait for it.
+    pub fn flush_all(&mut self) {
+        while self.dirty_count() > 0 {
+            self.flush_dirty();
+        }
+    }
+
     fn flush(&mut self, slot: u32) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         conn.has_asked = false;

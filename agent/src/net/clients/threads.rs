@@ -13,7 +13,7 @@ use mio::Registry;
 use super::Clients;
 use crate::net::clients::conn::{Conn, HandedOff, OUTPUT_SOFT_BYTES, Place};
 use crate::net::clients::io_thread::{
-    ClientId, IoThread, Order, Post, REPORTS_BYTES_MAX, Report, WINDOW_BYTES,
+    ClientId, IoThread, Order, Post, REPORTS_BYTES_MAX, Report, Returned, WINDOW_BYTES,
 };
 use crate::net::clients::mailbox::{Bell, Mail};
 use crate::settings::IoThreads;
@@ -50,7 +50,7 @@ struct Thread {
     /// The orders of this turn.
     orders: Mail<Order>,
     is_catching_up: bool,
-    handle: Option<JoinHandle<()>>,
+    handle: Option<JoinHandle<Returned>>,
 }
 
 impl Threads {
@@ -160,18 +160,26 @@ impl Threads {
     pub fn on_stopping(&mut self) {
         self.threads.iter_mut().for_each(|thread| thread.orders.items.push(Order::Stopping));
     }
-}
 
-/// The threads carry out all earlier orders before they end.
-impl Drop for Threads {
-    fn drop(&mut self) {
+    /// Ends the threads, after they have carried out all earlier orders.
+    fn end(&mut self) -> Returned {
         self.threads.iter_mut().for_each(|thread| thread.orders.items.push(Order::End));
         self.post();
+        let mut sockets = Vec::new();
         for handle in self.threads.iter_mut().filter_map(|thread| thread.handle.take()) {
-            if let (Err(panic), false) = (handle.join(), std::thread::panicking()) {
-                std::panic::resume_unwind(panic);
+            match handle.join() {
+                Ok(returned) => sockets.extend(returned),
+                Err(_) if std::thread::panicking() => {}
+                Err(panic) => std::panic::resume_unwind(panic),
             }
         }
+        sockets
+    }
+}
+
+impl Drop for Threads {
+    fn drop(&mut self) {
+        self.end();
     }
 }
 
@@ -210,6 +218,20 @@ impl Clients {
         }
         log::info!("net: threads count={}", setting.count());
         Ok(())
+    }
+
+    /// Ends the threads, and takes back their sockets with all that they have read or not sent.
+    pub fn end_threads(&mut self) {
+        let Some(threads) = &mut self.threads else { return };
+        let sockets = threads.end();
+        threads.unserved = 0;
+        self.take_reports();
+        for (client, stream, mut queue) in sockets {
+            let Some(conn) = find(&mut self.slots, client) else { continue };
+            self.output_bytes += queue.len();
+            queue.push(conn.queue.rest());
+            (conn.place, conn.queue) = (Place::Loop(stream), queue);
+        }
     }
 
     /// Takes what the threads have read and done, once the clients of their last reports have had

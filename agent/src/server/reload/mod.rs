@@ -7,6 +7,7 @@ use crate::server::sasl::Sasl;
 use crate::service::logging;
 use crate::service::reload_result::{self, Outcome};
 use crate::service::systemd::Systemd;
+use crate::settings::admission::Admission;
 use crate::settings::effective::{Change, Effective};
 use crate::settings::keys::Part;
 use crate::settings::{self, Settings, Source};
@@ -25,6 +26,7 @@ pub struct Reloader {
     /// The settings as they were last read, as text.
     current: String,
     in_force: InForce,
+    admission: Admission,
     pool: Pool<Reloaded>,
     /// Another reload was requested while one was running.
     again: bool,
@@ -38,12 +40,18 @@ impl Reloader {
         let pool = Pool::new("reload", 1, wake);
         let users = UsersWatch::new(source.clone(), wake);
         let (current, in_force) = (settings.to_string(), InForce::of(settings));
-        Reloader { users, source, current, in_force, pool, again: false, count: 0 }
+        let admission = Admission::of(settings);
+        Reloader { users, source, current, in_force, admission, pool, again: false, count: 0 }
     }
 
     /// The settings as they were last read, as text.
     pub fn settings(&self) -> &str {
         &self.current
+    }
+
+    /// The settings by which the connections were admitted.
+    pub(super) fn admission(&self) -> &Admission {
+        &self.admission
     }
 
     /// Has the helper read the settings, or read them again when it is done.
@@ -71,6 +79,7 @@ impl Reloader {
     /// Takes new settings as those in force, and returns a line for each difference.
     pub(super) fn adopt(&mut self, new: &Settings) -> Vec<String> {
         let changes = self.in_force.reload(new).into_iter().map(logged).collect();
+        self.admission.on_reloaded(&Admission::of(new));
         logging::set_level(new.log_level);
         self.current = new.to_string();
         changes

@@ -69,6 +69,11 @@ impl Users {
         Users { passwords: users.collect() }
     }
 
+    /// The names with their passwords.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.passwords.iter().map(|(name, password)| (name.as_str(), password.as_str()))
+    }
+
     /// Gives the user `super` this password, whatever it was before.
     pub fn set_super_password(&mut self, password: &str) {
         self.passwords.insert(SUPER.to_string(), password.to_string());

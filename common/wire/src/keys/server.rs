@@ -79,6 +79,10 @@ pub const CLIENTS: &[Key] = &[
     int("agent.slowRequestMs", 0..=INT_MAX).default("200").usual().ours().does(
         "requests that take this long are kept for `zkctl top slow`, and logged once a second; 0 \
          for none"),
+    int("agent.holdMs", 0..=60_000).default("3000").usual().reloads().ours().does(
+        "how long clients [stay connected](OPERATING.md#clients-stay-connected) through an election \
+         or a restart, and at most a third of their session timeout; 0 closes them at once, as \
+         Apache's server does"),
     int("jute.maxbuffer", 64..=INT_MAX).default("1048575").usual().does(
         "largest request in bytes; Apache's server reads it from the command line alone \
          (`-Djute.maxbuffer`)"),

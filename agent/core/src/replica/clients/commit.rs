@@ -23,7 +23,11 @@ impl Clients {
         up: &mut dyn Upstream,
     ) -> bool {
         let Some(batch) = pipeline.begin_batch() else { return false };
-        let (duty, mut body) = (up.duty(), std::mem::take(&mut self.scratch));
+        let (mut duty, mut body) = (up.duty(), std::mem::take(&mut self.scratch));
+        let is_held = self.are_held();
+        if is_held && duty == Duty::CatchesUp {
+            duty = Duty::Rejoins;
+        }
         // The requests that these clients have sent meanwhile may make txns, so they wait for the end.
         let mut created = Vec::new();
         while let Some(pending) = pipeline.next_of(&batch) {
@@ -32,6 +36,9 @@ impl Clients {
             let (session, zxid) = (txn.header.session, pending.zxid);
             if duty != Duty::Standalone {
                 request = up.on_applying(&txn.header, bytes).unwrap_or(request);
+                if is_held {
+                    request = self.take_held_write(&txn.header).unwrap_or(request);
+                }
                 self.pass_syncs(cx, pipeline, request.client);
             }
             body.clear();
@@ -51,6 +58,9 @@ impl Clients {
                 _ if request.op == Op::CREATE_SESSION => {
                     created.extend(request.client.zip(pipeline.sessions().slot(session)));
                     self.stats.answered(cx.now, request.arrived_ms);
+                }
+                Body::Error(_) if is_held && txn.is_resume() && request.client.is_none() => {
+                    self.on_resume_applied(cx, pipeline, session);
                 }
                 Body::Error(_) => {
                     let code = request.refused.unwrap_or(code);
@@ -218,7 +228,7 @@ impl Clients {
 /// Times a txn that was applied just now, and the write that it comes from.
 #[inline]
 fn measure(cx: &mut Cx, duty: Duty, txn: &Txn<'_>, request: &Request) {
-    if duty != Duty::CatchesUp {
+    if !duty.receives_history() {
         cx.measures.propagation_ms.add(cx.now.wall_ms.saturating_sub(txn.header.time_ms));
     }
     let Some(client) = request.client else { return };

@@ -147,6 +147,7 @@ impl Clients {
             _ => {}
         }
         up.on_session_moved(cx, session);
+        pipeline.log_resume(cx, up, session);
         self.take_over(cx, pipeline, up, id, session);
     }
 
@@ -174,8 +175,18 @@ impl Clients {
     pub fn on_session_moved(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
         let Some(id) = pipeline.sessions().find(session).and_then(|it| it.owner) else { return };
         match self.conns[id].phase {
+            _ if self.is_held(id) => self.close_one_held(cx, id, "its client has moved"),
             Phase::Opening | Phase::Listing => self.close(cx, id),
             _ => self.conns[id].has_moved = true,
+        }
+    }
+
+    /// The txn of a resume was applied. A held connection has applied its own before its handshake was
+    /// answered, so this one is of a later connection.
+    #[cold]
+    pub(super) fn on_resume_applied(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
+        if let Some(id) = pipeline.sessions().find(session).and_then(|it| it.owner) {
+            self.close_one_held(cx, id, "its client has moved");
         }
     }
 

@@ -1,11 +1,12 @@
 //! The clients of this server: their connections, the order of their replies, their watches, the
-//! throttle, local sessions and read-only mode.
+//! throttle, local sessions, read-only mode, and their hold while there is no leader.
 //!
 //! A connection's replies are sent in the order of its requests. A read is answered at once unless a
 //! write or a sync of the same connection is still waiting.
 
 mod table;
 mod upstream;
+pub mod forwarded;
 mod connect;
 mod auth;
 mod request;
@@ -15,6 +16,8 @@ mod write;
 mod commit;
 mod local;
 mod throttle;
+mod hold;
+mod kept;
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -34,6 +37,7 @@ use crate::session::auth::of_certificate;
 use crate::time::Now;
 use crate::tree::WatchTable;
 
+pub use hold::Contact;
 pub use request::is_write;
 use table::Conns;
 pub use table::{ConnStatus, ServerStats};
@@ -56,6 +60,8 @@ const OFF: Service = Service::Off { read_only_at_ms: None };
 #[derive(Debug)]
 pub struct Clients {
     service: Service,
+    /// Only while the service is off.
+    hold: Option<Box<hold::Hold>>,
     conns: Conns,
     watches: WatchTable,
     /// Empty while the service is off.
@@ -78,6 +84,7 @@ impl Clients {
     pub fn new(config: &Config, now: Now) -> Clients {
         Clients {
             service: if config.ensemble.is_none() { Service::Full } else { OFF },
+            hold: None,
             conns: Conns::default(),
             watches: WatchTable::new(config.seed.rotate_left(32)),
             locals: LocalSessions::new(config.tick_ms, now),
@@ -113,7 +120,7 @@ impl Clients {
         self.service == Service::ReadOnly
     }
 
-    pub fn begin_serving(&mut self, cx: &mut Cx) {
+    fn begin_serving(&mut self, cx: &mut Cx) {
         assert!(self.is_off(), "clients are served already");
         self.service = Service::Full;
         cx.push(Effect::Serve { on: true });
@@ -124,6 +131,7 @@ impl Clients {
         if std::mem::replace(&mut self.service, OFF) == Service::Full {
             cx.push(Effect::Serve { on: false });
         }
+        self.close_held(cx, "this server stops");
         self.conns.ids().for_each(|id| self.close(cx, id));
         self.locals.clear();
         self.confirmed_syncs.clear();
@@ -147,7 +155,8 @@ impl Clients {
         self.service = OFF;
     }
 
-    pub fn on_tree_replaced(&mut self) {
+    pub fn on_tree_replaced(&mut self, cx: &mut Cx) {
+        self.close_held(cx, "the state was replaced");
         self.cache = ChildrenCache::default();
     }
 
@@ -168,12 +177,17 @@ impl Clients {
         }
         let locals = &self.locals.table;
         let expiry_ms = locals.next_due_ms().map_or(i64::MAX, |ms| now.mono_ms + ms);
-        self.read_only_at_ms().min(expiry_ms).min(locals.reading_due_ms().unwrap_or(i64::MAX))
+        let hold_ms = self.hold.as_ref().map_or(i64::MAX, |hold| hold.deadline_ms());
+        self.read_only_at_ms()
+            .min(expiry_ms)
+            .min(hold_ms)
+            .min(locals.reading_due_ms().unwrap_or(i64::MAX))
     }
 
     pub fn on_tick(&mut self, cx: &mut Cx, pipeline: &Pipeline) {
         if cx.now.mono_ms >= self.read_only_at_ms() {
             if pipeline.is_consistent() {
+                self.close_held(cx, "read-only mode begins");
                 self.service = Service::ReadOnly;
                 cx.log(Level::Warn, format!("ensemble: read-only zxid={}", pipeline.applied()));
             } else {
@@ -201,6 +215,7 @@ impl Clients {
     ) {
         let Some(conn) = self.conns.remove(id) else { return };
         self.watches.drop_conn(id);
+        self.hold.iter_mut().for_each(|hold| hold.forget(id));
         if let Some(session) = pipeline.sessions_mut().find_mut(conn.session) {
             session.was_here |= session.owner.take_if(|owner| *owner == id).is_some();
         }
@@ -215,6 +230,7 @@ impl Clients {
     pub fn close(&mut self, cx: &mut Cx, id: ConnId) {
         if self.conns.get(id).is_some_and(|conn| conn.phase != Phase::Closing) {
             self.drop_requests(id, Phase::Closing);
+            self.hold.iter_mut().for_each(|hold| hold.forget(id));
             cx.push(Effect::Close { conn: id });
         }
     }

@@ -119,6 +119,9 @@ impl Clients {
             return self.reject(cx, id, Cause::Malformed, "it does not wait for its SASL token");
         }
         conn.stats.received += 1;
+        if self.hold.is_some() {
+            return self.on_frame_in_hold(cx, pipeline, up, id, bytes);
+        }
         if matches!(conn.phase, Phase::Opening | Phase::Listing) {
             let reply_bytes =
                 Frame::decode(bytes).map_or(0, |frame| expect(conn, pipeline, &frame));
@@ -130,6 +133,21 @@ impl Clients {
         match conn.phase {
             Phase::Fresh => self.on_connect(cx, pipeline, up, id, bytes),
             _ => self.on_request(cx, pipeline, up, id, bytes),
+        }
+    }
+
+    #[cold]
+    fn on_frame_in_hold(
+        &mut self,
+        cx: &mut Cx,
+        pipeline: &mut Pipeline,
+        up: &mut dyn Upstream,
+        id: ConnId,
+        bytes: &[u8],
+    ) {
+        if !self.park_held(cx, pipeline, id, bytes) {
+            self.stats.received += 1;
+            self.on_connect(cx, pipeline, up, id, bytes);
         }
     }
 
@@ -414,9 +432,8 @@ impl Clients {
             it.header.xid > 0
                 && !matches!(it.header.op, Op::SET_WATCHES | Op::SET_WATCHES2 | Op::AUTH | Op::SASL)
         };
-        let Some(frame) =
-            Frame::decode(head).filter(|it| conn.phase == Phase::Open && has_caller(it))
-        else {
+        let is_open = conn.phase == Phase::Open && self.hold.is_none();
+        let Some(frame) = Frame::decode(head).filter(|it| is_open && has_caller(it)) else {
             return self.close(cx, id);
         };
         if !self.touch(pipeline, id) {
@@ -447,7 +464,8 @@ impl Clients {
 
     pub(super) fn resume_if_possible(&mut self, cx: &mut Cx, pipeline: &Pipeline, id: ConnId) {
         let conn = &self.conns[id];
-        if conn.paused && conn.sasl_xid.is_none() && !self.is_overloaded(cx, pipeline, id) {
+        let may_resume = conn.paused && conn.sasl_xid.is_none() && self.hold.is_none();
+        if may_resume && !self.is_overloaded(cx, pipeline, id) {
             self.conns[id].paused = false;
             cx.push(Effect::Resume { conn: id });
         }

@@ -131,7 +131,11 @@ impl Clients {
 /// Refuses a write that fits into no packet, is unknown to the leader, or would stop an Apache leader. For
 /// a malformed body that leader proposes an error with a zxid that is already committed, and then commits
 /// nothing more. It also commits quotas that make its own members exit.
-fn check_for_leader(op: Op, mut body: Reader<'_>, up: &dyn Upstream) -> Result<(), Code> {
+pub(super) fn check_for_leader(
+    op: Op,
+    mut body: Reader<'_>,
+    up: &dyn Upstream,
+) -> Result<(), Code> {
     let apache = up.has_apache_member();
     if body.rest().len() > packet::DATA_BYTES_MAX {
         return Err(Code::BAD_ARGUMENTS);

@@ -58,7 +58,7 @@ impl Host<'_> {
         let last = tree.last_zxid();
         self.peers.history = if history.last() == last { history } else { history.emptied(last) };
         self.pipeline.install(tree, sessions);
-        self.clients.on_tree_replaced();
+        self.clients.on_tree_replaced(&mut self.cx);
         self.peers.members.on_loaded(self.pipeline, self.cx.now);
     }
 }

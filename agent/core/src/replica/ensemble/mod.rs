@@ -83,7 +83,7 @@ impl Ensemble {
         event: Event<'_>,
     ) {
         let host = &mut Host { cx: cx.reborrow(), peers: &mut self.peers, pipeline, clients };
-        let has_stopped = matches!(event, Event::Stopped);
+        let has_stopped = matches!(event, Event::Stopped | Event::HandingOver);
         host.peers.members.save_if_changed(&mut host.cx);
         let result = self.role.on_event(host, event);
         if host.clients.are_served() {
@@ -132,6 +132,11 @@ impl Ensemble {
             Role::Leading(leader) => leader.established(),
             _ => None,
         }
+    }
+
+    /// The epoch whose history this server has.
+    pub fn current_epoch(&self) -> i64 {
+        self.peers.epochs.saved.current
     }
 
     pub fn role(&self, clients: &Clients) -> ServerRole {

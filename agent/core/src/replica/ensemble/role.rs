@@ -17,6 +17,7 @@ use crate::event::Event;
 use crate::ids::{PeerId, Port};
 use crate::members::{Members, Sid};
 use crate::order::Order;
+use crate::replica::clients::forwarded::Forwarded;
 use crate::replica::pipeline::Pipeline;
 use crate::zab::election::{Candidate, State};
 use crate::zab::epoch::first_zxid;
@@ -70,7 +71,11 @@ impl Role {
             }
             Event::Order { number, order } => self.on_order(host, number, order),
             Event::FileRead { members } => self.on_file_read(host, members),
-            Event::Stopped => leave("this server stops"),
+            Event::Stopped => {
+                host.clients.stop_serving(&mut host.cx, host.pipeline);
+                leave("this server stops")
+            }
+            Event::HandingOver => leave("this server stops"),
             Event::SnapshotFailed => Role::on_database_refused(host),
             other => self.on_progress(host, other),
         }
@@ -158,10 +163,15 @@ impl Role {
                 host.peers.attempts.left_ms.get_or_insert(host.cx.now.mono_ms);
             }
             host.cx.log(level, format!("ensemble: looking for a leader reason={why:?}"));
-            if let Role::Leading(leader) = std::mem::replace(self, Role::Flushing) {
-                leader.abandon_rollover(host.pipeline);
-            }
-            host.clients.stop_serving(&mut host.cx, host.pipeline);
+            let (contact, unanswered) = match std::mem::replace(self, Role::Flushing) {
+                Role::Leading(leader) => {
+                    leader.abandon_rollover(host.pipeline);
+                    (leader.contact(host.peers, host.now_ms()), Forwarded::default())
+                }
+                Role::Learning(learner) => (learner.contact(), learner.into_unanswered()),
+                Role::Flushing | Role::Looking => (None, Forwarded::default()),
+            };
+            host.clients.on_role_ended(&mut host.cx, host.pipeline, contact, unanswered);
             host.peers.history.pin(None);
             host.peers.close_quorum_port(&mut host.cx);
             host.pipeline.end_sending();
@@ -298,7 +308,7 @@ impl Role {
         }
         match self {
             _ if port == Port::Election => return peers.voting.links.on_accepted(peer),
-            Role::Leading(leader) => leader.add_learner(peers.limits, peer),
+            Role::Leading(leader) => leader.add_learner(peers.limits, peer, cx.now.mono_ms),
             // A learner may connect before this server knows that it leads.
             Role::Flushing | Role::Looking if peers.inbox.len() < WAITING_PEERS_MAX => {}
             _ => return peers.close(cx, peer, None),

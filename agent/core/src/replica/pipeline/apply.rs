@@ -145,8 +145,8 @@ impl Pipeline {
     /// This tree differs from the leader's. The server cannot know which one is right.
     #[cold]
     fn on_mismatch(&mut self, cx: &mut Cx, duty: Duty, zxid: Zxid) {
-        cx.measures.counts.mismatches += u64::from(duty != Duty::CatchesUp);
-        if duty != Duty::CatchesUp && !std::mem::replace(&mut self.mismatch_logged, true) {
+        cx.measures.counts.mismatches += u64::from(!duty.receives_history());
+        if !duty.receives_history() && !std::mem::replace(&mut self.mismatch_logged, true) {
             let line =
                 format!("ensemble: digest_mismatch zxid={zxid}: this tree is not the leader's");
             cx.log(Level::Error, line);

@@ -237,8 +237,13 @@ impl Pipeline {
 
     /// This server stops serving: no client waits for the pending txns any more.
     pub fn forget_clients(&mut self) {
-        self.outstanding = Outstanding::default();
         self.pending.forget_clients();
+        self.forget_role();
+    }
+
+    /// Drops what only the role that has ended knew of sessions and pending txns.
+    pub fn forget_role(&mut self) {
+        self.outstanding = Outstanding::default();
         self.sessions.disown();
         self.closed_early.clear();
         self.ending = ending::Ending::default();

@@ -20,6 +20,8 @@ pub enum Duty {
     /// It receives the leader's history. An Apache leader's snapshot is fuzzy: it may already hold
     /// some of the txns that follow it.
     CatchesUp,
+    /// It receives the leader's history while it holds its clients. Its tree is exact.
+    Rejoins,
     /// It receives them from the leader, and serves clients.
     Follows,
     /// It has no leader.
@@ -29,7 +31,12 @@ pub enum Duty {
 impl Duty {
     /// Whether writes go to a leader.
     pub fn forwards(self) -> bool {
-        matches!(self, Duty::CatchesUp | Duty::Follows)
+        matches!(self, Duty::CatchesUp | Duty::Rejoins | Duty::Follows)
+    }
+
+    /// Whether the txns may be old, and have the digests of earlier leaders.
+    pub fn receives_history(self) -> bool {
+        matches!(self, Duty::CatchesUp | Duty::Rejoins)
     }
 }
 
@@ -48,6 +55,11 @@ pub trait Sequencer {
 
     /// Whether a member runs Apache's server, or may do so.
     fn has_apache_member(&self) -> bool {
+        false
+    }
+
+    /// Whether a client's return to its session becomes a txn.
+    fn logs_resumes(&self) -> bool {
         false
     }
 

@@ -25,7 +25,7 @@ use crate::session::auth::Permits;
 use crate::session::table::Session;
 use crate::time::Now;
 use crate::tree::weight;
-use crate::txn::{TxnHeader, encode_digest};
+use crate::txn::{RESUME_XID, TxnHeader, encode_digest};
 use crate::zab::packet;
 
 /// Txns of this size are made whatever `jute.maxbuffer` is.
@@ -196,6 +196,16 @@ impl Pipeline {
             Prepared::Body { digest: true }
         });
         made.expect("createSession always becomes a txn");
+    }
+
+    /// Logs that a client has returned to its session, if this server is a leader that does so.
+    pub fn log_resume(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
+        if sequencer.logs_resumes() && !bugs::on(Bug::ResumeUnlogged) {
+            let header = RequestHeader { xid: RESUME_XID, op: Op::ERROR };
+            let write = Write::new(Request::new(None, header, cx.now), session);
+            let made = self.make(cx, sequencer, write, |_, _| Prepared::Error(Code::SESSION_MOVED));
+            made.expect("a resume always becomes a txn");
+        }
     }
 
     /// The error for a write of a session that has ended, or has moved to another server. `learner`

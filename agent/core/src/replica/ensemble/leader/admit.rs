@@ -87,7 +87,7 @@ impl Leader {
                 let mut data = Vec::new();
                 extension::put_cluster(ours, &mut data);
                 host.cx.send_packet(*peer, kind::PING, host.pipeline.logged(), Some(&data));
-                follower.pings.push_back(round);
+                follower.pings.push_back((round, host.cx.now.mono_ms));
                 follower.id_sent = Some((ours, follower.pings.len()));
             }
         }

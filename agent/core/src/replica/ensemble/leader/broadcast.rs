@@ -141,6 +141,7 @@ impl Leader {
     /// Continues what has waited for txns to be applied.
     pub(super) fn on_applied(&mut self, host: &mut Host) {
         self.answer_syncs(host);
+        self.answer_revalidations(host);
         if self.serves() {
             self.bring_up_waiting(host);
             self.continue_rollover(host);

@@ -6,7 +6,6 @@ use zk_wire::Zxid;
 use zk_wire::jute::Reader;
 
 use super::follower::Stage;
-use super::lineage::leader_info;
 use super::pings::Clock;
 use super::{Leader, Phase};
 use crate::bugs::{self, Bug};
@@ -93,6 +92,10 @@ impl Leader {
             empty: BTreeSet::new(),
             elected_by_empty: None,
             next_repair_ms: now_ms,
+            logs_resumes: host.cx.config.hold_ms > 0,
+            revalidations: VecDeque::new(),
+            first_peers: BTreeMap::new(),
+            last_confirmed_ms: now_ms,
         }
     }
 
@@ -100,7 +103,7 @@ impl Leader {
     pub fn begin(&mut self, host: &mut Host) -> RoleResult {
         provoke_bug_4837(host);
         for peer in host.peers.inbox.keys().copied().collect::<Vec<_>>() {
-            self.add_learner(host.peers.limits, peer);
+            self.add_learner(host.peers.limits, peer, host.now_ms());
             self.take_packets(host, peer)?;
         }
         self.advance(host)
@@ -135,6 +138,8 @@ impl Leader {
                     let last = lineage.txn_through(host.pipeline.logged());
                     self.elected_by_empty = Some(last).filter(|last| last.epoch() > 0);
                 }
+                let parent_epoch = self.quorums.own.0.max(self.quorums.own.1.epoch());
+                host.clients.on_epoch(&mut host.cx, epoch, parent_epoch, self.logs_resumes);
                 self.enter(host, Phase::Entering);
                 host.store_list();
                 host.peers.custody.set_lineage(&mut host.cx, lineage);
@@ -175,7 +180,7 @@ impl Leader {
 
     fn send_epoch(&mut self, host: &mut Host, peer: PeerId) {
         self.follower(peer).stage = Stage::EpochSent;
-        let data = leader_info(host, &self.learners[&peer], self.offered_lineage(host));
+        let data = self.leader_info(host, &self.learners[&peer], self.offered_lineage(host));
         host.cx.send_packet(peer, kind::LEADERINFO, first_zxid(self.epoch), Some(&data));
     }
 
@@ -217,8 +222,10 @@ impl Leader {
         }
         self.check_duplicate(host, peer, sid, extensions)?;
         host.peers.kinds.meet(sid, extensions & extension::PINGS != 0);
+        let holds = self.logs_resumes && extensions & extension::HOLDS != 0;
+        let first_peer = holds.then(|| *self.first_peers.entry(sid).or_insert(peer));
         let follower = self.follower(peer);
-        (follower.sid, follower.id) = (sid, id);
+        (follower.sid, follower.id, follower.first_peer) = (sid, id, first_peer);
         (follower.observer, follower.stage) =
             (packet.kind == kind::OBSERVERINFO, Stage::Introduced);
         if self.has_quorum_connected(host) {
@@ -321,7 +328,10 @@ impl Leader {
         if !stays {
             return leave("the configuration has another leader");
         }
-        host.clients.begin_serving(&mut host.cx);
+        if !host.cx.config.leader_serves {
+            host.clients.close_held(&mut host.cx, "this server leads, and leaderServes is off");
+        }
+        host.clients.on_confirmed(&mut host.cx, history_end);
         Ok(())
     }
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use zk_wire::Zxid;
 
-use crate::ids::Cluster;
+use crate::ids::{Cluster, PeerId};
 use crate::measures::Queued;
 use crate::members::{Members, Sid};
 use crate::provenance::Verdict;
@@ -71,8 +71,14 @@ pub struct Follower {
     pub tick_due: i64,
     /// When it last sent something, on the monotonic clock.
     pub heard_ms: i64,
-    /// The rounds of the pings that it has not answered.
-    pub pings: VecDeque<u64>,
+    /// The pings that it has not answered: their rounds, and when they were sent.
+    pub pings: VecDeque<(u64, i64)>,
+    /// When the newest ping was sent that it has answered; at first, when it has connected.
+    pub answered_ms: i64,
+    /// The time on its clock in its last report of active sessions, and when that has arrived.
+    pub reported: Option<(i64, i64)>,
+    /// Its first connection to this leader, if it may hold its clients.
+    pub first_peer: Option<PeerId>,
     /// The newest round that it has answered.
     pub round: u64,
     /// The oldest proposal that it has not acknowledged, and when that was sent.
@@ -88,7 +94,7 @@ pub struct Follower {
 }
 
 impl Follower {
-    pub fn new(tick_due: i64) -> Follower {
+    pub fn new(tick_due: i64, now_ms: i64) -> Follower {
         Follower {
             sid: -1,
             stage: Stage::Connected,
@@ -109,6 +115,9 @@ impl Follower {
             tick_due,
             heard_ms: 0,
             pings: VecDeque::new(),
+            answered_ms: now_ms,
+            reported: None,
+            first_peer: None,
             round: 0,
             lag: None,
             since_ms: None,

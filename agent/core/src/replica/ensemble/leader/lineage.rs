@@ -26,18 +26,6 @@ pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
     lineage
 }
 
-/// The data of LEADERINFO for a learner.
-pub(super) fn leader_info(host: &Host, follower: &Follower, lineage: Lineage) -> Vec<u8> {
-    let mut data = PROTOCOL.to_be_bytes().to_vec();
-    if follower.supports(extension::PINGS) {
-        extension::put(host.peers.id, &mut data);
-        let binds = host.peers.members.voter_without_list().is_none();
-        let list = binds.then(|| host.peers.known().committed.text.clone());
-        Terms { verdict: follower.verdict, list, lineage }.encode(&mut data);
-    }
-    data
-}
-
 fn end_of_history(host: &Host) -> (i64, Zxid) {
     (host.peers.epochs.saved.current, host.pipeline.logged())
 }
@@ -72,6 +60,24 @@ fn diverged(sid: Sid, last: Zxid) -> PacketResult {
 }
 
 impl Leader {
+    /// The data of LEADERINFO for a learner.
+    pub(super) fn leader_info(
+        &self,
+        host: &Host,
+        follower: &Follower,
+        lineage: Lineage,
+    ) -> Vec<u8> {
+        let mut data = PROTOCOL.to_be_bytes().to_vec();
+        if follower.supports(extension::PINGS) {
+            let bits = if self.logs_resumes { extension::RESUMES } else { 0 };
+            extension::put_with(bits, host.peers.id, &mut data);
+            let binds = host.peers.members.voter_without_list().is_none();
+            let list = binds.then(|| host.peers.known().committed.text.clone());
+            Terms { verdict: follower.verdict, list, lineage }.encode(&mut data);
+        }
+        data
+    }
+
     /// The lineage that a learner has once it follows.
     pub(super) fn offered_lineage(&self, host: &Host) -> Lineage {
         match self.phase >= Phase::Entering {
@@ -97,7 +103,7 @@ impl Leader {
         }
         // A candidate that lacks txns has only won an election too early.
         if self.serves() || claim.last.zxid <= end.1 {
-            let data = leader_info(host, &self.learners[&peer], Lineage::default());
+            let data = self.leader_info(host, &self.learners[&peer], Lineage::default());
             host.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));
             return diverged(sid, claim.last.zxid);
         }

@@ -13,6 +13,7 @@ mod reconfig;
 mod orders;
 mod digests;
 mod requests;
+mod resumes;
 mod rollover;
 mod upstream;
 
@@ -80,6 +81,14 @@ pub struct Leader {
     elected_by_empty: Option<Zxid>,
     /// When the next learner may be ordered to repair itself.
     next_repair_ms: i64,
+    /// Learners rely on it, so it does not change with the settings.
+    logs_resumes: bool,
+    /// Oldest first.
+    revalidations: VecDeque<resumes::Revalidation>,
+    /// The first connection of each learner that may hold its clients.
+    first_peers: BTreeMap<Sid, PeerId>,
+    /// When a ping was sent that a quorum has answered.
+    last_confirmed_ms: i64,
 }
 
 /// The leader, borrowed by the pipeline and the clients.
@@ -183,9 +192,9 @@ impl Leader {
         self.learners.values().filter(|f| wanted(f)).map(|f| f.sid).chain([self.me]).collect()
     }
 
-    pub fn add_learner(&mut self, limits: Limits, peer: PeerId) {
+    pub fn add_learner(&mut self, limits: Limits, peer: PeerId, now_ms: i64) {
         let ticks = (limits.init_ms + limits.sync_ms) / limits.tick_ms;
-        self.learners.insert(peer, Follower::new(self.clock.tick() + ticks));
+        self.learners.insert(peer, Follower::new(self.clock.tick() + ticks, now_ms));
     }
 
     /// Gives a learner `syncLimit` ticks from now, if it has less.
@@ -305,6 +314,7 @@ impl Leader {
                 host.cx.send_message(peer, &Message::Answer(number, answer));
             })?,
             Message::Compared(compared, may_repair) => self.on_compared(peer, compared, may_repair),
+            Message::Active(at_ms, sessions) => self.on_active(host, peer, at_ms, sessions),
             _ => return refuse("a learner sends a message of leaders"),
         }
         Ok(())

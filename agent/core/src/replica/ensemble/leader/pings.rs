@@ -57,7 +57,7 @@ impl Leader {
     fn ping(&mut self, cx: &mut Cx, pipeline: &Pipeline, wanted: impl Fn(&Follower) -> bool) {
         let bytes = cx.encode(|out| packet::put(kind::PING, pipeline.logged(), None, out));
         for (peer, follower) in self.learners.iter_mut().filter(|(_, f)| f.serves() && wanted(f)) {
-            follower.pings.push_back(self.round);
+            follower.pings.push_back((self.round, cx.now.mono_ms));
             follower.queued.add(1, cx.now.mono_ms);
             cx.push(Effect::SendPeer { peer: *peer, bytes: bytes.clone() });
         }
@@ -77,8 +77,8 @@ impl Leader {
         }
         host.pipeline.sessions_mut().touch_reported(reported);
         let follower = self.follower(peer);
-        if let Some(round) = follower.pings.pop_front() {
-            follower.round = round;
+        if let Some((round, sent_ms)) = follower.pings.pop_front() {
+            (follower.round, follower.answered_ms) = (round, sent_ms);
             match follower.id_sent.take() {
                 Some((id, ..=1)) => follower.id = Some(id),
                 sent => follower.id_sent = sent.map(|(id, pings)| (id, pings - 1)),
@@ -95,6 +95,7 @@ impl Leader {
             if self.serves() {
                 self.check_disk(host)?;
                 self.ping(&mut host.cx, host.pipeline, |f| f.supports(extension::PINGS));
+                self.send_confirmations(host);
                 self.agree_on_id(host);
                 self.warn_of_empty_quorum(host);
                 self.follow_edits(host);

@@ -68,13 +68,14 @@ impl Leader {
             && !pipeline.pending().opens_session(session);
         let no_ephemerals = is_local.then_some(Code::SESSION_EXPIRED);
         let write = Write { request, session, ids: &packet.auth, no_ephemerals };
+        let owner = self.owner(peer);
         let up = &mut Leading { leader: self, peers };
         if op == Op::CREATE_SESSION {
             pipeline.create_session(cx, up, write, body.int("createSession.timeout")?);
             return Ok(());
         }
         let refused = match is_write(op) {
-            true => clients.session_error(cx.config, pipeline, op, session, Some(peer)),
+            true => clients.session_error(cx.config, pipeline, op, session, Some(owner)),
             false => Some(Code::UNIMPLEMENTED),
         };
         pipeline.write(cx, up, write, body, refused).expect("a forwarded write becomes a txn");
@@ -99,16 +100,18 @@ impl Leader {
             Some(_) => true,
             None => host.pipeline.pending().opens_session(session),
         };
-        if alive {
-            let sessions = host.pipeline.sessions_mut();
-            let slot = sessions.renew(session, timeout_ms);
-            sessions.touch(slot, session, timeout_ms);
-            let renewed = sessions.find_mut(session).expect("it was renewed just now");
-            renewed.learner = Some(peer);
-            host.clients.close_owner(&mut host.cx, host.pipeline, session);
-            self.announce_move(&mut host.cx, session, Some(peer));
+        if !alive {
+            self.answer_revalidate(&mut host.cx, peer, session, false);
+            return Ok(());
         }
-        self.answer_revalidate(&mut host.cx, peer, session, alive);
+        let sessions = host.pipeline.sessions_mut();
+        let slot = sessions.renew(session, timeout_ms);
+        sessions.touch(slot, session, timeout_ms);
+        sessions.find_mut(session).expect("it was renewed just now").learner =
+            Some(self.owner(peer));
+        host.clients.close_owner(&mut host.cx, host.pipeline, session);
+        self.announce_move(&mut host.cx, session, Some(peer));
+        self.on_resumed_at(host, peer, session);
         Ok(())
     }
 

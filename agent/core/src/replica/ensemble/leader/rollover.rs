@@ -15,7 +15,7 @@ use zk_wire::Zxid;
 
 use super::Leader;
 use super::follower::{Follower, Stage};
-use super::lineage::{leader_info, lineage_with};
+use super::lineage::lineage_with;
 use crate::effect::{Effect, Level};
 use crate::ids::PeerId;
 use crate::members::Sid;
@@ -128,14 +128,13 @@ impl Leader {
             step => unreachable!("epochs were saved in {step:?}"),
         };
         (rollover.step, rollover.done) = (step, [self.me].into());
+        let Rollover { epoch, last, .. } = *rollover;
         for (peer, follower) in self.learners.iter().filter(|(_, f)| f.serves()) {
             let data = match step {
-                Step::Promised => {
-                    leader_info(host, follower, lineage_with(host, rollover.epoch, rollover.last))
-                }
+                Step::Promised => self.leader_info(host, follower, lineage_with(host, epoch, last)),
                 _ => host.peers.known().committed.text.clone().into_bytes(),
             };
-            host.cx.send_packet(*peer, kind, first_zxid(rollover.epoch), Some(&data));
+            host.cx.send_packet(*peer, kind, first_zxid(epoch), Some(&data));
         }
         self.continue_rollover(host);
     }

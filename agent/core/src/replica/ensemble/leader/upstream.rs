@@ -37,6 +37,10 @@ impl Sequencer for Leading<'_> {
         self.peers.apache_member().is_some()
     }
 
+    fn logs_resumes(&self) -> bool {
+        self.leader.logs_resumes
+    }
+
     /// Another kind of server would let the session's client return, if it became the leader meanwhile.
     fn all_know_endings(&self) -> bool {
         let mut learners = self.leader.learners.values().filter(|it| it.stage > Stage::Connected);

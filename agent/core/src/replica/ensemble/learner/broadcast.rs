@@ -14,6 +14,9 @@ use crate::zab::packet::{self, Packet, kind};
 
 impl Learner {
     pub(super) fn on_broadcast(&mut self, host: &mut Host, packet: &Packet<'_>) -> PacketResult {
+        if host.peers.stopping && self.skips_at_stop(host, packet) {
+            return Ok(());
+        }
         match packet.kind {
             kind::PROPOSAL if !self.observer => self.on_proposal(host, packet),
             kind::INFORM | kind::INFORMANDACTIVATE if self.observer => {
@@ -33,6 +36,22 @@ impl Learner {
                 self.on_message(host, Message::decode(packet.data.unwrap_or_default())?)
             }
             kind => refuse(format!("packet {kind} of the leader while serving")),
+        }
+    }
+
+    /// Once its own writes are answered, a stopping server takes only pings, and the commits of what it
+    /// has logged. Then the next process loads the state that the clients have seen.
+    #[cold]
+    fn skips_at_stop(&mut self, host: &Host, packet: &Packet<'_>) -> bool {
+        let is_txn = matches!(packet.kind, kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE);
+        let may_hold = host.cx.config.hold_ms > 0 && self.contact().is_some();
+        self.is_draining |= is_txn && may_hold && self.requests.is_empty();
+        match packet.kind {
+            kind::PING => false,
+            kind::COMMIT | kind::COMMITANDACTIVATE if packet.zxid <= host.pipeline.logged() => {
+                false
+            }
+            _ => self.is_draining,
         }
     }
 

@@ -75,6 +75,9 @@ impl Learner {
                 Phase::Truncating(zxid)
             }
         };
+        if kind != kind::DIFF {
+            host.clients.close_held(&mut host.cx, "the state is replaced by the leader's");
+        }
         let by = match kind {
             kind::DIFF => "DIFF",
             kind::TRUNC => "TRUNC",
@@ -293,7 +296,7 @@ impl Learner {
             Level::Info,
             format!("ensemble: following leader={leader} epoch={epoch} zxid={zxid}"),
         );
-        host.clients.begin_serving(&mut host.cx);
+        self.serve_clients(host);
         Ok(())
     }
 }

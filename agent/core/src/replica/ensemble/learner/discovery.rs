@@ -67,6 +67,8 @@ impl Learner {
             dialing: Dialing { count: 1, again_at_ms: pause_ms.map(|ms| now_ms + ms), designated },
             due_ms: now_ms + host.peers.limits.init_ms,
             extended: false,
+            confirmed_ms: now_ms,
+            is_draining: false,
             catch_up: CatchUp::new(),
             to_ack: VecDeque::new(),
             requests: Requests::default(),
@@ -186,6 +188,10 @@ impl Learner {
         peers.check_epoch(now, leader, epoch)?;
         (self.epoch, self.extensions) = (epoch, extension::supported(mark));
         peers.kinds.meet(leader, self.extensions & extension::PINGS != 0);
+        let branch = self.terms.as_ref().and_then(|terms| terms.lineage.branches().last());
+        let parent = branch.filter(|it| it.first == first_zxid(epoch)).map(|it| it.parent_epoch);
+        let logs_resumes = self.extensions & extension::RESUMES != 0;
+        host.clients.on_epoch(&mut host.cx, epoch, parent.unwrap_or(-1), logs_resumes);
         if epoch > have.accepted {
             self.phase = Phase::Promising;
             host.save_epochs(epoch, have.current);

@@ -35,6 +35,10 @@ impl Learner {
             Message::Moved(session) => {
                 host.clients.on_session_moved(&mut host.cx, host.pipeline, session);
             }
+            Message::Confirmed(at_ms) => {
+                self.confirmed_ms = at_ms.min(host.now_ms()).max(self.confirmed_ms);
+                self.report_active(host);
+            }
             Message::Compare => self.send_comparison(host),
             Message::Repair if host.peers.custody.may_repair(&host.cx) => {
                 host.peers.custody.repair_tree(&mut host.cx);
@@ -48,7 +52,10 @@ impl Learner {
                 host.peers.voting.designated = Some(next);
                 leave_routinely("the leader has handed over")?;
             }
-            Message::File(..) | Message::Order(..) | Message::Compared(..) => {
+            Message::File(..)
+            | Message::Order(..)
+            | Message::Compared(..)
+            | Message::Active(..) => {
                 return refuse("the leader sends a message of learners");
             }
         }

@@ -103,6 +103,10 @@ pub struct Learner {
     due_ms: i64,
     /// `due_ms` was extended once because this process was stalled.
     extended: bool,
+    /// The newest time at which the leader had a quorum, and knew the active sessions of this server.
+    confirmed_ms: i64,
+    /// This server stops, and logs no further proposal.
+    is_draining: bool,
     catch_up: catch_up::CatchUp,
     /// Logged proposals that are acknowledged when they are durable, oldest first.
     to_ack: VecDeque<Zxid>,
@@ -149,7 +153,7 @@ impl Learner {
     }
 
     pub fn is_idle(&self) -> bool {
-        !self.serves() || self.requests.is_empty()
+        !self.serves() || self.is_draining || self.requests.is_empty()
     }
 
     pub fn deadline_ms(&self) -> i64 {

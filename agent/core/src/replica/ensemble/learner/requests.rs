@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
 use zk_wire::{Code, Id, Op, Writer, Zxid};
 
@@ -10,12 +11,14 @@ use super::{Following, Learner, Phase};
 use crate::bugs::{self, Bug};
 use crate::ids::Client;
 use crate::pending::Request;
-use crate::replica::clients::Upstream;
+use crate::replica::clients::forwarded::{Forwarded, put_request};
+use crate::replica::clients::{Contact, Upstream};
 use crate::replica::cx::Cx;
 use crate::replica::ensemble::host::{Host, PacketResult};
 use crate::replica::pipeline::{Duty, Sequencer};
 use crate::txn::{Body, TxnHeader};
 use crate::zab::extension;
+use crate::zab::message::Message;
 use crate::zab::packet::{self, Packet, kind};
 
 /// Entries whose memory an empty queue keeps.
@@ -24,11 +27,11 @@ const ENTRIES_KEPT: usize = 4096;
 /// The requests that the leader has not answered, each kind oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
-    /// Writes with their sessions. The leader makes one txn of each, in this order.
-    writes: VecDeque<(i64, Request)>,
+    writes: Forwarded,
     /// An Apache leader's errors without a zxid of their own, for the clients of all servers.
     refusals: VecDeque<(TxnHeader, Code)>,
-    syncs: VecDeque<Client>,
+    /// `None` is the sync that ends a hold.
+    syncs: VecDeque<Option<Client>>,
     revalidations: VecDeque<(i64, Client)>,
 }
 
@@ -40,21 +43,10 @@ impl Requests {
     /// Frees the memory that many clients have needed.
     pub fn shrink(&mut self) {
         if self.is_empty() && self.revalidations.is_empty() {
-            self.writes.shrink_to(ENTRIES_KEPT);
+            self.writes.shrink();
             self.syncs.shrink_to(ENTRIES_KEPT);
             self.revalidations.shrink_to(ENTRIES_KEPT);
         }
-    }
-
-    /// The oldest write, if this is its txn. A closeSession may also come from an earlier connection.
-    /// Any other late write of one is refused with SESSIONMOVED, which only closes the connection here.
-    fn take_write(&mut self, txn: &TxnHeader) -> Option<Request> {
-        let (session, request) = self.writes.front()?;
-        let is_own = (*session, request.xid) == (txn.session, txn.cxid)
-            // The first of several txns that end a session is a createSession.
-            && (matches!(txn.op, Op::ERROR | Op::CREATE_SESSION)
-                || (txn.op == Op::CLOSE_SESSION) == (request.op == Op::CLOSE_SESSION));
-        is_own.then(|| self.writes.pop_front())?.map(|(_, request)| request)
     }
 }
 
@@ -70,18 +62,16 @@ impl Sequencer for Following<'_> {
 
 impl Upstream for Following<'_> {
     fn forward(&mut self, cx: &mut Cx, request: Request, session: i64, ids: &[Id], body: &[u8]) {
-        let mut data = Vec::with_capacity(16 + body.len());
-        data.put_long(session);
-        data.put_int(request.xid);
-        data.put_int(request.op.0);
-        data.extend_from_slice(body);
-        cx.send_peer(self.learner.peer, |out| {
-            packet::put_for(kind::REQUEST, Zxid::NONE, &data, ids, out)
-        });
-        match request.op {
-            Op::SYNC => self.learner.requests.syncs.extend(request.client),
-            _ => self.learner.requests.writes.push_back((session, request)),
-        }
+        let Learner { peer, requests, .. } = self.learner;
+        let mut sync = Vec::new();
+        let data = if request.op == Op::SYNC {
+            requests.syncs.push_back(request.client);
+            put_request(session, request.xid, request.op, body, &mut sync);
+            &sync
+        } else {
+            requests.writes.push(session, request, ids.len(), body)
+        };
+        cx.send_peer(*peer, |out| packet::put_for(kind::REQUEST, Zxid::NONE, data, ids, out));
     }
 
     fn leader_has_operations(&self) -> bool {
@@ -101,7 +91,7 @@ impl Upstream for Following<'_> {
         loop {
             let (header, code) = *requests.refusals.front().filter(|(it, _)| it.zxid <= applied)?;
             requests.refusals.pop_front();
-            if let Some(request) = requests.take_write(&header) {
+            if let Some(request) = requests.writes.take_write(&header) {
                 return Some((request, header.zxid, code));
             }
         }
@@ -111,7 +101,7 @@ impl Upstream for Following<'_> {
         if self.learner.keeps_history() {
             self.peers.history.push(header.zxid, txn);
         }
-        self.learner.requests.take_write(header)
+        self.learner.requests.writes.take_write(header)
     }
 }
 
@@ -139,10 +129,43 @@ impl Learner {
         );
     }
 
+    /// `None` unless this server serves under a leader that logs resumes.
+    pub fn contact(&self) -> Option<Contact> {
+        let contact = Contact { epoch: self.epoch, confirmed_ms: self.confirmed_ms };
+        (self.serves() && self.extensions & extension::RESUMES != 0).then_some(contact)
+    }
+
+    pub fn into_unanswered(self) -> Forwarded {
+        self.requests.writes
+    }
+
+    /// After UPTODATE. Held clients are served only when the leader has touched their sessions, and has
+    /// answered a sync.
+    pub(super) fn serve_clients(&mut self, host: &mut Host) {
+        self.confirmed_ms = host.now_ms();
+        if host.clients.on_joined(&mut host.cx, host.pipeline, self.epoch) {
+            self.report_active(host);
+            let header = RequestHeader { xid: 0, op: Op::SYNC };
+            let (request, mut path) = (Request::new(None, header, host.cx.now), Vec::new());
+            path.put_string("/");
+            let mut up = Following { learner: self, peers: host.peers };
+            up.forward(&mut host.cx, request, 0, &[], &path);
+        }
+    }
+
+    pub(super) fn report_active(&self, host: &mut Host) {
+        let active = Message::Active(host.now_ms(), host.pipeline.sessions_mut().take_touches());
+        host.cx.send_message(self.peer, &active);
+    }
+
     pub(super) fn on_synced(&mut self, host: &mut Host) {
-        if let Some(client) = self.requests.syncs.pop_front() {
-            let up = &mut Following { learner: self, peers: host.peers };
-            host.clients.on_sync_confirmed(&mut host.cx, host.pipeline, up, client);
+        match self.requests.syncs.pop_front() {
+            Some(Some(client)) => {
+                let up = &mut Following { learner: self, peers: host.peers };
+                host.clients.on_sync_confirmed(&mut host.cx, host.pipeline, up, client);
+            }
+            Some(None) => host.clients.on_confirmed(&mut host.cx, host.pipeline.committed()),
+            None => {}
         }
     }
 

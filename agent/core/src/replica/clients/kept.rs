@@ -1,0 +1,143 @@
+//! Held connections as bytes, for the next process. The shell gives them a version and a checksum.
+//!
+//! ```text
+//! connection = session, timeout, address, the readOnly byte, established, received, sent,
+//!              identities, watches (path, marks), kept output, parked frames          all as jute
+//! ```
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use zk_wire::jute::{DecodeError, Reader};
+use zk_wire::{Id, Writer};
+
+use super::Clients;
+use super::forwarded::Forwarded;
+use super::hold::{Contact, Held, due_ms};
+use crate::bugs::{self, Bug};
+use crate::conn::{Conn, Phase, Waiting};
+use crate::effect::Effect;
+use crate::ids::ConnId;
+use crate::replica::cx::Cx;
+use crate::replica::pipeline::Pipeline;
+use crate::tree::watch_table::mark;
+
+/// Reads a count, and as many elements.
+fn list<'a, T>(
+    from: &mut Reader<'a>,
+    field: &'static str,
+    mut read: impl FnMut(&mut Reader<'a>) -> Result<T, DecodeError>,
+) -> Result<Vec<T>, DecodeError> {
+    (0..from.count(field)?.unwrap_or(0)).map(|_| read(from)).collect()
+}
+
+fn invalid(field: &'static str, value: i32) -> DecodeError {
+    DecodeError::Value { field, value: value.into() }
+}
+
+impl Clients {
+    /// What this server knew of its leader, while it holds its clients.
+    pub fn contact(&self) -> Option<Contact> {
+        self.hold.as_ref().map(|hold| hold.contact)
+    }
+
+    /// Writes a held connection, if it can wait until `until_ms`. Returns when its hold ends, or why it is
+    /// closed.
+    pub fn encode_held(
+        &self,
+        id: ConnId,
+        (hold_ms, until_ms): (i64, i64),
+        out: &mut Vec<u8>,
+    ) -> Result<i64, &'static str> {
+        let held = self.hold.as_ref().and_then(|hold| Some((hold.contact, hold.conns.get(&id)?)));
+        let (contact, held) = held.ok_or("it has no global session")?;
+        let conn = &self.conns[id];
+        if !conn.waiting.is_empty() || conn.sasl_xid.is_some() {
+            return Err("a request is not answered");
+        }
+        let due_ms = due_ms(contact, hold_ms, conn);
+        if due_ms < until_ms {
+            return Err("the start would take longer than it may be held");
+        }
+        out.put_long(conn.session);
+        out.put_int(conn.timeout_ms);
+        out.put_string(&conn.peer.to_string());
+        out.put_boolean(conn.says_read_only);
+        out.put_long(conn.stats.established_ms);
+        [conn.stats.received, conn.stats.sent].iter().for_each(|it| out.put_long(*it as i64));
+        out.put_int(conn.ids.len() as i32);
+        conn.ids.iter().for_each(|identity| identity.encode(out));
+        let mut watches: Vec<_> = self.watches.of_conn(id).1.collect();
+        watches.truncate(if bugs::on(Bug::WatchNotKept) { 1 } else { usize::MAX });
+        out.put_int(watches.len() as i32);
+        for (path, marks) in watches {
+            out.put_string(path);
+            out.put_int(marks as i32);
+        }
+        out.put_buffer(Some(&held.output));
+        out.put_int(held.parked.len() as i32);
+        for waiting in &held.parked {
+            let Waiting::Frame(frame, _) = waiting else { unreachable!("{waiting:?} is parked") };
+            out.put_buffer(Some(frame));
+        }
+        Ok(due_ms)
+    }
+
+    /// Holds the connections of the last process, and returns their number. The others are closed.
+    pub fn adopt(
+        &mut self,
+        cx: &mut Cx,
+        pipeline: &mut Pipeline,
+        contact: Contact,
+        conns: &[(ConnId, &[u8])],
+    ) -> usize {
+        let mut adopted = BTreeMap::new();
+        for (id, bytes) in conns {
+            match self.adopt_one(pipeline, *id, &mut Reader::new(bytes)) {
+                Ok(held) => _ = adopted.insert(*id, held),
+                Err(_) => cx.push(Effect::Close { conn: *id }),
+            }
+        }
+        let count = adopted.len();
+        self.begin_hold(cx, contact, adopted, Forwarded::default());
+        count
+    }
+
+    fn adopt_one(
+        &mut self,
+        pipeline: &mut Pipeline,
+        id: ConnId,
+        from: &mut Reader<'_>,
+    ) -> Result<Held, DecodeError> {
+        let (session, timeout_ms) = (from.long("Conn.session")?, from.int("Conn.timeout")?);
+        let peer: IpAddr =
+            from.string("Conn.peer")?.parse().map_err(|_| invalid("Conn.peer", 0))?;
+        let (says_read_only, established_ms) =
+            (from.boolean("Conn.readOnly")?, from.long("Conn.established")?);
+        let (received, sent) = (from.long("Conn.received")?, from.long("Conn.sent")?);
+        let ids = list(from, "Conn.ids", Id::decode)?;
+        let watches = list(from, "Conn.watches", |from| {
+            match (from.string("Watch.path")?, from.int("Watch.marks")?) {
+                (path, marks) if (1..=mark::ALL).contains(&(marks as u32)) => Ok((path, marks)),
+                (_, marks) => Err(invalid("Watch.marks", marks)),
+            }
+        })?;
+        let output = from.buffer("Conn.output")?.unwrap_or_default().to_vec();
+        let parked = list(from, "Conn.parked", |from| {
+            Ok(Waiting::Frame(from.buffer("Conn.frame")?.unwrap_or_default().into(), 0))
+        })?;
+        let sessions = pipeline.sessions_mut();
+        let is_free = sessions.find(session).is_some_and(|it| it.owner.is_none() && !it.closing);
+        if !is_free || timeout_ms <= 0 {
+            return Err(invalid("Conn.session", 0));
+        }
+        let conn = self.conns.open(id, |client| Conn::new(client, peer, established_ms));
+        (conn.session, conn.slot) = (session, sessions.renew(session, timeout_ms));
+        sessions.find_mut(session).expect("it was renewed just now").owner = Some(id);
+        (conn.phase, conn.timeout_ms, conn.ids) = (Phase::Open, timeout_ms, ids);
+        conn.says_read_only = says_read_only;
+        (conn.stats.received, conn.stats.sent) = (received.max(0) as u64, sent.max(0) as u64);
+        watches.iter().for_each(|(path, marks)| self.watches.add(id, path, *marks as u32));
+        Ok(Held { output, parked: parked.into() })
+    }
+}

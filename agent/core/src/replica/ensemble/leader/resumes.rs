@@ -1,0 +1,94 @@
+//! What a leader does so that members can hold their clients when it is lost.
+//!
+//! It logs each resume of a session as a txn, so that a held connection learns from the history that its
+//! client has moved. And it reports to each learner until when that one's clients were safe from expiry.
+
+use zk_wire::Zxid;
+
+use super::follower::Follower;
+use super::{Leader, Leading};
+use crate::ids::PeerId;
+use crate::replica::clients::Contact;
+use crate::replica::ensemble::host::Host;
+use crate::replica::ensemble::peers::Peers;
+use crate::zab::extension;
+use crate::zab::message::Message;
+
+/// A REVALIDATE that is answered when its txn is applied.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Revalidation {
+    zxid: Zxid,
+    peer: PeerId,
+    session: i64,
+}
+
+impl Leader {
+    /// `None` unless this leader serves and logs resumes.
+    pub fn contact(&self, peers: &Peers, now_ms: i64) -> Option<Contact> {
+        let contact = Contact { epoch: self.epoch, confirmed_ms: self.confirmed_ms(peers, now_ms) };
+        (self.serves() && self.logs_resumes).then_some(contact)
+    }
+
+    /// When the newest ping was sent that a quorum has answered. No other leader has served before that.
+    fn confirmed_ms(&self, peers: &Peers, now_ms: i64) -> i64 {
+        let newest = self.reached_by_quorum(&peers.electorate(), now_ms, |f| f.answered_ms);
+        newest.map_or(self.last_confirmed_ms, |ms| ms.max(self.last_confirmed_ms))
+    }
+
+    /// Sends each learner the newest time, on its own clock, at which this leader had both a quorum and
+    /// that learner's report of active sessions.
+    pub(super) fn send_confirmations(&mut self, host: &mut Host) {
+        self.last_confirmed_ms = self.confirmed_ms(host.peers, host.now_ms());
+        let holds = |f: &Follower| self.logs_resumes && f.serves() && f.supports(extension::HOLDS);
+        for (peer, follower) in self.learners.iter().filter(|(_, f)| holds(f)) {
+            let at_ms = follower.reported.map_or(i64::MIN, |(their_ms, arrived_ms)| {
+                their_ms.saturating_sub((arrived_ms - self.last_confirmed_ms).max(0))
+            });
+            host.cx.send_message(*peer, &Message::Confirmed(at_ms));
+        }
+    }
+
+    /// A learner reports its active sessions, and the time on its clock.
+    pub(super) fn on_active(
+        &mut self,
+        host: &mut Host,
+        peer: PeerId,
+        their_ms: i64,
+        sessions: Vec<(i64, i32)>,
+    ) {
+        host.pipeline.sessions_mut().touch_reported(sessions);
+        self.follower(peer).reported = Some((their_ms, host.now_ms()));
+    }
+
+    /// What stands for a learner in the table of sessions. One that may hold its clients keeps their
+    /// sessions when it connects again.
+    pub(super) fn owner(&self, peer: PeerId) -> PeerId {
+        self.learners.get(&peer).and_then(|f| f.first_peer).unwrap_or(peer)
+    }
+
+    /// Logs that a client has resumed its session at a learner, and answers that learner. One of ours
+    /// syncs before it lets the client in. Any other gets its answer only after the commit.
+    pub(super) fn on_resumed_at(&mut self, host: &mut Host, peer: PeerId, session: i64) {
+        let waits = self.logs_resumes && !self.follower(peer).supports(extension::MOVES);
+        let up = &mut Leading { leader: self, peers: host.peers };
+        host.pipeline.log_resume(&mut host.cx, up, session);
+        if waits {
+            let zxid = host.pipeline.logged();
+            self.revalidations.push_back(Revalidation { zxid, peer, session });
+        } else {
+            self.answer_revalidate(&mut host.cx, peer, session, true);
+        }
+    }
+
+    pub(super) fn answer_revalidations(&mut self, host: &mut Host) {
+        while let Some(&Revalidation { zxid, peer, session }) = self.revalidations.front()
+            && zxid <= host.pipeline.applied()
+        {
+            self.revalidations.pop_front();
+            match host.pipeline.sessions_mut().find_mut(session) {
+                Some(found) if found.closing => found.asked.push(peer),
+                found => self.answer_revalidate(&mut host.cx, peer, session, found.is_some()),
+            }
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! A stopping server hands its held clients to the next process, which goes on with the hold.
+//!
+//! That is sound only if the next process loads exactly the state that the clients have seen: they would
+//! miss the watch events of any later txn.
+//!
+//! ```text
+//! head = is a member, the tree's zxid, the last txn, the tree's digest,
+//!        the leader's epoch, when it was confirmed, when this process stopped          all as jute
+//! ```
+
+use zk_wire::jute::{DecodeError, Reader};
+use zk_wire::{Writer, Zxid};
+
+use super::Replica;
+use super::clients::Contact;
+use super::cx::Cx;
+use crate::bugs::{self, Bug};
+use crate::effect::{Effect, Effects, Level};
+use crate::ids::ConnId;
+use crate::time::Now;
+
+/// A restart is expected to take this long, in ms, and another ms for so many znodes.
+const RESTART_MS: i64 = 300;
+const ZNODES_PER_MS: usize = 2500;
+
+struct Head {
+    is_member: bool,
+    applied: Zxid,
+    last_txn: Zxid,
+    digest: u64,
+    contact: Contact,
+    stopped_ms: i64,
+}
+
+impl Head {
+    fn decode(from: &mut Reader<'_>) -> Result<Head, DecodeError> {
+        Ok(Head {
+            is_member: from.boolean("Head.member")?,
+            applied: Zxid(from.long("Head.applied")?),
+            last_txn: Zxid(from.long("Head.lastTxn")?),
+            digest: from.long("Head.digest")? as u64,
+            contact: Contact {
+                epoch: from.long("Head.epoch")?,
+                confirmed_ms: from.long("Head.confirmed")?,
+            },
+            stopped_ms: from.long("Head.stopped")?,
+        })
+    }
+}
+
+impl Replica {
+    /// Whether a stopping server has applied all that it has logged, or cannot do so any more.
+    pub fn is_settled(&self) -> bool {
+        self.pipeline.pending().is_empty() || !self.clients.are_served()
+    }
+
+    /// After [`Event::HandingOver`](crate::Event::HandingOver): the head of the state for the next
+    /// process. `stopped_ms` is the time since which no client was read.
+    ///
+    /// # Errors
+    /// Why no connection can be kept.
+    pub fn hand_over(&self, stopped_ms: i64) -> Result<Vec<u8>, &'static str> {
+        let contact = self.clients.contact().ok_or("no client can be held")?;
+        if !self.pipeline.pending().is_empty() && !bugs::on(Bug::AdoptedAbove) {
+            return Err("the last txns were not committed in time");
+        }
+        let mut out = Vec::new();
+        out.put_boolean(self.ensemble.is_some());
+        let (applied, digest) = (self.pipeline.applied().0, self.tree().digest() as i64);
+        let Contact { epoch, confirmed_ms } = contact;
+        for number in [applied, self.applied_txn().0, digest, epoch, confirmed_ms, stopped_ms] {
+            out.put_long(number);
+        }
+        Ok(out)
+    }
+
+    /// Adds the state of one connection to `out`, and returns when its hold ends, `Now::mono_ms`.
+    ///
+    /// # Errors
+    /// Why it is closed instead.
+    pub fn hand_over_conn(
+        &self,
+        now: Now,
+        conn: ConnId,
+        out: &mut Vec<u8>,
+    ) -> Result<i64, &'static str> {
+        let until_ms = now.mono_ms + RESTART_MS + (self.tree().len() / ZNODES_PER_MS) as i64;
+        self.clients.encode_held(conn, (self.config.hold_ms, until_ms), out)
+    }
+
+    /// Verifies that the loaded state is the one which the last process has served.
+    fn check_head(&self, now: Now, head: &[u8]) -> Result<Head, String> {
+        let head = Head::decode(&mut Reader::new(head)).map_err(|error| error.to_string())?;
+        let loaded = self.pipeline.applied();
+        // A leader's epoch begins with a zxid that is in no log.
+        let entered = self.ensemble.as_ref().map_or(-1, |ensemble| ensemble.current_epoch());
+        let begins_epoch =
+            head.applied.counter() == 0 && head.applied > loaded && head.applied.epoch() <= entered;
+        let is_same = (loaded == head.applied || (loaded == head.last_txn && begins_epoch))
+            && head.digest == self.tree().digest();
+        if head.is_member != self.ensemble.is_some() {
+            Err("the server has joined or left an ensemble".to_owned())
+        } else if !is_same && !bugs::on(Bug::AdoptedAbove) {
+            Err(format!("the clients have seen {}, and {loaded} was loaded", head.applied))
+        } else if ![head.contact.confirmed_ms, head.stopped_ms]
+            .iter()
+            .all(|ms| (0..=now.mono_ms).contains(ms))
+        {
+            Err("the state is from before the host has started".to_owned())
+        } else {
+            Ok(head)
+        }
+    }
+
+    pub(super) fn on_adopted(
+        &mut self,
+        now: Now,
+        (head, conns): (&[u8], &[(ConnId, &[u8])]),
+        effects: &mut Effects,
+    ) {
+        let checked = self.check_head(now, head);
+        let Replica { config, pipeline, clients, ensemble, measures } = self;
+        let cx = &mut Cx { now, config, effects, measures };
+        assert_eq!(clients.count(), 0, "connections are adopted before others are opened");
+        let head = match checked {
+            Ok(head) => head,
+            Err(why) => {
+                conns.iter().for_each(|(conn, _)| cx.push(Effect::Close { conn: *conn }));
+                let line = format!("start: not_adopted connections={} reason={why:?}", conns.len());
+                return cx.log(Level::Warn, line);
+            }
+        };
+        if head.applied > pipeline.applied() {
+            pipeline.begin_epoch(head.applied);
+        }
+        let count = clients.adopt(cx, pipeline, head.contact, conns);
+        let (closed, paused_ms) = (conns.len() - count, now.mono_ms - head.stopped_ms);
+        let line =
+            format!("start: adopted connections={count} closed={closed} paused_ms={paused_ms}");
+        cx.log(Level::Info, line);
+        if ensemble.is_none() {
+            clients.on_confirmed(cx, Zxid::ZERO);
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Carries the connections of clients from a stopping process to the next one.
+//!
+//! The service manager keeps two things meanwhile. `state` is a sealed file in memory. `connection` is the
+//! end of a pair of sockets in which the clients' sockets wait: systemd compares each descriptor that it
+//! stores with all earlier ones, so it gets none of them directly.
+//!
+//! Nothing here shuts a socket down. Whatever goes wrong, the last descriptor of a connection is closed,
+//! and its client connects again.
+
+pub mod state;
+
+use std::fs::File;
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::unix::fs::FileExt;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use crate::net::socket_activation::{CONNECTION, STATE};
+use crate::service::systemd::Systemd;
+use crate::settings::admission::Admission;
+use crate::sys::{clock, pass_fds};
+use state::{KeptConn, State};
+
+/// The largest state, in bytes. Further connections are closed.
+pub const STATE_BYTES_MAX: usize = 256 << 20;
+
+/// Gives the service manager a state, and the sockets of its connections.
+///
+/// # Errors
+/// When the kernel refuses a descriptor or memory.
+pub fn store(systemd: &Systemd, state: &State, sockets: &[OwnedFd]) -> io::Result<()> {
+    let ends = pass_fds::park(&Vec::from_iter(sockets.iter().map(AsRawFd::as_raw_fd)))?;
+    let file = pass_fds::sealed_file("zk-agent-state", &state.encode())?;
+    systemd.keep(CONNECTION, &Vec::from_iter(ends.iter().map(AsFd::as_fd)));
+    systemd.keep(STATE, &[file.as_fd()]);
+    Ok(())
+}
+
+/// The connections of the last process, while this one loads its data.
+pub struct Arrived {
+    /// Without its connections.
+    state: State,
+    loaded: mpsc::Sender<()>,
+    keeper: JoinHandle<Vec<(KeptConn, OwnedFd)>>,
+    count: usize,
+}
+
+/// What the server takes over: the head of the core's state, and the connections.
+pub type Adopted = (Vec<u8>, Vec<(KeptConn, OwnedFd)>);
+
+fn warn(connections: usize, why: &str) {
+    log::warn!("start: not_adopted connections={connections} reason={why:?}");
+}
+
+impl Arrived {
+    /// Takes the descriptors that are named `connection` and `state`. If they cannot be used, it logs why,
+    /// and closes the connections.
+    pub fn take(passed: Vec<(String, OwnedFd)>, admission: &Admission) -> Option<Arrived> {
+        if passed.is_empty() {
+            return None;
+        }
+        let (files, ends): (Vec<_>, Vec<_>) = passed.into_iter().partition(|it| it.0 == STATE);
+        let sockets = pass_fds::unpark(&Vec::from_iter(ends.into_iter().map(|(_, fd)| fd)));
+        let count = sockets.as_ref().map_or(0, Vec::len);
+        let checked = sockets.map_err(|error| format!("cannot receive them: {error}"));
+        let checked = checked.and_then(|sockets| {
+            let state = read(files)?;
+            state.admission.check(admission)?;
+            if state.conns.len() != count {
+                return Err(format!("the state has {} connections", state.conns.len()));
+            }
+            Arrived::keep(state, sockets).map_err(|error| format!("no thread for them: {error}"))
+        });
+        checked.map_err(|why| warn(count, &why)).ok()
+    }
+
+    /// A thread closes each connection whose hold ends while the data is loaded.
+    fn keep(mut state: State, sockets: Vec<OwnedFd>) -> io::Result<Arrived> {
+        let mut conns: Vec<_> = std::mem::take(&mut state.conns).into_iter().zip(sockets).collect();
+        conns.sort_by_key(|(conn, _)| std::cmp::Reverse(conn.due_ms));
+        let ((loaded, is_loaded), count) = (mpsc::channel(), conns.len());
+        let keeper = std::thread::Builder::new().name("handover".to_owned()).spawn(move || {
+            while let Some((conn, _)) = conns.last() {
+                let left_ms = conn.due_ms.saturating_sub(clock::now().mono_ms).max(0);
+                match is_loaded.recv_timeout(Duration::from_millis(left_ms as u64)) {
+                    Err(RecvTimeoutError::Timeout) => drop(conns.pop()),
+                    _ => break,
+                }
+            }
+            conns
+        })?;
+        Ok(Arrived { state, loaded, keeper, count })
+    }
+
+    /// The data of the directory with this id is loaded.
+    pub fn on_loaded(self, directory: u128) -> Option<Adopted> {
+        drop(self.loaded);
+        let mut conns = self.keeper.join().expect("a panic aborts the process");
+        let now_ms = clock::now().mono_ms;
+        conns.retain(|(conn, _)| conn.due_ms > now_ms);
+        if self.state.directory != directory {
+            warn(self.count, "the state is that of another data directory");
+            return None;
+        }
+        if conns.len() < self.count {
+            warn(self.count - conns.len(), "the start took longer than they may be held");
+        }
+        (!conns.is_empty()).then_some((self.state.head, conns))
+    }
+}
+
+fn read(mut files: Vec<(String, OwnedFd)>) -> Result<State, String> {
+    let (Some((_, file)), true) = (files.pop(), files.is_empty()) else {
+        return Err("the service manager passes no state, or several".to_owned());
+    };
+    let (file, unreadable) = (File::from(file), |error| format!("cannot read the state: {error}"));
+    let length = file.metadata().map_err(unreadable)?.len();
+    if length > 2 * STATE_BYTES_MAX as u64 {
+        return Err(format!("the state has {length} bytes"));
+    }
+    let mut bytes = vec![0; length as usize];
+    file.read_exact_at(&mut bytes, 0).map_err(unreadable)?;
+    State::decode(&bytes)
+}

@@ -1,0 +1,124 @@
+//! The state that one process leaves to the next, as bytes. Format 1:
+//!
+//! ```text
+//! "zkag.ho1", crc32c of the rest; then as jute:
+//! the directory's id, the hashes of settings by name, those of users, the head of the core's state,
+//! for each connection: the end of its hold, its address, when it was accepted, its frames so far,
+//!                      unhandled input, unsent output, its state in the core
+//! ```
+//!
+//! It holds users' data and hashes of passwords, so it is never written to a disk. Any change of it, or of the
+//! core's parts, needs a new number, and the next version must still read this one.
+
+use std::net::SocketAddr;
+
+use zk_wire::Writer;
+use zk_wire::jute::{DecodeError, Reader};
+
+use crate::settings::admission::Admission;
+
+const MAGIC: &[u8; 8] = b"zkag.ho1";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct State {
+    /// The id of the data directory. That belongs to one server id.
+    pub directory: u128,
+    pub admission: Admission,
+    /// From `Replica::hand_over`.
+    pub head: Vec<u8>,
+    /// In the order of their sockets.
+    pub conns: Vec<KeptConn>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeptConn {
+    /// When it must be closed, `Now::mono_ms`.
+    pub due_ms: i64,
+    pub peer: SocketAddr,
+    pub accepted_wall_ms: i64,
+    pub received: u64,
+    /// Bytes that were read and not handled. They begin with a frame.
+    pub input: Vec<u8>,
+    /// Bytes that the kernel has not taken. They may begin within a frame.
+    pub output: Vec<u8>,
+    /// From `Replica::hand_over_conn`.
+    pub core: Vec<u8>,
+}
+
+fn bytes(from: &mut Reader<'_>, field: &'static str) -> Result<Vec<u8>, DecodeError> {
+    Ok(from.buffer(field)?.unwrap_or_default().to_vec())
+}
+
+impl State {
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        out.put_long((self.directory >> 64) as i64);
+        out.put_long(self.directory as i64);
+        out.put_int(self.admission.settings.len() as i32);
+        for (name, hash) in &self.admission.settings {
+            out.put_string(name);
+            out.put_long(*hash as i64);
+        }
+        out.put_int(self.admission.users.len() as i32);
+        self.admission.users.iter().for_each(|hash| out.put_long(*hash as i64));
+        out.put_buffer(Some(&self.head));
+        out.put_int(self.conns.len() as i32);
+        for conn in &self.conns {
+            out.put_long(conn.due_ms);
+            out.put_string(&conn.peer.to_string());
+            out.put_long(conn.accepted_wall_ms);
+            out.put_long(conn.received as i64);
+            [&conn.input, &conn.output, &conn.core].iter().for_each(|it| out.put_buffer(Some(it)));
+        }
+        seal(&out)
+    }
+
+    /// # Errors
+    /// What is wrong with the bytes.
+    pub fn decode(bytes: &[u8]) -> Result<State, String> {
+        let rest = bytes.strip_prefix(MAGIC).ok_or("the state has an unknown format")?;
+        let (crc, body) = rest.split_first_chunk().ok_or("the state is cut short")?;
+        if u32::from_be_bytes(*crc) != crc32c::crc32c(body) {
+            return Err("the state is damaged".to_owned());
+        }
+        State::read(&mut Reader::new(body))
+            .map_err(|error| format!("the state is invalid: {error}"))
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<State, DecodeError> {
+        let (high, low) = (from.long("State.directory")?, from.long("State.directory")?);
+        let directory = u128::from(high as u64) << 64 | u128::from(low as u64);
+        let mut admission = Admission::default();
+        for _ in 0..from.count("State.settings")?.unwrap_or(0) {
+            let name = from.string("Setting.name")?.into_owned();
+            admission.settings.insert(name, from.long("Setting.hash")? as u64);
+        }
+        for _ in 0..from.count("State.users")?.unwrap_or(0) {
+            admission.users.insert(from.long("User.hash")? as u64);
+        }
+        let head = bytes(from, "State.head")?;
+        let count = from.count("State.conns")?.unwrap_or(0);
+        let conns = (0..count).map(|_| KeptConn::read(from)).collect::<Result<_, _>>()?;
+        Ok(State { directory, admission, head, conns })
+    }
+}
+
+impl KeptConn {
+    fn read(from: &mut Reader<'_>) -> Result<KeptConn, DecodeError> {
+        let no_address = DecodeError::Value { field: "Conn.address", value: 0 };
+        Ok(KeptConn {
+            due_ms: from.long("Conn.due")?,
+            peer: from.string("Conn.address")?.parse().map_err(|_| no_address)?,
+            accepted_wall_ms: from.long("Conn.accepted")?,
+            received: from.long("Conn.received")?.max(0) as u64,
+            input: bytes(from, "Conn.input")?,
+            output: bytes(from, "Conn.output")?,
+            core: bytes(from, "Conn.core")?,
+        })
+    }
+}
+
+/// Puts the format and the checksum before the fields of a state.
+pub fn seal(body: &[u8]) -> Vec<u8> {
+    [MAGIC, &crc32c::crc32c(body).to_be_bytes()[..], body].concat()
+}

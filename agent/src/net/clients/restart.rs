@@ -1,0 +1,47 @@
+//! Takes connections out of the table at a restart, and puts them into that of the next process.
+
+use std::os::fd::OwnedFd;
+
+use super::Clients;
+use super::client_port::Framing;
+use super::conn::{Conn, OUTPUT_SOFT_BYTES, Place};
+
+impl Clients {
+    /// Why the shell's side of a connection cannot be given to another process.
+    pub fn obstacle(&self, slot: u32) -> Option<&'static str> {
+        let conn = self.get(slot)?;
+        match () {
+            // rustls cannot export a connection.
+            () if conn.place.tls().is_some() => Some("it has TLS"),
+            () if conn.is_internal => Some("it is the admin port's"),
+            () if conn.closing || conn.place.is_handed_off() => Some("it has no global session"),
+            () if !conn.framing.is_at_frame() => Some("a request is not answered"),
+            () if conn.queue.len() > OUTPUT_SOFT_BYTES => Some("it does not read its replies"),
+            () => None,
+        }
+    }
+
+    /// Takes a connection without an [obstacle](Clients::obstacle) out. The table is of no further use.
+    pub fn take_out(&mut self, slot: u32) -> Option<(OwnedFd, Vec<u8>, Vec<u8>)> {
+        let Conn { place, partial, queue, .. } = *self.slots.get_mut(slot as usize)?.take()?;
+        let Place::Loop(stream) = place else { return None };
+        Some((stream.into_socket().into(), partial, queue.rest().to_vec()))
+    }
+
+    /// Makes a connection that was just admitted go on where the last process has left it.
+    pub fn continue_at(&mut self, slot: u32, input: Vec<u8>, output: &[u8], counts: (i64, u64)) {
+        self.input_bytes += input.len();
+        let conn = self.get_mut(slot).expect("it was admitted just now");
+        (conn.accepted_wall_ms, conn.received) = counts;
+        (conn.framing, conn.backlog, conn.partial) = (Framing::GREETED, !input.is_empty(), input);
+        self.make_ready(slot);
+        if !output.is_empty() {
+            self.send(slot, output);
+        }
+    }
+
+    /// Marks a connection whose other end is in this process.
+    pub fn set_internal(&mut self, slot: u32) {
+        self.get_mut(slot).into_iter().for_each(|conn| conn.is_internal = true);
+    }
+}

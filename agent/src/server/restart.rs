@@ -1,0 +1,98 @@
+//! Hands the clients to the next process at a stop, and adopts those of the last one at a start.
+
+use std::collections::BTreeMap;
+use std::os::fd::OwnedFd;
+
+use zk_core::{ConnId, Event};
+
+use super::Server;
+use crate::handover::state::{KeptConn, State};
+use crate::handover::{self, Adopted, STATE_BYTES_MAX};
+use crate::settings::PortKind;
+
+impl Server {
+    /// Whether a stop leaves the connections to the service manager.
+    pub(super) fn hands_over(&self) -> bool {
+        self.manager.systemd.listens() && self.core.replica.config().hold_ms > 0
+    }
+
+    /// After [`Event::HandingOver`]. Connections that cannot be kept are closed.
+    pub(super) fn hand_over(&mut self, stopped_ms: i64) {
+        self.clients.table.end_threads();
+        let slots: Vec<u32> = self.clients.table.iter().map(|(slot, _)| slot).collect();
+        let head = self.core.replica.hand_over(stopped_ms);
+        let (mut conns, mut sockets, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut closed: BTreeMap<&str, usize> = BTreeMap::new();
+        for slot in slots {
+            let taken = match &head {
+                Err(why) => Err(*why),
+                Ok(_) if bytes > STATE_BYTES_MAX => Err("the state is full"),
+                Ok(_) => self.take_client(slot),
+            };
+            match taken {
+                Ok((conn, socket)) => {
+                    bytes += conn.input.len() + conn.output.len() + conn.core.len();
+                    conns.push(conn);
+                    sockets.push(socket);
+                }
+                Err(why) => {
+                    *closed.entry(why).or_default() += 1;
+                    self.clients.table.close(slot, self.now.mono_ms);
+                }
+            }
+        }
+        if let Some(head) = head.ok().filter(|_| !conns.is_empty()) {
+            let mut admission = self.reloader.admission().clone();
+            admission.users.extend(self.clients.sasl.users_ever());
+            let directory = self.disk.dir().identity().cluster;
+            let state = State { directory, admission, head, conns };
+            if let Err(error) = handover::store(&self.manager.systemd, &state, &sockets) {
+                let (count, why) = (sockets.len(), error.to_string());
+                return log::warn!("server: not_handed_over connections={count} reason={why:?}");
+            }
+        }
+        log_handed_over(sockets.len(), &closed);
+    }
+
+    fn take_client(&mut self, slot: u32) -> Result<(KeptConn, OwnedFd), &'static str> {
+        let (table, mut core) = (&mut self.clients.table, Vec::new());
+        let due_ms = self.core.replica.hand_over_conn(self.now, ConnId(slot), &mut core);
+        let is_logging_in = self.clients.sasl.is_in_exchange(slot);
+        let due_ms = due_ms.and_then(|due_ms| table.obstacle(slot).map_or(Ok(due_ms), Err))?;
+        if is_logging_in {
+            return Err("it is logging in");
+        }
+        let conn = table.get(slot).expect("the caller has listed it");
+        let (peer, accepted_wall_ms, received) = (conn.peer, conn.accepted_wall_ms, conn.received);
+        let (socket, input, output) = table.take_out(slot).expect("it has no obstacle");
+        Ok((KeptConn { due_ms, peer, accepted_wall_ms, received, input, output, core }, socket))
+    }
+
+    /// Before the first turn. The limits of connections hold as for new ones.
+    pub fn adopt(&mut self, (head, kept): Adopted) {
+        let mut states = Vec::new();
+        for (conn, socket) in kept {
+            let KeptConn { peer, accepted_wall_ms, received, input, output, core, .. } = conn;
+            let arrival = (mio::net::TcpStream::from_std(socket.into()), peer, PortKind::Plain);
+            if let Some(slot) = self.clients.admit(arrival, self.poll.registry(), self.now) {
+                self.clients.table.continue_at(slot, input, &output, (accepted_wall_ms, received));
+                states.push((ConnId(slot), core));
+            }
+        }
+        let conns: Vec<_> = states.iter().map(|(conn, core)| (*conn, &core[..])).collect();
+        self.step(Event::Adopted { head: &head, conns: &conns });
+    }
+}
+
+fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
+    let count: usize = closed.values().sum();
+    if count > 0 {
+        let reasons = Vec::from_iter(closed.iter().map(|(why, count)| format!("{count}: {why}")));
+        let reasons = reasons.join("; ");
+        log::info!(
+            "server: handed_over connections={connections} closed={count} reason={reasons:?}"
+        );
+    } else if connections > 0 {
+        log::info!("server: handed_over connections={connections} closed=0");
+    }
+}

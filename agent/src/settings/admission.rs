@@ -1,0 +1,87 @@
+//! The settings by which connections were admitted and got their identities. A restart keeps
+//! connections only while these stay the same, so that no identity outlives the rule that granted it.
+//!
+//! It holds hashes of values. Only keys that are set count, so a version with new keys agrees with an
+//! older one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zk_core::hash::hash;
+
+use super::keys::{Decides, Key, Part};
+use super::sasl::{SaslSettings, Verifier};
+use super::{PortKind, Settings};
+
+/// Keys that limit what a connection was granted.
+const LIMITS: [&str; 4] = ["jute.maxbuffer", "tickTime", "minSessionTimeout", "maxSessionTimeout"];
+/// Keys that decide access, but not that of an open connection without TLS. The client port counts with
+/// its address, wherever that is written.
+const UNRELATED: [&str; 6] = [
+    "4lw.commands.whitelist",
+    "audit.enable",
+    "clientPort",
+    "clientPortAddress",
+    "secureClientPort",
+    "secureClientPortAddress",
+];
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Admission {
+    /// The hash of each setting; 0 for one that a reload has changed.
+    pub settings: BTreeMap<String, u64>,
+    /// A hash of name and password of each user of SASL that was ever known to this process.
+    pub users: BTreeSet<u64>,
+}
+
+fn counts(key: &Key) -> bool {
+    let is_of_clients = matches!(key.part, Part::Server | Part::Logins | Part::Sasl);
+    let decides = key.decides == Some(Decides::Access) && !UNRELATED.contains(&key.name);
+    is_of_clients && (decides || LIMITS.contains(&key.name))
+}
+
+/// The hashes for [`Admission::users`].
+pub fn users_of(sasl: Option<&SaslSettings>) -> Vec<u64> {
+    let Some(Verifier::DigestMd5(users)) = sasl.map(|it| &it.verifier) else { return Vec::new() };
+    let one = |(name, password): (&str, &str)| hash(hash(0, name.as_bytes()), password.as_bytes());
+    users.iter().map(one).collect()
+}
+
+impl Admission {
+    pub fn of(settings: &Settings) -> Admission {
+        let mut all: BTreeMap<_, _> = settings.effective.hashes(counts).collect();
+        let port =
+            format!("{} {}", settings.client_address, settings.client_kind == PortKind::Secure);
+        all.insert("the client port".to_owned(), hash(0, port.as_bytes()));
+        if let Some(sasl) = &settings.sasl {
+            let is_kerberos = matches!(sasl.verifier, Verifier::Gssapi(_));
+            all.insert("the mechanism of SASL".to_owned(), 1 + u64::from(is_kerberos));
+        }
+        Admission { settings: all, users: users_of(settings.sasl.as_ref()).into_iter().collect() }
+    }
+
+    fn differing<'a>(&'a self, other: &'a Admission) -> impl Iterator<Item = &'a String> {
+        let names = self.settings.keys().chain(other.settings.keys());
+        names.filter(|name| self.settings.get(*name) != other.settings.get(*name))
+    }
+
+    /// After a reload there may be connections of both the old and the new value of a key.
+    pub fn on_reloaded(&mut self, new: &Admission) {
+        let reloads = |name: &&String| super::keys::find(name).is_some_and(|key| key.reloads);
+        let changed: Vec<String> = self.differing(new).filter(reloads).cloned().collect();
+        self.settings.extend(changed.into_iter().map(|name| (name, 0)));
+    }
+
+    /// Verifies that the `new` settings admit what these have. Users may be added.
+    ///
+    /// # Errors
+    /// What has changed.
+    pub fn check(&self, new: &Admission) -> Result<(), String> {
+        if let Some(name) = self.differing(new).next() {
+            return Err(format!("{name} has changed"));
+        }
+        match self.users.is_subset(&new.users) {
+            true => Ok(()),
+            false => Err("a user of SASL was removed, or has another password".to_owned()),
+        }
+    }
+}

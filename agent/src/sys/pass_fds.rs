@@ -1,0 +1,131 @@
+//! Descriptors that wait in a pair of sockets, and a sealed file in memory.
+
+use std::fs::File;
+use std::io::{self, IoSlice, IoSliceMut, Write};
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+
+use nix::fcntl::{FcntlArg, OFlag, SealFlag, fcntl};
+use nix::sys::memfd::{MFdFlags, memfd_create};
+use nix::sys::socket::{
+    AddressFamily, ControlMessage, ControlMessageOwned, MsgFlags, SockFlag, SockType, recvmsg,
+    sendmsg, socketpair,
+};
+
+/// Descriptors in one message: the kernel's `SCM_MAX_FD`.
+const PER_MESSAGE_MAX: usize = 253;
+/// Descriptors in one pair. With the default size of its buffer it takes 278 messages.
+const PER_PAIR_MAX: usize = 50_000;
+
+/// Sends copies of the descriptors into pairs of sockets, and returns the receiving ends. The copies stay
+/// open until they are received, or the last descriptor of their end is closed.
+///
+/// # Errors
+/// When the kernel refuses a pair or a message.
+pub fn park(fds: &[RawFd]) -> io::Result<Vec<OwnedFd>> {
+    let (mut ends, mut first) = (Vec::new(), 0u32);
+    for of_pair in fds.chunks(PER_PAIR_MAX) {
+        let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
+        let (sender, end) = socketpair(AddressFamily::Unix, SockType::SeqPacket, None, flags)?;
+        for message in of_pair.chunks(PER_MESSAGE_MAX) {
+            let (number, rights) = (first.to_be_bytes(), [ControlMessage::ScmRights(message)]);
+            let bytes = [IoSlice::new(&number)];
+            sendmsg::<()>(sender.as_raw_fd(), &bytes, &rights, MsgFlags::empty(), None)?;
+            first += message.len() as u32;
+        }
+        ends.push(end);
+    }
+    Ok(ends)
+}
+
+/// Takes the descriptors of [`park`] in their order, whatever the order of the `ends`.
+///
+/// # Errors
+/// When a message cannot be received, or one is missing before the last.
+pub fn unpark(ends: &[OwnedFd]) -> io::Result<Vec<OwnedFd>> {
+    let mut messages = Vec::new();
+    for end in ends {
+        fcntl(end, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
+        loop {
+            let mut number = [0; 4];
+            match receive(end, &mut number) {
+                Ok((0, _)) => break,
+                Ok((_, fds)) => messages.push((u32::from_be_bytes(number) as usize, fds)),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    messages.sort_by_key(|(first, _)| *first);
+    let mut all = Vec::new();
+    for (first, fds) in messages {
+        if first != all.len() {
+            return Err(io::Error::other(format!("descriptor {} is missing", all.len())));
+        }
+        all.extend(fds);
+    }
+    Ok(all)
+}
+
+/// Receives one message. Returns the number of its bytes, and its descriptors.
+///
+/// # Errors
+/// Those of `recvmsg`.
+pub fn receive(socket: &OwnedFd, bytes: &mut [u8]) -> io::Result<(usize, Vec<OwnedFd>)> {
+    let mut control = nix::cmsg_space!([RawFd; PER_MESSAGE_MAX]);
+    let (mut into, flags) = ([IoSliceMut::new(bytes)], MsgFlags::MSG_CMSG_CLOEXEC);
+    let message = recvmsg::<()>(socket.as_raw_fd(), &mut into, Some(&mut control), flags)?;
+    let mut fds = Vec::new();
+    for control in message.cmsgs()? {
+        if let ControlMessageOwned::ScmRights(raw) = control {
+            // SAFETY: the kernel has opened these descriptors for this call, and nothing else knows them.
+            fds.extend(raw.into_iter().map(|fd| unsafe { OwnedFd::from_raw_fd(fd) }));
+        }
+    }
+    Ok((message.bytes, fds))
+}
+
+/// A file without a name on any disk, which cannot be changed any more.
+///
+/// # Errors
+/// When the kernel has no memory or no descriptor for it.
+pub fn sealed_file(name: &str, bytes: &[u8]) -> io::Result<File> {
+    let flags = MFdFlags::MFD_CLOEXEC | MFdFlags::MFD_ALLOW_SEALING;
+    let mut file = File::from(memfd_create(name, flags)?);
+    file.write_all(bytes)?;
+    let seals = SealFlag::F_SEAL_WRITE | SealFlag::F_SEAL_SHRINK | SealFlag::F_SEAL_GROW;
+    fcntl(&file, FcntlArg::F_ADD_SEALS(seals | SealFlag::F_SEAL_SEAL))?;
+    Ok(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::os::unix::net::UnixStream;
+
+    use super::*;
+
+    #[test]
+    fn descriptors_keep_their_order_and_their_bytes_over_several_messages() {
+        let (mut theirs, ours) = UnixStream::pair().unwrap();
+        let null = File::open("/dev/null").unwrap();
+        let mut fds = vec![null.as_raw_fd(); PER_MESSAGE_MAX + 2];
+        fds[PER_MESSAGE_MAX] = ours.as_raw_fd();
+        let ends = park(&fds).unwrap();
+        drop(ours);
+        theirs.write_all(b"meanwhile").unwrap();
+        drop(theirs);
+        let mut taken = unpark(&ends).unwrap();
+        assert_eq!(taken.len(), fds.len());
+        let mut text = String::new();
+        UnixStream::from(taken.remove(PER_MESSAGE_MAX)).read_to_string(&mut text).unwrap();
+        assert_eq!(text, "meanwhile");
+        assert!(unpark(&ends).unwrap().is_empty(), "they are taken once");
+    }
+
+    #[test]
+    fn a_sealed_file_cannot_be_changed() {
+        let mut file = sealed_file("test", b"state").unwrap();
+        assert!(file.write_all(b"more").is_err());
+        assert!(file.set_len(0).is_err());
+    }
+}
