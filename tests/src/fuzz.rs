@@ -11,6 +11,7 @@ pub mod peer;
 pub mod disk;
 pub mod shell;
 pub mod secure;
+pub mod handover;
 
 use crate::rng::Rng;
 
@@ -34,6 +35,7 @@ pub const TARGETS: &[Target] = &[
     ("peer_sasl", shell::peer_sasl),
     ("http_request", shell::http_request),
     ("zoo_cfg", shell::zoo_cfg),
+    ("handover_state", handover::handover_state),
     ("log_scan", disk::log_scan),
     ("snapshot_load", disk::snapshot_load),
     ("apache_log", disk::apache_log),
@@ -91,6 +93,7 @@ pub fn mutate(rng: &mut Rng, input: &[u8]) -> Vec<u8> {
 pub fn corpus(target: &str) -> Vec<Vec<u8>> {
     match target {
         "peer_stream" => peer::corpus(),
+        "handover_state" => handover::corpus(),
         "txn" => self::core::txns(),
         "key_store" | "certificate" | "tls_stream" | "sasl_digest" | "jaas" | "kerberos_names" => {
             secure::corpus(target)

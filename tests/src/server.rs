@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, ExitStatus};
 
+use crate::manager::{Kept, Manager};
 use crate::ports::free_address;
 use crate::process::{self, Process};
 use crate::program::our_binary;
@@ -51,13 +52,28 @@ pub struct Options {
     pub environment: Vec<(String, String)>,
     /// The JVM's heap in MiB; nothing to ours.
     pub heap_mb: u32,
+    /// Whether ours has a service manager that keeps its connections over a restart.
+    pub is_managed: bool,
 }
 
 impl Options {
     /// The usual server of that kind.
     pub fn new(kind: Kind) -> Options {
         let (config, files, properties) = (Vec::new(), Vec::new(), Vec::new());
-        Options { kind, config, files, properties, environment: Vec::new(), heap_mb: 768 }
+        Options {
+            kind,
+            config,
+            files,
+            properties,
+            environment: Vec::new(),
+            heap_mb: 768,
+            is_managed: false,
+        }
+    }
+
+    /// With a service manager.
+    pub fn managed(self) -> Options {
+        Options { is_managed: true, ..self }
     }
 
     /// Adds a line of zoo.cfg.
@@ -128,7 +144,12 @@ impl Options {
 
     /// Starts the program on the zoo.cfg in `home`, whatever that holds.
     pub fn run_in(&self, home: &Path) -> Process {
-        Process::spawn(command(self, &home.join("zoo.cfg")).current_dir(home), &home.join("output"))
+        self.run_under(home, None, Kept::default())
+    }
+
+    fn run_under(&self, home: &Path, manager: Option<&Manager>, kept: Kept) -> Process {
+        let mut command = command(self, &home.join("zoo.cfg"), manager, kept);
+        Process::spawn(command.current_dir(home), &home.join("output"))
     }
 }
 
@@ -139,6 +160,7 @@ pub struct Server {
     address: SocketAddr,
     /// Declared before `home`, so that it ends before its directory is removed.
     process: Process,
+    manager: Option<Manager>,
     home: Scratch,
 }
 
@@ -167,7 +189,9 @@ impl Server {
                 .expect("a test can write its files");
         }
         options.write_config(home.path(), address.port());
-        Server { process: options.run_in(home.path()), options, address, home }
+        let manager = options.is_managed.then(|| Manager::new(home.path()));
+        let process = options.run_under(home.path(), manager.as_ref(), Kept::default());
+        Server { process, manager, options, address, home }
     }
 
     /// Adds a line of zoo.cfg, which counts from the next start on.
@@ -185,7 +209,20 @@ impl Server {
     /// As [`Server::respawn`], with the files of settings as the server left them.
     pub fn respawn_as_left(&mut self) {
         self.kill();
-        self.process = self.options.run_in(self.home());
+        self.process = self.options.run_under(self.home(), self.manager.as_ref(), self.take_kept());
+    }
+
+    /// Takes what a stopped server has left with its service manager.
+    pub fn take_kept(&self) -> Kept {
+        self.manager.as_ref().map(Manager::take).unwrap_or_default()
+    }
+
+    /// As [`Server::restart`], with what a service manager passes.
+    pub fn restart_with(&mut self, kept: Kept) {
+        self.kill();
+        self.options.write_config(self.home(), self.address.port());
+        self.process = self.options.run_under(self.home(), self.manager.as_ref(), kept);
+        assert_eq!(self.wait_started(), Ok(()), "the server did not start again");
     }
 
     /// Whether the process is there.
@@ -195,8 +232,7 @@ impl Server {
 
     /// Starts it again on the same directory and port.
     pub fn restart(&mut self) {
-        self.respawn();
-        assert_eq!(self.wait_started(), Ok(()), "the server did not start again");
+        self.restart_with(self.take_kept());
     }
 
     /// Where clients connect.
@@ -256,10 +292,13 @@ impl Server {
 }
 
 /// The command that runs a server on a configuration file.
-fn command(options: &Options, config: &Path) -> Command {
+fn command(options: &Options, config: &Path, manager: Option<&Manager>, kept: Kept) -> Command {
     let mut command = match options.kind {
         Kind::Ours => {
-            let mut command = process::command(our_binary());
+            let mut command = match manager {
+                Some(manager) => manager.command(&our_binary(), kept),
+                None => process::command(our_binary()),
+            };
             command.arg("--config").arg(config);
             let flags: Vec<String> =
                 options.properties.iter().map(|(k, v)| format!("-D{k}={v}")).collect();

@@ -5,7 +5,7 @@
 use zk_core::bugs::{ALL, Bug, named, switch};
 use zk_tests::drive::expansion;
 use zk_tests::sim::plan::{Fault, Plan};
-use zk_tests::sim::trial;
+use zk_tests::sim::{World, trial};
 
 /// Each bug with the invariant that must catch it; `core` is an assertion of the replica itself.
 const FOUND: &[(&str, &str)] = &[
@@ -64,6 +64,20 @@ const FOUND: &[(&str, &str)] = &[
     ("return-overtakes", "i26_client_promises"),
     ("deposed-admits", "i26_client_promises"),
     ("ending-forgotten", "i26_client_promises"),
+    ("released-unsynced", "i26_client_promises"),
+    ("released-unapplied", "i26_client_promises"),
+    ("resume-unlogged", "i40_moved_clients_are_not_released"),
+    ("held-answered", "i37_held_clients_get_nothing"),
+    ("held-from-loss", "i38_holds_end_in_time"),
+    ("held-untouched", "i39_released_sessions_live"),
+    ("adopted-above", "i26_client_promises"),
+    ("watch-not-kept", "i26_client_promises"),
+];
+
+/// The bugs that [`World::client_moves_unseen`] finds, with its argument and the invariant.
+const FOUND_BY_SCRIPT: &[(&str, bool, &str)] = &[
+    ("closed-sent-again", false, "i26_client_promises"),
+    ("epoch-unchecked", true, "i40_moved_clients_are_not_released"),
 ];
 
 /// The plan of a seed. Bugs that take thousands of ordinary seeds get more of what they need: a fixed seed
@@ -89,6 +103,8 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
             let fits = |plan: &Plan| needs.iter().all(|fault| plan.faults.contains(fault));
             (seed * 1_000..).map(Plan::of).find(fits).expect("some plans have both")
         }
+        "released-unsynced" | "released-unapplied" | "resume-unlogged" | "held-untouched"
+        | "adopted-above" => Plan::held_clients(seed),
         _ => Plan::of(seed),
     }
 }
@@ -117,6 +133,16 @@ fn each_known_bug_is_found() {
     assert!(missing.is_empty(), "not found within {SEEDS_MAX} seeds: {missing:?}");
 }
 
+#[test]
+fn the_write_of_a_client_that_has_moved_is_found() {
+    for (name, is_unlogged, invariant) in FOUND_BY_SCRIPT {
+        switch(named(name));
+        let run = std::panic::catch_unwind(|| World::client_moves_unseen(*is_unlogged).conclude());
+        let text = run.expect_err(name).downcast::<String>().expect("a message");
+        assert!(text.starts_with(invariant), "{name}: {text}");
+    }
+}
+
 /// The simulator's requests are small, so this bug has a search of its own.
 #[test]
 fn a_txn_above_the_limit_is_found() {
@@ -131,6 +157,7 @@ fn every_switch_is_in_the_table() {
         .iter()
         .map(|(_, name, _)| *name)
         .filter(|name| FOUND.iter().all(|(found, ..)| found != name))
+        .filter(|name| FOUND_BY_SCRIPT.iter().all(|(found, ..)| found != name))
         .collect();
     assert!(missing.is_empty(), "{missing:?}");
     assert!(FOUND.len() >= 25);

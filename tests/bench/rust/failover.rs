@@ -63,7 +63,7 @@ fn round(ensemble: &mut Ensemble, end: End, number: usize) -> f64 {
 }
 
 /// Creates the znodes, a thousand below each parent.
-fn load(ensemble: &mut Ensemble, znodes: usize) {
+pub(super) fn load(ensemble: &mut Ensemble, znodes: usize) {
     let leader = ensemble.wait_serving(3);
     let mut conn = Conn::open(ensemble.address(leader));
     for parent in 0..znodes.div_ceil(1000) {

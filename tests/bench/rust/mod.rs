@@ -2,6 +2,7 @@
 
 pub mod many_sessions;
 pub mod failover;
+pub mod hold;
 pub mod reconnect;
 pub mod size;
 pub mod tls_cost;

@@ -2,6 +2,7 @@
 """run.py [Kafka|Solr|HBase ..] - the applications of docs/APPLICATIONS.md, set up as that page says.
 
 Goal: each does its main job on our ensemble, also while the leader is killed, and loses neither data nor its session.
+Its connections to the other servers stay open.
 Method: the page's blocks are the settings of the three servers and of the application, with zk1:2181 and the others
 replaced by ports on loopback. The application works in rounds; each creates something, writes to it and reads it.
   ZK_AGENT_BIN, ZKCTL_BIN  our programs          ZKPEER  the folder that tests/setup.sh fills
@@ -53,6 +54,9 @@ class Trial:
         data.mkdir(exist_ok=True)
         (data / "myid").write_text(str(at + 1))
         lines = [f"dataDir={data}", "tickTime=2000", "initLimit=10", "syncLimit=5", *members, self.blocks("cfg")]
+        lines.append(f"agent.adminSocket={self.home}/zk{at}.sock")
+        words = [*re.findall("whitelist=(.*)", self.blocks("cfg")), "cons"]
+        lines.append(f"4lw.commands.whitelist={','.join(words)}")
         settings.write_text("\n".join(lines))
         self.servers[at] = self.spawn(f"zk{at}", os.environ["ZK_AGENT_BIN"], "--config", str(settings))
 
@@ -67,6 +71,11 @@ class Trial:
     def owners(self) -> set[str]:
         """The sessions that own ephemerals, by which the application's servers are registered."""
         return set(re.findall(r"0x[0-9a-f]+", self.shell(f"zkctl -s 127.0.0.1:{self.ports[0]} ephemerals /")))
+
+    def connections(self, sessions: set[str], servers: set[int]) -> set[str]:
+        """The clients' addresses of these sessions at these servers."""
+        listed = "".join(zk.ask(self.ports[at], "cons") for at in servers)
+        return {address for address, session in re.findall(r"/(\S+?)\[.*sid=(\w+)", listed) if session in sessions}
 
     def start_application(self) -> subprocess.Popen[bytes]:
         jars = f"{os.environ.get('ZKPEER', '/opt/zkpeer')}/{self.name.lower()}/*"
@@ -96,8 +105,16 @@ class Trial:
         self.work(job, 2)
         owners, leader = self.owners(), self.leader()
         assert owners, f"{self.name} has not registered"
+        others = {0, 1, 2} - {leader}
+        if not self.connections(owners, others):
+            self.shell(f"zkctl --admin {self.home}/zk{leader}.sock cluster move-leader {min(others) + 1}")
+            leader = self.leader()
+            others = {0, 1, 2} - {leader}
+        held = self.connections(owners, others)
+        assert held, "a session must be connected to a follower"
         self.servers[leader].kill()
         self.work(job, 3)
+        assert held <= self.connections(owners, others), "a connection to another server has ended"
         self.start_server(leader)
         self.leader()
         assert self.owners() == owners, "a session has ended"

@@ -175,6 +175,7 @@ fn entry(bytes: &[u8]) -> Committed {
     let kind = match &txn.body {
         Body::CreateSession(_) => Kind::Begin,
         Body::CloseSession(_) => Kind::End,
+        Body::Error(_) if txn.is_resume() => Kind::Resume,
         Body::Error(code) => Kind::Refused(*code),
         Body::Delete(path) if header.op == Op::DELETE_CONTAINER => Kind::Reaped(path.to_string()),
         _ => failure(bytes).map_or(Kind::Write, Kind::Refused),

@@ -159,6 +159,8 @@ pub enum Kind {
     Reaped(String),
     /// A reconfig that an operator has asked for.
     Members,
+    /// The session's client has connected again.
+    Resume,
 }
 
 /// A txn from the logs of the members, which must agree about it.

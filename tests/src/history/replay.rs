@@ -133,7 +133,7 @@ impl Replay<'_, '_> {
 
     fn txn(&mut self, txn: &Committed) {
         match &txn.kind {
-            Kind::Begin => {}
+            Kind::Begin | Kind::Resume => {}
             Kind::Members => self.touch(CONFIG, txn.zxid, Touch::Data),
             Kind::Ending => {
                 _ = self.out.stops.entry(txn.session).or_insert((txn.zxid, txn.time_ms))

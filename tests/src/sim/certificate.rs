@@ -103,6 +103,7 @@ impl World {
                     Kind::Swept(deleted.collect())
                 }
                 Body::CloseSession(_) => Kind::End,
+                Body::Error(_) if txn.is_resume() => Kind::Resume,
                 Body::Error(code) => Kind::Refused(*code),
                 Body::Delete(path) if header.op == Op::DELETE_CONTAINER => {
                     Kind::Reaped(path.clone().into_owned())

@@ -16,9 +16,7 @@ impl World {
             }
             other => unreachable!("{other:?} is not for clients"),
         };
-        if self.clients[client].at != Some((to.server, conn))
-            || self.servers[to.server].boots != to.boot
-        {
+        if self.clients[client].at != Some((to.server, conn)) {
             return;
         }
         let Packet::ToClient(_, _, bytes) = packet else { return self.disconnect(client) };
@@ -37,6 +35,7 @@ impl World {
             Taken::Fine => {}
             Taken::Say => {
                 self.count_session(client, to.server);
+                self.holds.on_opened(self.clients[client].session, self.now_ms, to.server, conn);
                 if !self.clients[client].is_early {
                     self.greet(client);
                 }
@@ -71,10 +70,11 @@ impl World {
         self.net.send(&mut self.rng, self.now_ms, true, to, Packet::Gone(conn));
     }
 
-    /// Where a client's requests arrive: a stream that no server's connection shares.
+    /// Where a client's requests arrive: a stream that no server's connection shares. It may outlive
+    /// a process.
     fn client_end(&self, server: usize, conn: u32) -> End {
         let peer = PeerId((1 << 61) + u64::from(conn));
-        End { server, boot: self.servers[server].boots, peer }
+        End { server, boot: 0, peer }
     }
 
     /// Where a client's replies arrive. Each direction of a connection is a stream of its own.
@@ -122,7 +122,7 @@ impl World {
     pub fn connect_client(&mut self, number: usize, server: usize) {
         let apart = self.apart.contains(&(number, server));
         let state = &mut self.servers[server];
-        let pauses = state.paused_until_ms > self.now_ms;
+        let pauses = state.paused_until_ms > self.now_ms || state.restart.is_some();
         let reads = |replica: &Replica| replica.role() == ServerRole::ReadOnly;
         // A read-only server refuses clients that want to write.
         let serves = state.serving || state.replica.as_ref().is_some_and(reads);

@@ -1,11 +1,11 @@
 //! Faults, drawn from the kinds that the plan allows.
 
-use zk_core::{Event, Replica};
+use zk_core::{Event, Port, Replica};
 
 use super::World;
 use super::client::Phase;
 use super::disk::Loss;
-use super::net::Packet;
+use super::net::{End, Packet};
 use super::plan::{Fault, Story};
 use crate::history::Request;
 
@@ -61,6 +61,8 @@ impl World {
                 let loss = self.loss();
                 self.down(leader, loss, 4_000);
             }
+            Fault::Restart if up => self.restart_at_random(server),
+            Fault::RestartLeader => self.restart_at_random(self.newest_leader().unwrap_or(server)),
             Fault::CrashMidStep if up => {
                 self.servers[server].dies_behind = Some(self.rng.below(40));
                 // Counted when it happens.
@@ -79,12 +81,13 @@ impl World {
             Fault::Cut | Fault::CutOneWay | Fault::Isolate | Fault::Halves | Fault::Mend => {
                 self.cut_network(fault, server);
             }
-            Fault::Reset | Fault::HalfOpen => return self.break_link(fault),
+            Fault::Reset | Fault::HalfOpen | Fault::Flap => return self.break_link(fault),
             Fault::Pause if up => self.stand_still(server),
             Fault::Hangup => {
                 let client = self.rng.below(self.clients.len());
                 self.disconnect(client);
             }
+            Fault::Abandon => self.abandon_any(),
             Fault::SlowDisk => {
                 let for_ms = self.rng.below(3_000) as i64;
                 self.servers[server].disk_slow_until_ms = self.now_ms + for_ms;
@@ -111,6 +114,15 @@ impl World {
             _ => return,
         }
         self.counts.count(fault.name());
+    }
+
+    /// A client leaves without a word; if one is held, then that one.
+    fn abandon_any(&mut self) {
+        let is_held =
+            |client: &usize| self.connection(*client).is_some_and(|it| !self.serves(it.0));
+        let held: Vec<usize> = (0..self.clients.len()).filter(is_held).collect();
+        let any = self.rng.below(self.clients.len());
+        self.abandon(held.get(any % held.len().max(1)).copied().unwrap_or(any));
     }
 
     fn stand_still(&mut self, server: usize) {
@@ -227,7 +239,9 @@ impl World {
     }
 
     fn break_link(&mut self, fault: Fault) {
-        let all: Vec<_> = self.net.links.iter().map(|(end, other)| (*end, *other)).collect();
+        let is_wanted = |end: &End| fault != Fault::Flap || self.net.ports[end] == Port::Quorum;
+        let links = self.net.links.iter().filter(|(end, _)| is_wanted(end));
+        let all: Vec<_> = links.map(|(end, other)| (*end, *other)).collect();
         let Some((end, other)) = all.get(self.rng.below(all.len().max(1))).copied() else { return };
         self.counts.count(fault.name());
         let (rng, now_ms) = (&mut self.rng, self.now_ms);

@@ -17,7 +17,7 @@ impl World {
     pub fn start(&mut self, server: usize) {
         let mut now = self.now_of(server);
         let state = &mut self.servers[server];
-        state.boots += 1;
+        (state.boots, state.started_ms) = (state.boots + 1, self.now_ms);
         state.restart_at_ms = None;
         state.paused_until_ms = 0;
         state.dies_behind = None;
@@ -34,6 +34,7 @@ impl World {
             Err(why) => {
                 self.note(|| format!("S{} does not start: {why}", server + 1));
                 self.counts.count("start refused");
+                self.lose_clients(server);
                 return self.undo_change(server);
             }
         };
@@ -46,12 +47,14 @@ impl World {
         state.serving = state.is_standalone;
         planted::at_start(&mut config, &mut now);
         state.replica = Some(Replica::new(config, recovered, now));
+        self.adopt(server);
         self.step(server, Event::Tick);
     }
 
     /// The process ends.
     pub fn crash(&mut self, server: usize, loss: Loss) {
         self.i32_one_history_is_served(server);
+        self.lose_clients(server);
         if self.servers[server].replica.take().is_none() {
             return;
         }
@@ -66,12 +69,6 @@ impl World {
         state.withheld.clear();
         let lost = state.disk.crash(loss, &mut self.rng);
         let boot = state.boots;
-        for (conn, client) in std::mem::take(&mut state.conns) {
-            // A client that was cut off has connected elsewhere by now.
-            if self.clients[client].at == Some((server, conn)) {
-                self.clients[client].disconnected(&mut self.record);
-            }
-        }
         for (end, other) in self.net.links_of(server, boot) {
             self.net.forget(end);
             self.net.send(&mut self.rng, self.now_ms, true, other, Packet::Closed);
@@ -98,6 +95,7 @@ impl World {
         effects.clear();
         self.effects = effects;
         if lives {
+            self.follow_holds(server);
             self.check(server);
         }
     }
@@ -153,26 +151,24 @@ impl World {
                     self.carry_out_on_net(server, effect, &effects.bytes);
                 }
                 Effect::Send { conn, frames } => {
+                    self.hold(self.i37_held_clients_get_nothing(server));
                     let bytes = planted::in_replies(&effects.bytes[frames.clone()]);
                     self.tell_client(server, *conn, |client| {
                         Packet::ToClient(client, conn.0, bytes)
                     });
                 }
                 Effect::Close { conn } => {
+                    self.holds.on_closed(server, conn.0);
                     self.tell_client(server, *conn, |client| Packet::ClientClosed(client, conn.0));
                 }
-                Effect::Serve { on } => {
-                    self.i32_one_history_is_served(server);
-                    self.servers[server].serving = *on;
-                    self.release_withheld(server, Bug::Zk4646);
-                    self.note(|| format!("S{} serves={on}", server + 1));
-                }
+                Effect::Serve { on } => self.on_serving(server, *on),
                 Effect::Log { line, .. } => {
                     self.note(|| format!("S{} {line}", server + 1));
                     if line.contains("leading epoch=") && line.contains("took_ms=") {
                         self.counts.count("next epoch of a leader");
                     }
                     self.witness_log(server, line);
+                    self.holds.on_log(server, line, self.now_ms);
                     let held = self.monitor.on_log(server, line, self.now_ms);
                     self.hold(held);
                 }
@@ -195,6 +191,16 @@ impl World {
         }
         self.flush(server);
         true
+    }
+
+    fn on_serving(&mut self, server: usize, on: bool) {
+        self.i32_one_history_is_served(server);
+        self.servers[server].serving = on;
+        if !on {
+            self.on_pause(server);
+        }
+        self.release_withheld(server, Bug::Zk4646);
+        self.note(|| format!("S{} serves={on}", server + 1));
     }
 
     /// Writes one of the small files. It is durable at once: the contract is "before later effects".
@@ -316,6 +322,10 @@ impl World {
     pub(super) fn append(&mut self, server: usize, zxid: Zxid, txn: &[u8]) {
         let state = &self.servers[server];
         let leads = state.replica.as_ref().and_then(Replica::leads);
+        if let Some(replica) = state.replica.as_ref().filter(|_| leads.is_some()) {
+            let held = self.monitor.on_proposing(server, replica, zxid);
+            self.hold(held);
+        }
         let held = self.monitor.on_append(server, leads, zxid, txn, &state.disk, self.now_ms);
         let txn = self.hold(held);
         self.servers[server].disk.append(zxid, txn);
@@ -351,32 +361,23 @@ impl World {
         if let Packet::ToClient(..) | Packet::ClientClosed(..) = packet {
             return self.deliver_to_client(to, packet);
         }
-        let server = &self.servers[to.server];
-        if server.boots != to.boot || server.replica.is_none() {
+        let server = &mut self.servers[to.server];
+        let conn = match packet {
+            Packet::ToServer(conn, _) | Packet::Unread(conn) | Packet::Gone(conn) => Some(conn),
+            _ => None,
+        };
+        let is_for_process = server.boots == to.boot && server.replica.is_some();
+        if !conn.map_or(is_for_process, |conn| server.conns.contains_key(&conn)) {
             return;
+        }
+        if let Some(restart) = server.restart.as_mut().filter(|_| conn.is_some()) {
+            return restart.unread.push((to, packet));
         }
         if server.paused_until_ms > self.now_ms {
-            return self.servers[to.server].held.push_back((to, packet));
+            return server.held.push_back((to, packet));
         }
-        if let Packet::ToServer(conn, mut frame) = packet {
-            if server.conns.contains_key(&conn) {
-                let conn = ConnId(conn);
-                planted::in_request(&mut frame);
-                self.step(to.server, Event::ClientRequest { conn, frame: &frame });
-            }
-            return;
-        }
-        if let Packet::Unread(conn) = packet {
-            if server.conns.contains_key(&conn) {
-                self.step(to.server, Event::ClientUnread { conn: ConnId(conn) });
-            }
-            return;
-        }
-        if let Packet::Gone(conn) = packet {
-            if self.servers[to.server].conns.remove(&conn).is_some() {
-                self.step(to.server, Event::ClientClosed { conn: ConnId(conn) });
-            }
-            return;
+        if let Some(conn) = conn {
+            return self.deliver_from_client(to.server, ConnId(conn), packet);
         }
         let peer = to.peer;
         let linked = self.net.links.get(&to).copied();
@@ -406,6 +407,20 @@ impl World {
             }
             Packet::Drained => self.step(to.server, Event::PeerDrained { peer }),
             _ => unreachable!("handled above"),
+        }
+    }
+
+    fn deliver_from_client(&mut self, server: usize, conn: ConnId, packet: Packet) {
+        match packet {
+            Packet::ToServer(_, mut frame) => {
+                planted::in_request(&mut frame);
+                self.step(server, Event::ClientRequest { conn, frame: &frame });
+            }
+            Packet::Unread(_) => self.step(server, Event::ClientUnread { conn }),
+            _ => {
+                self.servers[server].conns.remove(&conn.0);
+                self.step(server, Event::ClientClosed { conn });
+            }
         }
     }
 
@@ -475,6 +490,7 @@ impl World {
         if state.replica.is_some() && state.due_ms <= self.now_ms {
             self.step(server, Event::Tick);
         }
+        self.continue_restart(server);
         let Some(replica) = &self.servers[server].replica else { return };
         if replica.snapshot_runs() {
             self.step(server, Event::SnapshotSlice { bytes_max: SLICE_BYTES });

@@ -14,6 +14,8 @@ pub mod disk;
 mod net;
 pub mod invariants;
 mod planted;
+mod holds;
+mod restarts;
 mod host;
 mod clients;
 mod faults;
@@ -24,6 +26,7 @@ pub mod certificate;
 mod reaped;
 mod run;
 pub mod script;
+mod moved;
 pub mod stage;
 pub mod trial;
 
@@ -37,6 +40,7 @@ use crate::rng::Rng;
 use client::{Client, Habit, Manner, Recorder};
 use disk::Disk;
 pub use fingerprint::Fingerprint;
+pub use holds::HOLD_EVENTS;
 use invariants::{Broken, Monitor};
 use net::{End, Net, Packet};
 pub use plan::{Fault, Plan, Story};
@@ -82,6 +86,9 @@ struct Server {
     /// Txns that a planted bug keeps out of the log.
     withheld: Vec<(Zxid, Vec<u8>)>,
     restart_at_ms: Option<i64>,
+    /// From the signal to stop until the next start.
+    restart: Option<restarts::Restart>,
+    started_ms: i64,
     boots: u64,
     /// How far its wall clock is from the others'.
     wall_ms: i64,
@@ -124,6 +131,7 @@ pub struct World {
     /// What clients did and saw.
     pub record: Recorder,
     operator: operator::Operator,
+    holds: holds::Holds,
     next_fault_ms: i64,
     faults_end_ms: i64,
     /// The last fault has ended.
@@ -193,6 +201,7 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
         log_sync_permille: (plan.from_log && seed.is_multiple_of(2)).then_some(0),
         session_tag: (server + 1) as u8,
         seed: seed ^ server as u64,
+        hold_ms: if plan.never_hold.contains(&server) { 0 } else { plan.hold_ms },
         tick_ms: 1000,
         session_timeout_min_ms: 2_000,
         session_timeout_max_ms: SESSION_MS_MAX,
@@ -261,6 +270,8 @@ impl World {
                 || plan.story != Story::None
                 || number < plan.servers() - plan.spares)
                 .then_some(1),
+            restart: None,
+            started_ms: 0,
             boots: 0,
             wall_ms: 1_700_000_000_000,
             due_ms: i64::MAX,
@@ -285,6 +296,7 @@ impl World {
             monitor: Monitor::new(members(&plan), count, plan.is_witnessed(), plan.restless),
             record: Recorder::default(),
             operator: Default::default(),
+            holds: Default::default(),
             next_fault_ms: i64::MAX,
             faults_end_ms: 0,
             healed: false,
@@ -370,6 +382,7 @@ impl World {
     pub fn advance(&mut self, until_ms: i64) {
         self.now_ms = self.next_ms().min(until_ms);
         self.record.now_ms = self.now_ms;
+        self.hold(self.i38_holds_end_in_time());
         for server in 0..self.servers.len() {
             if self.servers[server].paused_until_ms <= self.now_ms {
                 for (to, packet) in std::mem::take(&mut self.servers[server].held) {

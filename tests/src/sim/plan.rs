@@ -82,6 +82,14 @@ pub enum Fault {
     LostLog,
     /// A server's tree changes without a txn.
     WrongTree,
+    /// A server stops in order, and hands its connections to the next process.
+    Restart,
+    /// The newest leader does so.
+    RestartLeader,
+    /// A learner's connection to its leader breaks.
+    Flap,
+    /// A client gives its connection up, and its server does not notice.
+    Abandon,
 }
 
 /// What the operator does in a run.
@@ -99,7 +107,7 @@ pub enum Story {
 
 impl Fault {
     /// Every kind.
-    pub const ALL: [Fault; 37] = [
+    pub const ALL: [Fault; 41] = [
         Fault::Crash,
         Fault::CrashMidStep,
         Fault::Power,
@@ -137,10 +145,15 @@ impl Fault {
         Fault::Recover,
         Fault::LostLog,
         Fault::WrongTree,
+        Fault::Restart,
+        Fault::RestartLeader,
+        Fault::Flap,
+        Fault::Abandon,
     ];
 
     /// The kinds that only a [`Story`] has.
-    pub const OF_OPERATORS: &[Fault] = Fault::ALL.split_at(MACHINE_KINDS).1;
+    pub const OF_OPERATORS: &[Fault] =
+        Fault::ALL.split_at(KINDS_WITHOUT_HOLDS).0.split_at(MACHINE_KINDS).1;
 
     /// For reports.
     pub fn name(self) -> &'static str {
@@ -182,6 +195,10 @@ impl Fault {
             Fault::Recover => "recovery",
             Fault::LostLog => "lost log",
             Fault::WrongTree => "false tree",
+            Fault::Restart => "restart",
+            Fault::RestartLeader => "restart of the leader",
+            Fault::Flap => "reset of a learner",
+            Fault::Abandon => "abandoned connection",
         }
     }
 }
@@ -239,6 +256,10 @@ pub struct Plan {
     pub certified: bool,
     /// What the operator does.
     pub story: Story,
+    /// `agent.holdMs`.
+    pub hold_ms: i64,
+    /// Servers for which that is 0. As leaders they log no resumes, like those of other versions.
+    pub never_hold: Vec<usize>,
 }
 
 /// The first N kinds of faults are drawn from a seed's first random stream. Later kinds have a
@@ -246,10 +267,56 @@ pub struct Plan {
 const FIRST_KINDS: usize = 24;
 /// The kinds before those of operators.
 const MACHINE_KINDS: usize = 29;
+/// The kinds before those that are aimed at held clients.
+const KINDS_WITHOUT_HOLDS: usize = 37;
 
 impl Plan {
-    /// The plan of a seed. Every second one has an operator.
+    /// The plan of a seed.
     pub fn of(seed: u64) -> Plan {
+        match Rng::new(seed ^ 0x4e1d).one_in(8) {
+            true => Plan::held_clients(seed),
+            false => Plan::without_holds(seed).with_holds(seed),
+        }
+    }
+
+    /// Busy clients whose servers lose their leader all the time, mostly for a moment.
+    pub fn held_clients(seed: u64) -> Plan {
+        let mut rng = Rng::new(seed ^ 0x4e1e);
+        let mut faults = vec![Fault::Flap, Fault::Abandon, Fault::Mend];
+        let others = [Fault::CrashLeader, Fault::Isolate, Fault::SlowDisk, Fault::Pause];
+        let others = Fault::ALL[KINDS_WITHOUT_HOLDS..].iter().chain(&others);
+        faults.extend(others.filter(|_| rng.one_in(2)));
+        let voters = *rng.pick(&[3, 3, 5]);
+        Plan {
+            faults,
+            faults_ms: 10_000,
+            fault_every_ms: *rng.pick(&[100, 300]),
+            clients: 5,
+            mirrors: rng.one_in(2),
+            pipeline: *rng.pick(&[1, 8]),
+            think_ms: *rng.pick(&[10, 40]),
+            timeout_ms: *rng.pick(&[2_000, 8_000, 20_000]),
+            late_one_in: *rng.pick(&[20, 200]),
+            restless: rng.one_in(3),
+            hold_ms: 60_000,
+            never_hold: (0..voters).filter(|_| seed.is_multiple_of(3) && rng.one_in(3)).collect(),
+            ..Plan::quiet(voters, usize::from(rng.one_in(4)))
+        }
+    }
+
+    /// Lets servers hold their clients, in seven of eight runs, and adds faults that make them do so.
+    pub fn with_holds(mut self, seed: u64) -> Plan {
+        let mut rng = Rng::new(seed ^ 0x401d);
+        self.hold_ms = *rng.pick(&[0, 500, 3_000, 3_000, 3_000, 3_000, 3_000, 60_000]);
+        if rng.one_in(6) {
+            self.never_hold = (0..self.servers()).filter(|_| rng.one_in(3)).collect();
+        }
+        self.faults.extend(Fault::ALL[KINDS_WITHOUT_HOLDS..].iter().filter(|_| rng.one_in(3)));
+        self
+    }
+
+    /// Every second seed has an operator.
+    pub fn without_holds(seed: u64) -> Plan {
         let (mut plan, mut rng) = (Plan::without_operator(seed), Rng::new(seed ^ 0x0be7));
         let (story, kinds) = match rng.below(16) {
             0..=2 => (Story::Changes, &Fault::OF_OPERATORS[..3]),
@@ -333,6 +400,8 @@ impl Plan {
             // A server that is in no configuration yet has no host there.
             certified: certified && !reconfigs,
             story: Story::None,
+            hold_ms: 0,
+            never_hold: Vec::new(),
         }
     }
 
@@ -349,6 +418,7 @@ impl Plan {
             fault_every_ms: 300,
             readers: 1,
             think_ms: 60,
+            hold_ms: 0,
             ..Plan::quiet(3, 0)
         }
     }
@@ -382,6 +452,8 @@ impl Plan {
             in_slices: false,
             certified: false,
             story: Story::None,
+            hold_ms: 3_000,
+            never_hold: Vec::new(),
         }
     }
 }

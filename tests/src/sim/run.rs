@@ -42,6 +42,7 @@ impl World {
         // A disk that hangs goes on by itself, and not before its time.
         let hangs = |server: &super::Server| server.disk_hangs_until_ms > 0;
         self.pass_until(HANG_MS_MAX, |world| !world.servers.iter().any(hangs));
+        self.pass_until(HANG_MS_MAX, |world| world.servers.iter().all(|it| it.restart.is_none()));
         self.finish()
     }
 
@@ -68,6 +69,7 @@ impl World {
         if self.plan.is_witnessed() {
             return Summary::default();
         }
+        self.hold(self.i39_released_sessions_live());
         let gone = self.what_goes_by_itself();
         self.hold(gone);
         let told = self.i26_client_promises();

@@ -3,11 +3,12 @@
 //! The script chooses the clients' requests and the faults. All invariants are still checked, and
 //! at the end of a script the ensemble must recover.
 
-use zk_core::Replica;
+use zk_core::{Port, Replica};
 use zk_wire::{Op, Zxid};
 
 use super::client::Phase;
 use super::disk::{Loss, Refusal};
+use super::net::Packet;
 use super::{Plan, World};
 use crate::drive::model::Change;
 use crate::history::{Request, Summary};
@@ -200,6 +201,28 @@ impl World {
             self.net.cut.insert((server, other));
             self.net.cut.insert((other, server));
         }
+    }
+
+    /// The connection of a learner to its leader breaks, and both notice.
+    pub fn reset_learner(&mut self, server: usize) {
+        for (end, other) in self.net.links_of(server, self.servers[server].boots) {
+            if self.net.ports[&end] == Port::Quorum {
+                self.net.deaf.extend([end, other]);
+                [end, other]
+                    .into_iter()
+                    .for_each(|to| self.net.put(self.now_ms, to, Packet::Closed));
+            }
+        }
+    }
+
+    /// A client gives its connection up, and its server does not notice.
+    pub fn abandon(&mut self, client: usize) {
+        self.clients[client].disconnected(&mut self.record);
+    }
+
+    /// The server of a client, and the number of its connection there.
+    pub fn connection(&self, client: usize) -> Option<(usize, u32)> {
+        self.clients[client].at
     }
 
     /// The network is whole again; what was sent meanwhile is lost with its connections.

@@ -3,7 +3,13 @@
 //! `cargo run -p zk-tests -- sim SEED 1 -v` shows one run in full.
 
 use zk_tests::sim::plan::{Fault, Plan, Story};
-use zk_tests::sim::{Counts, World, trial};
+use zk_tests::sim::{Counts, HOLD_EVENTS, World, trial};
+
+/// Runs a seed that has once failed. Holds would make it another run.
+fn passes(seed: u64) {
+    let failure = trial::run_plan(Plan::without_holds(seed), seed, false).result.err();
+    assert_eq!(failure.map(|failure| failure.text), None);
+}
 
 /// Goal: what was acknowledged is never lost, servers never disagree, clients get correct replies,
 /// and an ensemble that is healthy again recovers, whatever happened.
@@ -13,7 +19,7 @@ use zk_tests::sim::{Counts, World, trial};
 #[test]
 fn four_hundred_ensembles_keep_their_promises() {
     let (mut counts, mut reads, mut watches, mut unknown) = (Counts::default(), 0, 0, 0);
-    let plain = (1..=200).map(|seed| (Plan::without_operator(seed), seed));
+    let plain = (1..=200).map(|seed| (Plan::without_operator(seed).with_holds(seed), seed));
     let operated = (1..).map(|seed| (Plan::of(seed), seed)).filter(|it| it.0.story != Story::None);
     for (plan, seed) in plain.chain(operated.take(200)) {
         let outcome = trial::run_plan(plan, seed, false);
@@ -34,6 +40,7 @@ fn four_hundred_ensembles_keep_their_promises() {
         let came = counts.0.get(fault.name()).copied().unwrap_or(0);
         assert!(came > 10, "{} hardly came: {:?}", fault.name(), counts.0);
     }
+    assert!(HOLD_EVENTS.iter().all(|event| counts.0[event] > 10), "{:?}", counts.0);
     assert!(reads > 10_000 && watches > 1_000 && unknown > 100);
 }
 
@@ -53,30 +60,30 @@ fn a_vote_for_a_joiner_blocks_no_election() {
 #[test]
 fn an_old_member_stays_out_of_a_recovery() {
     for seed in [100_019, 102_253, 102_996, 213_481, 217_956, 1_138_702, 2_098_132] {
-        assert_eq!(trial::run(seed, false).result.err().map(|failure| failure.text), None);
+        passes(seed);
     }
 }
 
 /// Goal: the simulated operator gives no order to a replaced leader that has just woken up.
 #[test]
 fn an_order_waits_for_a_single_leader() {
-    assert_eq!(trial::run(2_094_040, false).result.err().map(|failure| failure.text), None);
+    passes(2_094_040);
 }
 
 #[test]
 fn an_order_does_not_count_on_a_follower_that_becomes_an_observer() {
-    assert_eq!(trial::run(3_034_528, false).result.err().map(|failure| failure.text), None);
+    passes(3_034_528);
 }
 
 /// Goal: a server may start from a database that was complete just before its process ended.
 #[test]
 fn a_second_database_may_have_a_lower_zxid() {
-    assert_eq!(trial::run(3_063_106, false).result.err().map(|failure| failure.text), None);
+    passes(3_063_106);
 }
 
 #[test]
 fn a_list_from_before_a_restore_keeps_no_member_out() {
-    assert_eq!(trial::run(302_364, false).result.err().map(|failure| failure.text), None);
+    passes(302_364);
 }
 
 /// Goal: a learner at the first zxid of an epoch gets the txns that its leader has since written, as a
@@ -84,25 +91,25 @@ fn a_list_from_before_a_restore_keeps_no_member_out() {
 #[test]
 fn a_learner_gets_the_txns_of_a_standalone_period() {
     for seed in [1_123_911, 1_171_289] {
-        assert_eq!(trial::run(seed, false).result.err().map(|failure| failure.text), None);
+        passes(seed);
     }
 }
 
 /// Goal: a member that joins a restored leader just before that makes an id is not refused later.
 #[test]
 fn a_member_that_was_admitted_gets_the_new_id() {
-    assert_eq!(trial::run(4_147_676, false).result.err().map(|failure| failure.text), None);
+    passes(4_147_676);
 }
 
 /// Goal: a member from a backup, with txns of an epoch that is led a second time, is not sent TRUNC.
 #[test]
 fn a_tail_from_a_backup_is_not_truncated() {
-    assert_eq!(trial::run(5_067_289, false).result.err().map(|failure| failure.text), None);
+    passes(5_067_289);
 }
 
 #[test]
 fn the_operator_does_not_list_the_only_voter_as_an_observer() {
-    assert_eq!(trial::run(4_167_642, false).result.err().map(|failure| failure.text), None);
+    passes(4_167_642);
 }
 
 /// Goal: a client that returns to a deposed leader does not read past its own write.

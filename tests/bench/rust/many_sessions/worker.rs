@@ -100,9 +100,10 @@ pub fn run(arguments: &[String]) {
 
 impl Worker {
     fn obey(&mut self, order: &str) {
+        let mut lost = None;
         let task = match order.split_once(' ').unwrap_or((order, "")) {
             ("return", killed) => {
-                self.servers.remove(killed.parse().expect("a server's number"));
+                lost = Some(self.servers.remove(killed.parse().expect("a server's number")).into());
                 Task::Return
             }
             ("check", _) => Task::Check,
@@ -110,7 +111,9 @@ impl Worker {
             _ => panic!("{order:?} is no order"),
         };
         for at in 0..self.clients.len() {
-            if !self.clients[at].has_ended {
+            // The other servers hold their clients.
+            let server = self.links[at].as_ref().and_then(|link| link.socket.peer_addr().ok());
+            if !self.clients[at].has_ended && (lost.is_none() || lost == server) {
                 self.clients[at].task = Some(task);
                 self.busy += 1;
                 self.send(at, Client::ask);

@@ -31,6 +31,10 @@ Measurements:
       many sessions whose leader is killed
   failover [ROUNDS [ZNODES]]
       the time from the loss of a leader to the next write
+  hold [CLIENTS [ROUNDS [ZNODES]]]
+      what clients notice when the leader is killed, or a server is restarted
+  crowd CLIENTS ADDRESS...
+      only those clients; prints what they have noticed for each line of its input
   size [ZNODES]
       memory, starts and requests with a large tree
   reconnect [CLIENTS]
@@ -53,6 +57,8 @@ fn main() -> ExitCode {
         "corpus" => corpus::main(),
         "many-sessions" => bench::many_sessions::command::main(),
         "failover" => bench::failover::main(),
+        "hold" => bench::hold::main(),
+        "crowd" => bench::hold::crowd(),
         "size" => bench::size::main(),
         "reconnect" => bench::reconnect::main(),
         "tls-cost" => bench::tls_cost::main(),

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use zk_tests::history::Summary;
 use zk_tests::sim::trial::{self, Outcome};
-use zk_tests::sim::{Counts, Fault};
+use zk_tests::sim::{Counts, Fault, HOLD_EVENTS};
 
 const USAGE: &str = "usage: zk-test sim [-v] [-j THREADS] [--bug NAME | --bugs] SEED [COUNT]";
 
@@ -125,6 +125,7 @@ fn run(options: &Options) -> bool {
     let missing: Vec<&str> = Fault::ALL
         .iter()
         .map(|fault| fault.name())
+        .chain(HOLD_EVENTS)
         .filter(|name| !report.counts.0.contains_key(name))
         .collect();
     // A kind of fault that never came was not tried. One in a hundred runs of 1,000 seeds lacks the rarest.

@@ -182,6 +182,14 @@ impl Monitor {
         self.servers[server] = Known { excused, version, wiped: true, ..Known::default() };
     }
 
+    /// A leader is about to log a txn. It may have begun to serve its history in the same step.
+    pub fn on_proposing(&mut self, server: usize, leader: &Replica, zxid: Zxid) -> Held {
+        if zxid.counter() == 1 && !self.is_off {
+            self.i09_total_order(server, leader)?;
+        }
+        Ok(())
+    }
+
     /// A server logs a txn. Returns the bytes that all servers share.
     pub fn on_append(
         &mut self,

@@ -2,7 +2,8 @@
 //!
 //! The invariants are checked after every step; a script only causes events. Groups: `a` crash points,
 //! `b` bugs of others, `c` elections and clocks, `d` broadcast, `e` reconfiguration, `f` peers of other
-//! versions, `h` groups, `i` twins, `j` disks. Where a foreign peer is needed, the script plays it.
+//! versions, `h` groups, `i` twins, `j` disks, `k` held clients. Where a foreign peer is needed, the
+//! script plays it.
 
 mod crash_points;
 mod scripted_peers;
@@ -15,3 +16,4 @@ mod versions;
 mod groups;
 mod duplicate_ids;
 mod disks;
+mod holds;

@@ -369,8 +369,9 @@ fn a_server_without_a_leader_serves_readers() {
     for other in (0..3).filter(|other| *other != at) {
         ensemble.servers[other].kill();
     }
-    global.raw.rest();
+    ensemble.wait_until("the election", |ensemble| ensemble.mode(at).is_none());
     assert_eq!(Raw::open(ensemble.address(at)).handshake(&reader(None)), None);
+    global.raw.rest();
     ensemble
         .wait_until("read-only mode", |ensemble| ensemble.mode(at).as_deref() == Some("read-only"));
     assert!(alone.elapsed() >= Duration::from_millis(1_900), "{:?}", alone.elapsed());

@@ -8,6 +8,7 @@ mod disk_reload;
 mod epochs;
 mod failover;
 mod history;
+mod holds;
 mod identity;
 mod large;
 mod liveness;

@@ -1,0 +1,94 @@
+//! What clients notice of elections and restarts.
+//!
+//! `zk-test hold [CLIENTS [ROUNDS [ZNODES]]]`: three servers on loopback. Their leader is killed ROUNDS
+//! times, and then restarted as often, as under systemd; then a follower.
+//!
+//! `zk-test crowd CLIENTS ADDRESS...`: only the clients. For each line of its input it prints what they have
+//! noticed since the last one.
+
+use std::net::SocketAddr;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use super::failover::load;
+use crate::crowd::{Crowd, Noticed};
+use crate::ensemble::{Ensemble, Member};
+use crate::server::Kind;
+
+/// Each client reads, writes and gets an event once in this time.
+const PERIOD: Duration = Duration::from_secs(2);
+
+fn print(what: &str, rounds: &[Noticed]) -> bool {
+    let (sum, mut pauses) =
+        (Noticed::sum(rounds), Vec::from_iter(rounds.iter().map(|it| it.longest)));
+    pauses.sort();
+    let ms = |percent: usize| pauses[(pauses.len() - 1) * percent / 100].as_millis();
+    println!("{what}: {sum}; longest of a round: p50 {} ms, p90 {} ms", ms(50), ms(90));
+    sum.closed == 0 && sum.errors.is_empty()
+}
+
+pub fn main() -> ExitCode {
+    let number = |at, usual: usize| std::env::args().nth(at).map_or(Ok(usual), |text| text.parse());
+    let (Ok(clients @ 3..), Ok(rounds @ 1..), Ok(znodes)) =
+        (number(2, 10_000), number(3, 100), number(4, 0))
+    else {
+        eprintln!(
+            "usage: zk-test hold [CLIENTS [ROUNDS [ZNODES]]], with 3 clients and a round at least"
+        );
+        return ExitCode::from(2);
+    };
+    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
+    let mut ensemble = Ensemble::start_with(&members, |_, options| options.managed());
+    load(&mut ensemble, znodes);
+    ensemble.wait_serving(3);
+    let crowd = Crowd::start(&[0, 1, 2].map(|at| ensemble.address(at)), clients, PERIOD);
+    crowd.take();
+    let mut is_unnoticed = print("without a fault", &[Noticed::sum(&crowd.take())]);
+    for (what, is_kill, after_leader) in [
+        ("leader killed", true, 0),
+        ("leader restarted", false, 0),
+        ("follower restarted", false, 1),
+    ] {
+        let (mut own, mut others) = (Vec::new(), Vec::new());
+        for _ in 0..rounds {
+            let at = (ensemble.wait_serving(3) + after_leader) % 3;
+            if !is_kill {
+                ensemble.servers[at].terminate();
+            }
+            ensemble.servers[at].respawn_as_left();
+            ensemble.wait_serving(3);
+            let mut noticed = crowd.take();
+            own.push(noticed.remove(at));
+            others.push(Noticed::sum(&noticed));
+        }
+        is_unnoticed &= print(&format!("{what}, clients of the others"), &others);
+        is_unnoticed &= is_kill || print(&format!("{what}, its own clients"), &own);
+    }
+    if is_unnoticed {
+        return ExitCode::SUCCESS;
+    }
+    let output = ensemble.output();
+    let closings =
+        output.lines().filter(|it| it.contains(" closed=") || it.contains("not_adopted"));
+    closings.filter(|line| line.contains("reason=")).for_each(|line| println!("{line}"));
+    ExitCode::FAILURE
+}
+
+pub fn crowd() -> ExitCode {
+    let mut words = std::env::args().skip(2);
+    let count = words.next().and_then(|word| word.parse().ok());
+    let addresses: Result<Vec<SocketAddr>, _> = words.map(|word| word.parse()).collect();
+    let (Some(count), Ok(addresses)) = (count, addresses) else {
+        eprintln!("usage: zk-test crowd CLIENTS ADDRESS...");
+        return ExitCode::from(2);
+    };
+    if addresses.is_empty() || count < addresses.len() {
+        eprintln!("zk-test crowd: name an address, and a client for each");
+        return ExitCode::from(2);
+    }
+    let crowd = Crowd::start(&addresses, count, PERIOD);
+    for _ in std::io::stdin().lines() {
+        println!("{}", Noticed::sum(&crowd.take()));
+    }
+    ExitCode::SUCCESS
+}

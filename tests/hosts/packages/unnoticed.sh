@@ -1,0 +1,102 @@
+#!/usr/bin/env bash
+# unnoticed.sh - clients notice neither an upgrade by the package, nor an election, on three hosts with systemd.
+# Beside `zk-test crowd`, each server has Curator's LeaderLatch, kazoo and Apache's C client.
+# Needs root and cargo; run tests/setup.sh first. HOSTS_* as in tests/hosts/systemd/hosts.sh.
+#   CLIENTS   the size of the crowd (150); above that maxClientCnxns is lifted
+#   ZNODES    znodes of 100 bytes (0)          ZK_TEST  the program (target/debug/zk-test)
+set -euo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
+. "$here/checks.sh"
+. "$packages_top/tests/hosts/systemd/hosts.sh"
+clients=${CLIENTS:-150}
+work=$(mktemp -d)
+finish() {
+    hosts_down
+    rm -r "$work"
+}
+at_exit finish
+
+install_on() { # install_on NAME FOLDER
+    host_exec "$1" sh -c "DEBIAN_FRONTEND=noninteractive apt-get install -q -y --allow-downgrades /srv/$2/*.deb 2>&1"
+}
+
+start_ensemble() {
+    local at
+    for at in 1 2 3; do
+        host_start "h$at" zk "$network.1$at"
+        host_copy "$first"/zk-agent_*.deb "$first"/zkctl_*.deb "h$at:/srv/first"
+        host_copy "$next"/zk-agent_*.deb "$next"/zkctl_*.deb "h$at:/srv/next"
+        install_on "h$at" first > /dev/null
+        [ "$clients" -le 150 ] || host_exec "h$at" sh -c 'echo maxClientCnxns=0 >> /etc/zk-agent/zoo.cfg'
+        host_exec "h$at" zkctl cluster init "$network".1{1,2,3} > /dev/null
+    done
+    all_serve
+    awk -v count="${ZNODES:-0}" 'BEGIN {
+        print "{\"path\":\"/tree\",\"data\":\"\"}"
+        for (n = 0; n < count; n++) {
+            if (n % 1000 == 0) printf "{\"path\":\"/tree/%d\",\"data\":\"\"}\n", n / 1000
+            printf "{\"path\":\"/tree/%d/%d\",\"data\":\"%0100d\"}\n", n / 1000, n, n
+        }
+    }' | host_exec h1 zkctl import - > /dev/null
+}
+
+all_serve() {
+    local name
+    for name in h1 h2 h3; do host_exec "$name" zkctl --timeout "$DEADLINE_S" wait --synced; done
+}
+
+start_clients() {
+    local servers=("$network".1{1,2,3}:2181)
+    export CLASSES=$work ZKPEER
+    javac -nowarn -Xlint:-classfile -cp "$ZKPEER/zk39/*" -d "$CLASSES" "$packages_top/tests/clients/java/Latch.java"
+    mkfifo "$work"/{to,from}-{crowd,libraries}
+    # Both end with their input.
+    "${ZK_TEST:-$packages_target/debug/zk-test}" crowd "$clients" "${servers[@]}" \
+        < "$work/to-crowd" > "$work/from-crowd" &
+    "$ZKPEER/kazoo-venv/bin/python" "$packages_top/tests/clients/held.py" "${servers[@]}" \
+        < "$work/to-libraries" > "$work/from-libraries" &
+    exec 4> "$work/to-crowd" 5< "$work/from-crowd" 6> "$work/to-libraries" 7< "$work/from-libraries"
+}
+
+# Sets crowd and libraries to what the clients have noticed since the last call.
+ask_clients() {
+    all_serve
+    echo >&4
+    echo >&6
+    read -r crowd <&5
+    read -r libraries <&7
+}
+
+is_unnoticed() { # is_unnoticed WHAT
+    ask_clients
+    check "$1: $crowd" says '^closed=0 errors=0 ' echo "$crowd"
+    check "... and the libraries are: $libraries" is "quiet quiet quiet" echo "$libraries"
+}
+
+need dpkg-dev debhelper javac /usr/lib/zookeeper/bin/cli_mt "$ZKPEER/kazoo-venv/bin/python"
+build_two deb
+hosts_up
+network=$(host_network zk)
+start_ensemble
+start_clients
+ask_clients
+is_unnoticed "without a fault"
+for name in h1 h2 h3; do
+    before=$(host_exec "$name" systemctl show -P MainPID zk-agent)
+    install_on "$name" next > /dev/null
+    refuses "$name has a new process" is "$before" host_exec "$name" systemctl show -P MainPID zk-agent
+    is_unnoticed "$name is upgraded"
+    host_exec "$name" journalctl -u zk-agent -o cat | grep -E 'handed_over|adopted|recovered' | tail -n 3
+done
+for at in 2 1; do
+    host_exec h1 zkctl cluster move-leader "$at" > /dev/null
+    is_unnoticed "the leader is moved to h$at"
+done
+host_exec h1 systemctl kill --kill-whom main -s KILL zk-agent
+ask_clients
+check "a killed leader loses only its own clients: $crowd" says "^closed=$(((clients + 2) / 3)) errors=0 " echo "$crowd"
+check "... also of the libraries: $libraries" is "C,Curator,kazoo quiet quiet" echo "$libraries"
+host_exec h2 systemctl stop zk-agent
+check "a stop leaves no connection" is "" host_exec h2 ss -Htn state established 'sport = :2181'
+echo "unnoticed: $failures failures"
+[ "$failures" = 0 ]

@@ -1,0 +1,82 @@
+//! The target of the state that a stopping server leaves to the next process.
+
+use zk_agent::handover::state::{KeptConn, State, seal};
+use zk_core::{Config, ConnId, Effects, Event, Replica};
+use zk_wire::connect::ConnectRequest;
+use zk_wire::header::RequestHeader;
+use zk_wire::{Op, Writer};
+
+use crate::drive::{Driver, Stimulus, chaos, load};
+
+/// The format and the checksum.
+const SEAL_BYTES: usize = 12;
+
+/// A server with two sessions, of which each has a watch.
+fn served() -> Driver {
+    let mut driver = Driver::new(Config::default(), chaos::start());
+    for conn in 0..2 {
+        let (mut hello, mut exists) = (Vec::new(), Vec::new());
+        let request = ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen: 0,
+            timeout_ms: 30_000,
+            session_id: 0,
+            password: None,
+            read_only: Some(false),
+        };
+        request.encode(&mut hello);
+        RequestHeader { xid: 1, op: Op::EXISTS }.encode(&mut exists);
+        exists.put_string("/watched");
+        exists.put_boolean(true);
+        driver.step(&Stimulus::Opened(conn));
+        driver.step(&Stimulus::Frame(conn, hello));
+        driver.step(&Stimulus::Frame(conn, exists));
+        driver.settle();
+    }
+    driver
+}
+
+/// The next process, after it has taken a state.
+fn adopting(state: &State) -> Replica {
+    let (driver, effects) = (served(), &mut Effects::new());
+    let loaded = load(&driver.config, None, &driver.log).expect("the log is whole");
+    let mut replica = Replica::new(driver.config.clone(), loaded, driver.now);
+    let conns = Vec::from_iter((0..).map(ConnId).zip(state.conns.iter().map(|it| &it.core[..])));
+    replica.step(driver.now, Event::Adopted { head: &state.head, conns: &conns }, effects);
+    replica.step(driver.now, Event::Tick, effects);
+    replica
+}
+
+/// A state is read or refused, also with a right checksum. Whatever is read breaks no replica, and leaves no
+/// watch when its connections have ended.
+pub fn handover_state(bytes: &[u8]) {
+    let _ = State::decode(bytes);
+    let Ok(state) = State::decode(&seal(bytes.get(SEAL_BYTES..).unwrap_or_default())) else {
+        return;
+    };
+    assert_eq!(State::decode(&state.encode()).as_ref(), Ok(&state));
+    let mut replica = adopting(&state);
+    for conn in (0..state.conns.len() as u32).map(ConnId) {
+        replica.step(chaos::start(), Event::ClientClosed { conn }, &mut Effects::new());
+    }
+    assert!(replica.watches().is_empty());
+}
+
+/// The state of that server, with a ping that came during the hold.
+pub fn corpus() -> Vec<Vec<u8>> {
+    let Driver { mut replica, now, .. } = served();
+    let (effects, mut ping) = (&mut Effects::new(), Vec::new());
+    RequestHeader { xid: -2, op: Op::PING }.encode(&mut ping);
+    replica.step(now, Event::HandingOver, effects);
+    replica.step(now, Event::ClientRequest { conn: ConnId(0), frame: &ping }, effects);
+    let keep = |conn| {
+        let mut core = Vec::new();
+        let due_ms = replica.hand_over_conn(now, ConnId(conn), &mut core).expect("it is held");
+        let (peer, input, output) = (([127, 0, 0, 1], 1).into(), vec![0, 0], vec![1]);
+        KeptConn { due_ms, peer, accepted_wall_ms: 1, received: 2, input, output, core }
+    };
+    let head = replica.hand_over(now.mono_ms).expect("nothing is pending");
+    let state = State { head, conns: (0..2).map(keep).collect(), ..State::default() };
+    assert_eq!(adopting(&state).status().data_watches, 2, "the unchanged input is adopted");
+    vec![state.encode()]
+}

@@ -1,0 +1,116 @@
+//! A restart under a service manager: the server stops in order, and the next process gets its
+//! connections. What clients send meanwhile waits in their sockets.
+
+use std::collections::BTreeMap;
+
+use zk_core::{ConnId, Event};
+
+use super::World;
+use super::disk::Loss;
+use super::holds::HOLD_EVENTS;
+use super::net::{End, Packet};
+
+/// How long a stopping server waits for its pending txns, in ms.
+const STOP_MS: usize = 4_000;
+
+#[derive(Debug)]
+pub(super) struct Restart {
+    stopped_ms: i64,
+    /// When it stops even if txns are pending.
+    due_ms: i64,
+    /// The time between the two processes.
+    down_ms: i64,
+    /// What clients have sent since the signal.
+    pub unread: Vec<(End, Packet)>,
+    /// Once the process has ended: the head of its state, and its connections.
+    head: Option<Vec<u8>>,
+    conns: BTreeMap<u32, Vec<u8>>,
+}
+
+impl World {
+    /// A running server gets the signal to stop, and starts again `down_ms` after its end.
+    pub fn begin_restart(&mut self, server: usize, wait_ms: i64, down_ms: i64) {
+        let (now_ms, state) = (self.now_ms, &mut self.servers[server]);
+        if state.replica.is_none() || state.restart.is_some() || state.paused_until_ms > now_ms {
+            return;
+        }
+        let (stopped_ms, due_ms) = (now_ms, now_ms + wait_ms);
+        state.restart = Some(Restart {
+            stopped_ms,
+            due_ms,
+            down_ms,
+            unread: Vec::new(),
+            head: None,
+            conns: BTreeMap::new(),
+        });
+        self.note(|| format!("S{} is restarted", server + 1));
+        self.step(server, Event::Stopping);
+    }
+
+    /// The same with random times. Some stops do not wait, and some starts are too slow for a hold.
+    pub(super) fn restart_at_random(&mut self, server: usize) {
+        let wait_ms = if self.rng.one_in(4) { self.rng.below(10) } else { STOP_MS };
+        let down_ms_max = if self.rng.one_in(8) { 4_000 } else { 300 };
+        let down_ms = 1 + self.rng.below(down_ms_max);
+        self.begin_restart(server, wait_ms as i64, down_ms as i64);
+    }
+
+    /// Ends a stopping server when it is finished, or its time is over.
+    pub(super) fn continue_restart(&mut self, server: usize) {
+        let state = &self.servers[server];
+        let Some((restart, replica)) = state.restart.as_ref().zip(state.replica.as_ref()) else {
+            return;
+        };
+        if !(replica.is_idle() && replica.is_settled()) && self.now_ms < restart.due_ms {
+            return;
+        }
+        self.step(server, Event::HandingOver);
+        let (now, state) = (self.now_of(server), &mut self.servers[server]);
+        // It may have crashed between two effects.
+        let Some((mut restart, replica)) = state.restart.take().zip(state.replica.as_ref()) else {
+            return;
+        };
+        let head = replica.hand_over(restart.stopped_ms).ok();
+        let mut conns = BTreeMap::new();
+        for conn in state.conns.keys().filter(|_| head.is_some()) {
+            let mut bytes = Vec::new();
+            if replica.hand_over_conn(now, ConnId(*conn), &mut bytes).is_ok() {
+                conns.insert(*conn, bytes);
+            }
+        }
+        let kept = conns.keys().filter_map(|conn| state.conns.remove_entry(conn)).collect();
+        self.crash(server, Loss::Process);
+        (restart.head, restart.conns) = (head, conns);
+        let state = &mut self.servers[server];
+        (state.conns, state.restart_at_ms) = (kept, Some(self.now_ms + restart.down_ms));
+        state.restart = Some(restart);
+    }
+
+    /// Gives a new replica the connections of the last process.
+    pub(super) fn adopt(&mut self, server: usize) {
+        let Some(Restart { unread, head: Some(head), conns, .. }) =
+            self.servers[server].restart.take()
+        else {
+            return;
+        };
+        let conns: Vec<_> = conns.iter().map(|(conn, bytes)| (ConnId(*conn), &bytes[..])).collect();
+        self.step(server, Event::Adopted { head: &head, conns: &conns });
+        let Some(replica) = &self.servers[server].replica else { return };
+        let adopted = conns.iter().filter(|(conn, _)| replica.conn_status(*conn).is_some());
+        adopted.for_each(|_| self.counts.count(HOLD_EVENTS[2]));
+        for (to, packet) in unread {
+            self.deliver(to, packet);
+        }
+    }
+
+    /// A server's sockets are closed without a word.
+    pub(super) fn lose_clients(&mut self, server: usize) {
+        self.servers[server].restart = None;
+        for (conn, client) in std::mem::take(&mut self.servers[server].conns) {
+            // A client that was cut off has connected elsewhere by now.
+            if self.clients[client].at == Some((server, conn)) {
+                self.clients[client].disconnected(&mut self.record);
+            }
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Clients that are held through an election or a restart. Invariants 26 and 37 to 40 check what they get.
+
+use zk_tests::history::Request;
+use zk_tests::sim::World;
+use zk_tests::sim::disk::Loss;
+
+/// Three servers, and a client at a follower. Returns the leader and that follower too.
+fn at_a_follower(clients: usize) -> (World, usize, usize) {
+    let mut world = World::scripted(3, 0, clients);
+    let (leader, follower) = (world.leader(), world.followers()[0]);
+    world.attach(0, follower);
+    world.pass(500);
+    (world, leader, follower)
+}
+
+fn count(world: &World, what: &str) -> u64 {
+    world.counts.0.get(what).copied().unwrap_or(0)
+}
+
+fn has_logged(world: &World, text: &str) -> bool {
+    world.trace.iter().any(|line| line.contains(text))
+}
+
+/// Goal: wherever a write is when the leader dies, it is executed once, and its client stays connected.
+#[test]
+fn k1_a_write_survives_the_leader_at_any_moment() {
+    let mut sent_again = 0;
+    for ms in 0..16 {
+        let (mut world, leader, follower) = at_a_follower(1);
+        let connection = world.connection(0);
+        world.send(0, Request::Exists("/a".to_owned(), true));
+        world.create(0, "/a", 0);
+        world.send(0, Request::Sync);
+        world.create(0, "/a/b", 0);
+        world.pass(ms);
+        world.stop(leader, Loss::Power);
+        assert!(world.answered(0), "after {ms} ms");
+        assert_eq!(world.connection(0), connection);
+        assert!(world.has(follower, "/a/b"));
+        sent_again += count(&world, "write sent again");
+        world.conclude();
+    }
+    assert!((1..32).contains(&sent_again), "some writes were lost, and some not: {sent_again}");
+}
+
+/// Goal: a follower that always loses its leader again before its sync is answered does not keep its
+/// clients waiting until their sessions expire.
+#[test]
+fn k2_a_link_that_flaps_ends_the_hold() {
+    let (mut world, _, follower) = at_a_follower(1);
+    let began_ms = world.now_ms();
+    while world.connection(0).is_some() {
+        world.reset_learner(follower);
+        world.trace.clear();
+        world.pass_until(3_000, |world| has_logged(world, "ensemble: following"));
+        assert!(!world.serves(follower) || world.connection(0).is_none());
+    }
+    assert!(world.now_ms() - began_ms > 2_000, "it was held");
+    world.conclude();
+}
+
+/// Goal: a follower whose leader goes on pinging it without a quorum counts that time as a part of the
+/// hold.
+#[test]
+fn k3_a_hold_counts_from_the_last_quorum() {
+    let mut world = World::scripted(5, 0, 1);
+    let (leader, followers) = (world.leader(), world.followers());
+    world.attach(0, followers[0]);
+    for (few, other) in [leader, followers[0]]
+        .into_iter()
+        .flat_map(|few| followers[1..].iter().map(move |other| (few, *other)))
+    {
+        world.deafen(few, other);
+        world.deafen(other, few);
+    }
+    world.pass(1_000);
+    assert!(world.serves(followers[0]));
+    // A third of the session's timeout, and the way to the client.
+    world.pass(8_000 / 3 - 1_000 + 100);
+    assert_eq!(world.connection(0), None);
+    world.conclude();
+}
+
+/// Goal: a write that is committed, but not on its follower's slow disk yet, is not sent again.
+#[test]
+fn k4_a_committed_write_waits_for_the_disk() {
+    let (mut world, leader, follower) = at_a_follower(1);
+    world.stall_disk(leader, 600);
+    let other = 3 - leader - follower;
+    world.stall_disk(other, 600);
+    world.create(0, "/a", 0);
+    assert!(world.pass_until(100, |world| world.logged(leader) > world.durable(leader)));
+    world.reset_learner(follower);
+    world.trace.clear();
+    assert!(world.pass_until(500, |world| has_logged(world, "ensemble: following")));
+    world.stall_disk(follower, 1_200);
+    assert!(world.answered(0));
+    assert_eq!(count(&world, "write sent again"), 0);
+    world.conclude();
+}
+
+/// Goal: the lost write of a held connection is not executed after its client has resumed elsewhere.
+#[test]
+fn k5_a_client_that_has_moved_leaves_no_write_behind() {
+    for (is_unlogged, reason) in [(false, "its client has moved"), (true, "has missed a leader")] {
+        let mut world = World::client_moves_unseen(is_unlogged);
+        assert!(has_logged(&world, reason), "{:#?}", world.trace);
+        assert!((0..3).all(|server| !world.has(server, "/lost")));
+        world.conclude();
+    }
+}
+
+/// Goal: a leader without a txn in its epoch has a zxid that no start loads. Its clients are adopted.
+#[test]
+fn k6_a_quiet_leader_is_restarted() {
+    let (mut world, leader, follower) = at_a_follower(2);
+    world.attach(1, 3 - leader - follower);
+    let connections = [0, 1].map(|client| world.connection(client));
+    world.stop(leader, Loss::Process);
+    let quiet = world.leader();
+    world.restart(leader);
+    world.pass(1_000);
+    world.begin_restart(quiet, 4_000, 100);
+    world.pass(1_500);
+    assert_eq!(count(&world, "connection adopted"), 1);
+    assert_eq!([0, 1].map(|client| world.connection(client)), connections);
+    world.conclude();
+}
+
+/// Goal: all servers are restarted in turn while the clients of each write, and none is disconnected.
+#[test]
+fn k7_a_rolling_restart_disconnects_nobody() {
+    let mut world = World::scripted(3, 1, 4);
+    (0..4).for_each(|server| world.attach(server, server));
+    let connections = [0, 1, 2, 3].map(|client| world.connection(client));
+    for (round, server) in (0..8).map(|round| (round, round % 4)) {
+        world.pass(500);
+        for step in 0..30 {
+            (0..4).for_each(|client| world.create(client, &format!("/{round}-{step}-{client}"), 0));
+            world.pass(2);
+            if step == 10 {
+                world.begin_restart(server, 4_000, 100);
+            }
+        }
+        assert!((0..4).all(|client| world.answered(client)), "round {round}");
+    }
+    assert_eq!([0, 1, 2, 3].map(|client| world.connection(client)), connections);
+    assert_eq!(count(&world, "connection adopted"), 8);
+    world.conclude();
+}
+
+#[test]
+fn k8_a_reconfig_that_removes_the_leader_disconnects_nobody() {
+    let mut world = World::scripted_with(|plan| (plan.clients, plan.reconfigs) = (3, true));
+    (0..3).for_each(|server| world.attach(server, server));
+    let (leader, connections) = (world.leader(), [0, 1, 2].map(|client| world.connection(client)));
+    world.pass(500);
+    world.reconfigure(0, &[], &(leader + 1).to_string());
+    (0..3).for_each(|client| world.create(client, &format!("/{client}"), 0));
+    assert!((0..3).all(|client| world.answered(client)));
+    world.pass(1_000);
+    assert_ne!(world.leader(), leader);
+    assert_eq!([0, 1, 2].map(|client| world.connection(client)), connections);
+    world.conclude();
+}
+
+/// Goal: with `agent.holdMs=0` on the leader no resume is logged, and no member holds its clients.
+#[test]
+fn k9_nobody_holds_under_a_leader_that_does_not() {
+    let mut world = World::scripted_with(|plan| plan.never_hold = vec![2]);
+    assert_eq!(world.leader(), 2);
+    world.attach(0, 1);
+    let logged = world.logged(2);
+    world.attach(0, 0);
+    assert_eq!(world.logged(2), logged);
+    world.stop(2, Loss::Process);
+    world.pass(1_000);
+    assert_eq!(world.connection(0), None);
+    assert!(!has_logged(&world, "clients: held"));
+    world.conclude();
+}

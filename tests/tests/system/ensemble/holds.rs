@@ -1,0 +1,202 @@
+//! Real servers keep their clients through elections and restarts. The simulator has the exact schedules.
+
+use std::time::Duration;
+
+use zk_agent::handover::state::State;
+use zk_tests::crowd::{Crowd, Noticed};
+use zk_tests::ensemble::{Ensemble, Member};
+use zk_tests::fixture::Conn;
+use zk_tests::manager::Kept;
+use zk_tests::raw::{framed, new_session, request};
+use zk_tests::record;
+use zk_tests::server::{Kind, Options, Server};
+use zk_wire::header::xid;
+use zk_wire::watch::event;
+use zk_wire::{Acl, Code, Op};
+
+/// A busy machine may need longer for a start than the default allows.
+const PATIENT: &str = "agent.holdMs=60000";
+
+fn three(lines: &[&str]) -> (Ensemble, Crowd) {
+    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
+    let mut ensemble = Ensemble::start_with(&members, |_, it| it.managed().lines(lines));
+    ensemble.wait_serving(3);
+    let addresses = [0, 1, 2].map(|at| ensemble.address(at));
+    let crowd = Crowd::start(&addresses, 60, Duration::from_millis(50));
+    crowd.take();
+    (ensemble, crowd)
+}
+
+fn alone(lines: &[&str]) -> (Server, Conn) {
+    let server = Server::start(Options::new(Kind::Ours).managed().line(PATIENT).lines(lines));
+    let conn = Conn::with(server.address(), &new_session(40_000)).expect("a session");
+    (server, conn)
+}
+
+#[track_caller]
+fn assert_unnoticed(noticed: &[Noticed], ensemble: &Ensemble) {
+    let sum = Noticed::sum(noticed);
+    assert!(sum.closed == 0 && sum.errors.is_empty(), "{sum}\n{}", ensemble.output());
+}
+
+#[test]
+fn only_the_clients_of_a_killed_leader_are_disconnected() {
+    let (mut ensemble, crowd) = three(&[PATIENT]);
+    for _ in 0..3 {
+        let leader = ensemble.wait_serving(3);
+        ensemble.respawn(leader);
+        ensemble.wait_serving(3);
+        let mut noticed = crowd.take();
+        assert_eq!(noticed.remove(leader).closed, 20);
+        assert_unnoticed(&noticed, &ensemble);
+    }
+    assert!(ensemble.output().contains("clients: released count=20 closed=0"));
+}
+
+#[test]
+fn with_a_hold_of_zero_an_election_disconnects_all() {
+    let (mut ensemble, crowd) = three(&["agent.holdMs=0"]);
+    let leader = ensemble.wait_serving(3);
+    ensemble.restart_as_left(leader);
+    ensemble.wait_serving(3);
+    let noticed = Noticed::sum(&crowd.take());
+    assert!(noticed.closed >= 60 && noticed.errors.is_empty(), "{noticed}");
+    assert!(!ensemble.output().contains("clients: held"));
+}
+
+#[test]
+fn a_rolling_restart_disconnects_nobody() {
+    for threads in ["ioThreads=1", "ioThreads=2"] {
+        let (mut ensemble, crowd) = three(&[PATIENT, threads]);
+        for at in [2, 1, 0] {
+            ensemble.restart_as_left(at);
+            ensemble.wait_serving(3);
+            assert_unnoticed(&crowd.take(), &ensemble);
+            ensemble.servers[at].wait_line("start: adopted connections=20 closed=0");
+        }
+    }
+}
+
+/// Goal: a connection keeps its identities, its watches of each kind, and a frame that has half arrived.
+#[test]
+fn a_standalone_server_hands_over_all_that_a_connection_has() {
+    for threads in ["ioThreads=1", "ioThreads=2"] {
+        let (mut server, mut conn) = alone(&[threads]);
+        conn.raw.send_request(xid::AUTH, Op::AUTH, &record::auth("digest", b"ann:secret"));
+        assert_eq!(conn.receive().header.code, Code::OK);
+        conn.ok(
+            Op::CREATE,
+            &record::create_acl("/ann", Some(b"x"), &[Acl::new(31, "auth", "")], 1),
+        );
+        conn.ok(Op::GET_CHILDREN, &record::path_watch("/", true));
+        conn.ok(Op::ADD_WATCH, &record::path_int("/new", 1));
+        let read = framed(&request(77, Op::GET_DATA, &record::path_watch("/ann", false)));
+        conn.raw.send(&[&framed(&request(xid::PING, Op::PING, &[]))[..], &read[..9]].concat());
+        assert_eq!(conn.receive().header.xid, xid::PING);
+        server.terminate();
+        conn.raw.send(&read[9..]);
+        server.restart();
+        let reply = conn.receive().header;
+        assert_eq!((reply.xid, reply.code), (77, Code::OK));
+        let mut other = Conn::open(server.address());
+        assert_eq!(other.code(Op::GET_DATA, &record::path_watch("/ann", false)), Code::NO_AUTH);
+        other.create("/new", 0);
+        other.create("/new/below", 0);
+        let events = [(event::CREATED, "/new"), (event::CHILDREN_CHANGED, "/")];
+        let events = events.into_iter().chain([(event::CREATED, "/new/below")]);
+        assert_eq!(conn.happened(), Vec::from_iter(events.map(|(kind, path)| (kind, path.into()))));
+    }
+}
+
+/// Goal: replies that the kernel had not taken are sent by the next process, from the middle of a frame.
+#[test]
+fn unsent_replies_are_not_lost() {
+    for threads in ["ioThreads=1", "ioThreads=2"] {
+        let (mut server, mut conn) = alone(&[threads]);
+        conn.ok(Op::CREATE, &record::create("/large", &[7; 100_000], 0));
+        let (mut count, mut is_unsent) = (0, false);
+        // Until the kernel's buffers are full.
+        while !is_unsent {
+            for _ in 0..3 {
+                conn.send(Op::GET_DATA, &record::path_watch("/large", false));
+                count += 1;
+            }
+            zk_tests::four_letter::mode(server.address());
+            server.terminate();
+            let mut kept = server.take_kept();
+            edit(&mut kept, |state| is_unsent = !state.conns[0].output.is_empty());
+            server.restart_with(kept);
+        }
+        for _ in 0..count {
+            assert_eq!(conn.receive().record[4..100_004], [7; 100_000]);
+        }
+    }
+}
+
+fn edit(kept: &mut Kept, change: impl FnOnce(&mut State)) {
+    let mut state = State::decode(kept.state.as_ref().expect("a state")).expect("it is whole");
+    change(&mut state);
+    kept.state = Some(state.encode());
+}
+
+/// Goal: whatever is wrong with a handover, the connection is closed with one line, and its session lives.
+#[test]
+fn a_bad_state_closes_the_connections() {
+    type Spoil = fn(&mut Server, &mut Kept);
+    let cases: [(&str, Spoil); 9] = [
+        ("the state is damaged", |_, kept| kept.state.as_mut().unwrap()[40] ^= 1),
+        ("an unknown format", |_, kept| kept.state.as_mut().unwrap()[7] = b'2'),
+        ("passes no state", |_, kept| kept.state = None),
+        ("the state has 1 connections", |_, kept| kept.connection = None),
+        ("another data directory", |_, kept| edit(kept, |state| state.directory ^= 1)),
+        ("longer than they may be held", |_, kept| edit(kept, |it| it.conns[0].due_ms = 0)),
+        ("skipACL has changed", |server, _| server.configure("skipACL=yes")),
+        ("superDigest has changed", |server, _| {
+            server.configure("DigestAuthenticationProvider.superDigest=super:AAAA");
+        }),
+        ("was loaded", |server, _| {
+            server.restart();
+            Conn::open(server.address()).create("/meanwhile", 0);
+        }),
+    ];
+    for (reason, spoil) in cases {
+        let (mut server, mut conn) = alone(&[]);
+        conn.create("/ephemeral", 1);
+        server.terminate();
+        let mut kept = server.take_kept();
+        spoil(&mut server, &mut kept);
+        server.restart_with(kept);
+        assert_eq!(conn.receive_or_end(), None, "{reason}");
+        let line = server.wait_line("start: not_adopted");
+        assert!(line.contains(reason), "{line}");
+        assert_eq!(server.output().matches("not_adopted").count(), 1, "{reason}");
+        let mut again = Conn::reattach(server.address(), &conn.session, 40_000).expect(reason);
+        assert_eq!(again.stat("/ephemeral").ephemeral_owner, conn.session.session_id);
+    }
+}
+
+/// Goal: an identity does not outlive its user, also if that was removed by a reload before the restart. A
+/// new user disturbs nobody.
+#[test]
+fn a_removed_user_closes_the_connections() {
+    let folder = zk_tests::scratch::Scratch::new("users");
+    let file = folder.path().join("users");
+    let write = |text: &str| {
+        std::fs::write(&file, text).unwrap();
+        std::fs::set_permissions(&file, std::os::unix::fs::PermissionsExt::from_mode(0o600))
+            .unwrap();
+    };
+    write("ann:one\n");
+    let (mut server, mut conn) = alone(&[&format!("sasl.users={}", file.display())]);
+    write("ann:one\nbob:two\n");
+    server.terminate();
+    server.restart();
+    conn.stat("/");
+    write("ann:one\n");
+    server.signal("HUP");
+    server.wait_line("reloaded users of SASL");
+    server.terminate();
+    server.restart();
+    assert_eq!(conn.receive_or_end(), None);
+    server.wait_line("a user of SASL was removed");
+}
