@@ -33,9 +33,8 @@ pub const STATE_BYTES_MAX: usize = 256 << 20;
 pub fn store(systemd: &Systemd, state: &State, sockets: &[OwnedFd]) -> io::Result<()> {
     let ends = pass_fds::park(&Vec::from_iter(sockets.iter().map(AsRawFd::as_raw_fd)))?;
     let file = pass_fds::sealed_file("zk-agent-state", &state.encode())?;
-    systemd.keep(CONNECTION, &Vec::from_iter(ends.iter().map(AsFd::as_fd)));
-    systemd.keep(STATE, &[file.as_fd()]);
-    Ok(())
+    systemd.keep(CONNECTION, &Vec::from_iter(ends.iter().map(AsFd::as_fd)))?;
+    systemd.keep(STATE, &[file.as_fd()])
 }
 
 /// The connections of the last process, while this one loads its data.
@@ -50,23 +49,35 @@ pub struct Arrived {
 /// What the server takes over: the head of the core's state, and the connections.
 pub type Adopted = (Vec<u8>, Vec<(KeptConn, OwnedFd)>);
 
-fn warn(connections: usize, why: &str) {
+/// Logs why connections of the last process are closed.
+pub fn warn(connections: usize, why: &str) {
     log::warn!("start: not_adopted connections={connections} reason={why:?}");
 }
 
 impl Arrived {
     /// Takes the descriptors that are named `connection` and `state`. If they cannot be used, it logs why,
-    /// and closes the connections.
-    pub fn take(passed: Vec<(String, OwnedFd)>, admission: &Admission) -> Option<Arrived> {
+    /// and closes the connections. Clients may have `descriptors`.
+    pub fn take(
+        passed: Vec<(String, OwnedFd)>,
+        admission: &Admission,
+        descriptors: u64,
+    ) -> Option<Arrived> {
         if passed.is_empty() {
             return None;
         }
         let (files, ends): (Vec<_>, Vec<_>) = passed.into_iter().partition(|it| it.0 == STATE);
+        let state = read(files);
+        let named = state.as_ref().map_or(0, |state| state.conns.len());
+        // Of a message that crosses the limit the kernel would open a part, which nothing could close.
+        if named as u64 > descriptors {
+            warn(named, &format!("the limit of open files leaves room for {descriptors}"));
+            return None;
+        }
         let sockets = pass_fds::unpark(&Vec::from_iter(ends.into_iter().map(|(_, fd)| fd)));
         let count = sockets.as_ref().map_or(0, Vec::len);
         let checked = sockets.map_err(|error| format!("cannot receive them: {error}"));
         let checked = checked.and_then(|sockets| {
-            let state = read(files)?;
+            let state = state?;
             state.admission.check(admission)?;
             if state.conns.len() != count {
                 return Err(format!("the state has {} connections", state.conns.len()));

@@ -24,14 +24,24 @@ pub struct Manager {
     pub(super) systemd: Systemd,
     pub(super) audit: AuditLog,
     signals: Signals,
-    /// When the signal to stop came.
-    stopping_ms: Option<i64>,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Serving,
+    /// The signal to stop has come. The server serves until this time at most.
+    StopsAt(i64),
+    Stopping {
+        since_ms: i64,
+        hands_over: bool,
+    },
 }
 
 impl Manager {
     /// The `signals` are blocked since before the first thread.
     pub fn new(systemd: Systemd, audit: AuditLog, signals: Signals) -> Manager {
-        Manager { systemd, audit, signals, stopping_ms: None }
+        Manager { systemd, audit, signals, phase: Phase::Serving }
     }
 
     pub(super) fn register(&self, registry: &Registry) -> io::Result<()> {
@@ -39,7 +49,7 @@ impl Manager {
     }
 
     pub(super) fn deadline_ms(&self) -> i64 {
-        self.systemd.deadline_ms()
+        self.systemd.deadline_ms().min(self.stop_at_ms().unwrap_or(i64::MAX))
     }
 
     pub(super) fn next_request(&mut self) -> Option<Request> {
@@ -56,19 +66,37 @@ impl Manager {
         self.audit.started();
     }
 
-    pub(super) fn on_stopping(&mut self, now_ms: i64) {
+    pub(super) fn put_off_stop(&mut self, until_ms: i64) {
+        self.phase = Phase::StopsAt(until_ms);
+    }
+
+    /// The latest time of a stop that was put off.
+    pub(super) fn stop_at_ms(&self) -> Option<i64> {
+        if let Phase::StopsAt(at_ms) = self.phase { Some(at_ms) } else { None }
+    }
+
+    pub(super) fn is_told_to_stop(&self) -> bool {
+        self.phase != Phase::Serving
+    }
+
+    pub(super) fn on_stopping(&mut self, since_ms: i64, hands_over: bool) {
         self.systemd.stopping();
         self.audit.stopping();
-        self.stopping_ms = Some(now_ms);
+        self.phase = Phase::Stopping { since_ms, hands_over };
     }
 
     pub(super) fn is_stopping(&self) -> bool {
-        self.stopping_ms.is_some()
+        self.stopping_ms().is_some()
+    }
+
+    /// Whether the server stops, and leaves its connections to the next process.
+    pub(super) fn hands_over(&self) -> bool {
+        matches!(self.phase, Phase::Stopping { hands_over: true, .. })
     }
 
     /// Since when the server stops.
     pub(super) fn stopping_ms(&self) -> Option<i64> {
-        self.stopping_ms
+        if let Phase::Stopping { since_ms, .. } = self.phase { Some(since_ms) } else { None }
     }
 
     /// From here on the next SIGTERM ends the process, however long the disk takes.
@@ -84,7 +112,8 @@ pub fn keep_sockets(systemd: &Systemd, ports: &Ports, peers: Option<&Peers>) {
     let keep = |name: &str, fds: &[_]| {
         let name = format!("{KEPT}{name}");
         systemd.forget(&name);
-        systemd.keep(&name, fds);
+        // Without them the next start opens the ports again.
+        let _ = systemd.keep(&name, fds);
     };
     keep(socket_activation::CLIENT, &ports.own_fds());
     if let Some(peers) = peers {

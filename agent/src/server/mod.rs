@@ -148,6 +148,7 @@ impl Server {
         self.release_closed_clients();
         self.report_unread_clients();
         self.pass_time();
+        self.stop_if_due();
         self.slice_snapshot();
         self.authenticate_clients();
         self.disk.submit();
@@ -285,7 +286,7 @@ impl Server {
     /// another leader; or whether the time for that is over.
     fn is_finished(&self) -> bool {
         let for_ms = self.manager.stopping_ms().map_or(0, |since_ms| self.now.mono_ms - since_ms);
-        let (replica, hands_over) = (&self.core.replica, self.hands_over());
+        let (replica, hands_over) = (&self.core.replica, self.manager.hands_over());
         let is_sent = !self.clients.table.has_output() || (hands_over && for_ms >= FLUSH_MS);
         let is_settled = !hands_over || replica.is_settled() || for_ms >= SETTLE_MS;
         (self.disk.queued_bytes() == 0 && is_sent && is_settled && replica.is_idle())
@@ -301,7 +302,7 @@ impl Server {
             self.clients.table.flush_dirty();
         }
         if self.end.is_none() && self.is_finished() {
-            let hands_over = self.hands_over();
+            let hands_over = self.manager.hands_over();
             self.step(if hands_over { Event::HandingOver } else { Event::Stopped });
             self.flush_peers();
             self.clients.table.flush_all();

@@ -13,6 +13,10 @@ use crate::settings::{PortKind, Settings, Word};
 use crate::sys::signal::Request;
 use crate::sys::{clock, heap};
 
+/// How long a server that is told to stop goes on serving while it writes a snapshot, in ms. It is
+/// short, because `safe-to-stop` on other hosts counts on this server meanwhile.
+const LAST_SNAPSHOT_MS: i64 = 2000;
+
 impl Server {
     /// Notifies the service manager that clients are served.
     pub fn announce(&mut self) {
@@ -34,7 +38,7 @@ impl Server {
             peers: self.peers.as_ref().map(|peers| &*peers.links),
             settings: self.reloader.settings(),
             now: self.now,
-            is_stopping: self.manager.is_stopping(),
+            is_stopping: self.manager.is_told_to_stop(),
             order: None,
         }
     }
@@ -43,15 +47,30 @@ impl Server {
         while let Some(request) = self.manager.next_request() {
             match request {
                 Request::Reload => self.reload(),
-                Request::Stop if self.manager.is_stopping() => self.end = Some(End::StoppedAtOnce),
-                Request::Stop => {
-                    log::info!("server: stopping clients={}", self.clients.table.count());
-                    self.clients.on_stopping(self.poll.registry());
-                    self.manager.on_stopping(self.now.mono_ms);
-                    self.step(Event::Stopping);
+                Request::Stop if self.manager.is_told_to_stop() => {
+                    self.end = Some(End::StoppedAtOnce);
                 }
+                Request::Stop if self.shorten_log() => {
+                    self.manager.put_off_stop(self.now.mono_ms + LAST_SNAPSHOT_MS);
+                }
+                Request::Stop => self.begin_stop(),
             }
         }
+    }
+
+    /// Stops a server that has waited for its last snapshot.
+    pub(super) fn stop_if_due(&mut self) {
+        let is_due = |at_ms| at_ms <= self.now.mono_ms || !self.core.replica.writes_snapshot();
+        if self.manager.stop_at_ms().is_some_and(is_due) {
+            self.begin_stop();
+        }
+    }
+
+    fn begin_stop(&mut self) {
+        log::info!("server: stopping clients={}", self.clients.table.count());
+        self.clients.on_stopping(self.poll.registry());
+        self.manager.on_stopping(self.now.mono_ms, self.can_hand_over());
+        self.step(Event::Stopping);
     }
 
     fn reload(&mut self) {

@@ -11,9 +11,27 @@ use crate::handover::{self, Adopted, STATE_BYTES_MAX};
 use crate::settings::PortKind;
 
 impl Server {
-    /// Whether a stop leaves the connections to the service manager.
-    pub(super) fn hands_over(&self) -> bool {
-        self.manager.systemd.listens() && self.core.replica.config().hold_ms > 0
+    /// Whether a stop that begins now would leave connections to the service manager.
+    pub(super) fn can_hand_over(&self) -> bool {
+        self.manager.systemd.may_keep()
+            && self.core.replica.can_hand_over(self.now)
+            && self.clients.table.has_plain_clients()
+    }
+
+    /// Held clients wait while the next process replays the log, but not while this one writes a
+    /// snapshot. Returns whether the stop should wait for one.
+    pub(super) fn shorten_log(&mut self) -> bool {
+        if !self.can_hand_over() {
+            return false;
+        }
+        if self.core.replica.has_long_log() {
+            self.step(Event::SnapshotWanted);
+        }
+        let waits = self.core.replica.writes_snapshot();
+        if waits {
+            log::info!("server: snapshot_before_stop (it shortens the next start)");
+        }
+        waits
     }
 
     /// After [`Event::HandingOver`]. Connections that cannot be kept are closed.
@@ -70,7 +88,7 @@ impl Server {
 
     /// Before the first turn. The limits of connections hold as for new ones.
     pub fn adopt(&mut self, (head, kept): Adopted) {
-        let mut states = Vec::new();
+        let (mut states, count) = (Vec::new(), kept.len());
         for (conn, socket) in kept {
             let KeptConn { peer, accepted_wall_ms, received, input, output, core, .. } = conn;
             let arrival = (mio::net::TcpStream::from_std(socket.into()), peer, PortKind::Plain);
@@ -78,6 +96,9 @@ impl Server {
                 self.clients.table.continue_at(slot, input, &output, (accepted_wall_ms, received));
                 states.push((ConnId(slot), core));
             }
+        }
+        if states.len() < count {
+            handover::warn(count - states.len(), "they exceed a limit of connections");
         }
         let conns: Vec<_> = states.iter().map(|(conn, core)| (*conn, &core[..])).collect();
         self.step(Event::Adopted { head: &head, conns: &conns });

@@ -42,9 +42,9 @@ impl Systemd {
         Systemd { listens: false, watchdog_ms: None, next_ms: 0, status_ms: 0, withheld: false }
     }
 
-    /// Whether there is a service manager.
-    pub fn listens(&self) -> bool {
-        self.listens
+    /// Whether there is a service manager that may keep descriptors. A container's runtime passes none on.
+    pub fn may_keep(&self) -> bool {
+        self.listens && std::process::id() != 1
     }
 
     /// The server serves.
@@ -93,13 +93,17 @@ impl Systemd {
     }
 
     /// Has the service manager keep descriptors under a name, so that the next start gets them.
-    pub fn keep(&self, name: &str, fds: &[BorrowedFd<'_>]) {
+    ///
+    /// # Errors
+    /// When the message cannot be sent.
+    pub fn keep(&self, name: &str, fds: &[BorrowedFd<'_>]) -> std::io::Result<()> {
         if self.listens && !fds.is_empty() {
             // The manager would drop a descriptor that hangs up, as the end of a pair does.
             let states =
                 [NotifyState::FdStore, NotifyState::FdName(name), NotifyState::Custom("FDPOLL=0")];
-            let _ = sd_notify::notify_with_fds(&states, fds);
+            sd_notify::notify_with_fds(&states, fds)?;
         }
+        Ok(())
     }
 
     /// Makes the service manager close all sockets that it keeps under a name.

@@ -53,8 +53,8 @@ impl Admission {
             format!("{} {}", settings.client_address, settings.client_kind == PortKind::Secure);
         all.insert("the client port".to_owned(), hash(0, port.as_bytes()));
         if let Some(sasl) = &settings.sasl {
-            let is_kerberos = matches!(sasl.verifier, Verifier::Gssapi(_));
-            all.insert("the mechanism of SASL".to_owned(), 1 + u64::from(is_kerberos));
+            let name = "the mechanism of SASL, or the principal, keytab or realm of Kerberos";
+            all.insert(name.to_owned(), sasl.kerberos_hash.unwrap_or(1));
         }
         Admission { settings: all, users: users_of(settings.sasl.as_ref()).into_iter().collect() }
     }

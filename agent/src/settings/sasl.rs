@@ -61,6 +61,8 @@ pub struct SaslSettings {
     pub naming: Naming,
     /// The file of `sasl.users`.
     pub users_file: Option<PathBuf>,
+    /// A hash of the server's principal, its keys and the default realm, as they were read.
+    pub kerberos_hash: Option<u64>,
 }
 
 /// How the tokens of clients are verified.
@@ -127,7 +129,16 @@ pub fn read(
     let sasl = SaslConfig { admits_failed: rules.admits_failed || !authenticates, ..rules };
     let core = Config { sasl: Some(sasl), enforced_schemes, ..core };
     let users_file = text(values, USERS).map(PathBuf::from);
-    Ok((core, Some(SaslSettings { verifier, naming, users_file })))
+    let kerberos_hash = kerberos_hash(&verifier, &naming);
+    Ok((core, Some(SaslSettings { verifier, naming, users_file, kerberos_hash })))
+}
+
+fn kerberos_hash(verifier: &Verifier, naming: &Naming) -> Option<u64> {
+    let Verifier::Gssapi(acceptor) = verifier else { return None };
+    let (keytab, principal) = acceptor.names();
+    let keys = std::fs::read(keytab.strip_prefix("FILE:").unwrap_or(keytab)).unwrap_or_default();
+    let parts = [principal.as_bytes(), naming.rules.default_realm().as_bytes(), &keys];
+    Some(parts.into_iter().fold(0, zk_core::hash::hash))
 }
 
 /// A value decoded as UTF-8 if possible (the file is read as ISO-8859-1). `None` if it is empty.

@@ -49,6 +49,26 @@ impl Head {
 }
 
 impl Replica {
+    fn restart_ms(&self) -> i64 {
+        RESTART_MS + (self.tree().len() / ZNODES_PER_MS) as i64
+    }
+
+    /// Whether clients could be held from now until the next process serves.
+    pub fn can_hand_over(&self, now: Now) -> bool {
+        let would_hold = self.ensemble.as_ref().is_none_or(|ensemble| ensemble.would_hold(now));
+        (would_hold || self.clients.contact().is_some()) && self.restart_ms() <= self.config.hold_ms
+    }
+
+    /// Whether a snapshot would make the next start much shorter.
+    pub fn has_long_log(&self) -> bool {
+        self.pipeline.has_long_log()
+    }
+
+    /// Whether a snapshot of the server's own tree is on its way to the disk.
+    pub fn writes_snapshot(&self) -> bool {
+        self.pipeline.writes_snapshot()
+    }
+
     /// Whether a stopping server has applied all that it has logged, or cannot do so any more.
     pub fn is_settled(&self) -> bool {
         self.pipeline.pending().is_empty() || !self.clients.are_served()
@@ -84,7 +104,7 @@ impl Replica {
         conn: ConnId,
         out: &mut Vec<u8>,
     ) -> Result<i64, &'static str> {
-        let until_ms = now.mono_ms + RESTART_MS + (self.tree().len() / ZNODES_PER_MS) as i64;
+        let until_ms = now.mono_ms + self.restart_ms();
         self.clients.encode_held(conn, (self.config.hold_ms, until_ms), out)
     }
 

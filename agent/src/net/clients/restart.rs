@@ -7,6 +7,11 @@ use super::client_port::Framing;
 use super::conn::{Conn, OUTPUT_SOFT_BYTES, Place};
 
 impl Clients {
+    /// Whether any client is connected without TLS.
+    pub fn has_plain_clients(&self) -> bool {
+        self.iter().any(|(_, conn)| conn.place.tls().is_none() && !conn.is_internal)
+    }
+
     /// Why the shell's side of a connection cannot be given to another process.
     pub fn obstacle(&self, slot: u32) -> Option<&'static str> {
         let conn = self.get(slot)?;

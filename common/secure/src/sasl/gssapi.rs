@@ -61,6 +61,11 @@ impl Acceptor {
         Acceptor { library, keytab, principal, is_quorum: false }
     }
 
+    /// The path of the keytab, and the server's principal.
+    pub fn names(&self) -> (&str, &str) {
+        (&self.keytab, &self.principal)
+    }
+
     /// For other servers, which may act under their own name only; the name that a client asks for
     /// is ignored.
     pub fn quorum(library: Library, keytab: &str, principal: &str) -> Acceptor {

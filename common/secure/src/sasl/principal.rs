@@ -88,6 +88,11 @@ enum Piece {
 }
 
 impl Rules {
+    /// Empty if there is none.
+    pub fn default_realm(&self) -> &str {
+        &self.default_realm
+    }
+
     /// Reads the rules; Java's default is `DEFAULT`. Without a default realm, `DEFAULT` fits no
     /// principal of Kerberos. The error shows the rule and what is wrong with it.
     pub fn parse(text: &str, default_realm: Option<&str>) -> Result<Rules, String> {

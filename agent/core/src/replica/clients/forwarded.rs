@@ -49,6 +49,10 @@ impl Forwarded {
         self.writes.is_empty()
     }
 
+    pub fn bytes(&self) -> usize {
+        self.bytes.len() - self.first
+    }
+
     /// Adds a write, and returns the data of its REQUEST.
     pub fn push(&mut self, session: i64, request: Request, ids: usize, body: &[u8]) -> &[u8] {
         // Dropping the front when it is the larger half keeps the cost at one move a byte.

@@ -29,6 +29,10 @@ use crate::txn::TxnHeader;
 
 /// Bytes of replies and events that are kept for all held connections. One that needs more is closed.
 const OUTPUT_BYTES_MAX: usize = 64 << 20;
+/// Bytes of the requests that wait, and of the replies that they are expected to get. The release executes
+/// them in one step, so they must fit into the queue of a link.
+const REQUEST_BYTES_MAX: usize = 32 << 20;
+const TOO_MANY_REQUESTS: &str = "too many requests wait";
 
 /// What a member knows of the leader under which it has served.
 #[derive(Clone, Copy, Debug)]
@@ -67,6 +71,8 @@ pub(super) struct Hold {
     due: Vec<(i64, Client)>,
     unanswered: Forwarded,
     output_bytes: usize,
+    /// What may still be added to the waiting requests.
+    request_bytes_left: usize,
     began_ms: i64,
     /// The number of connections at the beginning.
     count: usize,
@@ -208,18 +214,24 @@ impl Clients {
         let mut due: Vec<_> =
             open.map(|conn| (due_ms(contact, cx.config.hold_ms, conn), conn.client)).collect();
         due.sort_by_key(|(at_ms, _)| std::cmp::Reverse(*at_ms));
+        let bytes_max = REQUEST_BYTES_MAX.min(cx.config.pending_bytes_max);
+        let left = bytes_max.checked_sub(unanswered.bytes());
         self.service = OFF;
         self.hold = Some(Box::new(Hold {
             contact,
             stage: Stage::Waiting,
             count: conns.len(),
             output_bytes: conns.values().map(|held| held.output.len()).sum(),
+            request_bytes_left: left.unwrap_or(0),
             conns,
             due,
             unanswered,
             began_ms: cx.now.mono_ms,
             reason: None,
         }));
+        if left.is_none() {
+            self.close_held(cx, TOO_MANY_REQUESTS);
+        }
     }
 
     fn held_ids(&self) -> Vec<ConnId> {
@@ -300,11 +312,15 @@ impl Clients {
         id: ConnId,
         bytes: &[u8],
     ) -> bool {
-        let Some(held) = self.hold.as_mut().and_then(|hold| hold.conns.get_mut(&id)) else {
-            return false;
-        };
+        let Some(hold) = &mut self.hold else { return false };
+        let Some(held) = hold.conns.get_mut(&id) else { return false };
         let (conn, frame) = (&mut self.conns[id], Frame::decode(bytes));
         let reply_bytes = frame.as_ref().map_or(0, |frame| expect(conn, pipeline, frame));
+        let Some(left) = hold.request_bytes_left.checked_sub(bytes.len() + reply_bytes) else {
+            self.close_one_held(cx, id, TOO_MANY_REQUESTS);
+            return true;
+        };
+        hold.request_bytes_left = left;
         held.parked.push_back(Waiting::Frame(bytes.into(), reply_bytes));
         if !std::mem::replace(&mut conn.paused, true) {
             cx.push(Effect::Pause { conn: id });

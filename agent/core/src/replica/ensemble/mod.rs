@@ -225,6 +225,11 @@ impl Ensemble {
     pub fn history(&self) -> &History {
         &self.peers.history
     }
+
+    /// Whether the clients would be held if the role ended now.
+    pub fn would_hold(&self, now: Now) -> bool {
+        self.role.contact(&self.peers, now.mono_ms).is_some()
+    }
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use crate::event::Event;
 use crate::ids::{PeerId, Port};
 use crate::members::{Members, Sid};
 use crate::order::Order;
+use crate::replica::clients::Contact;
 use crate::replica::clients::forwarded::Forwarded;
 use crate::replica::pipeline::Pipeline;
 use crate::zab::election::{Candidate, State};
@@ -49,6 +50,15 @@ pub fn is_flushed(peers: &Peers, pipeline: &Pipeline) -> bool {
 }
 
 impl Role {
+    /// What the clients' hold would begin with, if the role ended now.
+    pub fn contact(&self, peers: &Peers, now_ms: i64) -> Option<Contact> {
+        match self {
+            Role::Leading(leader) => leader.contact(peers, now_ms),
+            Role::Learning(learner) => learner.contact(),
+            Role::Flushing | Role::Looking => None,
+        }
+    }
+
     pub fn on_event(&mut self, host: &mut Host, event: Event<'_>) -> RoleResult {
         match event {
             Event::PeerBytes { peer, bytes } => self.on_bytes(host, peer, bytes),
@@ -163,13 +173,14 @@ impl Role {
                 host.peers.attempts.left_ms.get_or_insert(host.cx.now.mono_ms);
             }
             host.cx.log(level, format!("ensemble: looking for a leader reason={why:?}"));
-            let (contact, unanswered) = match std::mem::replace(self, Role::Flushing) {
+            let contact = self.contact(host.peers, host.now_ms());
+            let unanswered = match std::mem::replace(self, Role::Flushing) {
                 Role::Leading(leader) => {
                     leader.abandon_rollover(host.pipeline);
-                    (leader.contact(host.peers, host.now_ms()), Forwarded::default())
+                    Forwarded::default()
                 }
-                Role::Learning(learner) => (learner.contact(), learner.into_unanswered()),
-                Role::Flushing | Role::Looking => (None, Forwarded::default()),
+                Role::Learning(learner) => learner.into_unanswered(),
+                Role::Flushing | Role::Looking => Forwarded::default(),
             };
             host.clients.on_role_ended(&mut host.cx, host.pipeline, contact, unanswered);
             host.peers.history.pin(None);

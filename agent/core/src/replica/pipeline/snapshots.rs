@@ -14,6 +14,11 @@ use crate::time::Now;
 const RETRY_MS: i64 = 60_000;
 /// Bytes of the database that are handed to the network at once.
 const SLICE_BYTES: usize = 64 << 10;
+/// A log is long if it has more bytes than this, and so many for each znode: replaying it would then
+/// be a large part of a start. A txn counts as `TXN_BYTES` more than it has.
+const LONG_LOG_BYTES: u64 = 4 << 20;
+const LONG_LOG_BYTES_PER_ZNODE: u64 = 16;
+const TXN_BYTES: u64 = 128;
 
 /// The running snapshot. One for the disk runs until the disk reports its result, which is later than
 /// its last piece.
@@ -88,6 +93,16 @@ impl Pipeline {
     pub fn is_snapshot_due(&self) -> bool {
         let Snapshots { logged, limits, retry_at_ms, .. } = self.snapshots;
         (logged.0 > limits.0 || logged.1 > limits.1) && retry_at_ms.is_none()
+    }
+
+    pub fn has_long_log(&self) -> bool {
+        let (txns, bytes) = self.snapshots.logged;
+        let bytes_max = LONG_LOG_BYTES + LONG_LOG_BYTES_PER_ZNODE * self.tree.len() as u64;
+        txns.saturating_mul(TXN_BYTES).saturating_add(bytes) > bytes_max
+    }
+
+    pub fn writes_snapshot(&self) -> bool {
+        self.snapshots.running == Running::ToDisk
     }
 
     pub fn end_snapshot_pause(&mut self, now: Now) {

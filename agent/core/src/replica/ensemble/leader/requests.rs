@@ -92,16 +92,12 @@ impl Leader {
         let mut body = Reader::new(packet.data.ok_or("a revalidation without a session")?);
         let (session, timeout_ms) =
             (body.long("REVALIDATE.session")?, body.int("REVALIDATE.timeout")?);
-        let alive = match host.pipeline.sessions_mut().find_mut(session) {
-            Some(found) if found.closing => {
-                found.asked.push(peer);
-                return Ok(());
-            }
-            Some(_) => true,
+        let alive = match host.pipeline.sessions().find(session) {
+            Some(found) => !found.closing,
             None => host.pipeline.pending().opens_session(session),
         };
         if !alive {
-            self.answer_revalidate(&mut host.cx, peer, session, false);
+            self.refuse_resume(host, peer, session);
             return Ok(());
         }
         let sessions = host.pipeline.sessions_mut();

@@ -14,12 +14,14 @@ use crate::replica::ensemble::peers::Peers;
 use crate::zab::extension;
 use crate::zab::message::Message;
 
-/// A REVALIDATE that is answered when its txn is applied.
+/// A REVALIDATE of a learner that does not sync after it. It is answered when its txn is applied, and in
+/// order: Apache's observer masters match an answer only with their oldest question.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Revalidation {
     zxid: Zxid,
     peer: PeerId,
     session: i64,
+    was_alive: bool,
 }
 
 impl Leader {
@@ -69,26 +71,40 @@ impl Leader {
     /// Logs that a client has resumed its session at a learner, and answers that learner. One of ours
     /// syncs before it lets the client in. Any other gets its answer only after the commit.
     pub(super) fn on_resumed_at(&mut self, host: &mut Host, peer: PeerId, session: i64) {
-        let waits = self.logs_resumes && !self.follower(peer).supports(extension::MOVES);
         let up = &mut Leading { leader: self, peers: host.peers };
         host.pipeline.log_resume(&mut host.cx, up, session);
-        if waits {
-            let zxid = host.pipeline.logged();
-            self.revalidations.push_back(Revalidation { zxid, peer, session });
+        if self.follower(peer).supports(extension::MOVES) {
+            return self.answer_revalidate(&mut host.cx, peer, session, true);
+        }
+        let zxid = if self.logs_resumes { host.pipeline.logged() } else { Zxid::ZERO };
+        self.revalidations.push_back(Revalidation { zxid, peer, session, was_alive: true });
+        self.answer_revalidations(host);
+    }
+
+    /// Answers for a session that has ended, or as soon as its end is applied.
+    pub(super) fn refuse_resume(&mut self, host: &mut Host, peer: PeerId, session: i64) {
+        if !self.follower(peer).supports(extension::MOVES) {
+            let zxid = Zxid::ZERO;
+            self.revalidations.push_back(Revalidation { zxid, peer, session, was_alive: false });
+            self.answer_revalidations(host);
+        } else if let Some(closing) = host.pipeline.sessions_mut().find_mut(session) {
+            closing.asked.push(peer);
         } else {
-            self.answer_revalidate(&mut host.cx, peer, session, true);
+            self.answer_revalidate(&mut host.cx, peer, session, false);
         }
     }
 
     pub(super) fn answer_revalidations(&mut self, host: &mut Host) {
-        while let Some(&Revalidation { zxid, peer, session }) = self.revalidations.front()
+        while let Some(&Revalidation { zxid, peer, session, was_alive }) =
+            self.revalidations.front()
             && zxid <= host.pipeline.applied()
         {
-            self.revalidations.pop_front();
-            match host.pipeline.sessions_mut().find_mut(session) {
-                Some(found) if found.closing => found.asked.push(peer),
-                found => self.answer_revalidate(&mut host.cx, peer, session, found.is_some()),
+            let found = host.pipeline.sessions().find(session);
+            if found.is_some_and(|it| it.closing) {
+                return;
             }
+            self.revalidations.pop_front();
+            self.answer_revalidate(&mut host.cx, peer, session, was_alive && found.is_some());
         }
     }
 }
