@@ -98,7 +98,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has had {{ $value }} elections in 15 minutes"
-          description: Each one disconnects the clients. The log of the former leader has the reason.
+          description: Each one pauses the clients. The log of the former leader has the reason.
 
       - alert: ZkAgentSlowSync
         expr: zk_agent:log_sync_seconds:p99_5m > 0.1

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use zk_tests::fixture::server_with;
+use zk_tests::fixture::{Conn, server_with};
 use zk_tests::realm::Realm;
 use zk_tests::server::{Options, Server};
 use zk_tests::tools::{self, Release};
@@ -68,4 +68,23 @@ fn tickets_prove_principals() {
     });
     assert_eq!(whoami(&realm, &server, "bob.keytab", "bob/host1"), "bobX");
     assert_eq!(whoami(&realm, &server, "alice.keytab", "alice"), "alice", "of the default realm");
+}
+
+/// Goal: an identity does not outlive the keys that have verified it.
+#[test]
+fn another_keytab_ends_the_connections_at_a_restart() {
+    let realm = Realm::start();
+    let mut server = server_with(|it| with_keytab(it, &realm).managed().line("agent.holdMs=60000"));
+    let mut conn = Conn::open(server.address());
+    server.terminate();
+    server.restart();
+    conn.stat("/");
+    // A keytab is a head of two bytes, and its entries.
+    let read = |name| std::fs::read(realm.folder().join(name)).expect("a keytab");
+    let keys = [&read("server.keytab")[..], &read("alice.keytab")[2..]].concat();
+    std::fs::write(realm.folder().join("server.keytab"), keys).expect("a file");
+    server.terminate();
+    server.restart();
+    assert!(server.wait_line("start: not_adopted").contains("keytab"));
+    assert_eq!(conn.receive_or_end(), None);
 }

@@ -11,11 +11,15 @@ use std::time::Duration;
 use zk_tests::ensemble::certificate::Left;
 use zk_tests::ensemble::load::{Load, Plan, Use};
 use zk_tests::ensemble::{Ensemble, compare};
+use zk_tests::fixture::Conn;
 use zk_tests::history::Promises;
+use zk_tests::ports::free_address;
+use zk_tests::raw::new_session;
 use zk_tests::rng::Rng;
 use zk_tests::rolling::LINES;
 use zk_tests::server::Kind;
 use zk_tests::tools::Release;
+use zk_wire::Op;
 
 const OURS: Kind = Kind::Ours;
 const A38: Kind = Kind::Apache(Release::Debian38);
@@ -231,4 +235,32 @@ fn an_apache_38_member_leads_and_follows() {
 #[test]
 fn one_of_ours_leads_and_follows_a_38_and_a_39_member() {
     programme("3.9, 3.8, and one of ours", &[A39, A38, OURS], &[], &[1, 2]);
+}
+
+/// Goal: Apache's observer master needs the answers to REVALIDATE in order, though only that for a living
+/// session waits for a commit.
+/// Method: living and ended sessions return at its observer at once.
+#[test]
+fn resumes_are_answered_behind_an_apache_observer_master() {
+    let voters = [A39, OURS, OURS].map(|kind| (kind, "participant"));
+    let line = format!("observerMasterPort={}", free_address().port());
+    let mut ensemble = Ensemble::start(&[&voters[..], &[(A39, "observer")]].concat(), &[&line]);
+    assert_ne!(ensemble.wait_serving(4), 0, "one of ours leads");
+    let session = |at: usize| {
+        let mut conn = Conn::with(ensemble.address(3), &new_session(40_000)).expect("a session");
+        if at % 2 == 1 {
+            conn.ok(Op::CLOSE_SESSION, &[]);
+        }
+        conn.session
+    };
+    let (sessions, address) = (Vec::from_iter((0..20).map(session)), ensemble.address(3));
+    std::thread::scope(|scope| {
+        for (at, old) in sessions.iter().enumerate() {
+            scope.spawn(move || {
+                let again = Conn::reattach(address, old, 40_000);
+                let lives = again.is_some_and(|it| it.session.session_id == old.session_id);
+                assert_eq!(lives, at % 2 == 0);
+            });
+        }
+    });
 }

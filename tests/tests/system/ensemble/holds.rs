@@ -77,6 +77,29 @@ fn a_rolling_restart_disconnects_nobody() {
     }
 }
 
+/// Goal: what waits for the release is bounded, and the clients within the bound are served.
+#[test]
+fn too_many_held_requests_close_only_their_connections() {
+    let members = Member::all(&[(Kind::Ours, "participant"); 3]);
+    let mut ensemble = Ensemble::start_with(&members, |_, it| it.line(PATIENT));
+    let leader = ensemble.wait_serving(3);
+    let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let open = |_| Conn::with(ensemble.address(follower), &new_session(40_000)).expect("a session");
+    let mut conns = Vec::from_iter((0..40).map(open));
+    [other, leader].into_iter().for_each(|at| ensemble.servers[at].kill());
+    ensemble.servers[follower].wait_line("clients: held count=40");
+    let data = vec![7; 1_000_000];
+    for (at, conn) in conns.iter_mut().enumerate() {
+        conn.send(Op::CREATE, &record::create(&format!("/{at}"), &data, 0));
+    }
+    assert_eq!(conns.pop().unwrap().receive_or_end(), None);
+    ensemble.respawn(other);
+    let replies = Vec::from_iter(conns.iter_mut().filter_map(Conn::receive_or_end));
+    assert!(replies.iter().all(|reply| reply.header.code == Code::OK));
+    assert!((33..40).contains(&replies.len()), "{}", ensemble.output());
+    ensemble.servers[follower].wait_line("too many requests wait");
+}
+
 /// Goal: a connection keeps its identities, its watches of each kind, and a frame that has half arrived.
 #[test]
 fn a_standalone_server_hands_over_all_that_a_connection_has() {
@@ -131,6 +154,21 @@ fn unsent_replies_are_not_lost() {
             assert_eq!(conn.receive().record[4..100_004], [7; 100_000]);
         }
     }
+}
+
+#[test]
+fn a_long_log_is_not_left_to_the_next_process() {
+    let (mut server, mut conn) = alone(&[]);
+    for (prefix, count, snapshots) in [("/short", 1, 0), ("/long", 10, 1)] {
+        for at in 0..count {
+            conn.ok(Op::CREATE, &record::create(&format!("{prefix}{at}"), &vec![7; 500_000], 0));
+        }
+        server.terminate();
+        assert_eq!(server.output().matches("snapshot: taken").count(), snapshots);
+        server.restart();
+        conn.ok(Op::EXISTS, &record::path_watch("/short0", false));
+    }
+    server.wait_line(" txns=0 znodes=15 ");
 }
 
 fn edit(kept: &mut Kept, change: impl FnOnce(&mut State)) {
