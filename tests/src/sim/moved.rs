@@ -10,10 +10,13 @@ impl World {
     /// # Panics
     /// When an invariant does not hold.
     pub fn client_moves_unseen(is_unlogged: bool) -> World {
-        let mut world =
-            World::scripted_with(|plan| (plan.timeout_ms, plan.hold_ms) = (20_000, 6_000));
+        let mut world = World::scripted_with(|plan| {
+            (plan.clients, plan.timeout_ms, plan.hold_ms) = (2, 20_000, 6_000);
+        });
         let (leader, held) = (world.leader(), world.followers()[0]);
         world.attach(0, held);
+        // A hold ends with its last connection.
+        world.attach(1, held);
         world.pass(500);
         world.isolate(held);
         world.create(0, "/lost", 0);
