@@ -13,8 +13,8 @@ use crate::settings::{PortKind, Settings, Word};
 use crate::sys::signal::Request;
 use crate::sys::{clock, heap};
 
-/// How long a server that is told to stop goes on serving while it writes a snapshot, in ms. It is
-/// short, because `safe-to-stop` on other hosts counts on this server meanwhile.
+/// The longest time that a snapshot delays a stop, in ms. The limit is low because `safe-to-stop`
+/// on other hosts still counts this server as running.
 const LAST_SNAPSHOT_MS: i64 = 2000;
 
 impl Server {

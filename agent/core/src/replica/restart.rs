@@ -19,7 +19,7 @@ use crate::effect::{Effect, Effects, Level};
 use crate::ids::ConnId;
 use crate::time::Now;
 
-/// A restart is expected to take this long, in ms, and another ms for so many znodes.
+/// The expected time of a restart is `RESTART_MS`, plus 1 ms for every `ZNODES_PER_MS` znodes.
 const RESTART_MS: i64 = 300;
 const ZNODES_PER_MS: usize = 2500;
 

@@ -88,7 +88,7 @@ enum Piece {
 }
 
 impl Rules {
-    /// Empty if there is none.
+    /// The default realm of Kerberos, or an empty string if none is known.
     pub fn default_realm(&self) -> &str {
         &self.default_realm
     }

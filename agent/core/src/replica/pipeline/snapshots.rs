@@ -14,8 +14,8 @@ use crate::time::Now;
 const RETRY_MS: i64 = 60_000;
 /// Bytes of the database that are handed to the network at once.
 const SLICE_BYTES: usize = 64 << 10;
-/// A log is long if it has more bytes than this, and so many for each znode: replaying it would then
-/// be a large part of a start. A txn counts as `TXN_BYTES` more than it has.
+/// A log is long when it exceeds `LONG_LOG_BYTES` plus `LONG_LOG_BYTES_PER_ZNODE` for each znode.
+/// Each txn counts with its size plus `TXN_BYTES`. Replaying a long log is a large part of a start.
 const LONG_LOG_BYTES: u64 = 4 << 20;
 const LONG_LOG_BYTES_PER_ZNODE: u64 = 16;
 const TXN_BYTES: u64 = 128;

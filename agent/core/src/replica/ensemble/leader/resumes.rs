@@ -62,8 +62,8 @@ impl Leader {
         self.follower(peer).reported = Some((their_ms, host.now_ms()));
     }
 
-    /// What stands for a learner in the table of sessions. One that may hold its clients keeps their
-    /// sessions when it connects again.
+    /// The id under which a learner owns sessions. A learner that may hold its clients keeps the id
+    /// of its first connection, so it still owns their sessions after it has connected again.
     pub(super) fn owner(&self, peer: PeerId) -> PeerId {
         self.learners.get(&peer).and_then(|f| f.first_peer).unwrap_or(peer)
     }
