@@ -12,7 +12,7 @@ use zk_wire::{Acl, StatPersisted, Zxid};
 use crate::config::Config;
 use crate::history::History;
 use crate::ids::Epochs;
-use crate::tree::snapshot::Assembly;
+use crate::tree::assembly::Assembly;
 use crate::tree::{DataTree, acl_table};
 use crate::txn::{Body, Txn, TxnHeader};
 
