@@ -13,6 +13,7 @@ use crate::config::Config;
 use crate::history::History;
 use crate::ids::Epochs;
 use crate::tree::assembly::Assembly;
+use crate::tree::stock::Stock;
 use crate::tree::{DataTree, acl_table};
 use crate::txn::{Body, Txn, TxnHeader};
 
@@ -128,9 +129,18 @@ impl Loader {
 
     /// The next piece of one of our own snapshots.
     pub fn piece(&mut self, bytes: &[u8]) -> Loaded<()> {
+        self.pieces([bytes].into_iter(), &mut Stock::default())
+    }
+
+    /// Several pieces, with memory that was prepared for them. `stock` is left to be filled for later ones.
+    pub fn pieces<'a>(
+        &mut self,
+        mut pieces: impl Iterator<Item = &'a [u8]>,
+        stock: &mut Stock,
+    ) -> Loaded<()> {
         self.begun = true;
         let assembly = self.assembly.get_or_insert_default();
-        assembly.piece(&mut self.tree, bytes)
+        self.tree.with_stock(stock, |tree| pieces.try_for_each(|bytes| assembly.piece(tree, bytes)))
     }
 
     /// A session of an Apache snapshot.

@@ -27,5 +27,5 @@ pub use error::{DiskError, EXIT_DISK, EXIT_REFUSED};
 pub use log::report::Report;
 pub use log::writer::{LogPosition, LogWriter};
 pub use recovery::recover::{Recovery, recover};
-pub use replay::Replay;
+pub use replay::{Batch, Replay};
 pub use running::{Disk, DiskReport};

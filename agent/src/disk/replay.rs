@@ -1,12 +1,26 @@
 //! The interface between the files and the core's loader, which tools and tests replace.
 
+use std::ops::Range;
+
+use zk_core::tree::stock::Stock;
 use zk_wire::{StatPersisted, Zxid};
+
+/// Consecutive pieces of one of our snapshots.
+#[derive(Debug, Default)]
+pub struct Batch {
+    /// All of them.
+    pub bytes: Vec<u8>,
+    /// Where each of them is in `bytes`.
+    pub pieces: Vec<Range<usize>>,
+    /// Memory for their znodes.
+    pub stock: Stock,
+}
 
 /// Receives the state that is read from the files. A method that is not implemented ignores its
 /// input. An error is one line about the invalid input.
 pub trait Replay {
-    /// The next piece of one of our snapshots.
-    fn piece(&mut self, _bytes: &[u8]) -> Result<(), String> {
+    /// The next pieces of one of our snapshots.
+    fn pieces(&mut self, _batch: &mut Batch) -> Result<(), String> {
         Ok(())
     }
 

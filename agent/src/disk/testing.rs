@@ -7,7 +7,7 @@ use std::time::Instant;
 use zk_wire::{StatPersisted, Zxid};
 
 use super::recovery::recover::{Recovery, recover};
-use super::replay::Replay;
+use super::replay::{Batch, Replay};
 use super::{DataDir, DiskError, LogPosition, LogWriter, Report};
 use crate::testing::PATIENCE;
 
@@ -29,8 +29,8 @@ pub struct Collect {
 }
 
 impl Replay for Collect {
-    fn piece(&mut self, bytes: &[u8]) -> Result<(), String> {
-        self.pieces.push(bytes.to_vec());
+    fn pieces(&mut self, batch: &mut Batch) -> Result<(), String> {
+        self.pieces.extend(batch.pieces.iter().map(|piece| batch.bytes[piece.clone()].to_vec()));
         Ok(())
     }
 

@@ -68,7 +68,7 @@ impl<'a> Reader<'a> {
     }
 
     #[inline]
-    fn take<const N: usize>(&mut self, field: &'static str) -> Result<[u8; N]> {
+    pub(crate) fn take<const N: usize>(&mut self, field: &'static str) -> Result<[u8; N]> {
         match self.bytes.get(self.at..).and_then(|rest| rest.first_chunk::<N>()) {
             Some(chunk) => {
                 self.at += N;

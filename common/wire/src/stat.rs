@@ -113,18 +113,25 @@ impl StatPersisted {
     }
 
     /// Reads the 60 bytes.
-    #[inline]
     pub fn decode(reader: &mut Reader<'_>) -> Result<StatPersisted> {
-        Ok(StatPersisted {
-            czxid: reader.long("StatPersisted.czxid")?,
-            mzxid: reader.long("StatPersisted.mzxid")?,
-            ctime_ms: reader.long("StatPersisted.ctime")?,
-            mtime_ms: reader.long("StatPersisted.mtime")?,
-            version: reader.int("StatPersisted.version")?,
-            cversion: reader.int("StatPersisted.cversion")?,
-            aversion: reader.int("StatPersisted.aversion")?,
-            ephemeral_owner: reader.long("StatPersisted.ephemeralOwner")?,
-            pzxid: reader.long("StatPersisted.pzxid")?,
-        })
+        Ok(StatPersisted::from_bytes(&reader.take("StatPersisted")?))
+    }
+
+    /// The inverse of [`StatPersisted::encode`].
+    #[inline]
+    pub fn from_bytes(bytes: &[u8; StatPersisted::BYTES]) -> StatPersisted {
+        let long = |at: usize| i64::from_be_bytes(*bytes[at..].first_chunk().expect("eight bytes"));
+        let int = |at: usize| i32::from_be_bytes(*bytes[at..].first_chunk().expect("four bytes"));
+        StatPersisted {
+            czxid: long(0),
+            mzxid: long(8),
+            ctime_ms: long(16),
+            mtime_ms: long(24),
+            version: int(32),
+            cversion: int(36),
+            aversion: int(40),
+            ephemeral_owner: long(44),
+            pzxid: long(52),
+        }
     }
 }

@@ -6,7 +6,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use zk_agent::disk::Replay;
 use zk_agent::disk::apache::export::ApacheSnapshotWriter;
 use zk_agent::disk::apache::log::{LogReader, Next, put_header, put_record};
 use zk_agent::disk::apache::snapshot::read_stream;
@@ -15,6 +14,7 @@ use zk_agent::disk::log::record::{Kind, draft, drafted_bytes, seal};
 use zk_agent::disk::log::scan::{Part, scan_log};
 use zk_agent::disk::log::segment::{Header, RECORDS_START};
 use zk_agent::disk::snapshots::snapshot::{SnapshotFile, SnapshotReader};
+use zk_agent::disk::{Batch, Replay};
 use zk_wire::{StatPersisted, Zxid};
 
 use crate::scratch::Scratch;
@@ -152,7 +152,7 @@ struct Notes {
 }
 
 impl Replay for Notes {
-    fn piece(&mut self, _: &[u8]) -> Result<(), String> {
+    fn pieces(&mut self, _: &mut Batch) -> Result<(), String> {
         Err("a native piece in an Apache snapshot".to_owned())
     }
 

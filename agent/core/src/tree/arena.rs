@@ -4,7 +4,7 @@
 //! block is named by a 32-bit number. A block above 16 KiB has its own allocation. A chunk whose
 //! last block is freed returns to the pool, and may serve another class.
 
-const CHUNK_BYTES: usize = 64 << 10;
+pub(super) const CHUNK_BYTES: usize = 64 << 10;
 const UNIT: usize = 8;
 const CHUNK_UNITS: u32 = (CHUNK_BYTES / UNIT) as u32;
 const SMALL_MAX: usize = 16 << 10;
@@ -105,17 +105,7 @@ impl Arena {
     }
 
     fn open_chunk(&mut self, class: usize) -> u32 {
-        let number = self.spare.pop().unwrap_or_else(|| {
-            self.chunks.push(Chunk {
-                bytes: Box::default(),
-                class: 0,
-                live: 0,
-                free: NO_BLOCK,
-                fresh: 0,
-                listed: false,
-            });
-            (self.chunks.len() - 1) as u32
-        });
+        let number = self.spare.pop().unwrap_or_else(|| self.add_chunk(Box::default()));
         assert!(number < LARGE_BIT / CHUNK_UNITS, "16 GiB of small values are in use");
         let chunk = &mut self.chunks[number as usize];
         if chunk.bytes.is_empty() {
@@ -129,6 +119,29 @@ impl Arena {
         chunk.listed = true;
         self.room[class].push(number);
         number
+    }
+
+    fn add_chunk(&mut self, bytes: Box<[u8]>) -> u32 {
+        self.bytes += bytes.len();
+        let chunk = Chunk { bytes, class: 0, live: 0, free: NO_BLOCK, fresh: 0, listed: false };
+        self.chunks.push(chunk);
+        (self.chunks.len() - 1) as u32
+    }
+
+    pub(super) fn add_spare(&mut self, bytes: Vec<u8>) {
+        assert_eq!(bytes.len(), CHUNK_BYTES, "a spare chunk is filled");
+        let number = self.add_chunk(bytes.into());
+        self.spare.push(number);
+    }
+
+    pub(super) fn drop_spares(&mut self) {
+        for number in &self.spare {
+            self.bytes -= std::mem::take(&mut self.chunks[*number as usize].bytes).len();
+        }
+    }
+
+    pub(super) fn chunks_in_use(&self) -> usize {
+        self.chunks.len() - self.spare.len()
     }
 
     fn alloc_large(&mut self, length: usize) -> Block {

@@ -4,7 +4,7 @@ use zk_wire::jute::Reader;
 use zk_wire::{StatPersisted, Zxid};
 
 use super::data_tree::DataTree;
-use super::digest::digested;
+use super::index::IndexBuilder;
 use super::snapshot::{FIXED_BYTES, FORMAT};
 use super::znode::{NIL, NULL_DATA, ROOT, Znode};
 use crate::hash::hash;
@@ -30,18 +30,20 @@ pub struct Assembly {
     /// A bit for each znode that is connected to the root.
     attached: Vec<u64>,
     attached_count: u32,
-    digest: u64,
     /// Paths of parents, by the lower bits of their numbers.
     paths: Vec<(u32, String)>,
     path: Vec<u8>,
-    /// Entries that are not in the index yet.
-    entries: Vec<(u64, u32)>,
+    /// The znodes that are connected to the root, parents first, until [`Assembly::enter`] takes them.
+    arrived: Vec<u32>,
+    /// The hashes of their paths.
+    hashes: Vec<u64>,
+    index: IndexBuilder,
 }
 
 /// Parents whose paths are kept while a snapshot is read.
 const PATHS: usize = 4096;
-/// Entries whose index slots are prefetched together.
-const ENTRIES: usize = 64;
+/// Znodes that are entered together. They are still in the processor's cache then.
+const ARRIVED_MAX: usize = 128;
 
 type Loaded<T> = Result<T, String>;
 
@@ -63,7 +65,7 @@ impl Assembly {
             return Err(format!("snapshot piece {:?} out of order", char::from(*tag)));
         }
         match tag {
-            b'H' => self.take_head(tree, &mut reader),
+            b'H' => self.take_head(&mut reader),
             b'S' => {
                 while !reader.is_empty() {
                     let session = field(reader.long("session"))?;
@@ -96,7 +98,7 @@ impl Assembly {
         self.ended
     }
 
-    fn take_head(&mut self, tree: &mut DataTree, reader: &mut Reader<'_>) -> Loaded<()> {
+    fn take_head(&mut self, reader: &mut Reader<'_>) -> Loaded<()> {
         let format = field(reader.int("format"))?;
         if format != FORMAT {
             return Err(format!("snapshot format {format}, this version reads {FORMAT}"));
@@ -107,7 +109,8 @@ impl Assembly {
             slots: field(reader.int("slots"))? as u32,
             znodes: field(reader.int("znodes"))? as u32,
         };
-        tree.index.reserve(head.znodes.min(1 << 28) as usize);
+        self.index = IndexBuilder::new(head.znodes.min(1 << 28) as usize);
+        self.paths = vec![(ROOT, String::new()); PATHS];
         self.head = Some(head);
         Ok(())
     }
@@ -120,7 +123,8 @@ impl Assembly {
             let (words, _) = fixed.as_chunks();
             let [number, parent, acl, crc, name_length, data_length] =
                 std::array::from_fn(|at| u32::from_be_bytes(words[at]));
-            let stat = field(StatPersisted::decode(&mut Reader::new(&fixed[24..])))?;
+            let stat =
+                StatPersisted::from_bytes(fixed.last_chunk().expect("it ends with the stat"));
             let data_bytes = if data_length == NULL_DATA { 0 } else { data_length as usize };
             let bytes = name_length as usize + data_bytes;
             let content;
@@ -145,7 +149,7 @@ impl Assembly {
             if !tree.nodes.insert_at(number, &node) {
                 return Err(format!("znode {number} comes twice"));
             }
-            // As a rule parents come first, and all of the znode is in the cache now.
+            // As a rule parents come first.
             if number == ROOT || self.is_attached(parent) {
                 self.attach(tree, number);
             }
@@ -158,7 +162,8 @@ impl Assembly {
         word >> (number % 64) & 1 != 0
     }
 
-    /// Links a znode to its parent, which is connected to the root, and adds it to all tables.
+    /// Notes that a znode is connected to the root.
+    #[inline]
     fn attach(&mut self, tree: &mut DataTree, number: u32) {
         let word = number as usize / 64;
         if self.attached.len() <= word {
@@ -166,36 +171,38 @@ impl Assembly {
         }
         self.attached[word] |= 1 << (number % 64);
         self.attached_count += 1;
-        self.path.clear();
-        if number != ROOT {
-            let parent = tree.nodes.slot(number).parent;
-            tree.link(parent, number);
-            tree.note_order(number);
-            self.paths.resize_with(PATHS, || (ROOT, String::new()));
-            let (kept, path) = &mut self.paths[parent as usize % PATHS];
-            if *kept != parent {
-                *kept = parent;
-                *path = if parent == ROOT { String::new() } else { tree.path(parent) };
-            }
-            self.path.extend_from_slice(path.as_bytes());
-            self.path.push(b'/');
-            self.path.extend_from_slice(tree.name_bytes(number));
-            self.entries.push((hash(tree.seed, &self.path), number));
-            if self.entries.len() == ENTRIES {
-                self.enter(tree);
-            }
+        if number == ROOT {
+            return tree.enroll(ROOT, &tree.node(ROOT), b"");
         }
-        tree.enroll(number, self.path.len());
-        if digested(&self.path) {
-            self.digest = self.digest.wrapping_add(tree.digest_of(number));
+        self.arrived.push(number);
+        if self.arrived.len() == ARRIVED_MAX {
+            self.enter(tree);
         }
     }
 
+    /// Links the znodes that have arrived to their parents, and adds them to all tables.
+    ///
+    /// Hashes and digests read what was written just before, and the processor then waits for all
+    /// earlier writes. So they have a loop of their own, without writes to distant memory.
     fn enter(&mut self, tree: &mut DataTree) {
-        let touched = self.entries.iter().fold(0, |all, (hash, _)| all ^ tree.index.touch(*hash));
-        std::hint::black_box(touched);
-        for (hash, number) in self.entries.drain(..) {
-            tree.index.insert(hash, number);
+        for number in &self.arrived {
+            let node = tree.node(*number);
+            let (kept, path) = &mut self.paths[node.parent as usize % PATHS];
+            if *kept != node.parent {
+                *kept = node.parent;
+                *path = if *kept == ROOT { String::new() } else { tree.path(*kept) };
+            }
+            self.path.clear();
+            self.path.extend_from_slice(path.as_bytes());
+            self.path.push(b'/');
+            self.path.extend_from_slice(tree.name_bytes(*number));
+            tree.enroll(*number, &node, &self.path);
+            self.hashes.push(hash(tree.seed, &self.path));
+        }
+        for (number, hash) in self.arrived.drain(..).zip(self.hashes.drain(..)) {
+            tree.link(tree.nodes.slot(number).parent, number);
+            tree.note_order(number);
+            self.index.push(hash, number);
         }
     }
 
@@ -215,11 +222,12 @@ impl Assembly {
             self.attach_rest(tree)?;
         }
         self.enter(tree);
+        tree.index = std::mem::take(&mut self.index).finish();
         tree.nodes.link_free();
-        if self.digest != head.digest {
-            return Err(format!("the tree's digest is {:#x}, not {:#x}", self.digest, head.digest));
+        tree.drop_stock();
+        if tree.digest != head.digest {
+            return Err(format!("the tree's digest is {:#x}, not {:#x}", tree.digest, head.digest));
         }
-        tree.digest = self.digest;
         tree.last_zxid = head.zxid;
         self.paths = Vec::new();
         Ok(())

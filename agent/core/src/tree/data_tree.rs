@@ -279,28 +279,29 @@ impl DataTree {
         let content = self.arena.get_mut(block, name.len() + bytes.len());
         content[..name.len()].copy_from_slice(name.as_bytes());
         content[name.len()..].copy_from_slice(bytes);
-        let number = self.nodes.insert(&Znode {
+        let node = Znode {
             block,
             name_length: name.len() as u32,
             data_length: data.map_or(NULL_DATA, |data| data.len() as u32),
             crc: crc_of(path, data),
             generation: self.cursor.generation(),
             ..Znode::alone(stat, parent, acl)
-        });
+        };
+        let number = self.nodes.insert(&node);
         if parent != NIL {
             self.index.insert(self.hash(path), number);
             self.link(parent, number);
         }
-        self.enroll(number, path.len());
-        if digested(path) {
-            self.digest = self.digest.wrapping_add(self.digest_of(number));
-        }
+        self.enroll(number, &node, path.as_bytes());
         number
     }
 
-    /// Adds a znode to the tables beside the tree.
-    pub(super) fn enroll(&mut self, number: u32, path_bytes: usize) {
-        let node = self.nodes.get(number);
+    /// Adds a znode to the digest and to the tables beside the tree.
+    #[inline]
+    pub(super) fn enroll(&mut self, number: u32, node: &Znode, path: &[u8]) {
+        if digested(path) {
+            self.digest = self.digest.wrapping_add(node_digest(node.crc, &node.stat));
+        }
         let (owner, acl, data_bytes) = (node.stat.ephemeral_owner, node.acl, node.data_bytes());
         match Kind::of(owner, self.emulate_353) {
             Kind::Persistent => {}
@@ -314,12 +315,7 @@ impl DataTree {
             }
         }
         self.acls.hold(acl);
-        self.content_bytes += (path_bytes + data_bytes) as u64;
-    }
-
-    pub(super) fn digest_of(&self, number: u32) -> u64 {
-        let node = self.nodes.get(number);
-        node_digest(node.crc, &node.stat)
+        self.content_bytes += (path.len() + data_bytes) as u64;
     }
 
     /// Changes a znode's fields; keeps the digest and lets a running snapshot take the old state.
@@ -412,10 +408,10 @@ impl DataTree {
             self.prune(number, path, zxid);
         }
         self.take_image(number);
-        if digested(path) {
-            self.digest = self.digest.wrapping_sub(self.digest_of(number));
-        }
         let node = self.nodes.get(number);
+        if digested(path) {
+            self.digest = self.digest.wrapping_sub(node_digest(node.crc, &node.stat));
+        }
         let (owner, acl, block) = (node.stat.ephemeral_owner, node.acl, node.block);
         let (data_bytes, block_bytes) = (node.data_bytes(), node.block_bytes());
         match self.kind_by(number, owner) {

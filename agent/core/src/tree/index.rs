@@ -20,6 +20,10 @@ struct Shard {
     used: usize,
 }
 
+fn slot_of(hash: u64, number: u32) -> u64 {
+    (hash << 32) | (u64::from(number) + 1)
+}
+
 fn home(slot: u64, slots: usize) -> usize {
     (((slot >> 32) * slots as u64) >> 32) as usize
 }
@@ -89,22 +93,9 @@ impl PathIndex {
         (hash >> (64 - SHARD_BITS)) as usize
     }
 
-    /// Reserves slots for this many entries, spread evenly.
-    pub fn reserve(&mut self, entries: usize) {
-        // A little above the mean, for the spread of the hash.
-        let mean = entries >> SHARD_BITS;
-        let slots = (mean + mean / 16 + 8) * 8 / 7;
-        for shard in &mut self.shards {
-            if shard.slots.len() < slots {
-                shard.resize(slots);
-            }
-        }
-    }
-
     /// Adds an entry. The caller knows that it is not there.
     pub fn insert(&mut self, hash: u64, number: u32) {
-        let slot = (hash << 32) | (u64::from(number) + 1);
-        self.shards[PathIndex::shard(hash)].insert(slot);
+        self.shards[PathIndex::shard(hash)].insert(slot_of(hash, number));
     }
 
     /// The number under this hash for which `same` returns true.
@@ -148,7 +139,7 @@ impl PathIndex {
     /// Removes an entry, which must be there.
     pub fn remove(&mut self, hash: u64, number: u32) {
         let shard = &mut self.shards[PathIndex::shard(hash)];
-        let slot = (hash << 32) | (u64::from(number) + 1);
+        let slot = slot_of(hash, number);
         let count = shard.slots.len();
         assert!(count > 0, "an entry is removed from an empty shard");
         let mut at = home(slot, count);
@@ -160,11 +151,63 @@ impl PathIndex {
     }
 }
 
+/// Collects the entries of a whole index, and then fills one shard after the other. A shard fits into the
+/// processor's cache, whereas each insertion into a large index would wait for the memory.
+#[derive(Debug, Default)]
+pub struct IndexBuilder {
+    /// The entries of each shard, in the memory that its table will have.
+    lists: Vec<Vec<u64>>,
+    slots: usize,
+}
+
+impl IndexBuilder {
+    /// Reserves slots for this many entries, spread evenly.
+    pub fn new(entries: usize) -> IndexBuilder {
+        // A little above the mean, for the spread of the hash.
+        let mean = entries >> SHARD_BITS;
+        let slots = (mean + mean / 16 + 8) * 8 / 7;
+        let lists = (0..1 << SHARD_BITS).map(|_| Vec::with_capacity(slots)).collect();
+        IndexBuilder { lists, slots }
+    }
+
+    /// Adds an entry. The caller knows that it is not there.
+    #[inline]
+    pub fn push(&mut self, hash: u64, number: u32) {
+        self.lists[PathIndex::shard(hash)].push(slot_of(hash, number));
+    }
+
+    /// The index of all entries.
+    pub fn finish(self) -> PathIndex {
+        let mut entries = Vec::new();
+        let fill = |mut slots: Vec<u64>| {
+            entries.append(&mut slots);
+            slots.resize(self.slots, 0);
+            let mut shard = Shard { slots, used: 0 };
+            entries.drain(..).for_each(|slot| shard.insert(slot));
+            shard
+        };
+        PathIndex { shards: self.lists.into_iter().map(fill).collect() }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::hash::{Rng, hash};
     use std::collections::BTreeMap;
+
+    /// Goal: a shard that gets far more than its share grows, and an empty one can be used.
+    #[test]
+    fn a_built_index_has_all_entries() {
+        let hash_of = |number: u32| hash(9, &number.to_le_bytes()) & 0x0300_0000_ffff_ffff;
+        let mut builder = IndexBuilder::new(5000);
+        (0..5000).for_each(|number| builder.push(hash_of(number), number));
+        let mut index = builder.finish();
+        assert!((0..5000).all(|number| index.find(hash_of(number), |it| it == number).is_some()));
+        assert_eq!(index.guess(u64::MAX), None);
+        index.insert(u64::MAX, 7);
+        assert_eq!(index.guess(u64::MAX), Some(7));
+    }
 
     /// Goal: the table agrees with a plain map under random insertions and removals.
     #[test]

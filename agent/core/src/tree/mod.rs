@@ -15,6 +15,7 @@ pub mod weight;
 pub mod visit;
 pub mod quota;
 pub mod snapshot;
+pub mod stock;
 pub mod assembly;
 pub mod sending;
 pub mod watch_table;

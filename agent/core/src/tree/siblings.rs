@@ -7,6 +7,7 @@ use super::znode::NIL;
 
 impl DataTree {
     /// Makes a znode the last child of its parent.
+    #[inline]
     pub(super) fn link(&mut self, parent: u32, child: u32) {
         let wide = self.nodes.wide_mut(parent);
         wide.children += 1;

@@ -10,7 +10,7 @@ use super::arena::Block;
 use super::znode::{NIL, NULL_DATA, Znode};
 
 /// Entries of a chunk: 56 KiB.
-const CHUNK: usize = 1024;
+pub(super) const CHUNK: usize = 1024;
 
 /// Values of `Slot::form` that are no lengths.
 const FORM_NULL_DATA: u16 = u16::MAX - 2;
@@ -66,7 +66,7 @@ pub struct Wide {
 const _: () = assert!(size_of::<Slot>() == 56 && size_of::<Wide>() == 56);
 
 impl Slot {
-    const FREE: Slot = Slot {
+    pub(super) const FREE: Slot = Slot {
         czxid: 0,
         mzxid: 0,
         times: [0; 2],
@@ -356,6 +356,18 @@ impl Slab {
         self.put(number, node);
         self.live += 1;
         true
+    }
+
+    pub(super) fn add_spare(&mut self, free_slots: Vec<Slot>) {
+        self.slots.chunks.push(Box::try_from(free_slots).expect("a spare chunk is filled"));
+    }
+
+    pub(super) fn drop_spares(&mut self) {
+        self.slots.chunks.truncate(self.chunks_in_use());
+    }
+
+    pub(super) fn chunks_in_use(&self) -> usize {
+        (self.slots.len as usize).div_ceil(CHUNK)
     }
 
     /// Chains all slots that are not live.

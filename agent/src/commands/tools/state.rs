@@ -75,7 +75,7 @@ fn load_ours(path: &Path, load: &mut Loading<'_>) -> std::result::Result<(), Str
     let file = MappedFile::open(path).map_err(|error| error.to_string())?;
     let reader = SnapshotReader::new(file).map_err(|error| error.to_string())?;
     let zxid = reader.zxid();
-    each_piece(reader, |piece| load.piece(piece)).map_err(|error| error.to_string())?;
+    each_piece(reader, load).map_err(|error| error.to_string())?;
     load.snapshot_end(zxid)
 }
 

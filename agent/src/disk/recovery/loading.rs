@@ -4,7 +4,7 @@
 use zk_core::{Config, Loader};
 use zk_wire::{StatPersisted, Zxid};
 
-use crate::disk::replay::Replay;
+use crate::disk::replay::{Batch, Replay};
 use crate::sys::clock;
 
 /// The core's loader as a [`Replay`].
@@ -41,9 +41,9 @@ impl<'a> Loading<'a> {
 }
 
 impl Replay for Loading<'_> {
-    fn piece(&mut self, bytes: &[u8]) -> Result<(), String> {
+    fn pieces(&mut self, Batch { bytes, pieces, stock }: &mut Batch) -> Result<(), String> {
         self.add(bytes.len());
-        self.loader.piece(bytes)
+        self.loader.pieces(pieces.iter().map(|piece| &bytes[piece.clone()]), stock)
     }
 
     fn session(&mut self, id: i64, timeout_ms: i32) {

@@ -284,7 +284,7 @@ fn load_one(
         let detail = "its header has another zxid or cluster id than its place";
         return Err(SnapshotError::Refused(detail.to_owned()));
     }
-    each_piece(reader, |piece| replay.piece(piece))?;
+    each_piece(reader, replay)?;
     replay.snapshot_end(zxid).map_err(SnapshotError::Refused)
 }
 

@@ -1,43 +1,58 @@
-//! Reads and checks the pieces of a snapshot on a worker, a few ahead of the loader, so that the
-//! disk and the checksums overlap with building the tree.
+//! Reads and checks the pieces of a snapshot on a worker, ahead of the loader. The disk, the checksums
+//! and the kernel's work for new memory then overlap with building the tree.
 
 use std::sync::Arc;
 
 use super::snapshot::{SnapshotError, SnapshotReader};
+use crate::disk::replay::{Batch, Replay};
 use crate::worker::{Task, Wake, Worker};
 
-/// Buffers that go round between the two threads; no more pieces are in memory.
-const BUFFERS: usize = 6;
+/// Batches that go round between the two threads; no more pieces are in memory.
+const BATCHES: usize = 4;
+/// A batch ends with the piece that reaches this size. Each batch may have to wake a thread.
+const BATCH_BYTES: usize = 768 << 10;
 
-/// Passes every piece to `take`, in order.
+/// Passes every piece to `replay`, in order.
 ///
 /// # Errors
-/// The first error of `take` or of the reader.
+/// The first error of `replay` or of the reader.
 pub fn each_piece(
     reader: SnapshotReader<'static>,
-    mut take: impl FnMut(&[u8]) -> Result<(), String>,
+    replay: &mut dyn Replay,
 ) -> Result<(), SnapshotError> {
     let wake: Wake = Arc::new(|| ());
     let worker = Worker::start("zk-snap-read", reader, &wake)?;
-    (0..BUFFERS).for_each(|_| worker.order(Vec::new()));
-    while let Some(piece) = worker.wait_for_report()? {
-        take(&piece).map_err(SnapshotError::Refused)?;
-        worker.order(piece);
+    (0..BATCHES).for_each(|_| worker.order(Batch::default()));
+    while let Some(mut batch) = worker.wait_for_report()? {
+        replay.pieces(&mut batch).map_err(SnapshotError::Refused)?;
+        worker.order(batch);
     }
     Ok(())
 }
 
 impl Task for SnapshotReader<'static> {
-    /// A buffer to fill.
-    type Order = Vec<u8>;
-    /// The next piece; `None` at the end.
-    type Report = Result<Option<Vec<u8>>, SnapshotError>;
+    /// A batch to fill.
+    type Order = Batch;
+    /// The next pieces; `None` at the end.
+    type Report = Result<Option<Batch>, SnapshotError>;
 
-    fn on_order(&mut self, mut buffer: Vec<u8>) -> Option<Self::Report> {
-        let copy = |bytes: &[u8]| {
-            bytes.clone_into(&mut buffer);
-            buffer
-        };
-        Some(self.next_piece().map(|piece| piece.map(copy)))
+    fn on_order(&mut self, batch: Batch) -> Option<Self::Report> {
+        Some(fill(self, batch))
     }
+}
+
+fn fill(reader: &mut SnapshotReader<'_>, mut batch: Batch) -> Result<Option<Batch>, SnapshotError> {
+    batch.bytes.clear();
+    batch.pieces.clear();
+    while batch.bytes.len() < BATCH_BYTES
+        && let Some(piece) = reader.next_piece()?
+    {
+        batch.pieces.push(batch.bytes.len()..batch.bytes.len() + piece.len());
+        batch.bytes.extend_from_slice(piece);
+    }
+    if batch.pieces.is_empty() {
+        return Ok(None);
+    }
+    batch.stock.fill();
+    Ok(Some(batch))
 }

@@ -1,0 +1,82 @@
+//! Memory for a tree that is being loaded.
+//!
+//! The first write to a page makes the kernel provide it, which takes a third of the time of a load. So
+//! the loader only reserves its next chunks, and the shell writes to them on another thread.
+
+use super::arena::CHUNK_BYTES;
+use super::data_tree::DataTree;
+use super::slab::{CHUNK, Slot};
+
+/// Chunks for the arena and for the slab. They are either all reserved or all filled.
+#[derive(Debug, Default)]
+pub struct Stock {
+    values: Vec<Vec<u8>>,
+    slots: Vec<Vec<Slot>>,
+}
+
+impl Stock {
+    /// Writes to all chunks.
+    pub fn fill(&mut self) {
+        self.values.iter_mut().for_each(|chunk| chunk.resize(CHUNK_BYTES, 0));
+        self.slots.iter_mut().for_each(|chunk| chunk.resize(CHUNK, Slot::FREE));
+    }
+}
+
+impl DataTree {
+    /// Takes the filled chunks of `stock`, and runs `load`. Then `stock` gets as many reserved chunks as
+    /// that has used.
+    pub fn with_stock<T>(&mut self, stock: &mut Stock, load: impl FnOnce(&mut Self) -> T) -> T {
+        stock.values.drain(..).for_each(|chunk| self.arena.add_spare(chunk));
+        stock.slots.drain(..).for_each(|chunk| self.nodes.add_spare(chunk));
+        let used = |tree: &Self| (tree.arena.chunks_in_use(), tree.nodes.chunks_in_use());
+        let (before, result, after) = (used(self), load(self), used(self));
+        stock.values.resize_with(after.0 - before.0, || Vec::with_capacity(CHUNK_BYTES));
+        stock.slots.resize_with(after.1 - before.1, || Vec::with_capacity(CHUNK));
+        result
+    }
+
+    /// Frees the chunks that the load has not needed.
+    pub(super) fn drop_stock(&mut self) {
+        self.arena.drop_spares();
+        self.nodes.drop_spares();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::StatPersisted;
+
+    use super::*;
+    use crate::tree::acl_table::OPEN;
+    use crate::tree::assembly::Assembly;
+
+    /// Goal: a tree is the same with and without a stock, and keeps no memory that it does not use.
+    #[test]
+    fn a_stock_is_used_and_its_rest_is_freed() {
+        let (mut tree, mut pieces) = (DataTree::fresh(1, false), Vec::new());
+        for number in 0..10_000 {
+            let data = vec![number as u8; number % 300];
+            tree.load(&format!("/{number}"), Some(&data), OPEN, &StatPersisted::default()).unwrap();
+        }
+        tree.snapshot_begin(std::iter::empty(), |piece| pieces.push(piece.to_vec()));
+        let (mut is_last, mut piece) = (false, Vec::new());
+        while !is_last {
+            is_last = tree.snapshot_slice(300_000, &mut piece);
+            pieces.push(std::mem::take(&mut piece));
+        }
+        tree.snapshot_end(&mut piece);
+        pieces.push(piece);
+        let (mut copy, mut assembly) = (DataTree::bare(2, false), Assembly::default());
+        let (mut stock, mut filled) = (Stock::default(), (0, 0));
+        for piece in &pieces {
+            stock.fill();
+            filled = (filled.0 + stock.values.len(), filled.1 + stock.slots.len());
+            copy.with_stock(&mut stock, |copy| assembly.piece(copy, piece)).unwrap();
+        }
+        assert_eq!(filled, (tree.arena.chunks_in_use(), tree.nodes.chunks_in_use()));
+        assert_eq!(copy.arena.bytes(), tree.arena.bytes());
+        for path in (0..10_000).map(|number| format!("/{number}")) {
+            assert_eq!(copy.data(copy.find(&path).unwrap()), tree.data(tree.find(&path).unwrap()));
+        }
+    }
+}
