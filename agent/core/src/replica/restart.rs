@@ -21,7 +21,7 @@ use crate::time::Now;
 
 /// The expected time of a restart is `RESTART_MS`, plus 1 ms for every `ZNODES_PER_MS` znodes.
 const RESTART_MS: i64 = 300;
-const ZNODES_PER_MS: usize = 2500;
+const ZNODES_PER_MS: usize = 1500;
 
 struct Head {
     is_member: bool,
