@@ -2,11 +2,11 @@
 
 use zk_agent::handover::state::{KeptConn, State, seal};
 use zk_core::{Config, ConnId, Effects, Event, Replica};
-use zk_wire::connect::ConnectRequest;
 use zk_wire::header::RequestHeader;
 use zk_wire::{Op, Writer};
 
 use crate::drive::{Driver, Stimulus, chaos, load};
+use crate::raw::new_session;
 
 /// The format and the checksum.
 const SEAL_BYTES: usize = 12;
@@ -16,15 +16,7 @@ fn served() -> Driver {
     let mut driver = Driver::new(Config::default(), chaos::start());
     for conn in 0..2 {
         let (mut hello, mut exists) = (Vec::new(), Vec::new());
-        let request = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: 0,
-            timeout_ms: 30_000,
-            session_id: 0,
-            password: None,
-            read_only: Some(false),
-        };
-        request.encode(&mut hello);
+        new_session(30_000).encode(&mut hello);
         RequestHeader { xid: 1, op: Op::EXISTS }.encode(&mut exists);
         exists.put_string("/watched");
         exists.put_boolean(true);
@@ -37,14 +29,18 @@ fn served() -> Driver {
 }
 
 /// The next process, after it has taken a state.
-fn adopting(state: &State) -> Replica {
-    let (driver, effects) = (served(), &mut Effects::new());
+fn adopting(state: &State, config: Config, effects: &mut Effects) -> Replica {
+    let driver = served();
     let loaded = load(&driver.config, None, &driver.log).expect("the log is whole");
-    let mut replica = Replica::new(driver.config.clone(), loaded, driver.now);
+    let mut replica = Replica::new(config, loaded, driver.now);
     let conns = Vec::from_iter((0..).map(ConnId).zip(state.conns.iter().map(|it| &it.core[..])));
     replica.step(driver.now, Event::Adopted { head: &state.head, conns: &conns }, effects);
     replica.step(driver.now, Event::Tick, effects);
     replica
+}
+
+fn watches(state: &State) -> u64 {
+    adopting(state, Config::default(), &mut Effects::new()).status().data_watches as u64
 }
 
 /// A state is read or refused, also with a right checksum. Whatever is read breaks no replica, and leaves no
@@ -55,7 +51,7 @@ pub fn handover_state(bytes: &[u8]) {
         return;
     };
     assert_eq!(State::decode(&state.encode()).as_ref(), Ok(&state));
-    let mut replica = adopting(&state);
+    let mut replica = adopting(&state, Config::default(), &mut Effects::new());
     for conn in (0..state.conns.len() as u32).map(ConnId) {
         replica.step(chaos::start(), Event::ClientClosed { conn }, &mut Effects::new());
     }
@@ -77,6 +73,29 @@ pub fn corpus() -> Vec<Vec<u8>> {
     };
     let head = replica.hand_over(now.mono_ms).expect("nothing is pending");
     let state = State { head, conns: (0..2).map(keep).collect(), ..State::default() };
-    assert_eq!(adopting(&state).status().data_watches, 2, "the unchanged input is adopted");
+    assert_eq!(watches(&state), 2, "the unchanged input is adopted");
     vec![state.encode()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What the first version of format 1 has made of [`corpus`].
+    const FORMAT_1: &[u8] = include_bytes!("../../fuzz/corpus/handover_state/seed-00");
+
+    #[test]
+    fn a_state_of_format_1_is_adopted() {
+        assert_eq!(watches(&State::decode(FORMAT_1).unwrap()), 2);
+    }
+
+    #[test]
+    fn adopted_requests_count_towards_the_bound() {
+        let config = Config { pending_bytes_max: 4, ..Config::default() };
+        let mut effects = Effects::new();
+        adopting(&State::decode(FORMAT_1).unwrap(), config, &mut effects);
+        let is_closed =
+            |conn| effects.list.contains(&zk_core::Effect::Close { conn: ConnId(conn) });
+        assert_eq!([0, 1].map(is_closed), [true, false]);
+    }
 }

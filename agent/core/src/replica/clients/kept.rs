@@ -91,24 +91,31 @@ impl Clients {
         contact: Contact,
         conns: &[(ConnId, &[u8])],
     ) -> usize {
-        let mut adopted = BTreeMap::new();
+        let (mut adopted, mut parked) = (BTreeMap::new(), Vec::new());
         for (id, bytes) in conns {
             match self.adopt_one(pipeline, *id, &mut Reader::new(bytes)) {
-                Ok(held) => _ = adopted.insert(*id, held),
+                Ok((held, frames)) => {
+                    adopted.insert(*id, held);
+                    parked.extend(frames.into_iter().map(|frame| (*id, frame)));
+                }
                 Err(_) => cx.push(Effect::Close { conn: *id }),
             }
         }
         let count = adopted.len();
         self.begin_hold(cx, contact, adopted, Forwarded::default());
+        for (id, frame) in parked {
+            self.park_held(cx, pipeline, id, frame);
+        }
         count
     }
 
-    fn adopt_one(
+    /// Also returns the frames that had arrived during the hold.
+    fn adopt_one<'a>(
         &mut self,
         pipeline: &mut Pipeline,
         id: ConnId,
-        from: &mut Reader<'_>,
-    ) -> Result<Held, DecodeError> {
+        from: &mut Reader<'a>,
+    ) -> Result<(Held, Vec<&'a [u8]>), DecodeError> {
         let (session, timeout_ms) = (from.long("Conn.session")?, from.int("Conn.timeout")?);
         let peer: IpAddr =
             from.string("Conn.peer")?.parse().map_err(|_| invalid("Conn.peer", 0))?;
@@ -123,9 +130,8 @@ impl Clients {
             }
         })?;
         let output = from.buffer("Conn.output")?.unwrap_or_default().to_vec();
-        let parked = list(from, "Conn.parked", |from| {
-            Ok(Waiting::Frame(from.buffer("Conn.frame")?.unwrap_or_default().into(), 0))
-        })?;
+        let frame = |from: &mut Reader<'a>| Ok(from.buffer("Conn.frame")?.unwrap_or_default());
+        let frames = list(from, "Conn.parked", frame)?;
         let sessions = pipeline.sessions_mut();
         let is_free = sessions.find(session).is_some_and(|it| it.owner.is_none() && !it.closing);
         if !is_free || timeout_ms <= 0 {
@@ -138,6 +144,6 @@ impl Clients {
         conn.says_read_only = says_read_only;
         (conn.stats.received, conn.stats.sent) = (received.max(0) as u64, sent.max(0) as u64);
         watches.iter().for_each(|(path, marks)| self.watches.add(id, path, *marks as u32));
-        Ok(Held { output, parked: parked.into() })
+        Ok((Held { output, ..Held::default() }, frames))
     }
 }
