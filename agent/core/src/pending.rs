@@ -13,7 +13,7 @@ use crate::tree::Warmer;
 use crate::txn::TxnHeader;
 
 /// Entries whose memory an empty queue keeps.
-const ENTRIES_KEPT: usize = 4096;
+pub(crate) const ENTRIES_KEPT: usize = 4096;
 
 /// Txns up to this size do not count as large.
 const SMALL_BYTES_MAX: usize = 1024;

@@ -7,11 +7,10 @@ use std::collections::VecDeque;
 
 use zk_wire::{Op, Writer};
 
-use crate::pending::Request;
+use crate::pending::{ENTRIES_KEPT, Request};
 use crate::txn::TxnHeader;
 
-/// Entries, and bytes of them, whose memory an empty queue keeps.
-const ENTRIES_KEPT: usize = 4096;
+/// Bytes whose memory an empty queue keeps.
 const BYTES_KEPT: usize = 1 << 20;
 /// The bytes of answered writes are removed from a queue that is not empty when there are this many.
 const ANSWERED_BYTES_MIN: usize = 64 << 10;

@@ -10,7 +10,7 @@ use super::proposal::Proposal;
 use super::{Following, Learner, Phase};
 use crate::bugs::{self, Bug};
 use crate::ids::Client;
-use crate::pending::Request;
+use crate::pending::{ENTRIES_KEPT, Request};
 use crate::replica::clients::forwarded::{Forwarded, put_request};
 use crate::replica::clients::{Contact, Upstream};
 use crate::replica::cx::Cx;
@@ -20,9 +20,6 @@ use crate::txn::{Body, TxnHeader};
 use crate::zab::extension;
 use crate::zab::message::Message;
 use crate::zab::packet::{self, Packet, kind};
-
-/// Entries whose memory an empty queue keeps.
-const ENTRIES_KEPT: usize = 4096;
 
 /// The requests that the leader has not answered, each kind oldest first.
 #[derive(Debug, Default)]
