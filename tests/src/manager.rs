@@ -1,6 +1,7 @@
 //! The part of a service manager that keeps a server's connections and state between two processes.
 //! `tests/hosts` has the same under a real systemd.
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::ErrorKind;
 use std::os::fd::OwnedFd;
@@ -8,8 +9,8 @@ use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::Mutex;
 use std::sync::mpsc::{self, Receiver};
+use std::sync::{Arc, Mutex};
 
 use zk_agent::sys::pass_fds;
 
@@ -26,28 +27,33 @@ pub struct Kept {
 #[derive(Debug)]
 pub struct Manager {
     home: PathBuf,
-    kept: Mutex<Receiver<Kept>>,
+    kept: Arc<Mutex<Kept>>,
+    /// Gets a message when the thread has read `SYNC`.
+    synced: Mutex<Receiver<()>>,
 }
 
-fn listen(socket: &OwnedFd, taken: &mpsc::Sender<Kept>) {
-    let (mut kept, mut bytes) = (Kept::default(), [0; 4096]);
+fn listen(socket: &OwnedFd, kept: &Mutex<Kept>, synced: &mpsc::Sender<()>) {
+    let mut bytes = [0; 4096];
     loop {
         let (count, mut fds) = match pass_fds::receive(socket, &mut bytes) {
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             received => received.expect("a message"),
         };
         let text = String::from_utf8_lossy(&bytes[..count]);
-        if text.starts_with("FDSTORE=1\nFDNAME=connection\n") {
-            kept.connection = fds.pop();
-        } else if text.starts_with("FDSTORE=1\nFDNAME=state\n") {
-            let file = File::from(fds.pop().expect("a file"));
-            let mut state = vec![0; file.metadata().expect("a size").len() as usize];
-            file.read_exact_at(&mut state, 0).expect("its bytes");
-            kept.state = Some(state);
-        } else if text == "TAKE" {
-            taken.send(std::mem::take(&mut kept)).expect("the test waits");
-        } else if text == "END" {
-            return;
+        let mut kept = kept.lock().expect("no panic");
+        match Vec::from_iter(text.lines())[..] {
+            ["FDSTORE=1", "FDNAME=connection", ..] => kept.connection = fds.pop(),
+            ["FDSTORE=1", "FDNAME=state", ..] => {
+                let file = File::from(fds.pop().expect("a file"));
+                let mut state = vec![0; file.metadata().expect("a size").len() as usize];
+                file.read_exact_at(&mut state, 0).expect("its bytes");
+                kept.state = Some(state);
+            }
+            ["FDSTOREREMOVE=1", "FDNAME=connection"] => kept.connection = None,
+            ["FDSTOREREMOVE=1", "FDNAME=state"] => kept.state = None,
+            ["SYNC"] => synced.send(()).expect("the test waits"),
+            ["END"] => return,
+            _ => {}
         }
     }
 }
@@ -55,31 +61,34 @@ fn listen(socket: &OwnedFd, taken: &mpsc::Sender<Kept>) {
 impl Manager {
     pub fn new(home: &Path) -> Manager {
         let socket = UnixDatagram::bind(home.join("notify")).expect("a socket").into();
-        let (taken, kept) = mpsc::channel();
-        std::thread::spawn(move || listen(&socket, &taken));
-        Manager { home: home.to_owned(), kept: Mutex::new(kept) }
+        let ((sender, synced), kept) = (mpsc::channel(), Arc::<Mutex<Kept>>::default());
+        let shared = kept.clone();
+        std::thread::spawn(move || listen(&socket, &shared, &sender));
+        Manager { home: home.to_owned(), kept, synced: Mutex::new(synced) }
     }
 
     fn send(&self, text: &str) -> std::io::Result<usize> {
         UnixDatagram::unbound()?.send_to(text.as_bytes(), self.home.join("notify"))
     }
 
-    /// Takes what the server has sent until now.
+    /// Takes what is kept after all that the server has sent until now.
     pub fn take(&self) -> Kept {
-        self.send("TAKE").expect("the thread listens");
-        self.kept.lock().expect("no panic").recv().expect("the thread answers")
+        self.send("SYNC").expect("the thread listens");
+        self.synced.lock().expect("no panic").recv().expect("the thread answers");
+        std::mem::take(&mut self.kept.lock().expect("no panic"))
     }
 
-    /// The command that runs `program` with what was kept. Only a shell knows the id that it will have.
-    pub fn command(&self, program: &Path, Kept { connection, state }: Kept) -> Command {
+    /// The command that runs `program` with what was kept. As with systemd, that stays kept until the server
+    /// has it removed. Only a shell knows the id that the process will have.
+    pub fn command(&self, program: impl AsRef<OsStr>, kept: Kept) -> Command {
         let (mut command, mut names) = (process::command("sh"), Vec::new());
         let mut script = String::new();
-        if let Some(fd) = connection {
-            command.stdin(Stdio::from(fd));
+        if let Some(fd) = &kept.connection {
+            command.stdin(Stdio::from(fd.try_clone().expect("a descriptor")));
             names.push("connection");
             script += "exec 3<&0 0</dev/null; ";
         }
-        if let Some(bytes) = state {
+        if let Some(bytes) = &kept.state {
             std::fs::write(self.home.join("state"), bytes).expect("a test can write its files");
             script += &format!("exec {}<state; ", 3 + names.len());
             names.push("state");
@@ -88,8 +97,9 @@ impl Manager {
             let (count, names) = (names.len(), names.join(":"));
             script += &format!("LISTEN_PID=$$ LISTEN_FDS={count} LISTEN_FDNAMES={names} ");
         }
+        *self.kept.lock().expect("no panic") = kept;
         command.args(["-c", &(script + "exec \"$0\" \"$@\"")]).arg(program);
-        command.env("NOTIFY_SOCKET", self.home.join("notify"));
+        command.current_dir(&self.home).env("NOTIFY_SOCKET", self.home.join("notify"));
         command
     }
 }

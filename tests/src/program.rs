@@ -34,6 +34,11 @@ pub fn zkctl_binary() -> PathBuf {
     built("ZKCTL_BIN", "zkctl", "cargo build")
 }
 
+/// The server of an earlier commit.
+pub fn earlier_binary(commit: &str) -> PathBuf {
+    built("ZK_EARLIER_SERVERS", "../earlier", ".ci/run build-earlier-servers").join(commit)
+}
+
 /// What `cargo xtask capi` or `cargo xtask dropin` has made, by the name of the task.
 pub fn c_library(task: &str) -> PathBuf {
     built("ZK_C_LIBRARIES", "c", ".ci/run build-c").join(task)

@@ -1,13 +1,13 @@
 //! Servers as processes: ours and Apache's, on loopback, with a directory of their own.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
 use crate::manager::{Kept, Manager};
 use crate::ports::free_address;
 use crate::process::{self, Process};
-use crate::program::our_binary;
+use crate::program::{earlier_binary, our_binary};
 use crate::scratch::Scratch;
 use crate::tools::{self, Release};
 use crate::{four_letter, wait};
@@ -17,6 +17,8 @@ use crate::{four_letter, wait};
 pub enum Kind {
     /// Our binary.
     Ours,
+    /// The one of an earlier commit, which `.ci/run build-earlier-servers` has built.
+    Earlier(&'static str),
     Apache(Release),
 }
 
@@ -33,7 +35,7 @@ impl Kind {
 
     /// True for an Apache server.
     pub fn is_apache(self) -> bool {
-        self != Kind::Ours
+        matches!(self, Kind::Apache(_))
     }
 }
 
@@ -54,6 +56,8 @@ pub struct Options {
     pub heap_mb: u32,
     /// Whether ours has a service manager that keeps its connections over a restart.
     pub is_managed: bool,
+    /// A command that executes ours in its own process, such as `prlimit`.
+    pub wrapper: Vec<String>,
 }
 
 impl Options {
@@ -68,6 +72,7 @@ impl Options {
             environment: Vec::new(),
             heap_mb: 768,
             is_managed: false,
+            wrapper: Vec::new(),
         }
     }
 
@@ -199,11 +204,25 @@ impl Server {
         self.options.config.push(line.to_owned());
     }
 
+    /// Replaces its program from the next start on.
+    pub fn install(&mut self, kind: Kind) {
+        self.options.kind = kind;
+    }
+
+    /// Replaces [`Options::wrapper`] from the next start on.
+    pub fn wrap(&mut self, words: &[&str]) {
+        self.options.wrapper = words.iter().copied().map(str::to_owned).collect();
+    }
+
     /// Starts it again on the same directory and port, and does not wait until it serves.
     pub fn respawn(&mut self) {
         self.kill();
+        self.respawn_with(self.take_kept());
+    }
+
+    fn respawn_with(&mut self, kept: Kept) {
         self.options.write_config(self.home(), self.address.port());
-        self.respawn_as_left();
+        self.process = self.options.run_under(self.home(), self.manager.as_ref(), kept);
     }
 
     /// As [`Server::respawn`], with the files of settings as the server left them.
@@ -220,8 +239,7 @@ impl Server {
     /// As [`Server::restart`], with what a service manager passes.
     pub fn restart_with(&mut self, kept: Kept) {
         self.kill();
-        self.options.write_config(self.home(), self.address.port());
-        self.process = self.options.run_under(self.home(), self.manager.as_ref(), kept);
+        self.respawn_with(kept);
         assert_eq!(self.wait_started(), Ok(()), "the server did not start again");
     }
 
@@ -232,6 +250,7 @@ impl Server {
 
     /// Starts it again on the same directory and port.
     pub fn restart(&mut self) {
+        self.kill();
         self.restart_with(self.take_kept());
     }
 
@@ -294,12 +313,17 @@ impl Server {
 /// The command that runs a server on a configuration file.
 fn command(options: &Options, config: &Path, manager: Option<&Manager>, kept: Kept) -> Command {
     let mut command = match options.kind {
-        Kind::Ours => {
+        Kind::Ours | Kind::Earlier(_) => {
+            let mut words = Vec::from_iter(options.wrapper.iter().map(PathBuf::from));
+            words.push(match options.kind {
+                Kind::Earlier(commit) => earlier_binary(commit),
+                _ => our_binary(),
+            });
             let mut command = match manager {
-                Some(manager) => manager.command(&our_binary(), kept),
-                None => process::command(our_binary()),
+                Some(manager) => manager.command(&words[0], kept),
+                None => process::command(&words[0]),
             };
-            command.arg("--config").arg(config);
+            command.args(&words[1..]).arg("--config").arg(config);
             let flags: Vec<String> =
                 options.properties.iter().map(|(k, v)| format!("-D{k}={v}")).collect();
             command.env("JVMFLAGS", flags.join(" "));

@@ -1,15 +1,21 @@
 //! Real servers keep their clients through elections and restarts. The simulator has the exact schedules.
 
+use std::fs::File;
+use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
+use zk_agent::disk::directory::layout::list_segments;
 use zk_agent::handover::state::State;
+use zk_agent::sys::file::drop_cache;
 use zk_tests::crowd::{Crowd, Noticed};
 use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::fixture::Conn;
 use zk_tests::manager::Kept;
+use zk_tests::program::run;
 use zk_tests::raw::{framed, new_session, request};
-use zk_tests::record;
 use zk_tests::server::{Kind, Options, Server};
+use zk_tests::{record, wait};
 use zk_wire::header::xid;
 use zk_wire::watch::event;
 use zk_wire::{Acl, Code, Op};
@@ -171,6 +177,30 @@ fn a_long_log_is_not_left_to_the_next_process() {
     server.wait_line(" txns=0 znodes=15 ");
 }
 
+/// Goal: the next start reads nothing from the disk but the last writes, and no older segment is read for it.
+#[test]
+#[ignore = "needs fincore"]
+fn a_stop_leaves_the_files_of_the_next_start_in_the_page_cache() {
+    let (mut server, mut conn) = alone(&[]);
+    for at in 0..10 {
+        conn.ok(Op::CREATE, &record::create(&format!("/{at}"), &vec![7; 500_000], 0));
+    }
+    let segments = list_segments(&server.home().join("data/zk-agent")).unwrap();
+    let files = Vec::from_iter(segments.iter().map(|(_, path)| File::open(path).unwrap()));
+    files.iter().for_each(|file| drop_cache(file, 0, 0));
+    let cached_bytes = |(_, path): &(u64, PathBuf)| {
+        let mut fincore = Command::new("fincore");
+        run(fincore.args(["-bno", "RES"]).arg(path)).trim().parse::<u64>().unwrap()
+    };
+    // On tmpfs a file is always in memory.
+    let oldest = cached_bytes(&segments[0]);
+    server.terminate();
+    assert_eq!(cached_bytes(&segments[0]), oldest);
+    let (newest, bytes) =
+        (segments.last().unwrap(), files.last().unwrap().metadata().unwrap().len());
+    assert!(cached_bytes(newest) >= bytes / 2, "{}", server.output());
+}
+
 fn edit(kept: &mut Kept, change: impl FnOnce(&mut State)) {
     let mut state = State::decode(kept.state.as_ref().expect("a state")).expect("it is whole");
     change(&mut state);
@@ -211,6 +241,90 @@ fn a_bad_state_closes_the_connections() {
         let mut again = Conn::reattach(server.address(), &conn.session, 40_000).expect(reason);
         assert_eq!(again.stat("/ephemeral").ephemeral_owner, conn.session.session_id);
     }
+}
+
+#[test]
+fn more_connections_than_open_files_are_closed() {
+    let (mut server, _) = alone(&[]);
+    let open = |_| Conn::with(server.address(), &new_session(40_000)).expect("a session");
+    let mut conns = Vec::from_iter((0..300).map(open));
+    server.terminate();
+    server.wrap(&["prlimit", "--nofile=256"]);
+    server.restart();
+    assert!(conns.iter_mut().all(|conn| conn.receive_or_end().is_none()));
+    assert!(server.wait_line("start: not_adopted").contains("the limit of open files"));
+    let mut again = Conn::reattach(server.address(), &conns[0].session, 40_000).expect("a session");
+    again.stat("/");
+}
+
+/// The system calls by which a process takes, serves, stores and releases connections.
+const STEPS: [&str; 12] = [
+    "recvmsg",
+    "sendmsg",
+    "sendto",
+    "recvfrom",
+    "socketpair",
+    "memfd_create",
+    "fcntl",
+    "pread64",
+    "write",
+    "fdatasync",
+    "close",
+    "exit_group",
+];
+
+/// Goal: after a crash at any step, a connection either goes on with its watch, or is closed. Its session
+/// lives, an acknowledged write is there, and no write is executed twice.
+/// Method: strace kills a process at its n-th call of one kind, for every n. That process adopts a
+/// connection, executes a write, and hands over to a third.
+#[test]
+#[ignore = "needs strace"]
+fn a_crash_at_any_step_keeps_or_closes_a_connection() {
+    let (mut server, mut conn) = alone(&[]);
+    conn.create("/ephemeral", 1);
+    let (mut kept, mut closed) = (0, 0);
+    for call in STEPS {
+        for nth in 1.. {
+            let version = conn.stat("/ephemeral").version;
+            conn.code(Op::EXISTS, &record::path_watch("/ephemeral", true));
+            server.terminate();
+            let xid = conn.send(Op::SET_DATA, &record::set_data("/ephemeral", Some(b"x"), -1));
+            let has_crashed = run_until(&mut server, call, nth);
+            server.restart();
+            let reply = conn.receive_or_end().map(|reply| (reply.header.xid, reply.header.code));
+            assert!(reply.is_none_or(|it| it == (xid, Code::OK)), "{call} {nth}: {reply:?}");
+            assert_eq!(conn.kept().len(), usize::from(reply.is_some()), "{call} {nth}");
+            conn.send(Op::EXISTS, &record::path_watch("/", false));
+            if conn.receive_or_end().is_some() {
+                kept += usize::from(has_crashed);
+            } else {
+                assert!(has_crashed, "{call} {nth}");
+                closed += 1;
+                conn = Conn::reattach(server.address(), &conn.session, 40_000).expect("a session");
+            }
+            let writes = conn.stat("/ephemeral").version - version;
+            assert!((i32::from(reply.is_some())..=1).contains(&writes), "{call} {nth}: {writes}");
+            if !has_crashed {
+                assert!(nth > 1, "the server never calls {call}");
+                break;
+            }
+        }
+    }
+    println!("after a crash {kept} connections were kept, and {closed} closed");
+    assert!(kept > 0 && closed > 0);
+}
+
+/// Starts and stops a server. Returns whether it was killed at the `nth` call of this kind.
+fn run_until(server: &mut Server, call: &str, nth: usize) -> bool {
+    let (trace, inject) =
+        (format!("trace={call}"), format!("inject={call}:signal=KILL:when={nth}"));
+    // With -D the server keeps the process id that the manager has announced.
+    server.wrap(&["strace", "-D", "-o", "/dev/null", "-e", &trace, "-e", &inject]);
+    server.respawn();
+    server.wrap(&[]);
+    let address = server.address();
+    wait::until("a start", || !server.runs() || zk_tests::four_letter::mode(address).is_some());
+    !(server.runs() && server.terminate().success())
 }
 
 /// Goal: an identity does not outlive its user, also if that was removed by a reload before the restart. A
