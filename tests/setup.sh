@@ -182,7 +182,7 @@ everything() {
     gate
     local clients=(javac=default-jdk-headless go=golang-go golang-github-samuel-go-zookeeper-dev python3-dev zsh fish
         krb5-kdc krb5-admin-server krb5-user libkrb5-dev libssl-dev libsasl2-dev libsasl2-modules)
-    local faults=(btrfs-progs nftables strace valgrind)
+    local faults=(btrfs-progs nftables strace util-linux-extra valgrind)
     local packaging=(debhelper lintian rpm rpmlint cpio debugedit elfutils apt-utils createrepo-c gnupg squashfs-tools)
     local hosts=(docker.io docker-compose debootstrap systemd-container ansible cloud-init prometheus)
     local console=(chromium chromium-driver libnss3-tools fontconfig fonts-noto-cjk)

@@ -13,9 +13,9 @@ use crate::settings::{PortKind, Settings, Word};
 use crate::sys::signal::Request;
 use crate::sys::{clock, heap};
 
-/// The longest time that a snapshot delays a stop, in ms. The limit is low because `safe-to-stop`
-/// on other hosts still counts this server as running.
-const LAST_SNAPSHOT_MS: i64 = 2000;
+/// The longest time that preparing the next start delays a stop, in ms. The limit is low because
+/// `safe-to-stop` on other hosts still counts this server as running.
+const PREPARE_MS: i64 = 2000;
 
 impl Server {
     /// Notifies the service manager that clients are served.
@@ -50,18 +50,20 @@ impl Server {
                 Request::Stop if self.manager.is_told_to_stop() => {
                     self.end = Some(End::StoppedAtOnce);
                 }
-                Request::Stop if self.shorten_log() => {
-                    self.manager.put_off_stop(self.now.mono_ms + LAST_SNAPSHOT_MS);
+                Request::Stop if self.can_hand_over() => {
+                    self.prepare_next_start();
+                    self.manager.put_off_stop(self.now.mono_ms + PREPARE_MS);
                 }
                 Request::Stop => self.begin_stop(),
             }
         }
     }
 
-    /// Stops a server that has waited for its last snapshot.
+    /// Stops a server that has prepared the next start.
     pub(super) fn stop_if_due(&mut self) {
-        let is_due = |at_ms| at_ms <= self.now.mono_ms || !self.core.replica.writes_snapshot();
-        if self.manager.stop_at_ms().is_some_and(is_due) {
+        if let Some(at_ms) = self.manager.stop_at_ms()
+            && (at_ms <= self.now.mono_ms || !self.is_preparing())
+        {
             self.begin_stop();
         }
     }

@@ -18,20 +18,20 @@ impl Server {
             && self.clients.table.has_plain_clients()
     }
 
-    /// Held clients wait while the next process replays the log, but not while this one writes a
-    /// snapshot. Returns whether the stop should wait for one.
-    pub(super) fn shorten_log(&mut self) -> bool {
-        if !self.can_hand_over() {
-            return false;
-        }
+    /// Held clients wait while the next process reads the disk and replays the log, but not while this one
+    /// prepares for that.
+    pub(super) fn prepare_next_start(&mut self) {
         if self.core.replica.has_long_log() {
             self.step(Event::SnapshotWanted);
         }
-        let waits = self.core.replica.writes_snapshot();
-        if waits {
+        if self.core.replica.writes_snapshot() {
             log::info!("server: snapshot_before_stop (it shortens the next start)");
         }
-        waits
+        self.disk.preload();
+    }
+
+    pub(super) fn is_preparing(&mut self) -> bool {
+        self.disk.is_preloading() || self.core.replica.writes_snapshot()
     }
 
     /// After [`Event::HandingOver`]. Connections that cannot be kept are closed.

@@ -4,4 +4,5 @@ pub mod rewrite;
 pub mod loading;
 pub mod recover;
 pub mod load;
+pub mod preload;
 pub mod restore;

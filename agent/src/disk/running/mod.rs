@@ -26,13 +26,14 @@ use super::log::reader::{Answer, Ask, CatchUpReader};
 use super::log::report::Report;
 use super::log::writer::{LogPosition, LogStats, LogWriter};
 use super::recovery::load::{load, without_data};
+use super::recovery::preload::preload;
 use super::recovery::rewrite::{Rewrite, replace_and_set_aside, replace_history};
 use super::running::epoch_writer::EpochWriter;
 use super::running::provenance_writer::ProvenanceWriter;
 use super::running::snapshotter::{SnapshotEnd, SnapshotOptions, SnapshotWriter};
 use crate::settings::Settings;
 use crate::sys::file::dir_bytes;
-use crate::worker::{Wake, Worker};
+use crate::worker::{Pool, Wake, Worker};
 
 /// What the disk reports to the loop.
 #[derive(Debug)]
@@ -109,6 +110,8 @@ pub struct Disk {
     epochs_held: Option<Epochs>,
     /// Reads the log for learners; started with the first request.
     reader: Option<Worker<CatchUpReader>>,
+    /// Reads the files of the next start.
+    preloader: Pool<Result<(), DiskError>>,
     /// Reports of the log writer that the loop has not taken, oldest first.
     reports: Vec<Report>,
     /// The log's statistics at the last check, and the sync time between two checks that is logged, in
@@ -155,6 +158,7 @@ impl Disk {
             held: false,
             epochs_held: None,
             reader: None,
+            preloader: Pool::new("zk-preload", 1, wake),
             reports: Vec::new(),
             seen: LogStats::default(),
             slow_sync_us: (settings.disk.sync_warning_ms as u64).saturating_mul(1000),
@@ -300,6 +304,22 @@ impl Disk {
                 (self.wake)();
             }
         }
+    }
+
+    /// Begins to bring the files of the next start into the page cache.
+    pub fn preload(&mut self) {
+        let (folders, coming) = (self.dir.folders().clone(), self.snapshots.running());
+        if let Err(error) = self.preloader.run(move || preload(&folders, coming)) {
+            log::info!("disk: not_preloaded error=\"{error}\"");
+        }
+    }
+
+    /// Whether that is still going on. A failure only makes the next start slower.
+    pub fn is_preloading(&mut self) -> bool {
+        if let Some(Err(error)) = self.preloader.next_result() {
+            log::info!("disk: not_preloaded error=\"{error}\"");
+        }
+        self.preloader.pending() > 0
     }
 
     /// The duration of the log writer's current write in ms; 0 when it is idle.

@@ -61,6 +61,8 @@ enum Stage {
 pub struct SnapshotWriter {
     worker: Worker<Writing>,
     stage: Stage,
+    /// Of the snapshot that began last.
+    zxid: Zxid,
     /// Counts snapshots. The thread may still finish an abandoned one; that report is ignored.
     number: u64,
     queued_bytes: usize,
@@ -86,7 +88,7 @@ impl SnapshotWriter {
         let task = Writing { options, file: None, number: 0 };
         let worker = Worker::start("zk-snapshot", task, wake)?;
         let (stage, pool) = (Stage::Idle, Vec::new());
-        Ok(SnapshotWriter { worker, stage, number: 0, queued_bytes: 0, pool })
+        Ok(SnapshotWriter { worker, stage, zxid: Zxid::ZERO, number: 0, queued_bytes: 0, pool })
     }
 
     /// How many bytes of the running snapshot the thread can take now; 0 when it needs none.
@@ -98,10 +100,15 @@ impl SnapshotWriter {
         }
     }
 
+    /// The zxid of the snapshot that is being written.
+    pub fn running(&self) -> Option<Zxid> {
+        (self.stage != Stage::Idle).then_some(self.zxid)
+    }
+
     /// Begins a snapshot at `zxid`, and abandons an unfinished one. `received`: it is a database
     /// from the leader, which gets a file of its own and causes no purge.
     pub fn begin(&mut self, zxid: Zxid, received: bool) {
-        (self.stage, self.number) = (Stage::Writing, self.number + 1);
+        (self.stage, self.zxid, self.number) = (Stage::Writing, zxid, self.number + 1);
         self.worker.order(Order::Begin { zxid, received, number: self.number });
     }
 
