@@ -4,16 +4,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::net::Net;
-use super::node::Node;
+use super::node::{EXIT_DISK, Node};
 use crate::ensemble::certificate::{Left, Witness};
 use crate::{four_letter, wait};
 
 /// The pause between two readings of the logs. It grows with them, so that the servers keep most of the processors.
 const LOOK_MIN: Duration = Duration::from_millis(200);
 const LOOK_MAX: Duration = Duration::from_secs(1);
-
-/// The exit code of a server whose disk failed.
-const EXIT_DISK: i32 = 74;
 
 /// Servers, the first with number 1.
 #[derive(Debug)]
@@ -96,6 +93,22 @@ impl Cluster {
         self.keep(number);
         let binary = self.binary.clone();
         self.nodes[number - 1].start(&binary);
+    }
+
+    /// Restarts a running server as a service manager does. Its log is saved before it stops, because that may
+    /// take longer than clients are held.
+    pub fn restart(&mut self, number: usize) {
+        let node = &mut self.nodes[number - 1];
+        if let Some(left) = Left::of_running(&node.data_dir()) {
+            self.witness.take(&left);
+        }
+        node.restart(&self.binary);
+    }
+
+    /// The sum of the numbers that follow this text in the output of all servers.
+    pub fn sum_after(&self, text: &str) -> u64 {
+        let output: String = self.nodes.iter().map(Node::output).collect();
+        output.split(text).skip(1).filter_map(|it| it.split(' ').next()?.parse::<u64>().ok()).sum()
     }
 
     /// Every server that should run does, or ended because its disk failed.

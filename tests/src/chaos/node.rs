@@ -2,16 +2,18 @@
 
 use std::net::{SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use super::disk::Disk;
 use super::net::{self, PORTS};
 use super::tool::run;
 
+use crate::manager::Manager;
 use crate::process::Process;
 
 const CLIENT_PORT: u16 = 2181;
+/// The exit code of a server whose disk failed.
+pub(super) const EXIT_DISK: i32 = 74;
 
 /// A server of ours in its namespace.
 #[derive(Debug)]
@@ -20,6 +22,7 @@ pub struct Node {
     home: PathBuf,
     /// Declared before `disk`, so that it ends before that is unmounted.
     process: Option<Process>,
+    manager: Manager,
     pub disk: Disk,
 }
 
@@ -29,7 +32,7 @@ impl Node {
         let home = home.join(number.to_string());
         std::fs::create_dir_all(&home).expect("a directory of our own");
         let disk = Disk::new(&home, duration);
-        let node = Node { number, home, disk, process: None };
+        let node = Node { number, manager: Manager::new(&home), home, disk, process: None };
         node.write_id();
         let (data, address) = (node.data_dir(), net::address(number));
         let servers = (1..=count).map(|to| {
@@ -75,16 +78,27 @@ impl Node {
         if self.process.is_some() {
             return;
         }
-        let mut command = Command::new("nsenter");
+        let mut command = self.manager.command("nsenter", self.manager.take());
         command.arg(format!("--net=/run/netns/{}", net::name(self.number)));
         command.arg(binary).arg("--config").arg(self.home.join("zoo.cfg"));
-        self.process =
-            Some(Process::spawn(command.stdin(Stdio::null()), &self.home.join("output")));
+        self.process = Some(Process::spawn(&mut command, &self.home.join("output")));
     }
 
-    /// SIGKILL.
+    /// SIGKILL. What the service manager has kept is lost too.
     pub fn kill(&mut self) {
         self.process = None;
+        self.manager.take();
+    }
+
+    /// Stops it in order, if it runs, and starts it with the connections that it hands over.
+    pub fn restart(&mut self, binary: &Path) {
+        if self.runs() {
+            self.signal("CONT");
+            self.signal("TERM");
+            let status = self.process.take().expect("it runs").wait_exit();
+            assert!(status.success() || status.code() == Some(EXIT_DISK), "{}", self.output());
+            self.start(binary);
+        }
     }
 
     /// SIGSTOP or SIGCONT.

@@ -24,6 +24,8 @@ enum Fault {
     KillLeader,
     KillSome,
     KillAll,
+    RestartLeader,
+    RestartSome,
     Pause,
     PauseLeader,
     Isolate,
@@ -43,10 +45,12 @@ enum Fault {
     Wipe,
 }
 
-const FAULTS: [(u32, Fault); 20] = [
+const FAULTS: [(u32, Fault); 22] = [
     (3, Fault::KillLeader),
     (3, Fault::KillSome),
     (1, Fault::KillAll),
+    (3, Fault::RestartLeader),
+    (4, Fault::RestartSome),
     (2, Fault::Pause),
     (2, Fault::PauseLeader),
     (2, Fault::Isolate),
@@ -184,6 +188,11 @@ impl Run {
             Fault::KillAll => {
                 self.cluster.numbers().for_each(|number| self.cluster.node(number).kill());
             }
+            Fault::RestartLeader => {
+                let leader = self.leader();
+                self.cluster.restart(leader);
+            }
+            Fault::RestartSome => self.some().into_iter().for_each(|n| self.cluster.restart(n)),
             Fault::Pause => {
                 let number = self.any();
                 self.cluster.node(number).signal("STOP");
@@ -296,6 +305,11 @@ impl Run {
         let damaged: u64 = pairs.iter().map(damaged).sum();
         println!("chaos: {:?}, {damaged} connections cut or fed by the proxy", self.counts);
         println!("chaos: slowest to go on: {:?}", self.slowest);
+        let adopted = self.cluster.sum_after("start: adopted connections=");
+        let released = self.cluster.sum_after("clients: released count=");
+        println!(
+            "chaos: {adopted} connections were handed over, and {released} released from a hold"
+        );
         let entries = self.load.finish();
         let promises = Promises {
             linearizable_sync: true,
