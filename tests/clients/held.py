@@ -1,8 +1,9 @@
 """held.py ADDRESS.. - Curator's LeaderLatch, kazoo and Apache's C client write at each address, and know no other.
+A Kafka broker, which is the controller, and two Solr nodes work with all addresses.
 
 For each line of its input it waits until each of them has written again. Then it prints one line: for each address
 `quiet`, or what its clients have noticed since the last line. Run it with the Python of kazoo-venv.
-  CLASSES  where Latch.java is compiled       ZKPEER  the folder that tests/setup.sh fills
+  ZKPEER  the folder that tests/setup.sh fills
 """
 
 import contextlib
@@ -11,18 +12,77 @@ import logging
 import os
 import subprocess
 import sys
+import tempfile
 import threading
 import time
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable
 from pathlib import Path
 
 from kazoo.client import KazooClient  # type: ignore[import-not-found,import-untyped,unused-ignore]
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
+HERE = Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / "lib"))
 import zk  # noqa: E402
 
 PAUSE_S = 0.02
+# Between two rounds of an application, each of which creates a topic or a collection.
+ROUND_PAUSE_S = 20
+# A JVM's start, or a round, on a busy machine.
+PATIENCE_S = 240
+
+
+def spawn(stack: contextlib.ExitStack, *command: str, home: str | None = None) -> subprocess.Popen[str]:
+    pipe, out = subprocess.PIPE, subprocess.STDOUT
+    process = subprocess.Popen(command, cwd=home, stdin=pipe, stdout=pipe, stderr=out, text=True, bufsize=1)
+    stack.callback(process.wait)
+    stack.callback(process.kill)
+    return process
+
+
+def java(stack: contextlib.ExitStack, jars: str, sources: list[str], *arguments: str) -> subprocess.Popen[str]:
+    """Compiles the sources, and runs Java in a folder of its own."""
+    home = stack.enter_context(tempfile.TemporaryDirectory())
+    path = ["-cp", f"{home}:{os.environ.get('ZKPEER', '/opt/zkpeer')}/{jars}/*"]
+    files = [str(HERE / source) for source in sources]
+    subprocess.run(["javac", "-proc:none", "-nowarn", "-Xlint:-classfile", *path, "-d", home, *files], check=True)
+    options = ["-Xmx1g", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF"]
+    return spawn(stack, "java", *options, *path, *arguments, home=home)
+
+
+class Application:
+    """One of applications/, and its connections to the ensemble as the kernel lists them."""
+
+    def __init__(self, name: str, settings: str, port: int, stack: contextlib.ExitStack) -> None:
+        sources = ["applications/Job.java", f"applications/{name}Job.java"]
+        pause = f"-DpauseMs={ROUND_PAUSE_S * 1000}"
+        self.name, self.process = name, java(stack, name.lower(), sources, pause, f"{name}Job", settings, str(port))
+        self.connections: set[tuple[str, str]] = set()
+        self.has_connected = False
+        self.round_at = -float("inf")
+        self.output: deque[str] = deque(maxlen=40)
+        start(self.read)
+
+    def read(self) -> None:
+        for line in self.process.stdout or []:
+            self.output.append(line)
+            if line.endswith(" is done\n"):
+                self.round_at = time.monotonic()
+
+    def is_working(self) -> bool:
+        assert self.process.poll() is None, f"{self.name} has failed:\n{''.join(self.output)}"
+        return time.monotonic() < self.round_at + 3 * ROUND_PAUSE_S
+
+    def take_lost(self, addresses: list[str]) -> set[str]:
+        """The servers to which it has lost a connection since the last call."""
+        zk.wait(f"a round of {self.name}", self.is_working, lambda: "".join(self.output), seconds=PATIENCE_S)
+        listed = subprocess.check_output(["ss", "-Htnp", "state", "established"], text=True)
+        plain = listed.replace("[::ffff:", "").replace("]", "")
+        own = [line.split() for line in plain.splitlines() if f"pid={self.process.pid}," in line]
+        before, self.connections = self.connections, {(it[2], it[3]) for it in own if it[3] in addresses}
+        self.has_connected |= bool(self.connections)
+        assert self.has_connected, f"no connection of {self.name} is listed"
+        return {server for _, server in before - self.connections}
 
 
 class Clients:
@@ -30,17 +90,18 @@ class Clients:
         self.addresses, self.stack = addresses, stack
         self.written: Counter[tuple[str, str]] = Counter()
         self.noticed: dict[str, set[str]] = {address: set() for address in addresses}
-
-    def spawn(self, *command: str) -> subprocess.Popen[str]:
-        pipe = subprocess.PIPE
-        process = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, text=True, bufsize=1)
-        self.stack.callback(process.kill)
-        return process
+        servers, ports = ",".join(addresses), zk.free_ports(3)
+        with contextlib.closing(KazooClient(servers)) as client:
+            client.start(zk.DEADLINE_S)
+            client.ensure_path("/solr")
+            client.stop()
+        self.applications = [
+            Application("Kafka", f"zookeeper.connect={servers}/kafka", ports[0], stack),
+            Application("Solr", f"ZK_HOST={servers}/solr", ports[1], stack),
+        ]
 
     def curator(self) -> None:
-        jars = f"{os.environ['CLASSES']}:{os.environ['ZKPEER']}/zk39/*"
-        java = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF", "-cp", jars]
-        for line in self.spawn(*java, "Latch", *self.addresses).stdout or []:
+        for line in java(self.stack, "zk39", ["java/Latch.java"], "Latch", *self.addresses).stdout or []:
             address, _, what = line.strip().partition(" ")
             if what == "wrote":
                 self.written[address, "Curator"] += 1
@@ -61,12 +122,13 @@ class Clients:
             time.sleep(PAUSE_S)
 
     def c(self, address: str) -> None:
-        shell = self.spawn("stdbuf", "-oL", "/usr/lib/zookeeper/bin/cli_mt", "-h", address)
+        shell = spawn(self.stack, "stdbuf", "-oL", "/usr/lib/zookeeper/bin/cli_mt", "-h", address)
 
         def write() -> None:
-            while True:
-                print("set / x", file=shell.stdin, flush=True)
-                time.sleep(PAUSE_S)
+            with contextlib.suppress(BrokenPipeError):
+                while True:
+                    print("set / x", file=shell.stdin, flush=True)
+                    time.sleep(PAUSE_S)
 
         start(write)
         for line in shell.stdout or []:
@@ -79,6 +141,9 @@ class Clients:
         before = self.written.copy()
         each = list(itertools.product(self.addresses, ["Curator", "kazoo", "C"]))
         zk.wait("writes", lambda: all(self.written[it] > before[it] + 2 for it in each), lambda: self.written)
+        for application in self.applications:
+            for address in application.take_lost(self.addresses):
+                self.noticed[address].add(application.name)
         words = [",".join(sorted(self.noticed[address])) or "quiet" for address in self.addresses]
         self.noticed = {address: set() for address in self.addresses}
         return " ".join(words)

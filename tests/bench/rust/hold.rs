@@ -1,19 +1,23 @@
 //! What clients notice of elections and restarts.
 //!
 //! `zk-test hold [CLIENTS [ROUNDS [ZNODES]]]`: three servers on loopback. Their leader is killed ROUNDS
-//! times, and then restarted as often, as under systemd; then a follower.
+//! times, and then restarted as often, as under systemd; then a follower. `tests/clients/held.py` runs other
+//! projects' clients beside the crowd.
 //!
 //! `zk-test crowd CLIENTS ADDRESS...`: only the clients. For each line of its input it prints what they have
 //! noticed since the last one.
 
+use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
-use std::process::ExitCode;
+use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use super::failover::load;
 use crate::crowd::{Crowd, Noticed};
 use crate::ensemble::{Ensemble, Member};
+use crate::program::root;
 use crate::server::Kind;
+use crate::tools::peer_root;
 
 /// Each client reads, writes and gets an event once in this time.
 const PERIOD: Duration = Duration::from_secs(2);
@@ -25,6 +29,35 @@ fn print(what: &str, rounds: &[Noticed]) -> bool {
     let ms = |percent: usize| pauses[(pauses.len() - 1) * percent / 100].as_millis();
     println!("{what}: {sum}; longest of a round: p50 {} ms, p90 {} ms", ms(50), ms(90));
     sum.closed == 0 && sum.errors.is_empty()
+}
+
+/// `tests/clients/held.py`, which ends with its input.
+struct Libraries(Child);
+
+impl Libraries {
+    fn start(addresses: &[SocketAddr]) -> Libraries {
+        let mut command = Command::new(peer_root().join("kazoo-venv/bin/python"));
+        command.arg(root().join("tests/clients/held.py"));
+        command.args(addresses.iter().map(SocketAddr::to_string));
+        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        Libraries(child.expect("tests/setup.sh has installed kazoo"))
+    }
+
+    /// Adds an error for each address at which a client has noticed something since the last call.
+    fn add_to(&mut self, noticed: &mut [Noticed]) {
+        writeln!(self.0.stdin.as_ref().expect("a pipe")).expect("held.py runs");
+        let mut lines = BufReader::new(self.0.stdout.as_mut().expect("a pipe")).lines();
+        let line = lines.next().and_then(Result::ok).expect("held.py answers");
+        for (it, word) in noticed.iter_mut().zip(line.split(' ')).filter(|it| it.1 != "quiet") {
+            it.errors.push(format!("noticed by {word}"));
+        }
+    }
+}
+
+impl Drop for Libraries {
+    fn drop(&mut self) {
+        let _ = self.0.wait();
+    }
 }
 
 pub fn main() -> ExitCode {
@@ -41,9 +74,17 @@ pub fn main() -> ExitCode {
     let mut ensemble = Ensemble::start_with(&members, |_, options| options.managed());
     load(&mut ensemble, znodes);
     ensemble.wait_serving(3);
-    let crowd = Crowd::start(&[0, 1, 2].map(|at| ensemble.address(at)), clients, PERIOD);
-    crowd.take();
-    let mut is_unnoticed = print("without a fault", &[Noticed::sum(&crowd.take())]);
+    let addresses = [0, 1, 2].map(|at| ensemble.address(at));
+    let mut libraries = Libraries::start(&addresses);
+    libraries.add_to(&mut []);
+    let crowd = Crowd::start(&addresses, clients, PERIOD);
+    let mut take = || {
+        let mut noticed = crowd.take();
+        libraries.add_to(&mut noticed);
+        noticed
+    };
+    take();
+    let mut is_unnoticed = print("without a fault", &[Noticed::sum(&take())]);
     for (what, is_kill, after_leader) in [
         ("leader killed", true, 0),
         ("leader restarted", false, 0),
@@ -57,7 +98,7 @@ pub fn main() -> ExitCode {
             }
             ensemble.servers[at].respawn_as_left();
             ensemble.wait_serving(3);
-            let mut noticed = crowd.take();
+            let mut noticed = take();
             own.push(noticed.remove(at));
             others.push(Noticed::sum(&noticed));
         }

@@ -8,13 +8,17 @@ interface Job {
     /** Fails unless all that the round has written is there. */
     void check(int round) throws Exception;
 
-    /** Works until a line comes on standard input, then checks every round again, and ends the process. */
+    /**
+     * Works until a line comes on standard input, then checks every round again, and ends the process. The property
+     * pauseMs is the time between two rounds.
+     */
     default void run() throws Exception {
         int rounds = 0;
         while (!isTold()) {
             write(rounds);
             check(rounds);
             System.out.println("round " + rounds++ + " is done");
+            Thread.sleep(Long.getLong("pauseMs", 0));
         }
         for (int round = 0; round < rounds; round++) {
             check(round);

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # unnoticed.sh - clients notice neither an upgrade by the package, nor an election, on three hosts with systemd.
-# Beside `zk-test crowd`, each server has Curator's LeaderLatch, kazoo and Apache's C client.
+# Beside `zk-test crowd`, each server has Curator's LeaderLatch, kazoo and Apache's C client. Kafka and Solr run too.
 # Needs root and cargo; run tests/setup.sh first. HOSTS_* as in tests/hosts/systemd/hosts.sh.
 #   CLIENTS   the size of the crowd (150); above that maxClientCnxns is lifted
 #   ZNODES    znodes of 100 bytes (0)          ZK_TEST  the program (target/debug/zk-test)
@@ -47,8 +47,7 @@ all_serve() {
 
 start_clients() {
     local servers=("$network".1{1,2,3}:2181)
-    export CLASSES=$work ZKPEER
-    javac -nowarn -Xlint:-classfile -cp "$ZKPEER/zk39/*" -d "$CLASSES" "$packages_top/tests/clients/java/Latch.java"
+    export ZKPEER
     mkfifo "$work"/{to,from}-{crowd,libraries}
     # Both end with their input.
     "${ZK_TEST:-$packages_target/debug/zk-test}" crowd "$clients" "${servers[@]}" \
@@ -95,7 +94,7 @@ done
 host_exec h1 systemctl kill --kill-whom main -s KILL zk-agent
 ask_clients
 check "a killed leader loses only its own clients: $crowd" says "^closed=$(((clients + 2) / 3)) errors=0 " echo "$crowd"
-check "... also of the libraries: $libraries" is "C,Curator,kazoo quiet quiet" echo "$libraries"
+check "... also of the libraries: $libraries" says '^C,Curator,(Kafka,)?(Solr,)?kazoo quiet quiet$' echo "$libraries"
 host_exec h2 systemctl stop zk-agent
 check "a stop leaves no connection" is "" host_exec h2 ss -Htn state established 'sport = :2181'
 echo "unnoticed: $failures failures"
