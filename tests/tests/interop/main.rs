@@ -15,6 +15,7 @@ mod kerberos;
 mod key_stores;
 mod mixed;
 mod mixed_workload;
+mod our_releases;
 mod races;
 mod releases;
 mod rules;

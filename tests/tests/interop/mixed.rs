@@ -264,3 +264,20 @@ fn resumes_are_answered_behind_an_apache_observer_master() {
         }
     });
 }
+
+mod our_releases {
+    use super::*;
+
+    const FIRST: Kind = Kind::Earlier("6a5aeec");
+    const SECOND: Kind = Kind::Earlier("2b9fb30");
+
+    #[test]
+    fn each_leads_and_follows_the_other_and_today_s_server() {
+        programme("both releases, and today's", &[FIRST, SECOND, OURS], &[], &[1, 2]);
+    }
+
+    #[test]
+    fn the_first_leads_and_follows_two_of_today_s_servers() {
+        programme("two of today's, one first release", &[OURS, OURS, FIRST], &[SECOND], &[2, 1]);
+    }
+}
