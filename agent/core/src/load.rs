@@ -132,7 +132,7 @@ impl Loader {
         self.pieces([bytes].into_iter(), &mut Stock::default())
     }
 
-    /// Several pieces, with memory that was prepared for them. `stock` is left to be filled for later ones.
+    /// Several pieces, with memory that was prepared for them. `stock` must be filled before it is passed again.
     pub fn pieces<'a>(
         &mut self,
         mut pieces: impl Iterator<Item = &'a [u8]>,

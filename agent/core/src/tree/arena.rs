@@ -128,13 +128,13 @@ impl Arena {
         (self.chunks.len() - 1) as u32
     }
 
-    pub(super) fn add_spare(&mut self, bytes: Vec<u8>) {
-        assert_eq!(bytes.len(), CHUNK_BYTES, "a spare chunk is filled");
+    pub(super) fn add_stock(&mut self, bytes: Vec<u8>) {
+        assert_eq!(bytes.len(), CHUNK_BYTES, "a stock is filled before it is used");
         let number = self.add_chunk(bytes.into());
         self.spare.push(number);
     }
 
-    pub(super) fn drop_spares(&mut self) {
+    pub(super) fn drop_stock(&mut self) {
         for number in &self.spare {
             self.bytes -= std::mem::take(&mut self.chunks[*number as usize].bytes).len();
         }

@@ -358,11 +358,13 @@ impl Slab {
         true
     }
 
-    pub(super) fn add_spare(&mut self, free_slots: Vec<Slot>) {
-        self.slots.chunks.push(Box::try_from(free_slots).expect("a spare chunk is filled"));
+    pub(super) fn add_stock(&mut self, free_slots: Vec<Slot>) {
+        self.slots
+            .chunks
+            .push(Box::try_from(free_slots).expect("a stock is filled before it is used"));
     }
 
-    pub(super) fn drop_spares(&mut self) {
+    pub(super) fn drop_stock(&mut self) {
         self.slots.chunks.truncate(self.chunks_in_use());
     }
 

@@ -7,6 +7,10 @@ use super::arena::CHUNK_BYTES;
 use super::data_tree::DataTree;
 use super::slab::{CHUNK, Slot};
 
+/// Chunks of each kind in one stock at most. A single znode with a high number grows the slab to its full
+/// size, and later pieces then need none.
+const CHUNKS_MAX: usize = 16;
+
 /// Chunks for the arena and for the slab. They are either all reserved or all filled.
 #[derive(Debug, Default)]
 pub struct Stock {
@@ -24,27 +28,28 @@ impl Stock {
 
 impl DataTree {
     /// Takes the filled chunks of `stock`, and runs `load`. Then `stock` gets as many reserved chunks as
-    /// that has used.
+    /// `load` has used. They must be filled before the next call.
     pub fn with_stock<T>(&mut self, stock: &mut Stock, load: impl FnOnce(&mut Self) -> T) -> T {
-        stock.values.drain(..).for_each(|chunk| self.arena.add_spare(chunk));
-        stock.slots.drain(..).for_each(|chunk| self.nodes.add_spare(chunk));
+        stock.values.drain(..).for_each(|chunk| self.arena.add_stock(chunk));
+        stock.slots.drain(..).for_each(|chunk| self.nodes.add_stock(chunk));
         let used = |tree: &Self| (tree.arena.chunks_in_use(), tree.nodes.chunks_in_use());
         let (before, result, after) = (used(self), load(self), used(self));
-        stock.values.resize_with(after.0 - before.0, || Vec::with_capacity(CHUNK_BYTES));
-        stock.slots.resize_with(after.1 - before.1, || Vec::with_capacity(CHUNK));
+        let [values, slots] = [after.0 - before.0, after.1 - before.1].map(|it| it.min(CHUNKS_MAX));
+        stock.values.resize_with(values, || Vec::with_capacity(CHUNK_BYTES));
+        stock.slots.resize_with(slots, || Vec::with_capacity(CHUNK));
         result
     }
 
     /// Frees the chunks that the load has not needed.
     pub(super) fn drop_stock(&mut self) {
-        self.arena.drop_spares();
-        self.nodes.drop_spares();
+        self.arena.drop_stock();
+        self.nodes.drop_stock();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use zk_wire::StatPersisted;
+    use zk_wire::{StatPersisted, Zxid};
 
     use super::*;
     use crate::tree::acl_table::OPEN;
@@ -55,7 +60,7 @@ mod tests {
     fn a_stock_is_used_and_its_rest_is_freed() {
         let (mut tree, mut pieces) = (DataTree::fresh(1, false), Vec::new());
         for number in 0..10_000 {
-            let data = vec![number as u8; number % 300];
+            let data = vec![number as u8; number % 100];
             tree.load(&format!("/{number}"), Some(&data), OPEN, &StatPersisted::default()).unwrap();
         }
         tree.snapshot_begin(std::iter::empty(), |piece| pieces.push(piece.to_vec()));
@@ -78,5 +83,21 @@ mod tests {
         for path in (0..10_000).map(|number| format!("/{number}")) {
             assert_eq!(copy.data(copy.find(&path).unwrap()), tree.data(tree.find(&path).unwrap()));
         }
+    }
+
+    /// Goal: a znode that changes during a snapshot comes first, and must not double the slab.
+    #[test]
+    fn a_high_number_in_the_first_piece_reserves_little() {
+        let (mut tree, count) = (DataTree::fresh(1, false), 2 * CHUNKS_MAX * CHUNK);
+        for number in 1..=count {
+            tree.load(&format!("/{number}"), None, OPEN, &StatPersisted::default()).unwrap();
+        }
+        let (mut copy, mut assembly) = (DataTree::bare(2, false), Assembly::default());
+        tree.snapshot_begin(std::iter::empty(), |piece| assembly.piece(&mut copy, piece).unwrap());
+        tree.set_data(&format!("/{count}"), None, 1, Zxid(1), 0).unwrap();
+        let (mut stock, mut piece) = (Stock::default(), Vec::new());
+        tree.snapshot_slice(1000, &mut piece);
+        copy.with_stock(&mut stock, |copy| assembly.piece(copy, &piece)).unwrap();
+        assert!(copy.nodes.slots() as usize > count && stock.slots.len() <= CHUNKS_MAX);
     }
 }
