@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     /// What the first version of format 1 has made of [`corpus`].
-    const FORMAT_1: &[u8] = include_bytes!("../../fuzz/corpus/handover_state/seed-00");
+    const FORMAT_1: &[u8] = include_bytes!("../../fuzz/corpus/handover_state/format-1");
 
     #[test]
     fn a_state_of_format_1_is_adopted() {

@@ -101,12 +101,11 @@ impl Clients {
                 Err(_) => cx.push(Effect::Close { conn: *id }),
             }
         }
-        let count = adopted.len();
         self.begin_hold(cx, contact, adopted, Forwarded::default());
         for (id, frame) in parked {
             self.park_held(cx, pipeline, id, frame);
         }
-        count
+        self.hold.as_ref().map_or(0, |hold| hold.conns.len())
     }
 
     /// Also returns the frames that had arrived during the hold.
