@@ -314,7 +314,7 @@ impl Disk {
         }
     }
 
-    /// Whether that is still going on. A failure only makes the next start slower.
+    /// Whether those files are still being read. A failure only makes the next start slower.
     pub fn is_preloading(&mut self) -> bool {
         if let Some(Err(error)) = self.preloader.next_result() {
             log::info!("disk: not_preloaded error=\"{error}\"");

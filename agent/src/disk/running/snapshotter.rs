@@ -61,7 +61,7 @@ enum Stage {
 pub struct SnapshotWriter {
     worker: Worker<Writing>,
     stage: Stage,
-    /// Of the snapshot that began last.
+    /// The zxid of the snapshot that began last.
     zxid: Zxid,
     /// Counts snapshots. The thread may still finish an abandoned one; that report is ignored.
     number: u64,

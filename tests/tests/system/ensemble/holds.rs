@@ -1,11 +1,11 @@
 //! Real servers keep their clients through elections and restarts. The simulator has the exact schedules.
 
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use zk_agent::disk::directory::layout::list_segments;
+use zk_agent::disk::directory::layout::{list_segments, list_snapshots};
 use zk_agent::handover::state::State;
 use zk_agent::sys::file::drop_cache;
 use zk_tests::crowd::{Crowd, Noticed};
@@ -177,28 +177,35 @@ fn a_long_log_is_not_left_to_the_next_process() {
     server.wait_line(" txns=0 znodes=15 ");
 }
 
-/// Goal: the next start reads nothing from the disk but the last writes, and no older segment is read for it.
+/// Goal: the next start finds its snapshot and its segments in memory, whether the stop writes a snapshot
+/// or not. No older segment is read.
 #[test]
 #[ignore = "needs fincore"]
 fn a_stop_leaves_the_files_of_the_next_start_in_the_page_cache() {
     let (mut server, mut conn) = alone(&[]);
-    for at in 0..10 {
-        conn.ok(Op::CREATE, &record::create(&format!("/{at}"), &vec![7; 500_000], 0));
-    }
-    let segments = list_segments(&server.home().join("data/zk-agent")).unwrap();
-    let files = Vec::from_iter(segments.iter().map(|(_, path)| File::open(path).unwrap()));
-    files.iter().for_each(|file| drop_cache(file, 0, 0));
-    let cached_bytes = |(_, path): &(u64, PathBuf)| {
-        let mut fincore = Command::new("fincore");
-        run(fincore.args(["-bno", "RES"]).arg(path)).trim().parse::<u64>().unwrap()
+    let data = server.home().join("data/zk-agent");
+    // In whole percent; the last writes drop their pages again.
+    let cached = |path: &Path| {
+        let bytes = run(Command::new("fincore").args(["-bno", "RES"]).arg(path));
+        bytes.trim().parse::<u64>().unwrap() * 100 / path.metadata().unwrap().len()
     };
-    // On tmpfs a file is always in memory.
-    let oldest = cached_bytes(&segments[0]);
-    server.terminate();
-    assert_eq!(cached_bytes(&segments[0]), oldest);
-    let (newest, bytes) =
-        (segments.last().unwrap(), files.last().unwrap().metadata().unwrap().len());
-    assert!(cached_bytes(newest) >= bytes / 2, "{}", server.output());
+    for (round, count) in [10, 1].into_iter().enumerate() {
+        for at in 0..count {
+            conn.ok(Op::CREATE, &record::create(&format!("/{round}-{at}"), &vec![7; 500_000], 0));
+        }
+        for entry in std::fs::read_dir(&data).unwrap() {
+            File::open(entry.unwrap().path()).iter().for_each(|file| drop_cache(file, 0, 0));
+        }
+        let segments = list_segments(&data).unwrap();
+        // On tmpfs a file is always in memory.
+        let oldest = cached(&segments[0].1);
+        server.terminate();
+        assert!(cached(&segments[0].1) <= oldest + 10);
+        // The fourth one has the last txn, and the fifth was made ahead.
+        assert!(segments[3..].iter().all(|(_, path)| cached(path) >= 50), "round {round}");
+        assert!(cached(&list_snapshots(&data).unwrap()[0].1) >= 99, "round {round}");
+        server.restart();
+    }
 }
 
 fn edit(kept: &mut Kept, change: impl FnOnce(&mut State)) {
@@ -275,7 +282,8 @@ const STEPS: [&str; 12] = [
 
 /// Goal: after a crash at any step, a connection either goes on with its watch, or is closed. Its session
 /// lives, an acknowledged write is there, and no write is executed twice.
-/// Method: strace kills a process at its n-th call of one kind, for every n. That process adopts a
+/// Method: strace kills a process when its main thread makes the n-th call of one kind, for every n.
+/// That process adopts a
 /// connection, executes a write, and hands over to a third.
 #[test]
 #[ignore = "needs strace"]
