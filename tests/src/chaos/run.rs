@@ -310,6 +310,8 @@ impl Run {
         println!(
             "chaos: {adopted} connections were handed over, and {released} released from a hold"
         );
+        let restarts = self.counts.get(&Fault::RestartSome).copied().unwrap_or(0);
+        assert!(adopted > 0 || restarts < 10, "no connection was kept in {restarts} restarts");
         let entries = self.load.finish();
         let promises = Promises {
             linearizable_sync: true,
