@@ -75,15 +75,20 @@ impl PassedSockets {
                      here; set FileDescriptorName= in its unit to client, secure, quorum or election"
                 ));
             }
+            if kept.is_some() {
+                passed.kept.push(name.clone());
+            }
             if !listens(&fd) {
+                if kept.is_some() {
+                    // A start has shut it down, and has failed before it could give it back.
+                    continue;
+                }
                 return Err(format!(
                     "the socket {name:?} that the service manager passes does not listen on a \
                      TCP port; use ListenStream= with a port, and Accept=no"
                 ));
             }
-            if kept.is_some() {
-                passed.kept.push(name.clone());
-            } else if name == CLIENT && passed.sockets.iter().any(|(other, _)| *other == name) {
+            if name == CLIENT && passed.sockets.iter().any(|(other, _)| *other == name) {
                 return Err(
                     "the service manager passes more than one socket with the name \"client\"; \
                             leave one ListenStream= in its unit"
@@ -273,6 +278,21 @@ mod tests {
         assert_ne!(elsewhere.address(), old);
         assert_eq!(passed.kept(), ["kept-client"], "so that it is given back");
         std::net::TcpListener::bind(old).expect("the old place is free");
+    }
+
+    /// Goal: after a start that could not open a new port, the next one tries again, with either address.
+    #[test]
+    fn a_kept_socket_that_a_failed_start_has_shut_down_is_given_back() {
+        let (_reserved, old) = reserve_port();
+        let ((name, held), (_, _other_program, taken)) = (kept_at(old), listening(""));
+        let start = || PassedSockets::new(vec![(name.clone(), held.try_clone().unwrap())]).unwrap();
+        for _ in 0..2 {
+            let error = start().client(taken, None).unwrap_err();
+            assert_eq!(error.kind(), std::io::ErrorKind::AddrInUse);
+        }
+        let mut passed = start();
+        assert_eq!(passed.client(old, None).unwrap().address(), old);
+        assert_eq!(passed.kept(), ["kept-client"]);
     }
 
     #[test]
