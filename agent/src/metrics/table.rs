@@ -175,7 +175,7 @@ metrics! {
             "Connections and oversized requests that were refused.";
         zk_agent_hold_seconds: Histogram() "How long clients were held through an election or a start.";
         zk_agent_held_connections_total: Counter(result)
-            "Held connections that were released or closed.";
+            "Connections that this process has held, and released or closed.";
         zk_agent_loop_turn_seconds: Histogram() "The work of one turn of the loop.";
         zk_agent_loop_stalls_total: Counter() "Turns that began 500 ms late or more.";
         zk_agent_loop_stall_seconds_total: Counter() "How late they began.";

@@ -107,13 +107,15 @@ impl Server {
 
 fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
     let count: usize = closed.values().sum();
+    let mut line = format!("server: handed_over connections={connections} closed={count}");
     if count > 0 {
-        let reasons = Vec::from_iter(closed.iter().map(|(why, count)| format!("{count}: {why}")));
-        let reasons = reasons.join("; ");
-        log::info!(
-            "server: handed_over connections={connections} closed={count} reason={reasons:?}"
-        );
-    } else if connections > 0 {
-        log::info!("server: handed_over connections={connections} closed=0");
+        let reasons = Vec::from_iter(closed.iter().map(|(why, count)| format!("{why} ({count})")));
+        line += &format!(" reason={:?}", reasons.join("; "));
+    }
+    if connections > 0 {
+        line += " (they stay open only if a start follows at once)";
+    }
+    if connections + count > 0 {
+        log::info!("{line}");
     }
 }

@@ -50,6 +50,13 @@ pub const EVENTS: &[(u128, &str)] = &[
     (0x62c0733f_eb8f5200_8ebba5d2_e18578ad, "report: lines_lost"),
     (0x738e994b_00dc5903_b08d6fc4_260b08e0, "panic: place"),
     (0x1653b82b_f4395f3d_9bb1bbaf_8b172919, "audit:"),
+    (0xf8c6d9cc_656b44a3_9305cb1e_81a94d13, "clients: held"),
+    (0xfbe976cf_acd74930_91321af7_f54f0b7b, "clients: released"),
+    (0xb997d310_48ef40da_97c88d15_f8bdb6f8, "server: snapshot_before_stop"),
+    (0x77e85dbb_e0e8415d_8ee81648_1d80f1be, "server: handed_over"),
+    (0x018402ec_e73549c2_94df55d0_178e5f3e, "server: not_handed_over"),
+    (0xae2fa972_f0174288_a25b7c97_a09cc606, "start: adopted"),
+    (0x60b9fe9b_5f1c437f_9e3d72a9_c9123864, "start: not_adopted"),
 ];
 
 /// The id of a line, if it has one.

@@ -33,6 +33,8 @@ const OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// them in one step, so they must fit into the queue of a link.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 const TOO_MANY_REQUESTS: &str = "too many requests wait";
+const TIME_IS_OVER: &str = "agent.holdMs, or a third of the session timeout, has passed since the \
+                            last contact with a leader";
 
 /// What a member knows of the leader under which it has served.
 #[derive(Clone, Copy, Debug)]
@@ -126,7 +128,8 @@ impl Hold {
         if let Some(reason) = self.reason {
             line += &format!(" reason={reason:?}");
         }
-        cx.log(Level::Info, line);
+        let are_all_closed = count == 0 && self.reason.is_some();
+        cx.log(if are_all_closed { Level::Warn } else { Level::Info }, line);
     }
 }
 
@@ -347,7 +350,7 @@ impl Clients {
             && let Some((_, client)) = hold.due.pop_if(|(at_ms, _)| *at_ms <= cx.now.mono_ms)
         {
             if self.conns.of(client).is_some() {
-                self.close_one_held(cx, client.conn, "no leader was found in time");
+                self.close_one_held(cx, client.conn, TIME_IS_OVER);
             }
         }
         let is_over = |hold: &mut Box<Hold>| {
