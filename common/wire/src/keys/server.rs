@@ -82,7 +82,7 @@ pub const CLIENTS: &[Key] = &[
     int("agent.holdMs", 0..=60_000).default("3000").usual().reloads().ours().does(
         "how long clients [stay connected](OPERATING.md#clients-stay-connected) through an election \
          or a restart, and at most a third of their session timeout; 0 closes them at once, as \
-         Apache's server does"),
+         Apache's server does. After a change from 0, clients are held once a new leader is elected"),
     int("jute.maxbuffer", 64..=INT_MAX).default("1048575").usual().does(
         "largest request in bytes; Apache's server reads it from the command line alone \
          (`-Djute.maxbuffer`)"),
