@@ -10,6 +10,7 @@ import contextlib
 import itertools
 import logging
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -57,8 +58,9 @@ class Application:
         sources = ["applications/Job.java", f"applications/{name}Job.java"]
         pause = f"-DpauseMs={ROUND_PAUSE_S * 1000}"
         self.name, self.process = name, java(stack, name.lower(), sources, pause, f"{name}Job", settings, str(port))
-        self.connections: set[tuple[str, str]] = set()
-        self.has_connected = False
+        # The server of each socket.
+        self.connections: dict[str, str] = {}
+        self.connections_max = 0
         self.round_at = -float("inf")
         self.output: deque[str] = deque(maxlen=40)
         start(self.read)
@@ -76,13 +78,20 @@ class Application:
     def take_lost(self, addresses: list[str]) -> set[str]:
         """The servers to which it has lost a connection since the last call."""
         zk.wait(f"a round of {self.name}", self.is_working, lambda: "".join(self.output), seconds=PATIENCE_S)
-        listed = subprocess.check_output(["ss", "-Htnp", "state", "established"], text=True)
-        plain = listed.replace("[::ffff:", "").replace("]", "")
-        own = [line.split() for line in plain.splitlines() if f"pid={self.process.pid}," in line]
-        before, self.connections = self.connections, {(it[2], it[3]) for it in own if it[3] in addresses}
-        self.has_connected |= bool(self.connections)
-        assert self.has_connected, f"no connection of {self.name} is listed"
-        return {server for _, server in before - self.connections}
+        files = set()
+        for link in Path(f"/proc/{self.process.pid}/fd").iterdir():
+            with contextlib.suppress(FileNotFoundError):
+                files.add(os.readlink(link))
+        lost = {self.connections.pop(file) for file in set(self.connections) - files}
+        # Listing all sockets of the host takes long enough to delay the other clients.
+        if len(self.connections) < max(self.connections_max, 1):
+            listed = subprocess.check_output(["ss", "-Htne", "state", "established"], text=True)
+            for host, port, inode in re.findall(r"([\d.]+)\]?:(\d+) +(?:timer:\S+ )?(?:uid:\d+ )?ino:(\d+)", listed):
+                if f"socket:[{inode}]" in files and f"{host}:{port}" in addresses:
+                    self.connections[f"socket:[{inode}]"] = f"{host}:{port}"
+        self.connections_max = max(self.connections_max, len(self.connections))
+        assert self.connections_max, f"no connection of {self.name} is listed"
+        return lost
 
 
 class Clients:
