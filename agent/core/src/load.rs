@@ -129,7 +129,8 @@ impl Loader {
 
     /// The next piece of one of our own snapshots.
     pub fn piece(&mut self, bytes: &[u8]) -> Loaded<()> {
-        self.pieces([bytes].into_iter(), &mut Stock::default())
+        self.begun = true;
+        self.assembly.get_or_insert_default().piece(&mut self.tree, bytes)
     }
 
     /// Several pieces, with memory that was prepared for them. `stock` must be filled before it is passed again.
