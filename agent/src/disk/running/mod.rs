@@ -309,15 +309,13 @@ impl Disk {
     /// Begins to bring the files of the next start into the page cache.
     pub fn preload(&mut self) {
         let (folders, coming) = (self.dir.folders().clone(), self.snapshots.running());
-        if let Err(error) = self.preloader.run(move || preload(&folders, coming)) {
-            log::info!("disk: not_preloaded error=\"{error}\"");
-        }
+        self.preloader.run(move || preload(&folders, coming)).unwrap_or_else(not_preloaded);
     }
 
-    /// Whether those files are still being read. A failure only makes the next start slower.
+    /// Whether those files are still being read.
     pub fn is_preloading(&mut self) -> bool {
         if let Some(Err(error)) = self.preloader.next_result() {
-            log::info!("disk: not_preloaded error=\"{error}\"");
+            not_preloaded(error);
         }
         self.preloader.pending() > 0
     }
@@ -552,4 +550,9 @@ impl Drop for Disk {
             log::error!("disk: log_not_closed error={error:?}");
         }
     }
+}
+
+/// Such a failure only makes the next start slower.
+fn not_preloaded(error: impl std::fmt::Display) {
+    log::info!("disk: not_preloaded error=\"{error}\"");
 }
