@@ -24,6 +24,7 @@ from kazoo.client import KazooClient  # type: ignore[import-not-found,import-unt
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
+import jvm  # noqa: E402
 import zk  # noqa: E402
 
 PAUSE_S = 0.02
@@ -44,11 +45,8 @@ def spawn(stack: contextlib.ExitStack, *command: str, home: str | None = None) -
 def java(stack: contextlib.ExitStack, jars: str, sources: list[str], *arguments: str) -> subprocess.Popen[str]:
     """Compiles the sources, and runs Java in a folder of its own."""
     home = stack.enter_context(tempfile.TemporaryDirectory())
-    path = ["-cp", f"{home}:{os.environ.get('ZKPEER', '/opt/zkpeer')}/{jars}/*"]
-    files = [str(HERE / source) for source in sources]
-    subprocess.run(["javac", "-proc:none", "-nowarn", "-Xlint:-classfile", *path, "-d", home, *files], check=True)
-    options = ["-Xmx1g", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF"]
-    return spawn(stack, "java", *options, *path, *arguments, home=home)
+    command = jvm.compiled([HERE / source for source in sources], jars, Path(home))
+    return spawn(stack, *command, "-Dlog4j2.level=OFF", *arguments, home=home)
 
 
 class Application:

@@ -18,6 +18,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[1] / "lib"))
+import jvm  # noqa: E402
 import zk  # noqa: E402
 
 PAGE = HERE.parents[2] / "docs/APPLICATIONS.md"
@@ -78,12 +79,9 @@ class Trial:
         return {address for address, session in re.findall(r"/(\S+?)\[.*sid=(\w+)", listed) if session in sessions}
 
     def start_application(self) -> subprocess.Popen[bytes]:
-        jars = f"{os.environ.get('ZKPEER', '/opt/zkpeer')}/{self.name.lower()}/*"
-        sources = [str(HERE / "Job.java"), str(HERE / f"{self.name}Job.java")]
-        subprocess.run(["javac", "-proc:none", "-nowarn", "-cp", jars, "-d", str(self.home), *sources], check=True)
+        java = jvm.compiled([HERE / "Job.java", HERE / f"{self.name}Job.java"], self.name.lower(), self.home)
         self.shell(self.blocks("sh"))
-        java = ["java", "-Xmx1g", "-XX:TieredStopAtLevel=1", *OPENS, "-cp", f".:{jars}"]
-        return self.spawn("job", *java, f"{self.name}Job", self.blocks("properties", "xml"), str(self.ports[9]))
+        return self.spawn("job", *java, *OPENS, f"{self.name}Job", self.blocks("properties", "xml"), str(self.ports[9]))
 
     def said(self, pattern: str) -> list[str]:
         return re.findall(pattern, (self.home / "job.log").read_text(errors="replace"))

@@ -3,8 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use zk_agent::disk::EXIT_DISK;
+
 use super::net::Net;
-use super::node::{EXIT_DISK, Node};
+use super::node::Node;
 use crate::ensemble::certificate::{Left, Witness};
 use crate::{four_letter, wait};
 
@@ -71,6 +73,12 @@ impl Cluster {
         self.witness.take(&left);
     }
 
+    fn keep_of_running(&mut self, number: usize) {
+        if let Some(left) = Left::of_running(&self.nodes[number - 1].data_dir()) {
+            self.witness.take(&left);
+        }
+    }
+
     /// Saves the txns in the logs of all servers, running or not, unless it did so just now. Call
     /// it continually: a server that receives the database drops its log, and when that happens to
     /// one after the other, no server has the earlier txns.
@@ -79,11 +87,7 @@ impl Cluster {
         if begun < self.next_look {
             return;
         }
-        for node in &self.nodes {
-            if let Some(left) = Left::of_running(&node.data_dir()) {
-                self.witness.take(&left);
-            }
-        }
+        self.numbers().for_each(|number| self.keep_of_running(number));
         self.next_look = Instant::now() + (begun.elapsed() * 2).clamp(LOOK_MIN, LOOK_MAX);
     }
 
@@ -98,11 +102,8 @@ impl Cluster {
     /// Restarts a running server as a service manager does. Its log is saved before it stops, because that may
     /// take longer than clients are held.
     pub fn restart(&mut self, number: usize) {
-        let node = &mut self.nodes[number - 1];
-        if let Some(left) = Left::of_running(&node.data_dir()) {
-            self.witness.take(&left);
-        }
-        node.restart(&self.binary);
+        self.keep_of_running(number);
+        self.nodes[number - 1].restart(&self.binary);
     }
 
     /// The sum of the numbers that follow this text in the output of all servers.

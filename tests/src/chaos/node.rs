@@ -4,6 +4,8 @@ use std::net::{SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use zk_agent::disk::EXIT_DISK;
+
 use super::disk::Disk;
 use super::net::{self, PORTS};
 use super::tool::run;
@@ -12,8 +14,6 @@ use crate::manager::Manager;
 use crate::process::Process;
 
 const CLIENT_PORT: u16 = 2181;
-/// The exit code of a server whose disk failed.
-pub(super) const EXIT_DISK: i32 = 74;
 
 /// A server of ours in its namespace.
 #[derive(Debug)]
