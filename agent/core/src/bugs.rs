@@ -74,6 +74,7 @@ pub enum Bug {
     ClosedSentAgain,
     AdoptedAbove,
     WatchNotKept,
+    ObserverKeepsLeader,
     /// A request may expand to a txn of any size. Not in the table: the simulator's requests are small.
     TxnUnbounded,
 }
@@ -157,6 +158,7 @@ pub const ALL: &[(Bug, &str, &str)] = &[
     (Bug::ClosedSentAgain, "closed-sent-again", "the writes of a closed connection are sent again"),
     (Bug::AdoptedAbove, "adopted-above", "connections are adopted although later txns were loaded"),
     (Bug::WatchNotKept, "watch-not-kept", "a restart keeps only one watch of a connection"),
+    (Bug::ObserverKeepsLeader, "observer-keeps-leader", "a leader stays for a voter that observes"),
 ];
 
 /// The bug of that name.

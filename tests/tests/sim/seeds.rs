@@ -71,6 +71,14 @@ fn an_order_waits_for_a_single_leader() {
 }
 
 #[test]
+fn a_leader_does_not_wait_for_a_joiner_that_returns_as_an_observer() {
+    let seed = 3_400_015_109;
+    let failure =
+        trial::run_plan(Plan::without_holds(seed).with_holds(seed), seed, false).result.err();
+    assert_eq!(failure.map(|failure| failure.text), None);
+}
+
+#[test]
 fn an_order_does_not_count_on_a_follower_that_becomes_an_observer() {
     passes(3_034_528);
 }

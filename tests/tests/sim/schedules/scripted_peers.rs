@@ -1,8 +1,8 @@
 //! Scenarios of ZOOKEEPER issues that need a foreign peer, which the script plays byte by byte.
 
-use zk_core::Epochs;
 use zk_core::txn::TxnHeader;
 use zk_core::zab::packet::{self, PROTOCOL, kind};
+use zk_core::{Epochs, Port};
 use zk_tests::record;
 use zk_tests::sim::stage::{Stage, create_txn, learner_info};
 use zk_wire::jute::Reader;
@@ -196,4 +196,24 @@ fn b15_a_leader_that_says_little() {
     assert_eq!(stage.kinds(leader), [(kind::ACK, Zxid::new(4, 0))], "{PROTOCOL:#x}");
     stage.say(leader, kind::UPTODATE, Zxid::NONE, None);
     assert!(stage.serves);
+}
+
+/// Goal: a leader steps down if its quorum needs a voter that has connected as an observer. Such a server
+/// answers every ping, but gets no proposals, so nothing would ever be committed.
+#[test]
+fn a_voter_that_observes_keeps_no_leader_in_office() {
+    for (introduction, stays) in [(kind::FOLLOWERINFO, true), (kind::OBSERVERINFO, false)] {
+        let mut stage = Stage::new(3, 3);
+        stage.is_elected();
+        let peer = stage.connect(Port::Quorum);
+        stage.say(peer, introduction, Zxid::ZERO, Some(&learner_info(1, 20)));
+        stage.say(peer, kind::ACKEPOCH, Zxid::ZERO, Some(&0_i32.to_be_bytes()));
+        stage.say(peer, kind::ACK, Zxid::new(1, 0), None);
+        assert!(stage.serves, "{:?}", stage.lines);
+        for _ in 0..50 {
+            stage.pass(100);
+            stage.say(peer, kind::PING, Zxid::new(1, 0), Some(&[]));
+        }
+        assert_eq!(stage.serves, stays, "{:?}", stage.lines);
+    }
 }

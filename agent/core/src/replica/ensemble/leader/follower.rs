@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use zk_wire::Zxid;
 
+use crate::bugs::{self, Bug};
 use crate::ids::{Cluster, PeerId};
 use crate::measures::Queued;
 use crate::members::{Members, Sid};
@@ -149,6 +150,12 @@ impl Follower {
     pub fn on_roles_changed(&mut self, next: &Members, file_counts: bool) {
         let in_file = self.file.as_ref().filter(|_| file_counts);
         self.is_demoted |= !self.observer && next.makes_observer(self.sid, in_file);
+    }
+
+    /// Whether it gets proposals, now or once it is up to date. That depends on how it has introduced itself,
+    /// not on the list: a voter that has connected as an observer commits nothing.
+    pub fn follows(&self) -> bool {
+        self.stage > Stage::Connected && (!self.observer || bugs::on(Bug::ObserverKeepsLeader))
     }
 
     /// Whether it gets proposals and acknowledges them.

@@ -6,7 +6,7 @@ use zk_wire::Zxid;
 use zk_wire::jute::Reader;
 
 use super::Leader;
-use super::follower::{Follower, Stage};
+use super::follower::Follower;
 use crate::effect::Effect;
 use crate::ids::PeerId;
 use crate::members::Sid;
@@ -123,11 +123,11 @@ impl Leader {
 
     fn on_half_tick(&mut self, host: &mut Host) -> RoleResult {
         let (tick, oldest_ms) = (self.clock.tick(), host.now_ms() - host.peers.limits.sync_ms);
-        let is_heard = |f: &Follower| f.tick_due >= tick && f.stage > Stage::Connected;
+        let is_heard = |f: &Follower| f.tick_due >= tick && f.follows();
         if self.clock.half_ticks % 2 == 0
             && !host.peers.electorate().is_quorum(&self.with_leader(is_heard))
         {
-            let connected = self.with_leader(|f| f.stage > Stage::Connected);
+            let connected = self.with_leader(Follower::follows);
             return leave(match host.peers.electorate().is_quorum(&connected) {
                 true => "no quorum has answered within syncLimit".to_owned(),
                 false => format!("followers have left, and servers {connected:?} are no quorum"),
