@@ -72,6 +72,7 @@ const FOUND: &[(&str, &str)] = &[
     ("held-untouched", "i39_released_sessions_live"),
     ("adopted-above", "i26_client_promises"),
     ("watch-not-kept", "i26_client_promises"),
+    ("observer-keeps-leader", "i29_every_request_ends"),
 ];
 
 /// The bugs that [`World::client_moves_unseen`] finds, with its argument and the invariant.

@@ -110,6 +110,7 @@ impl World {
             Fault::HungDisk | Fault::Refusal | Fault::NoRoom | Fault::DamagedCut => {
                 return self.trouble_disk(fault, server);
             }
+            Fault::EditInOrder => return self.operate(fault, server),
             _ if Fault::OF_OPERATORS.contains(&fault) => return self.operate(fault, server),
             _ => return,
         }

@@ -90,6 +90,8 @@ pub enum Fault {
     Flap,
     /// A client gives its connection up, and its server does not notice.
     Abandon,
+    /// While another list is proposed, one of its voters gets a file in which it has no vote.
+    EditInOrder,
 }
 
 /// What the operator does in a run.
@@ -107,7 +109,7 @@ pub enum Story {
 
 impl Fault {
     /// Every kind.
-    pub const ALL: [Fault; 41] = [
+    pub const ALL: [Fault; 42] = [
         Fault::Crash,
         Fault::CrashMidStep,
         Fault::Power,
@@ -149,11 +151,15 @@ impl Fault {
         Fault::RestartLeader,
         Fault::Flap,
         Fault::Abandon,
+        Fault::EditInOrder,
     ];
 
     /// The kinds that only a [`Story`] has.
     pub const OF_OPERATORS: &[Fault] =
         Fault::ALL.split_at(KINDS_WITHOUT_HOLDS).0.split_at(MACHINE_KINDS).1;
+
+    /// The kinds that are aimed at held clients.
+    const OF_HOLDS: &[Fault] = &[Fault::Restart, Fault::RestartLeader, Fault::Flap, Fault::Abandon];
 
     /// For reports.
     pub fn name(self) -> &'static str {
@@ -199,6 +205,7 @@ impl Fault {
             Fault::RestartLeader => "restart of the leader",
             Fault::Flap => "reset of a learner",
             Fault::Abandon => "abandoned connection",
+            Fault::EditInOrder => "edit during an order",
         }
     }
 }
@@ -275,8 +282,17 @@ impl Plan {
     pub fn of(seed: u64) -> Plan {
         match Rng::new(seed ^ 0x4e1d).one_in(8) {
             true => Plan::held_clients(seed),
-            false => Plan::without_holds(seed).with_holds(seed),
+            false => Plan::without_holds(seed).with_holds(seed).with_edits_in_orders(seed),
         }
+    }
+
+    /// In every third run with changing lists, the operator also edits files while an order is pending.
+    fn with_edits_in_orders(mut self, seed: u64) -> Plan {
+        let changes_lists = matches!(self.story, Story::Changes | Story::Forks);
+        if changes_lists && Rng::new(seed ^ 0xed17).one_in(3) {
+            self.faults.extend(std::iter::repeat_n(Fault::EditInOrder, 1 + self.faults.len() / 6));
+        }
+        self
     }
 
     /// Busy clients whose servers lose their leader all the time, mostly for a moment.
@@ -284,7 +300,7 @@ impl Plan {
         let mut rng = Rng::new(seed ^ 0x4e1e);
         let mut faults = vec![Fault::Flap, Fault::Abandon, Fault::Mend];
         let others = [Fault::CrashLeader, Fault::Isolate, Fault::SlowDisk, Fault::Pause];
-        let others = Fault::ALL[KINDS_WITHOUT_HOLDS..].iter().chain(&others);
+        let others = Fault::OF_HOLDS.iter().chain(&others);
         faults.extend(others.filter(|_| rng.one_in(2)));
         let voters = *rng.pick(&[3, 3, 5]);
         Plan {
@@ -311,7 +327,7 @@ impl Plan {
         if rng.one_in(6) {
             self.never_hold = (0..self.servers()).filter(|_| rng.one_in(3)).collect();
         }
-        self.faults.extend(Fault::ALL[KINDS_WITHOUT_HOLDS..].iter().filter(|_| rng.one_in(3)));
+        self.faults.extend(Fault::OF_HOLDS.iter().filter(|_| rng.one_in(3)));
         self
     }
 

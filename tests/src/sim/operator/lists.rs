@@ -92,6 +92,26 @@ impl World {
         self.servers[server].serving
     }
 
+    /// Orders a list in which a server votes. Before that is committed, the server's file makes it an observer.
+    pub(super) fn edit_in_order(&mut self, server: usize) -> bool {
+        let (Some(before), Some(leader)) = (self.settled_list(), self.newest_leader()) else {
+            return false;
+        };
+        let others = before.voters().map(|sid| sid as usize - 1).filter(|other| *other != server);
+        let mut lines = Vec::from_iter(others.map(|other| line(other, false)));
+        if lines.is_empty() {
+            return false;
+        }
+        lines.push(line(server, true));
+        let file = Members::parse(&lines.join("\n")).expect("the lines are right");
+        let text = self.draw_list(server).text;
+        self.order(leader, &Order::Members { text, version: -1 });
+        let after_ms = *self.rng.pick(&[0, 0, 2, 10]);
+        self.pass(after_ms);
+        self.edit_file(server, &file);
+        true
+    }
+
     fn order(&mut self, server: usize, order: &Order) {
         self.note(|| format!("S{} gets {order:?}", server + 1));
         self.operator.orders += 1;

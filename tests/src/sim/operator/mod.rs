@@ -31,11 +31,12 @@ pub(super) struct Operator {
 }
 
 impl World {
-    /// Does one of [`Fault::OF_OPERATORS`], if the ensemble's state allows it.
+    /// Does one of an operator's jobs, if the ensemble's state allows it.
     pub(super) fn operate(&mut self, fault: Fault, server: usize) {
         let is_done = match fault {
             Fault::EditList => self.edit_list(),
             Fault::Order => self.give_order(server),
+            Fault::EditInOrder => self.edit_in_order(server),
             Fault::Damage => self.damage_files(server),
             Fault::LostLog => self.lose_log(server),
             Fault::WrongTree => self.falsify_tree(server),
