@@ -39,6 +39,29 @@ fn j30_a_disk_that_hangs() {
     }
 }
 
+/// Goal: a follower whose disk stops between two writes is dropped, although no third write comes. Until then
+/// its clients read an old tree.
+#[test]
+fn j30_a_disk_stops_between_two_writes() {
+    let mut stopped_between = 0;
+    for (gap_ms, stall_ms) in (0..6).flat_map(|gap| (0..8).map(move |stall| (gap, stall))) {
+        let mut world = World::scripted(3, 0, 1);
+        let (leader, follower) = (world.leader(), world.followers()[0]);
+        world.attach(0, leader);
+        world.pass(100);
+        world.create(0, "/first", 0);
+        world.pass(gap_ms);
+        world.create(0, "/second", 0);
+        world.pass(stall_ms);
+        world.stall_disk(follower, HANG_MS);
+        world.pass(7_000);
+        let is_behind = !world.has(follower, "/second");
+        assert!(!(is_behind && world.serves(follower)), "{gap_ms} and {stall_ms} ms");
+        stopped_between += usize::from(is_behind && world.has(follower, "/first"));
+    }
+    assert!(stopped_between > 0);
+}
+
 /// Goal: a leader's slow disk costs no client its connection while the followers can commit. The leader
 /// steps down as soon as a sync has waited for that disk.
 #[test]

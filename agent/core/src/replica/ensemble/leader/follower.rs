@@ -82,7 +82,7 @@ pub struct Follower {
     pub first_peer: Option<PeerId>,
     /// The newest round that it has answered.
     pub round: u64,
-    /// The oldest proposal that it has not acknowledged, and when that was sent.
+    /// A proposal that it has not acknowledged, and since when the leader waits for that.
     pub lag: Option<(Zxid, i64)>,
     /// When it sent its first packet, on the wall clock.
     pub since_ms: Option<i64>,

@@ -133,6 +133,7 @@ impl Leader {
                 false => format!("followers have left, and servers {connected:?} are no quorum"),
             });
         }
+        self.time_open_proposals(host);
         let lags = |f: &Follower| f.lag.is_some_and(|(_, sent_ms)| sent_ms < oldest_ms);
         for peer in self.peers_where(|f| f.tick_due < tick || lags(f)) {
             self.drop_learner(host, peer, "it lags behind or is silent");
@@ -140,6 +141,16 @@ impl Leader {
         self.begin_round(&mut host.cx, host.pipeline);
         self.answer_syncs(host);
         Ok(())
+    }
+
+    /// Only a new proposal starts a follower's timer. Without this, one whose disk stops after the first of two
+    /// proposals would serve its old tree for as long as nobody writes.
+    fn time_open_proposals(&mut self, host: &Host) {
+        let last = host.pipeline.logged();
+        let owes = |f: &Follower| f.acknowledges() && last.counter() > 0 && f.acked < last;
+        for follower in self.learners.values_mut().filter(|f| owes(f)) {
+            follower.lag.get_or_insert((last, host.now_ms()));
+        }
     }
 
     /// Steps down if the leader's own disk makes no progress while a quorum of followers has more. The
