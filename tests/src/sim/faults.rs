@@ -110,8 +110,7 @@ impl World {
             Fault::HungDisk | Fault::Refusal | Fault::NoRoom | Fault::DamagedCut => {
                 return self.trouble_disk(fault, server);
             }
-            Fault::EditInOrder => return self.operate(fault, server),
-            _ if Fault::OF_OPERATORS.contains(&fault) => return self.operate(fault, server),
+            _ if fault.is_of_operator() => return self.operate(fault, server),
             _ => return,
         }
         self.counts.count(fault.name());

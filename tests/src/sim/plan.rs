@@ -154,12 +154,17 @@ impl Fault {
         Fault::EditInOrder,
     ];
 
-    /// The kinds that only a [`Story`] has.
-    pub const OF_OPERATORS: &[Fault] =
+    /// The kinds that a [`Story`] is made of.
+    const OF_OPERATORS: &[Fault] =
         Fault::ALL.split_at(KINDS_WITHOUT_HOLDS).0.split_at(MACHINE_KINDS).1;
 
     /// The kinds that are aimed at held clients.
     const OF_HOLDS: &[Fault] = &[Fault::Restart, Fault::RestartLeader, Fault::Flap, Fault::Abandon];
+
+    /// Whether the operator causes it.
+    pub fn is_of_operator(self) -> bool {
+        self == Fault::EditInOrder || Fault::OF_OPERATORS.contains(&self)
+    }
 
     /// For reports.
     pub fn name(self) -> &'static str {
