@@ -98,7 +98,10 @@ fn too_many_held_requests_close_only_their_connections() {
     for (at, conn) in conns.iter_mut().enumerate() {
         conn.send(Op::CREATE, &record::create(&format!("/{at}"), &data, 0));
     }
-    assert_eq!(conns.pop().unwrap().receive_or_end(), None);
+    // The server reads them in any order, so any of them may be the first that is too much.
+    let is_closed =
+        |conn: &mut Conn| matches!(conn.answer_within(Duration::from_millis(1)), Ok(None));
+    conns.remove(wait::value("a connection is closed", || conns.iter_mut().position(is_closed)));
     ensemble.respawn(other);
     let replies = Vec::from_iter(conns.iter_mut().filter_map(Conn::receive_or_end));
     assert!(replies.iter().all(|reply| reply.header.code == Code::OK));
