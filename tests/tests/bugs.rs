@@ -4,6 +4,8 @@
 
 use zk_core::bugs::{ALL, Bug, named, switch};
 use zk_tests::drive::expansion;
+use zk_tests::drive::model::Change;
+use zk_tests::history::Request;
 use zk_tests::sim::plan::{Fault, Plan};
 use zk_tests::sim::{World, trial};
 
@@ -144,6 +146,16 @@ fn the_write_of_a_client_that_has_moved_is_found() {
     }
 }
 
+#[test]
+fn a_sync_that_another_connection_confirms_is_found() {
+    switch(Some(Bug::SyncOfAnother));
+    for write in [Request::Change(Change::Delete("/none".to_owned(), -1)), Request::Close] {
+        let run = std::panic::catch_unwind(|| World::late_write_meets_a_sync(&write).conclude());
+        let text = run.expect_err("a stale read").downcast::<String>().expect("a message");
+        assert!(text.contains("Sync: GetData"), "{write:?}: {text}");
+    }
+}
+
 /// The simulator's requests are small, so this bug has a search of its own.
 #[test]
 fn a_txn_above_the_limit_is_found() {
@@ -159,6 +171,7 @@ fn every_switch_is_in_the_table() {
         .map(|(_, name, _)| *name)
         .filter(|name| FOUND.iter().all(|(found, ..)| found != name))
         .filter(|name| FOUND_BY_SCRIPT.iter().all(|(found, ..)| found != name))
+        .filter(|name| named(name) != Some(Bug::SyncOfAnother))
         .collect();
     assert!(missing.is_empty(), "{missing:?}");
     assert!(FOUND.len() >= 25);

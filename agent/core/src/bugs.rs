@@ -75,6 +75,7 @@ pub enum Bug {
     AdoptedAbove,
     WatchNotKept,
     ObserverKeepsLeader,
+    SyncOfAnother,
     /// A request may expand to a txn of any size. Not in the table: the simulator's requests are small.
     TxnUnbounded,
 }
@@ -159,6 +160,11 @@ pub const ALL: &[(Bug, &str, &str)] = &[
     (Bug::AdoptedAbove, "adopted-above", "connections are adopted although later txns were loaded"),
     (Bug::WatchNotKept, "watch-not-kept", "a restart keeps only one watch of a connection"),
     (Bug::ObserverKeepsLeader, "observer-keeps-leader", "a leader stays for a voter that observes"),
+    (
+        Bug::SyncOfAnother,
+        "sync-of-another",
+        "a late write of an earlier connection confirms a sync",
+    ),
 ];
 
 /// The bug of that name.

@@ -1,7 +1,8 @@
-//! A scripted schedule: a client leaves a held connection with a lost write, and goes on elsewhere.
+//! Scripted schedules: a client leaves a connection with a write in flight, and goes on elsewhere.
 
 use super::World;
 use super::disk::Loss;
+use crate::history::Request;
 
 impl World {
     /// The held connection's server is cut off until a later epoch. If `is_unlogged`, a leader in between
@@ -33,6 +34,32 @@ impl World {
         world.mend();
         world.all_serve();
         world.pass(500);
+        world
+    }
+
+    /// The write reaches the leader after the client has resumed, at a server whose disk then stalls. There the
+    /// client syncs, reads what another one has written since, and repeats the write with the same xid.
+    ///
+    /// # Panics
+    /// When an invariant does not hold.
+    pub fn late_write_meets_a_sync(write: &Request) -> World {
+        let mut world = World::scripted_with(|plan| (plan.clients, plan.restless) = (2, true));
+        let (leader, followers) = (world.leader(), world.followers());
+        let read = Request::GetData("/new0".to_owned(), false);
+        world.attach(0, followers[0]);
+        world.attach(1, leader);
+        world.send(0, Request::Sync);
+        world.send(0, read.clone());
+        assert!(world.answered(0));
+        world.pause(followers[0], 300);
+        world.send(0, write.clone());
+        world.attach(0, followers[1]);
+        world.stall_disk(followers[1], 1_000);
+        world.pass(400);
+        world.fill(1, "new", 1);
+        world.pass(1);
+        [Request::Sync, read, write.clone()].into_iter().for_each(|request| world.send(0, request));
+        world.pass(1_000);
         world
     }
 

@@ -276,6 +276,11 @@ impl World {
         self.pass_until(PATIENCE_MS, done) && self.clients[client].at.is_some()
     }
 
+    /// How many requests of a client were answered.
+    pub fn answers(&self, client: usize) -> u64 {
+        self.clients[client].answered
+    }
+
     /// Whether a client waits for an answer.
     pub fn waits(&self, client: usize) -> bool {
         self.clients[client].waits() > 0

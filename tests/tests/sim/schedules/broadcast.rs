@@ -1,5 +1,7 @@
 //! Broadcast: minorities, laggards, lost connections, sessions that move.
 
+use zk_tests::drive::model::Change;
+use zk_tests::history::Request;
 use zk_tests::sim::World;
 use zk_tests::sim::disk::Loss;
 
@@ -90,6 +92,33 @@ fn d26_requests_in_flight() {
         assert_eq!(world.leader(), leader);
         world.conclude();
     }
+}
+
+/// Goal: a read after a sync is never stale, although the txn of an earlier connection has the xid of the
+/// write behind them.
+#[test]
+fn d27_a_late_write_confirms_no_sync() {
+    for write in [Request::Change(Change::Delete("/none".to_owned(), -1)), Request::Close] {
+        World::late_write_meets_a_sync(&write).conclude();
+    }
+}
+
+/// Goal: a sync and a read that are sent together with a closeSession are answered, also if their server applies
+/// the txns before and behind them in one step.
+#[test]
+fn d27_a_sync_before_the_close_is_answered() {
+    let mut world = World::scripted(3, 0, 2);
+    let (leader, follower) = (world.leader(), world.followers()[0]);
+    world.attach(0, follower);
+    world.attach(1, leader);
+    world.stall_disk(follower, 500);
+    world.fill(1, "new", 1);
+    for request in [Request::Sync, Request::GetData("/new0".to_owned(), false), Request::Close] {
+        world.send(0, request);
+    }
+    world.pass(1_000);
+    assert_eq!(world.answers(0), 3);
+    world.conclude();
 }
 
 /// Goal: a session that goes from server to server with writes under way keeps its order.

@@ -5,6 +5,7 @@ use zk_wire::{Code, Op, Writer, Zxid};
 
 use super::Clients;
 use super::upstream::Upstream;
+use crate::bugs::{self, Bug};
 use crate::conn::{Conn, Phase, Waiting, letters};
 use crate::ids::Client;
 use crate::measures::{MULTI_PATHS_MAX, SlowWrite, Written};
@@ -35,11 +36,7 @@ impl Clients {
             let txn = Txn::decode(bytes).expect("a txn is checked before it is logged");
             let (session, zxid) = (txn.header.session, pending.zxid);
             if duty != Duty::Standalone {
-                request = up.on_applying(&txn.header, bytes).unwrap_or(request);
-                if is_held {
-                    request = self.take_held_write(&txn.header).unwrap_or(request);
-                }
-                self.pass_syncs(cx, pipeline, request.client);
+                request = self.request_of(cx, pipeline, up, &txn, bytes, request);
             }
             body.clear();
             let code = pipeline.apply(cx, duty, &txn, &request, self, &mut body);
@@ -82,6 +79,58 @@ impl Clients {
         }
         self.release_syncs(cx, pipeline, up);
         true
+    }
+
+    /// The request of a txn that is about to be applied in an ensemble: a forwarded one with its session and xid,
+    /// or else the one that it was `proposed` with. The syncs before that request are answered.
+    #[inline]
+    fn request_of(
+        &mut self,
+        cx: &mut Cx,
+        pipeline: &Pipeline,
+        up: &mut dyn Upstream,
+        txn: &Txn<'_>,
+        bytes: &[u8],
+        proposed: Request,
+    ) -> Request {
+        let mut forwarded = up.on_applying(&txn.header, bytes);
+        if self.are_held() {
+            forwarded = self.take_held_write(&txn.header).or(forwarded);
+        }
+        if let Some(request) = &forwarded {
+            self.close_if_overtaken(cx, pipeline, request, &txn.body);
+        }
+        let request = forwarded.unwrap_or(proposed);
+        self.pass_syncs(cx, pipeline, request.client);
+        request
+    }
+
+    /// A txn that ends a connection may be that of another connection of the session, with the same xid. Then it
+    /// may be older than the syncs before this request, and confirms none of them. Unless the leader has
+    /// answered them all before it, the connection is closed without their replies.
+    fn close_if_overtaken(
+        &mut self,
+        cx: &mut Cx,
+        pipeline: &Pipeline,
+        request: &Request,
+        body: &Body<'_>,
+    ) {
+        let Some(conn) = request.client.and_then(|client| self.conns.of(client)) else { return };
+        let is_last = conn.has_moved || request.op == Op::CLOSE_SESSION || refuses_session(body);
+        if !is_last || bugs::on(Bug::SyncOfAnother) {
+            return;
+        }
+        let earlier = conn.waiting.iter().take_while(|it| !matches!(it, Waiting::Write));
+        let Some(last) = earlier.filter(|it| matches!(it, Waiting::Sync(_))).count().checked_sub(1)
+        else {
+            return;
+        };
+        let due = self.confirmed_syncs.iter().take_while(|(zxid, _)| *zxid <= pipeline.applied());
+        let mut own = due.filter(|(_, client)| *client == conn.client);
+        if own.nth(conn.syncs_passed as usize + last).is_none() {
+            let id = conn.client.conn;
+            self.close(cx, id);
+        }
     }
 
     /// Answers a write, and then the reads that waited for it.
@@ -158,6 +207,7 @@ impl Clients {
     /// Answers the writes that an Apache leader has refused without a txn of their own.
     pub fn answer_refused(&mut self, cx: &mut Cx, pipeline: &Pipeline, up: &mut dyn Upstream) {
         while let Some((request, zxid, code)) = up.next_refused(pipeline.applied()) {
+            self.close_if_overtaken(cx, pipeline, &request, &Body::Error(code));
             self.pass_syncs(cx, pipeline, request.client);
             self.reply(cx, pipeline, &request, zxid, code, &[]);
         }
@@ -222,6 +272,14 @@ impl Clients {
             let id = conn.client.conn;
             self.drain(cx, pipeline, id);
         }
+    }
+}
+
+/// Whether a write was refused because its session has moved or ended.
+fn refuses_session(body: &Body<'_>) -> bool {
+    match body {
+        Body::Multi(list) => list.iter().any(|(_, body)| refuses_session(body)),
+        _ => matches!(body, Body::Error(Code::SESSION_MOVED | Code::SESSION_EXPIRED)),
     }
 }
 
