@@ -146,6 +146,12 @@ impl Pipeline {
         mut body: Reader<'_>,
         refused: Option<Code>,
     ) -> Result<(), Request> {
+        // Any other error could be taken for the reply to a write of the session's next connection.
+        if let Some(code @ (Code::SESSION_MOVED | Code::SESSION_EXPIRED)) = refused
+            && write.request.client.is_none()
+        {
+            return self.make_reconfig(cx, sequencer, write, Err(code));
+        }
         let planned = match ReconfigRequest::decode(&mut body) {
             Err(_) if write.request.client.is_some() => return Err(write.request),
             Err(_) => Err(Code::MARSHALLING_ERROR),
