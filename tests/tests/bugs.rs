@@ -150,7 +150,9 @@ fn the_write_of_a_client_that_has_moved_is_found() {
 fn a_sync_that_another_connection_confirms_is_found() {
     switch(Some(Bug::SyncOfAnother));
     for write in [Request::Change(Change::Delete("/none".to_owned(), -1)), Request::Close] {
-        let run = std::panic::catch_unwind(|| World::late_write_meets_a_sync(&write).conclude());
+        let run = std::panic::catch_unwind(|| {
+            World::late_write_meets_a_sync(&write, &write, false).conclude()
+        });
         let text = run.expect_err("a stale read").downcast::<String>().expect("a message");
         assert!(text.contains("Sync: GetData"), "{write:?}: {text}");
     }

@@ -37,28 +37,30 @@ impl World {
         world
     }
 
-    /// The write reaches the leader after the client has resumed, at a server whose disk then stalls. There the
-    /// client syncs, reads what another one has written since, and repeats the write with the same xid.
+    /// `late` reaches the leader after the client has resumed, at a server whose disk then stalls. There the
+    /// client syncs, reads what another one has written since, and sends `next` with the same xid. If `in_slices`,
+    /// its session ends in several txns.
     ///
     /// # Panics
     /// When an invariant does not hold.
-    pub fn late_write_meets_a_sync(write: &Request) -> World {
-        let mut world = World::scripted_with(|plan| (plan.clients, plan.restless) = (2, true));
+    pub fn late_write_meets_a_sync(late: &Request, next: &Request, in_slices: bool) -> World {
+        let mut world = World::scripted_with(|plan| {
+            (plan.clients, plan.restless, plan.in_slices) = (2, true, in_slices);
+        });
         let (leader, followers) = (world.leader(), world.followers());
         let read = Request::GetData("/new0".to_owned(), false);
         world.attach(0, followers[0]);
         world.attach(1, leader);
-        world.send(0, Request::Sync);
-        world.send(0, read.clone());
+        ["/own0", "/own1"].into_iter().for_each(|path| world.create(0, path, 1));
         assert!(world.answered(0));
         world.pause(followers[0], 300);
-        world.send(0, write.clone());
+        world.send(0, late.clone());
         world.attach(0, followers[1]);
         world.stall_disk(followers[1], 1_000);
         world.pass(400);
         world.fill(1, "new", 1);
         world.pass(1);
-        [Request::Sync, read, write.clone()].into_iter().for_each(|request| world.send(0, request));
+        [Request::Sync, read, next.clone()].into_iter().for_each(|request| world.send(0, request));
         world.pass(1_000);
         world
     }

@@ -98,8 +98,13 @@ fn d26_requests_in_flight() {
 /// write behind them.
 #[test]
 fn d27_a_late_write_confirms_no_sync() {
-    for write in [Request::Change(Change::Delete("/none".to_owned(), -1)), Request::Close] {
-        World::late_write_meets_a_sync(&write).conclude();
+    let delete = Request::Change(Change::Delete("/own0".to_owned(), -1));
+    let writes = [delete, Request::Close, Request::Reconfig(String::new(), "9".to_owned())];
+    for (late, next) in writes.iter().flat_map(|late| writes.iter().map(move |next| (late, next))) {
+        for in_slices in [false, true] {
+            println!("{late:?}, then {next:?}, in slices: {in_slices}");
+            World::late_write_meets_a_sync(late, next, in_slices).conclude();
+        }
     }
 }
 

@@ -116,7 +116,7 @@ impl Clients {
         body: &Body<'_>,
     ) {
         let Some(conn) = request.client.and_then(|client| self.conns.of(client)) else { return };
-        let is_last = conn.has_moved || request.op == Op::CLOSE_SESSION || refuses_session(body);
+        let is_last = conn.has_moved || request.op == Op::CLOSE_SESSION || has_lost_session(body);
         if !is_last || bugs::on(Bug::SyncOfAnother) {
             return;
         }
@@ -275,11 +275,12 @@ impl Clients {
     }
 }
 
-/// Whether a write was refused because its session has moved or ended.
-fn refuses_session(body: &Body<'_>) -> bool {
+/// Whether a txn shows that its session has moved, ended or begun to end.
+fn has_lost_session(body: &Body<'_>) -> bool {
     match body {
-        Body::Multi(list) => list.iter().any(|(_, body)| refuses_session(body)),
-        _ => matches!(body, Body::Error(Code::SESSION_MOVED | Code::SESSION_EXPIRED)),
+        Body::Multi(list) => list.iter().any(|(_, body)| has_lost_session(body)),
+        Body::Error(code) => matches!(*code, Code::SESSION_MOVED | Code::SESSION_EXPIRED),
+        _ => matches!(body, Body::CreateSession(ENDING_TIMEOUT_MS)),
     }
 }
 
