@@ -327,6 +327,7 @@ fn in_answer(
 fn session_of(calls: &Calls<'_>, event: &Event) -> i64 {
     match event {
         Event::Attached { session, .. }
+        | Event::Connecting { session }
         | Event::Detached { session }
         | Event::Expired { session }
         | Event::Invoke { session, .. }

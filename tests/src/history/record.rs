@@ -83,6 +83,8 @@ pub enum Touch {
 /// One thing that a client did or saw. Calls are numbered by the recorder.
 #[derive(Clone, Debug)]
 pub enum Event {
+    /// The client sends requests behind a handshake that is not answered yet.
+    Connecting { session: i64 },
     /// A connection serves the session: a new one or the next one.
     Attached {
         session: i64,

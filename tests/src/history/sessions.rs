@@ -48,6 +48,9 @@ struct Session {
     told: i64,
     /// Newest zxid of the writes that it has asked for, answered or not.
     written: i64,
+    /// The same before a handshake that is not answered yet. If the client gives that one up, it may reach the
+    /// leader after the next one, and the writes behind it have no place in the session's order.
+    written_before: Option<i64>,
     /// What a read must show because of a sync.
     synced: i64,
     /// When a request was sent that was answered.
@@ -97,6 +100,10 @@ pub fn scan(
 impl Scan<'_, '_> {
     fn event(&mut self, at_ms: i64, event: &Event) {
         match event {
+            Event::Connecting { session } => {
+                let session = self.sessions.entry(*session).or_default();
+                (session.attached, session.written_before) = (true, Some(session.written));
+            }
             Event::Attached { session, timeout_ms } => {
                 let name = *session;
                 let session = self.sessions.entry(name).or_default();
@@ -104,10 +111,12 @@ impl Scan<'_, '_> {
                     self.found.add(Rule::SessionEnd, format!("{name:#x} is served after its end"));
                 }
                 (session.attached, session.timeout_ms) = (true, *timeout_ms);
+                session.written_before = None;
             }
             Event::Detached { session } => {
                 let session = self.sessions.entry(*session).or_default();
                 session.attached = false;
+                session.written = session.written_before.take().unwrap_or(session.written);
                 session.outstanding.clear();
                 session.told = 0;
                 session.watches.values_mut().for_each(|watch| watch.loose = true);
@@ -354,6 +363,29 @@ mod tests {
             Event::Return { call: 2, zxid: 3, reply: created },
             Event::Watch { session: 7, zxid: Some(event_zxid), touch: Touch::Created, path },
         ]
+    }
+
+    #[test]
+    fn a_write_is_ordered_only_behind_a_handshake_that_was_answered() {
+        let attached = |session| Event::Attached { session, timeout_ms: 4_000 };
+        for is_answered in [false, true] {
+            let create = Request::Change(Change::Create(Op::CREATE, "/c".to_owned(), None, 0, -1));
+            let exists = Request::Exists("/c".to_owned(), false);
+            let mut events = vec![
+                Event::Connecting { session: 8 },
+                Event::Invoke { call: 1, session: 8, cxid: 1, request: create },
+            ];
+            events.extend(is_answered.then(|| attached(8)));
+            events.extend([
+                Event::Detached { session: 8 },
+                attached(8),
+                Event::Invoke { call: 2, session: 8, cxid: 2, request: exists },
+                Event::Return { call: 2, zxid: 2, reply: Reply::Failed(Code::NO_NODE) },
+            ]);
+            let found = check(&history(events), &Promises { session_order: true, ..PROMISES });
+            let rule = found.err().map(|anomalies| anomalies[0].rule);
+            assert_eq!(rule, is_answered.then_some(Rule::SessionOrder));
+        }
     }
 
     /// A server whose disk does nothing answers reads at zxid 0 to a session that a quorum has

@@ -155,6 +155,7 @@ impl World {
             let session = match &entry.event {
                 Event::Return { call, .. } => sessions[call],
                 Event::Attached { session, .. }
+                | Event::Connecting { session }
                 | Event::Detached { session }
                 | Event::Expired { session }
                 | Event::Invoke { session, .. }

@@ -208,8 +208,7 @@ impl Client {
         }
         self.is_early = self.manner == Manner::Eager && self.session != 0;
         if self.is_early {
-            record
-                .add(Event::Attached { session: self.session, timeout_ms: self.timeout_ms.into() });
+            record.add(Event::Connecting { session: self.session });
         }
         self.phase = Phase::Connecting;
         self.sent_ms = now_ms;
