@@ -116,6 +116,11 @@ fn a_tail_from_a_backup_is_not_truncated() {
 }
 
 #[test]
+fn an_old_member_that_returns_during_a_rollover_keeps_its_txns() {
+    assert_eq!(trial::run(3_700_079_694, false).result.err().map(|failure| failure.text), None);
+}
+
+#[test]
 fn the_operator_does_not_list_the_only_voter_as_an_observer() {
     passes(4_167_642);
 }

@@ -79,6 +79,35 @@ fn writes_wait_for_the_next_epoch() {
     assert_eq!(lines(&bed, "looking for a leader"), 0);
 }
 
+/// Goal: the writes that wait are no history yet. After a restore an old member may have other txns with their
+/// zxids, and keeps them.
+#[test]
+fn a_member_with_another_next_epoch_keeps_its_txns() {
+    let [mut before, mut restored] = [short_epochs(), short_epochs()];
+    for bed in [&mut before, &mut restored] {
+        (0..12).for_each(|number| _ = bed.create(3, &format!("/a{number}")));
+    }
+    before.pass(300);
+    before.create(3, "/kept");
+    before.pass(2_000);
+    before.crash(1);
+    let last = logged(&before, 1);
+    assert_eq!(last, Zxid::new(3, 1));
+    restored.crash(1);
+    restored.nodes.insert(1, before.nodes.remove(&1).unwrap());
+    restored.slow.insert(3);
+    restored.create(3, "/last-of-the-epoch");
+    restored.pass(300);
+    restored.create(3, "/other");
+    restored.start(1);
+    restored.pass(300);
+    assert_eq!(restored.nodes[&3].epochs.current, 2);
+    restored.hurry(3);
+    restored.pass(2_000);
+    assert!(restored.has(2, "/other") && restored.has(1, "/kept"), "{}", restored.story());
+    assert!(lines(&restored, "keeps its files and does not join") > 0, "{}", restored.story());
+}
+
 /// Goal: whenever the leader fails during the change, the ensemble goes on with every acknowledged
 /// write.
 #[test]

@@ -28,12 +28,12 @@ impl Leader {
 
     /// A follower has all txns through this one on disk.
     pub(super) fn on_ack(&mut self, host: &mut Host, peer: PeerId, zxid: Zxid) -> PacketResult {
-        let (follower, logged) = (self.follower(peer), host.pipeline.logged());
+        let (last, follower) = (self.last_proposed(host.pipeline), self.follower(peer));
         if zxid.counter() == 0 || zxid <= follower.acked {
             return Ok(());
         }
-        if zxid > logged {
-            return refuse(format!("it acknowledges {zxid}, and {logged} is the last proposal"));
+        if zxid > last {
+            return refuse(format!("it acknowledges {zxid}, and {last} is the last proposal"));
         }
         follower.acked = zxid;
         if let Some((_, sent_ms)) = follower.lag.take_if(|(oldest, _)| *oldest <= zxid) {

@@ -26,10 +26,6 @@ pub(super) fn lineage_with(host: &Host, epoch: i64, after: Zxid) -> Lineage {
     lineage
 }
 
-fn end_of_history(host: &Host) -> (i64, Zxid) {
-    (host.peers.epochs.saved.current, host.pipeline.logged())
-}
-
 /// A txn that is in memory.
 fn txn_at<'a>(host: &'a Host, zxid: Zxid) -> Option<Txn<'a>> {
     let applied = host.peers.history.after(Zxid(zxid.0.saturating_sub(1))).take(1);
@@ -60,6 +56,10 @@ fn diverged(sid: Sid, last: Zxid) -> PacketResult {
 }
 
 impl Leader {
+    fn end_of_history(&self, host: &Host) -> (i64, Zxid) {
+        (host.peers.epochs.saved.current, self.last_proposed(host.pipeline))
+    }
+
     /// The data of LEADERINFO for a learner.
     pub(super) fn leader_info(
         &self,
@@ -94,7 +94,7 @@ impl Leader {
         sid: Sid,
         claim: &Claim,
     ) -> PacketResult {
-        let (lineage, end) = (host.peers.custody.lineage(), end_of_history(host));
+        let (lineage, end) = (host.peers.custody.lineage(), self.end_of_history(host));
         let verdict = lineage.verify(claim, end, || by_digest(host, claim));
         self.follower(peer).verdict = verdict;
         if verdict != Verdict::Diverged {
@@ -112,12 +112,13 @@ impl Leader {
 
     /// Verifies a learner that makes no claim by the last zxid that it reports.
     pub(super) fn check_position(&mut self, host: &Host, peer: PeerId) -> PacketResult {
+        let end = self.end_of_history(host);
         let (follower, lineage) = (self.follower(peer), host.peers.custody.lineage());
         let zxid = follower.position;
         if follower.supports(extension::PROVENANCE) || zxid <= Zxid::ZERO {
             return Ok(());
         }
-        let found = lineage.find(Position { zxid, branch: 0 }, end_of_history(host));
+        let found = lineage.find(Position { zxid, branch: 0 }, end);
         if found == Found::Apart && zxid.counter() != 0 {
             return diverged(follower.sid, zxid);
         }

@@ -146,7 +146,7 @@ impl Leader {
     /// Only a new proposal starts a follower's timer. Without this, one whose disk stops after the first of two
     /// proposals would serve its old tree for as long as nobody writes.
     fn time_open_proposals(&mut self, host: &Host) {
-        let last = host.pipeline.logged();
+        let last = self.last_proposed(host.pipeline);
         let owes = |f: &Follower| f.acknowledges() && last.counter() > 0 && f.acked < last;
         for follower in self.learners.values_mut().filter(|f| owes(f)) {
             follower.lag.get_or_insert((last, host.now_ms()));

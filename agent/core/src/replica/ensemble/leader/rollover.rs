@@ -61,6 +61,12 @@ impl Leader {
         self.rollover.as_ref().map(|rollover| first_zxid(rollover.epoch))
     }
 
+    /// The end of the history. Writes that wait for the next epoch are not a part of it yet: no learner has them,
+    /// and their epoch has no branch. After a restore a learner may have other txns with their zxids.
+    pub(super) fn last_proposed(&self, pipeline: &Pipeline) -> Zxid {
+        self.rollover.as_ref().map_or(pipeline.logged(), |rollover| rollover.last)
+    }
+
     /// Whether an ACK is for the next epoch, or for the present one from a learner that came late.
     pub(super) fn is_epoch_ack(&self, zxid: Zxid) -> bool {
         zxid == self.next_epoch().unwrap_or_else(|| first_zxid(self.epoch))
