@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_core::ConnId;
 use zk_core::replica::ServerRole;
 use zk_core::session::table::ENDING_TIMEOUT_MS;
 use zk_core::txn::{Body, Txn};
+use zk_core::{ConnId, Effect};
 
 use super::World;
 use super::invariants::{Held, broken};
@@ -122,10 +122,13 @@ impl World {
         }
     }
 
-    /// 37: a server that does not serve sends its clients nothing.
-    pub(super) fn i37_held_clients_get_nothing(&self, server: usize) -> Held {
+    /// 37: a server that does not serve sends its clients nothing. `later`: the further effects of this step, after
+    /// which the replica's role is read.
+    pub(super) fn i37_held_clients_get_nothing(&self, server: usize, later: &[Effect]) -> Held {
         let state = &self.servers[server];
+        let ends_read_only = |effect: &Effect| matches!(effect, Effect::Log { line, .. } if line.ends_with("read-only mode has ended"));
         if state.serving
+            || later.iter().any(ends_read_only)
             || state.replica.as_ref().is_none_or(|it| it.role() == ServerRole::ReadOnly)
         {
             return Ok(());

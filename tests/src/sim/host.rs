@@ -127,7 +127,7 @@ impl World {
 
     /// Carries out the replica's effects in order. False when the process ended meanwhile.
     fn carry_out(&mut self, server: usize, effects: &Effects) -> bool {
-        for effect in &effects.list {
+        for (at, effect) in effects.list.iter().enumerate() {
             if let Some(left) = &mut self.servers[server].dies_behind {
                 if *left == 0 {
                     self.counts.count("crash between effects");
@@ -151,7 +151,7 @@ impl World {
                     self.carry_out_on_net(server, effect, &effects.bytes);
                 }
                 Effect::Send { conn, frames } => {
-                    self.hold(self.i37_held_clients_get_nothing(server));
+                    self.hold(self.i37_held_clients_get_nothing(server, &effects.list[at..]));
                     let bytes = planted::in_replies(&effects.bytes[frames.clone()]);
                     self.tell_client(server, *conn, |client| {
                         Packet::ToClient(client, conn.0, bytes)
