@@ -5,6 +5,7 @@ use zk_core::{ConnId, Event, PeerId, Replica};
 
 use super::World;
 use super::client::{Phase, Taken};
+use super::holds::Opened;
 use super::net::{End, Packet};
 use crate::history::Request;
 
@@ -35,7 +36,9 @@ impl World {
             Taken::Fine => {}
             Taken::Say => {
                 self.count_session(client, to.server);
-                self.holds.on_opened(self.clients[client].session, self.now_ms, to.server, conn);
+                let epoch = self.servers[to.server].disk.epochs().current;
+                let opened = Opened { at_ms: self.now_ms, server: to.server, conn, epoch };
+                self.holds.on_opened(self.clients[client].session, opened);
                 if !self.clients[client].is_early {
                     self.greet(client);
                 }

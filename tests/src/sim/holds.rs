@@ -27,6 +27,16 @@ struct Pause {
     conns: BTreeMap<u32, (i64, i64)>,
 }
 
+/// A handshake that was answered.
+#[derive(Debug)]
+pub(super) struct Opened {
+    pub at_ms: i64,
+    pub server: usize,
+    pub conn: u32,
+    /// That server's epoch.
+    pub epoch: i64,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Holds {
     pauses: BTreeMap<usize, Pause>,
@@ -36,8 +46,8 @@ pub(super) struct Holds {
     epochs: BTreeMap<i64, (usize, i64)>,
     /// Until when the client of a released connection relies on its session.
     trusted: BTreeMap<i64, i64>,
-    /// When the handshakes of each session were answered, and on which connections.
-    opened: BTreeMap<i64, Vec<(i64, usize, u32)>>,
+    /// The handshakes of each session.
+    opened: BTreeMap<i64, Vec<Opened>>,
 }
 
 impl Holds {
@@ -45,8 +55,8 @@ impl Holds {
         self.closed.insert((server, conn));
     }
 
-    pub fn on_opened(&mut self, session: i64, now_ms: i64, server: usize, conn: u32) {
-        self.opened.entry(session).or_default().push((now_ms, server, conn));
+    pub fn on_opened(&mut self, session: i64, opened: Opened) {
+        self.opened.entry(session).or_default().push(opened);
     }
 
     pub fn on_log(&mut self, server: usize, line: &str, now_ms: i64) {
@@ -60,12 +70,15 @@ impl Holds {
     }
 
     /// 40: a connection is not released if its client has resumed the session before its server found a
-    /// leader again. Its requests would be executed after those of the newer connection.
-    fn i40_moved_clients_are_not_released(&self, server: usize, pause: &Pause) -> Held {
+    /// leader again. Its requests would be executed after those of the newer connection. That cannot happen in
+    /// an `epoch` before the resume's: a leader may take office on late acknowledgements, but commits nothing.
+    fn i40_moved_clients_are_not_released(&self, server: usize, epoch: i64, pause: &Pause) -> Held {
         for (conn, (session, _)) in &pause.conns {
             let all = self.opened.get(session).into_iter().flatten();
-            let later = all.skip_while(|it| (it.1, it.2) != (server, *conn)).nth(1);
-            if let Some((at_ms, ..)) = later.filter(|it| it.0 < pause.joined_ms) {
+            let later = all.skip_while(|it| (it.server, it.conn) != (server, *conn)).nth(1);
+            if let Some(Opened { at_ms, .. }) =
+                later.filter(|it| it.at_ms < pause.joined_ms && it.epoch <= epoch)
+            {
                 let text = format!("S{}: {session:#x} has moved at {at_ms}", server + 1);
                 return Err(broken("i40_moved_clients_are_not_released", text));
             }
@@ -118,7 +131,8 @@ impl World {
             let pause = holds.pauses.remove(&server).expect("it was found just now");
             let again = std::mem::take(&mut replica.measures().counts.writes_sent_again);
             (0..again).for_each(|_| self.counts.count(HOLD_EVENTS[1]));
-            self.hold(self.holds.i40_moved_clients_are_not_released(server, &pause));
+            let epoch = state.disk.epochs().current;
+            self.hold(self.holds.i40_moved_clients_are_not_released(server, epoch, &pause));
         }
     }
 
