@@ -101,7 +101,8 @@ fn too_many_held_requests_close_only_their_connections() {
     // The server reads them in any order, so any of them may be the first that is too much.
     let is_closed =
         |conn: &mut Conn| matches!(conn.answer_within(Duration::from_millis(1)), Ok(None));
-    conns.remove(wait::value("a connection is closed", || conns.iter_mut().position(is_closed)));
+    let closed = wait::value("a connection is closed", || conns.iter_mut().position(is_closed));
+    conns.remove(closed);
     ensemble.respawn(other);
     let replies = Vec::from_iter(conns.iter_mut().filter_map(Conn::receive_or_end));
     assert!(replies.iter().all(|reply| reply.header.code == Code::OK));
