@@ -75,9 +75,9 @@ impl Holds {
     fn i40_moved_clients_are_not_released(&self, server: usize, epoch: i64, pause: &Pause) -> Held {
         for (conn, (session, _)) in &pause.conns {
             let all = self.opened.get(session).into_iter().flatten();
-            let later = all.skip_while(|it| (it.server, it.conn) != (server, *conn)).nth(1);
+            let mut later = all.skip_while(|it| (it.server, it.conn) != (server, *conn)).skip(1);
             if let Some(Opened { at_ms, .. }) =
-                later.filter(|it| it.at_ms < pause.joined_ms && it.epoch <= epoch)
+                later.find(|it| it.at_ms < pause.joined_ms && it.epoch <= epoch)
             {
                 let text = format!("S{}: {session:#x} has moved at {at_ms}", server + 1);
                 return Err(broken("i40_moved_clients_are_not_released", text));
