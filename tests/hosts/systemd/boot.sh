@@ -178,6 +178,37 @@ bad_settings_stay_down() {
     check "good ones start" on h1 systemctl start zk-agent
 }
 
+# A connection stays in the socket's queue until it is accepted, even after its client has left.
+a_client_starts_a_refused_server_once() {
+    local first
+    on h1 systemctl stop zk-agent
+    alone tickTime=later
+    on h1 systemctl start zk-agent.socket
+    on h1 bash -c ': <> /dev/tcp/127.0.0.1/2181'
+    wait_for says 'tickTime=later' journal h1
+    first=$(property h1 InvocationID)
+    sleep 5
+    check "one connection to zk-agent.socket starts a refused server once" is "$first" property h1 InvocationID
+    alone
+    check "with good settings the next client is served" on h1 zkctl ls /
+    on h1 systemctl stop zk-agent.socket zk-agent
+    on h1 systemctl start zk-agent
+}
+
+a_taken_port_is_tried_again() {
+    local before
+    on h1 systemd-run --quiet --unit other --socket-property ListenStream=2183 true
+    alone clientPort=2183
+    refuses "a restart with a taken port fails" on h1 systemctl restart zk-agent
+    before=$(property h1 NRestarts)
+    has_retried() { [ "$(property h1 NRestarts)" -gt $((before + 1)) ]; }
+    check "... and is tried again" wait_for has_retried
+    on h1 systemctl stop other.socket
+    check "... until the port is free" wait_for on h1 zkctl -s 127.0.0.1:2183 --timeout 1 ls /
+    alone
+    on h1 systemctl restart zk-agent
+}
+
 backs_up() {
     sh_on h1 'zkctl create /saved here'
     check "a backup of a running server" on h1 systemctl start zk-agent-backup
@@ -407,6 +438,8 @@ restarts_under_load
 a_stop_refuses
 the_watchdog_bites
 bad_settings_stay_down
+a_client_starts_a_refused_server_once
+a_taken_port_is_tried_again
 backs_up
 instances
 ensemble "$net"
