@@ -13,6 +13,7 @@ because:
 - only `Replica::step` and `Replica::warm` are counted, with all that they call: no socket and no disk;
 - a batch of requests arrives in one piece, and the next is sent after its replies, so the machine's load
   cannot change how txns are grouped;
+- the samples for the metric of written bytes are left out: a slower run takes more of them;
 - the seed of the hash is random, but a count is the mean over thousands of paths;
 - the C library is held to its SSE2 routines, and valgrind hides the CPU's wider carry-less
   multiplication.
@@ -92,6 +93,7 @@ def start(binary, home, port):
     command = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={home}/counts", "--vgdb=no"]
     command += ["--dump-before=accept4"]
     command += [f"--toggle-collect=*Replica*::{name}" for name in ("step", "warm")]
+    command += ["--toggle-collect=*commit::add_changes"]
     hidden = ",".join(f"-{name}" for name in FEATURES_OFF.split())
     environment = {"PATH": os.environ["PATH"], "GLIBC_TUNABLES": f"glibc.cpu.hwcaps={hidden}"}
     with open(os.path.join(home, "log"), "wb") as log:
