@@ -75,6 +75,7 @@ const FOUND: &[(&str, &str)] = &[
     ("adopted-above", "i26_client_promises"),
     ("watch-not-kept", "i26_client_promises"),
     ("observer-keeps-leader", "i29_every_request_ends"),
+    ("standalone-unmarked", "i40_moved_clients_are_not_released"),
 ];
 
 /// The bugs that [`World::client_moves_unseen`] finds, with its argument and the invariant.
@@ -105,6 +106,10 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
             let needs = [Fault::Order, Fault::Restore];
             let fits = |plan: &Plan| needs.iter().all(|fault| plan.faults.contains(fault));
             (seed * 1_000..).map(Plan::of).find(fits).expect("some plans have both")
+        }
+        "standalone-unmarked" => {
+            let fits = |plan: &Plan| plan.voters == 1 && plan.faults.contains(&Fault::Standalone);
+            (seed * 1_000..).map(Plan::of).find(fits).expect("some plans have one voter")
         }
         "released-unsynced" | "released-unapplied" | "resume-unlogged" | "held-untouched"
         | "adopted-above" => Plan::held_clients(seed),
@@ -143,6 +148,16 @@ fn the_write_of_a_client_that_has_moved_is_found() {
         let run = std::panic::catch_unwind(|| World::client_moves_unseen(*is_unlogged).conclude());
         let text = run.expect_err(name).downcast::<String>().expect("a message");
         assert!(text.starts_with(invariant), "{name}: {text}");
+    }
+}
+
+#[test]
+fn a_move_to_a_standalone_server_is_found() {
+    switch(Some(Bug::StandaloneUnmarked));
+    for writes in [0, 1] {
+        let run = std::panic::catch_unwind(|| drop(World::client_moves_to_standalone(writes, 0)));
+        let text = run.expect_err("a release").downcast::<String>().expect("a message");
+        assert!(text.starts_with("i40_"), "{writes}: {text}");
     }
 }
 

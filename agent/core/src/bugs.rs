@@ -76,6 +76,7 @@ pub enum Bug {
     WatchNotKept,
     ObserverKeepsLeader,
     SyncOfAnother,
+    StandaloneUnmarked,
     /// A request may expand to a txn of any size. Not in the table: the simulator's requests are small.
     TxnUnbounded,
 }
@@ -165,6 +166,7 @@ pub const ALL: &[(Bug, &str, &str)] = &[
         "sync-of-another",
         "a late write of an earlier connection confirms a sync",
     ),
+    (Bug::StandaloneUnmarked, "standalone-unmarked", "a hold outlasts a standalone period"),
 ];
 
 /// The bug of that name.

@@ -96,6 +96,9 @@ impl Stored {
             provenance.lineage.push(Branch { first, after, parent_epoch, id });
             provenance.floor = last;
         }
+        if self.list.is_some() && !bugs::on(Bug::StandaloneUnmarked) {
+            provenance.lineage.skip_epoch(epochs, last);
+        }
         Start::Loaded
     }
 

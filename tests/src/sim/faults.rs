@@ -117,7 +117,7 @@ impl World {
     }
 
     /// A client leaves without a word; if one is held, then that one.
-    fn abandon_any(&mut self) {
+    pub(super) fn abandon_any(&mut self) {
         let is_held =
             |client: &usize| self.connection(*client).is_some_and(|it| !self.serves(it.0));
         let held: Vec<usize> = (0..self.clients.len()).filter(is_held).collect();

@@ -1,7 +1,7 @@
 //! Scripted schedules: a client leaves a connection with a write in flight, and goes on elsewhere.
 
-use super::World;
 use super::disk::Loss;
+use super::{Story, World};
 use crate::history::Request;
 
 impl World {
@@ -32,6 +32,38 @@ impl World {
         world.disconnect(0);
         world.lead_again(leader, 6_000);
         world.mend();
+        world.all_serve();
+        world.pass(500);
+        world
+    }
+
+    /// The only voter runs standalone while its observer holds a connection. That client resumes there, and makes
+    /// `writes`. The voter's next start as a member ends after `effects`, and it starts once more.
+    ///
+    /// # Panics
+    /// When an invariant does not hold.
+    pub fn client_moves_to_standalone(writes: usize, effects: usize) -> World {
+        let mut world = World::scripted_with(|plan| {
+            (plan.voters, plan.observers, plan.clients, plan.story) = (1, 1, 1, Story::Forks);
+        });
+        world.attach(0, 1);
+        world.pass(500);
+        world.stop(0, Loss::Process);
+        world.create(0, "/lost", 0);
+        world.pass(20);
+        world.abandon(0);
+        world.servers[0].is_standalone = true;
+        world.restart(0);
+        world.attach(0, 0);
+        world.fill(0, "new", writes);
+        world.disconnect(0);
+        world.stop(0, Loss::Process);
+        world.servers[0].is_standalone = false;
+        world.restart(0);
+        world.dies_behind(0, effects);
+        world.pass_until(300, |world| !world.is_up(0));
+        world.stop(0, Loss::Process);
+        world.restart(0);
         world.all_serve();
         world.pass(500);
         world

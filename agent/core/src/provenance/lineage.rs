@@ -6,6 +6,7 @@
 use zk_wire::Zxid;
 
 use crate::bugs::{self, Bug};
+use crate::ids::Epochs;
 
 /// Branches of a lineage. Beyond that the oldest is dropped.
 pub const BRANCHES_MAX: usize = 256;
@@ -20,7 +21,7 @@ pub struct Branch {
     /// The last epoch that the writer had entered; none between it and the branch's had a quorum. That of
     /// a standalone period may be above the branch's. -1 for a recovery, which continues no epoch.
     pub parent_epoch: i64,
-    /// Not 0.
+    /// Not 0. It equals `first` in an epoch that was skipped.
     pub id: u64,
 }
 
@@ -117,6 +118,29 @@ impl Lineage {
     /// The branch that holds a zxid.
     pub fn branch_of(&self, zxid: Zxid) -> Option<&Branch> {
         self.0.iter().rfind(|it| it.first <= zxid).filter(|it| it.first.epoch() == zxid.epoch())
+    }
+
+    /// A member has run standalone, and has logged no resumes then. Its next epoch gets a branch, and is never
+    /// led. So a learner that still holds clients finds that it has missed a leader, and closes them.
+    pub fn skip_epoch(&mut self, epochs: Epochs, last: Zxid) {
+        // An epoch must be left for the leader.
+        let led = i32::try_from(epochs.accepted.max(last.epoch()).saturating_add(2));
+        let Ok(first) = led.map(|epoch| Zxid::new(epoch - 1, 0)) else { return };
+        let (after, parent_epoch) = (self.txn_through(last), epochs.current.max(last.epoch()));
+        self.push(Branch { first, after, parent_epoch, id: first.0 as u64 });
+    }
+
+    /// The newest epoch that was skipped.
+    pub fn skipped_epoch(&self) -> Option<i64> {
+        self.0.iter().rfind(|it| it.id == it.first.0 as u64).map(|it| it.first.epoch())
+    }
+
+    /// The last epoch before `epoch` that has had a quorum or was skipped. `None` unless the newest branch
+    /// begins `epoch`.
+    pub fn epoch_before(&self, epoch: i64) -> Option<i64> {
+        let newest =
+            self.0.last().filter(|it| (it.first.epoch(), it.first.counter()) == (epoch, 0))?;
+        self.skipped_epoch().max(Some(newest.parent_epoch))
     }
 
     /// A zxid of this history with its branch.

@@ -46,6 +46,10 @@ impl World {
             self.shut_down(server);
             self.servers[server].is_standalone = is_standalone;
             self.start(server);
+            if self.servers[server].is_standalone {
+                // Clients that the others hold move to it.
+                (0..self.clients.len()).for_each(|_| self.abandon_any());
+            }
             self.pass(if is_standalone { 1_000 } else { 0 });
         }
         true

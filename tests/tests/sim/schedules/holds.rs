@@ -179,3 +179,14 @@ fn k9_nobody_holds_under_a_leader_that_does_not() {
     assert!(!has_logged(&world, "clients: held"));
     world.conclude();
 }
+
+/// Goal: a standalone period ends a hold, also one without a txn, and also if a crash follows it.
+#[test]
+fn k10_no_hold_outlasts_a_standalone_period() {
+    for (writes, effects) in (0..30).flat_map(|effects| [(0, effects), (1, effects)]) {
+        let world = World::client_moves_to_standalone(writes, effects);
+        assert!(has_logged(&world, "has missed a leader"), "{:#?}", world.trace);
+        assert!(!world.has(0, "/lost") && !world.has(1, "/lost"), "{writes}, {effects}");
+        assert_eq!(world.has(1, "/new0"), writes > 0, "{effects}");
+    }
+}

@@ -261,11 +261,11 @@ impl Clients {
         }
     }
 
-    /// This server is about to lead or to follow `epoch`. No epoch between `parent_epoch` and it has had
-    /// a quorum. The hold goes on only if every leader since its beginning has logged the resumes.
-    pub fn on_epoch(&mut self, cx: &mut Cx, epoch: i64, parent_epoch: i64, logs_resumes: bool) {
+    /// This server is about to lead or to follow `epoch`. No client was served between the epoch `before`
+    /// and it. The hold goes on only if every leader since its beginning has logged the resumes.
+    pub fn on_epoch(&mut self, cx: &mut Cx, epoch: i64, before: Option<i64>, logs_resumes: bool) {
         let Some(known) = self.hold.as_ref().map(|hold| hold.contact.epoch) else { return };
-        let is_next = (0..=1).contains(&epoch.saturating_sub(known)) || parent_epoch == known;
+        let is_next = (0..=1).contains(&epoch.saturating_sub(known)) || before == Some(known);
         if !logs_resumes {
             self.close_held(cx, "the leader is Apache's, is older, or has agent.holdMs=0");
         } else if !is_next && !bugs::on(Bug::EpochUnchecked) {

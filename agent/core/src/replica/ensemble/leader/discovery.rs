@@ -73,6 +73,8 @@ impl Leader {
         let (own, reported, covered) = ((epochs.saved.current, last), [me].into(), [me].into());
         // The file of epochs may be an old copy, and a restore leaves the list's version as it was.
         let known = epochs.saved.accepted.max(epochs.heard).max(last.epoch());
+        let skipped = host.peers.custody.lineage().skipped_epoch();
+        let known = skipped.filter(|epoch| *epoch == known + 1).unwrap_or(known);
         let listed = Zxid(host.peers.known().newest().version).epoch();
         let counts = is_credible(0, listed) && !bugs::on(Bug::EpochBelowVersion);
         Leader {
@@ -138,8 +140,8 @@ impl Leader {
                     let last = lineage.txn_through(host.pipeline.logged());
                     self.elected_by_empty = Some(last).filter(|last| last.epoch() > 0);
                 }
-                let parent_epoch = self.quorums.own.0.max(self.quorums.own.1.epoch());
-                host.clients.on_epoch(&mut host.cx, epoch, parent_epoch, self.logs_resumes);
+                let before = lineage.epoch_before(epoch);
+                host.clients.on_epoch(&mut host.cx, epoch, before, self.logs_resumes);
                 self.enter(host, Phase::Entering);
                 host.store_list();
                 host.peers.custody.set_lineage(&mut host.cx, lineage);

@@ -188,10 +188,9 @@ impl Learner {
         peers.check_epoch(now, leader, epoch)?;
         (self.epoch, self.extensions) = (epoch, extension::supported(mark));
         peers.kinds.meet(leader, self.extensions & extension::PINGS != 0);
-        let branch = self.terms.as_ref().and_then(|terms| terms.lineage.branches().last());
-        let parent = branch.filter(|it| it.first == first_zxid(epoch)).map(|it| it.parent_epoch);
+        let before = self.terms.as_ref().and_then(|terms| terms.lineage.epoch_before(epoch));
         let logs_resumes = self.extensions & extension::RESUMES != 0;
-        host.clients.on_epoch(&mut host.cx, epoch, parent.unwrap_or(-1), logs_resumes);
+        host.clients.on_epoch(&mut host.cx, epoch, before, logs_resumes);
         if epoch > have.accepted {
             self.phase = Phase::Promising;
             host.save_epochs(epoch, have.current);
