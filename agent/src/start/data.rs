@@ -66,8 +66,15 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
         None => *it == Provenance::default() || *it == stored.assumed(*epochs),
     };
     if let Some(provenance) = stored.provenance.as_ref().filter(|it| !is_assumed(it)) {
-        // A standalone server must start on a full disk too.
-        disk.save_provenance(provenance, config.ensemble.is_none());
+        // A former member records that it is standalone before it resumes a session which others may hold. But
+        // a standalone server must start on a full disk too: then the disk's thread reports that, and tries again.
+        let is_standalone = config.ensemble.is_none();
+        let is_saved = is_standalone
+            && stored.list.is_some()
+            && provenance::save(disk.dir().data(), provenance).is_ok();
+        if !is_saved {
+            disk.save_provenance(provenance, is_standalone);
+        }
     }
     Ok((Replica::new(config, recovered, clock::now()), disk, loaded, epoch))
 }

@@ -9,7 +9,7 @@
 //! repair=fetching           optional        edited=1            optional
 //! repaired_ms=1700000000000 optional        without_list=2 3
 //!
-//! BRANCH = first zxid:zxid before it:parent epoch:id, each as 64 bits in hex
+//! BRANCH = first zxid:zxid before it:parent epoch:id, each as 64 bits in hex; a skipped epoch has its first zxid as id
 //! ```
 
 use std::io::ErrorKind;
@@ -20,7 +20,7 @@ use zk_core::provenance::{Branch, Lineage, Provenance, Repair, StoredList};
 use zk_core::start::Stored;
 use zk_wire::Zxid;
 
-use super::identity::{Fields, seal};
+use super::identity::{Fields, replace, seal};
 use crate::disk::error::{Context, DiskError, Result};
 
 /// The name of the file with lineage and commit floor.
@@ -47,6 +47,15 @@ pub type Encoded = (&'static str, Vec<u8>);
 pub fn load(dir: &Path) -> Result<Stored> {
     let provenance = read(dir, PROVENANCE, decode_provenance)?;
     Ok(Stored { provenance, list: read(dir, MEMBERS, decode_list)? })
+}
+
+/// Writes the file `provenance`, and waits for the disk.
+///
+/// # Errors
+/// When it cannot be written.
+pub fn save(dir: &Path, provenance: &Provenance) -> Result<()> {
+    let (name, bytes) = encode_provenance(provenance);
+    replace(&dir.join(name), &bytes)
 }
 
 type Decoded<T> = std::result::Result<T, String>;
