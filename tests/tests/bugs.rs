@@ -117,6 +117,10 @@ fn plan_for(bug: &str, seed: u64) -> Plan {
     }
 }
 
+/// Bugs that `World::joiner_loses_its_disk` finds.
+const FOUND_WITH_JOINERS: &[(&str, &str)] =
+    &[("empty-joiner-counts", "i11_primary_integrity"), ("new-list-truncated", "i12_durability")];
+
 /// Seeds within which each must be found.
 const SEEDS_MAX: u64 = 10_000;
 
@@ -162,6 +166,17 @@ fn a_move_to_a_standalone_server_is_found() {
 }
 
 #[test]
+fn a_write_that_only_the_new_list_has_is_found() {
+    for (name, invariant) in FOUND_WITH_JOINERS {
+        switch(named(name));
+        let run =
+            |seed| std::panic::catch_unwind(|| drop(World::joiner_loses_its_disk(seed))).err();
+        let text = (1..=30).find_map(run).expect("a loss").downcast::<String>().expect("a message");
+        assert!(text.starts_with(invariant), "{name}: {text}");
+    }
+}
+
+#[test]
 fn a_sync_that_another_connection_confirms_is_found() {
     switch(Some(Bug::SyncOfAnother));
     for write in [Request::Change(Change::Delete("/none".to_owned(), -1)), Request::Close] {
@@ -189,6 +204,7 @@ fn every_switch_is_in_the_table() {
         .filter(|name| FOUND.iter().all(|(found, ..)| found != name))
         .filter(|name| FOUND_BY_SCRIPT.iter().all(|(found, ..)| found != name))
         .filter(|name| named(name) != Some(Bug::SyncOfAnother))
+        .filter(|name| FOUND_WITH_JOINERS.iter().all(|(found, _)| found != name))
         .collect();
     assert!(missing.is_empty(), "{missing:?}");
     assert!(FOUND.len() >= 25);

@@ -77,6 +77,8 @@ pub enum Bug {
     ObserverKeepsLeader,
     SyncOfAnother,
     StandaloneUnmarked,
+    EmptyJoinerCounts,
+    NewListTruncated,
     /// A request may expand to a txn of any size. Not in the table: the simulator's requests are small.
     TxnUnbounded,
 }
@@ -167,6 +169,8 @@ pub const ALL: &[(Bug, &str, &str)] = &[
         "a late write of an earlier connection confirms a sync",
     ),
     (Bug::StandaloneUnmarked, "standalone-unmarked", "a hold outlasts a standalone period"),
+    (Bug::EmptyJoinerCounts, "empty-joiner-counts", "an empty disk counts in a proposed list"),
+    (Bug::NewListTruncated, "new-list-truncated", "txns of a newer list are taken as uncommitted"),
 ];
 
 /// The bug of that name.

@@ -27,6 +27,7 @@ mod reaped;
 mod run;
 pub mod script;
 mod moved;
+mod joiners;
 pub mod stage;
 pub mod trial;
 

@@ -34,7 +34,11 @@ impl World {
     pub fn scripted_with(change: impl FnOnce(&mut Plan)) -> World {
         let mut plan = Plan::quiet(3, 0);
         change(&mut plan);
-        let mut world = World::new(plan, 1);
+        World::scripted_from(plan, 1)
+    }
+
+    pub(super) fn scripted_from(plan: Plan, seed: u64) -> World {
+        let mut world = World::new(plan, seed);
         world.clients.iter_mut().for_each(|client| client.next_ms = i64::MAX);
         world.all_serve();
         world

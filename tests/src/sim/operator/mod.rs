@@ -59,7 +59,7 @@ impl World {
         self.stop(server, Loss::Process);
     }
 
-    fn start_within(&mut self, server: usize, ms: usize) {
+    pub(super) fn start_within(&mut self, server: usize, ms: usize) {
         self.servers[server].restart_at_ms = Some(self.now_ms + 1 + self.rng.below(ms) as i64);
     }
 

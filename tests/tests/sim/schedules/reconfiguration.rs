@@ -210,3 +210,11 @@ fn e29_a_server_ends_between_its_files() {
         }
     }
 }
+
+/// Goal: members that have missed the commit of a reconfig lose no later write, if a new member has lost its disk.
+#[test]
+fn a_write_outlives_the_disk_of_a_new_member() {
+    for seed in 1..=30 {
+        World::joiner_loses_its_disk(seed).conclude();
+    }
+}

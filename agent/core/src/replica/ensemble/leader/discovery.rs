@@ -33,6 +33,8 @@ pub(super) struct Quorums {
     elected_ms: i64,
     reported: BTreeSet<Sid>,
     promised: BTreeSet<Sid>,
+    /// Those of them that have entered no epoch. They may have lost a disk.
+    without_epoch: BTreeSet<Sid>,
     /// The servers that have no txn which the leader lacks.
     covered: BTreeSet<Sid>,
     synced: BTreeSet<Sid>,
@@ -40,14 +42,26 @@ pub(super) struct Quorums {
 
 impl Quorums {
     /// Whether a learner has txns that the leader lacks and that a quorum may have. If no quorum can have
-    /// them they were never committed, and the learner truncates them.
-    fn is_ahead(&mut self, known: &Known, sid: Sid, history: (i64, Zxid)) -> bool {
+    /// them they were never committed, and the learner truncates them. `version` is that of its list.
+    fn is_ahead(&mut self, known: &Known, sid: Sid, history: (i64, Zxid), version: i64) -> bool {
         if history <= self.own {
             // A learner that reports no zxid does not know what it has acknowledged.
             self.covered.extend((history.1 != Zxid::NONE).then_some(sid));
             return false;
         }
-        known.electorate().is_quorum(&(&known.voters() - &self.covered))
+        // The proposed list has come into force, and may have committed txns without the old one.
+        let has_newer_list = version > known.committed.version && !bugs::on(Bug::NewListTruncated);
+        has_newer_list || known.electorate().is_quorum(&(&known.voters() - &self.covered))
+    }
+
+    /// The voters of a proposed list that must still promise, because they are a quorum of it with servers
+    /// that may have lost a disk. Those do not know that list, so they cannot wait for its voters themselves.
+    fn awaited(&self, known: &Known) -> Vec<Sid> {
+        let Some(list) = known.electorate().proposed else { return Vec::new() };
+        let missing: BTreeSet<Sid> =
+            list.voters().filter(|sid| !self.promised.contains(sid)).collect();
+        let may_have_more = list.is_quorum(&(&missing | &self.without_epoch));
+        missing.into_iter().filter(|_| may_have_more && !bugs::on(Bug::EmptyJoinerCounts)).collect()
     }
 
     fn is_synced(&self, electorate: &Electorate<'_>) -> bool {
@@ -123,6 +137,21 @@ impl Leader {
         host.peers.electorate().is_quorum(&self.with_leader(|f| f.stage > Stage::Connected))
     }
 
+    /// The reason for giving up when the time of a phase is over.
+    pub(super) fn why_no_quorum(&self, host: &Host) -> String {
+        let why = format!("no quorum within initLimit, in phase {:?}", self.phase);
+        let (awaited, empty) =
+            (self.quorums.awaited(host.peers.known()), &self.quorums.without_epoch);
+        if awaited.is_empty() || empty.is_empty() {
+            return why;
+        }
+        format!(
+            "{why}: the list of members is changing and servers {:?} are empty, so servers {awaited:?} may \
+             have newer writes; start them, or run `zkctl cluster recover` if they are gone for good",
+            Vec::from_iter(empty)
+        )
+    }
+
     /// Enters the next phase if this one has its quorum.
     pub(super) fn advance(&mut self, host: &mut Host) -> RoleResult {
         let (electorate, epoch) = (host.peers.electorate(), self.epoch);
@@ -134,6 +163,9 @@ impl Leader {
                 host.save_epochs(epoch, host.peers.epochs.saved.current);
             }
             Phase::EpochAck if electorate.is_quorum(&self.quorums.promised) => {
+                if !self.quorums.awaited(host.peers.known()).is_empty() {
+                    return Ok(());
+                }
                 let lineage = self.offered_lineage(host);
                 let had_data = &self.quorums.promised - &self.empty;
                 if host.peers.members.binds() && !electorate.is_quorum(&had_data) {
@@ -228,6 +260,7 @@ impl Leader {
         let first_peer = holds.then(|| *self.first_peers.entry(sid).or_insert(peer));
         let follower = self.follower(peer);
         (follower.sid, follower.id, follower.first_peer) = (sid, id, first_peer);
+        follower.list_version = config;
         (follower.observer, follower.stage) =
             (packet.kind == kind::OBSERVERINFO, Stage::Introduced);
         if self.has_quorum_connected(host) {
@@ -272,14 +305,15 @@ impl Leader {
         let current = i64::from(i32::from_be_bytes(*data.ok_or("a promise without an epoch")?));
         let (follower, last) = (self.follower(peer), packet.zxid);
         (follower.position, follower.stage) = (last, Stage::Promised);
-        let sid = follower.sid;
+        let (sid, version) = (follower.sid, follower.list_version);
         let counts = self.phase == Phase::EpochAck && current != -1;
-        if counts && self.quorums.is_ahead(host.peers.known(), sid, (current, last)) {
+        if counts && self.quorums.is_ahead(host.peers.known(), sid, (current, last), version) {
             return refuse(format!("server {sid} has more: epoch {current}, {last}"));
         }
         self.check_position(host, peer)?;
         if counts && last != Zxid::NONE && host.peers.electorate().counts(sid) {
             self.quorums.promised.insert(sid);
+            self.quorums.without_epoch.extend((current == 0).then_some(sid));
         }
         if self.phase >= Phase::Synchronizing {
             self.bring_up(host, peer);
@@ -350,8 +384,8 @@ mod tests {
         for (reported, is_refused) in [(Zxid::new(1, 4), false), (Zxid::NONE, true)] {
             let (own, covered) = ((1, Zxid::new(1, 5)), [1].into());
             let mut quorums = Quorums { own, covered, ..Quorums::default() };
-            assert!(!quorums.is_ahead(&known, 2, (1, reported)));
-            assert_eq!(quorums.is_ahead(&known, 3, (1, Zxid::new(1, 6))), is_refused);
+            assert!(!quorums.is_ahead(&known, 2, (1, reported), 0));
+            assert_eq!(quorums.is_ahead(&known, 3, (1, Zxid::new(1, 6)), 0), is_refused);
         }
     }
 }

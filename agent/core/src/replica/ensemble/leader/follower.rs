@@ -78,6 +78,8 @@ pub struct Follower {
     pub answered_ms: i64,
     /// The time on its clock in its last report of active sessions, and when that has arrived.
     pub reported: Option<(i64, i64)>,
+    /// The version of the list that was in force there when it introduced itself.
+    pub list_version: i64,
     /// Its first connection to this leader, if it may hold its clients.
     pub first_peer: Option<PeerId>,
     /// The newest round that it has answered.
@@ -118,6 +120,7 @@ impl Follower {
             pings: VecDeque::new(),
             answered_ms: now_ms,
             reported: None,
+            list_version: 0,
             first_peer: None,
             round: 0,
             lag: None,
